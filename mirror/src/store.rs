@@ -21,6 +21,7 @@ use serde_json::Value;
 use tidemark_client::{
     Client, ClientError, KafkaError, ProduceError, Producer, ProducerConfig, ProducerRecord, ReadError,
     admin::{MirroredTopic, NewTopic},
+    wire::copy_history::state_partition,
 };
 use tokio::sync::Mutex;
 use uuid::Uuid;
@@ -160,7 +161,7 @@ impl Store {
 
     /// Writes a value and waits until it is committed. [`Value::Null`] deletes the key.
     pub async fn write(&self, key: String, value: Value) -> Result<(), StoreError> {
-        self.write_to(partition_of(&self.source_cluster), key, value).await
+        self.write_to(state_partition(&self.source_cluster), key, value).await
     }
 
     /// Writes several values concurrently.
@@ -184,7 +185,7 @@ impl Store {
     /// Returns the values of this source cluster.
     pub async fn read(&self) -> Result<Values, StoreError> {
         let cluster = self.source_cluster.as_str();
-        self.reader.lock().await.read(&self.target, partition_of(cluster), Some(cluster)).await
+        self.reader.lock().await.read(&self.target, state_partition(cluster), Some(cluster)).await
     }
 }
 
@@ -208,12 +209,6 @@ async fn read_if_present(target: &Client, partitions: std::ops::Range<i32>) -> R
     Ok(values)
 }
 
-/// Hashes with FNV-1a. Every version must choose the same partition.
-fn partition_of(source_cluster: &str) -> i32 {
-    let mix = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    1 + (source_cluster.bytes().fold(0x811c_9dc5, mix) % (PARTITIONS as u32 - 1)) as i32
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -222,7 +217,7 @@ mod tests {
     fn keys_and_partitions_are_stable() {
         let keys = Keys::new(Uuid::from_u128(7), "a");
         assert_eq!(keys.history(3), "00000000-0000-0000-0000-000000000007/a/history/3");
-        assert_eq!(partition_of("a"), 1 + (0xe40c_292c_u32 % 7) as i32);
+        assert_eq!(state_partition("a"), 1 + (0xe40c_292c_u32 % 7) as i32);
         let values: Values = [keys.report(), keys.group("x/y"), keys.history(0)].map(|key| (key, 1.into())).into();
         assert_eq!(with_prefix(&values, keys.group("")).map(|(group, _)| group).collect::<Vec<_>>(), ["x/y"]);
     }

@@ -8,7 +8,7 @@ use harness::{
 
 use crate::{
     brokers::BINARY,
-    pair::{Pair, cli, numbers, run, values, write},
+    pair::{Pair, cli, numbers, run, start, values, write},
     transactions::unverified,
 };
 
@@ -45,6 +45,14 @@ fn records_that_the_source_deleted_before_they_were_copied_are_a_declared_gap() 
     write(&pair.edge, &["t"], numbers(0..5)).success();
     assert_eq!(pair.await_equal("t")["gaps"].as_array().unwrap().len(), 1);
     assert!(!mirror.printed().contains("offsets are missing"));
+    // A relayed copy of the copy declares the gap too, as far as it has no batch.
+    let chain = Pair { edge: pair.core, core: BrokerOptions::new(BINARY).start() };
+    let _relay = start(&format!("mirror run {} --topics copy.t --prefix copy. --mode relay", chain.forward()));
+    eventually("the gap is declared", TIMEOUT, || {
+        let status: serde_json::Value = serde_json::from_str(&cli(&chain.core, "mirror status --json").out).ok()?;
+        (status["gaps"][0]["from"] == 1).then_some(())
+    });
+    chain.await_equal("copy.t");
 }
 
 pub fn delete_below(pair: &Pair, offset: i64) {

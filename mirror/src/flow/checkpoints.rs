@@ -10,7 +10,7 @@ use super::{clients::send_all, config::GroupConfig, error::FlowError, schedule::
 use crate::{
     lookup::has_code,
     mm2::{offsets::read_offset_syncs, records::Checkpoint},
-    relay::{cursor::Cursor, offset_map::OffsetMap, state::PartitionKey},
+    relay::{offset_map::OffsetMap, records::RecordRange, state::PartitionKey},
 };
 
 struct Translator<'a> {
@@ -60,8 +60,8 @@ impl<'a> Translator<'a> {
         let mut latest: HashMap<String, HashMap<_, _>> = HashMap::new();
         if config.checkpoint_interval.is_some() {
             session.target.ensure(&config.checkpoints).await?;
-            let mut cursor = Cursor::whole(&session.target.consumer, &config.checkpoints.name, 0).await?;
-            while let Some(record) = cursor.next().await? {
+            let mut records = RecordRange::whole(&session.target.consumer, &config.checkpoints.name, 0).await?;
+            while let Some(record) = records.next().await? {
                 let Some(checkpoint) = Checkpoint::decode(&record) else { continue };
                 if is_current(&checkpoint.partition, record.timestamp_ms, checkpoint.downstream) {
                     latest

@@ -13,9 +13,9 @@ use crate::{
     flow::{clients::Clients, run::take_over, settings},
     lookup::{has_code, readable_offsets},
     relay::{
-        cursor::{Cursor, digest},
         offset_map::Span,
         position::Position,
+        records::{RecordRange, digest},
         state::State,
     },
 };
@@ -131,8 +131,8 @@ impl<'a> Log<'a> {
         })
     }
 
-    fn read_from(&self, offset: i64) -> Cursor<'a> {
-        Cursor::new(self.client, self.topic, self.partition, offset.max(self.range.start)..self.range.end)
+    fn read_from(&self, offset: i64) -> RecordRange<'a> {
+        RecordRange::new(self.client, self.topic, self.partition, offset.max(self.range.start)..self.range.end)
     }
 }
 

@@ -9,8 +9,8 @@ use crate::{
     FlowConfig, FlowError,
     flow::clients::Clients,
     relay::{
-        cursor::Cursor,
         offset_map::{OffsetMap, Span},
+        records::RecordRange,
         state::PartitionKey,
     },
 };
@@ -24,8 +24,8 @@ pub(crate) async fn read_connect_offsets(config: &FlowConfig, target: &Clients) 
     let Some(predecessor) = &config.predecessor else { return Ok(offsets) };
     let Some(topic) = target.find(&predecessor.offsets_topic).await? else { return Ok(offsets) };
     for index in 0..topic.partitions.len() as i32 {
-        let mut cursor = Cursor::whole(&target.consumer, &topic.name, index).await?;
-        while let Some(record) = cursor.next().await? {
+        let mut records = RecordRange::whole(&target.consumer, &topic.name, index).await?;
+        while let Some(record) = records.next().await? {
             let (key, value) = (json(record.key.as_deref()), json(record.value.as_deref()));
             // The connector has another name in a Connect cluster, so the source partition alone identifies the offset.
             let source = &key[1];
@@ -63,8 +63,8 @@ pub(crate) async fn read_offset_syncs(
     if cluster.find(&syncs.topic.name).await?.is_none() {
         return Ok(maps);
     }
-    let mut cursor = Cursor::whole(&cluster.consumer, &syncs.topic.name, 0).await?;
-    while let Some(record) = cursor.next().await? {
+    let mut records = RecordRange::whole(&cluster.consumer, &syncs.topic.name, 0).await?;
+    while let Some(record) = records.next().await? {
         let Some(sync) = OffsetSync::decode(&record) else { continue };
         let key = (config.selection.copy_of(&sync.topic), sync.partition);
         let span = Span { source: sync.upstream, target: sync.downstream, count: 1 };

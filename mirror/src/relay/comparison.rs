@@ -9,9 +9,9 @@ use std::{
 use tidemark_client::{Client, Isolation, ReadError};
 
 use super::{
-    cursor::{Cursor, digest},
     offset_map::Span,
     position::Position,
+    records::{RecordRange, digest},
     state::State,
 };
 use crate::{
@@ -59,8 +59,8 @@ impl Comparison<'_> {
         Ok(Side { client, topic, range, is_trimmed: log.start > copied.start, log })
     }
 
-    fn cursor<'a>(&self, side: &Side<'a>) -> Cursor<'a> {
-        Cursor::new(side.client, side.topic, self.partition, side.range.clone())
+    fn records<'a>(&self, side: &Side<'a>) -> RecordRange<'a> {
+        RecordRange::new(side.client, side.topic, self.partition, side.range.clone())
     }
 
     pub async fn run(&self, is_compacted: bool, verified: &mut Verification) -> Result<Mismatch, ReadError> {
@@ -106,9 +106,9 @@ impl Comparison<'_> {
         let (target, next_offset) = (self.target, self.position.next_offset);
         let end = readable_offsets(target, self.copy, self.partition, Isolation::ReadCommitted).await?.end;
         let log = readable_offsets(source.client, source.topic, self.partition, Isolation::ReadCommitted).await?;
-        let mut copies = Cursor::new(target, self.copy, self.partition, offset..end);
+        let mut copies = RecordRange::new(target, self.copy, self.partition, offset..end);
         let mut originals =
-            Cursor::new(source.client, source.topic, self.partition, next_offset.max(log.start)..log.end);
+            RecordRange::new(source.client, source.topic, self.partition, next_offset.max(log.start)..log.end);
         while let Some(copied) = copies.next().await? {
             let original = originals.next().await?.map(|one| digest(&one, self.with_timestamps));
             if original == Some(digest(&copied, self.with_timestamps)) {
@@ -128,10 +128,10 @@ impl Comparison<'_> {
     }
 
     async fn in_order(&self, source: &Side<'_>, copy: &Side<'_>, excess: &mut Excess) -> Result<Mismatch, ReadError> {
-        let (mut originals, mut copies) = (self.cursor(source), self.cursor(copy));
+        let (mut originals, mut copies) = (self.records(source), self.records(copy));
         if source.is_trimmed || copy.is_trimmed {
             // Only the ends are known to correspond, so the longer side skips what the shorter one has deleted.
-            let counts = (self.cursor(source).count().await?, self.cursor(copy).count().await?);
+            let counts = (self.records(source).count().await?, self.records(copy).count().await?);
             let (longer, shorter, cause) = match counts.0 > counts.1 {
                 true => (&mut originals, copy, Cause::DeletedAtTarget),
                 false => (&mut copies, source, Cause::DeletedAtSource),
@@ -192,9 +192,9 @@ impl Comparison<'_> {
     async fn latest(&self, side: &Side<'_>) -> Result<HashMap<u64, (i64, Option<u64>)>, ReadError> {
         let mut latest = HashMap::new();
         let end = readable_offsets(side.client, side.topic, self.partition, Isolation::ReadCommitted).await?.end;
-        let mut cursor =
-            Cursor::new(side.client, side.topic, self.partition, side.range.start..end.max(side.range.end));
-        while let Some(record) = cursor.next().await? {
+        let mut records =
+            RecordRange::new(side.client, side.topic, self.partition, side.range.start..end.max(side.range.end));
+        while let Some(record) = records.next().await? {
             let key = BuildHasherDefault::<DefaultHasher>::default().hash_one(&record.key);
             latest.insert(key, (record.offset, record.value.is_some().then(|| digest(&record, self.with_timestamps))));
         }

@@ -4,20 +4,21 @@
 //! consumers see each record once. `flow` decides which topics are copied.
 //!
 //! ```text
-//! source ─► fetcher ─► batches ─► table (a queue per partition) ─► writer ─► target: the copies and the `state` topic
-//!                                                                    └─► offset_map (translates group offsets)
+//! source ─► fetcher ─► intake ─► batches ─► table (a queue per partition) ─► writer ─► the copies and the `state` topic
+//!                                                                              └─► offset_map (translates group offsets)
 //! ```
 //! `continuity` recognises a source that has lost records. The writer sizes each `write` by `pacing`, and stores
-//! `reports`. `status`, `verify` and `seek` work from the `state` topic. `cursor` reads committed records one by one.
+//! `reports`. `status`, `verify` and `seek` work from the `state` topic. `records` reads a range of a partition.
 
 pub(crate) mod batches;
 mod comparison;
 mod continuity;
-pub(crate) mod cursor;
 pub(crate) mod fetcher;
+mod intake;
 pub(crate) mod offset_map;
 pub(crate) mod pacing;
 pub(crate) mod position;
+pub(crate) mod records;
 mod reports;
 pub(crate) mod seek;
 pub(crate) mod state;

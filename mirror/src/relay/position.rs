@@ -9,6 +9,8 @@ use crate::{Gap, fingerprint::Fingerprint, system};
 /// The number of gaps that are kept per partition. Beyond it, the two oldest are joined.
 const GAPS_MAX: usize = 32;
 
+pub(crate) const RECREATED: &str = "the source topic was deleted and created again";
+
 /// The committed progress of a partition. An earlier release ignores the fields that it does not know, and drops them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {
@@ -24,7 +26,7 @@ pub(crate) struct Position {
     /// The first and the last records that were copied.
     pub first: Option<Span>,
     pub last: Option<Span>,
-    /// The source's leader epoch of the last record.
+    /// A leader epoch in which the source's log reached the next offset; see [`Self::next_epoch`].
     pub epoch: Option<i32>,
     /// The first offset, the end offset and the detection time of each gap.
     pub gaps: Vec<(i64, i64, i64)>,
@@ -72,17 +74,28 @@ impl Position {
             return Some(format!("the source cluster is {cluster}, but the copy is from {}", self.source_cluster));
         }
         let is_recreated = self.source_id.is_some() && source.id.is_some() && self.source_id != id_of(source);
-        is_recreated.then(|| "the source topic was deleted and created again".to_owned())
+        is_recreated.then(|| RECREATED.to_owned())
+    }
+
+    /// Returns the leader epoch of the next offset. An earlier release, which stores no fingerprint, stores that of the
+    /// last record, and the markers after it may have a later one.
+    pub fn next_epoch(&self) -> Option<i32> {
+        let is_current =
+            self.fingerprint.is_some() || self.last.is_some_and(|last| last.source_end() == self.next_offset);
+        self.epoch.filter(|epoch| is_current && *epoch >= 0)
     }
 
     /// Moves the position over offsets that the source has deleted, and records the gap.
     pub fn skip_to(&mut self, offset: i64) {
-        self.gaps.push((self.next_offset, offset, system::wall_ms()));
+        match self.gaps.last_mut().filter(|(_, to, _)| *to == self.next_offset) {
+            Some((_, to, _)) => *to = offset,
+            None => self.gaps.push((self.next_offset, offset, system::wall_ms())),
+        }
         if self.gaps.len() > GAPS_MAX {
             let (from, ..) = self.gaps.remove(0);
             self.gaps[0].0 = from;
         }
-        self.next_offset = offset;
+        (self.next_offset, self.epoch) = (offset, None);
     }
 
     /// Returns the target offset for a consumer that is before all copied records. In a partition of which nothing was

@@ -17,7 +17,7 @@ use tidemark_client::{
 use tidemark_record::BatchBuilder;
 use uuid::Uuid;
 
-use super::{batches::build, cursor::Cursor, position::Position, reports::Reports};
+use super::{batches::build, position::Position, records::RecordRange, reports::Reports};
 use crate::{
     lookup::{find_topic, readable_offsets},
     permission::is_denied,
@@ -66,8 +66,8 @@ impl State {
         if id.is_none() || id != self.read_until.0 || !(log.start..=log.end).contains(&self.read_until.1) {
             *self = Self { read_until: (id, log.start), ..Self::default() };
         }
-        let mut cursor = Cursor::new(client, topic, 0, self.read_until.1..log.end);
-        while let Some(record) = cursor.next().await? {
+        let mut records = RecordRange::new(client, topic, 0, self.read_until.1..log.end);
+        while let Some(record) = records.next().await? {
             // Ignoring an unreadable position would copy records twice.
             self.apply(&record).map_err(|error| {
                 ClientError::Invalid(format!(

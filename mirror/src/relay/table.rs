@@ -46,8 +46,11 @@ pub(crate) struct Partition {
     pub is_stored: bool,
     /// The source offset up to which the records are committed at the target.
     pub committed_offset: i64,
-    /// The source offset after the records in `queue`.
+    /// The source offset after the records in `queue`, and a leader epoch in which the log reached it.
     pub fetch_offset: i64,
+    pub fetch_epoch: Option<i32>,
+    /// The source lacks the offsets after the queue. They are declared as a gap once the queue is written.
+    pub is_before_gap: bool,
     /// The last batch that was fetched.
     pub predecessor: Predecessor,
     pub queue: Vec<OutgoingBatch>,
@@ -79,6 +82,8 @@ impl Partition {
             is_stored: false,
             committed_offset: position.next_offset,
             fetch_offset: 0,
+            fetch_epoch: None,
+            is_before_gap: false,
             predecessor: Predecessor::default(),
             retention: Retention::default(),
             source_start: 0,
@@ -110,9 +115,8 @@ impl Partition {
     /// Discards the records that were fetched but not written.
     pub fn rewind(&mut self) {
         self.queue.clear();
-        self.fetch_offset = self.position.next_offset;
-        let epoch = self.position.epoch.zip(self.position.last.map(|span| span.source_end()));
-        self.predecessor = Predecessor { epoch, fingerprint: self.position.fingerprint, ..self.predecessor };
+        (self.fetch_offset, self.fetch_epoch) = (self.position.next_offset, self.position.next_epoch());
+        (self.predecessor.fingerprint, self.is_before_gap) = (self.position.fingerprint, false);
     }
 
     /// Finds the position's oldest record anew if it has none or the source has deleted it.

@@ -27,8 +27,8 @@ pub(super) struct BatchSummary {
     origin: Origin,
 }
 
-/// A partition in a write, with its next source offset if the write empties its queue.
-pub(super) type Pending = (PartitionKey, Option<i64>, Vec<BatchSummary>);
+/// A partition in a write, with its next source offset and that offset's epoch if the write empties its queue.
+pub(super) type Pending = (PartitionKey, Option<(i64, Option<i32>)>, Vec<BatchSummary>);
 
 /// The number of queued batches that a write takes from each partition. Only the writer removes batches from a queue
 /// that has any, so the plan stays valid.
@@ -94,7 +94,11 @@ impl Plan {
                 .map(|one| (BatchSummary { header: one.batch.header, spans: one.spans, origin: one.origin }, one.batch))
                 .unzip();
             writes.push(PartitionBatches { topic: key.0.clone(), partition: key.1, batches });
-            pending.push((key.clone(), partition.queue.is_empty().then_some(partition.fetch_offset), summaries));
+            pending.push((
+                key.clone(),
+                partition.queue.is_empty().then_some((partition.fetch_offset, partition.fetch_epoch)),
+                summaries,
+            ));
         }
         (writes, pending)
     }
@@ -112,14 +116,15 @@ impl Uncommitted {
     /// Adds the results of a write, and advances the positions.
     pub fn add(&mut self, table: &Table, pending: Vec<Pending>, outcomes: Vec<BatchOutcome>) {
         let mut partitions = table.lock();
-        for ((key, next_offset, mut batches), outcome) in pending.into_iter().zip(outcomes) {
+        for ((key, next, mut batches), outcome) in pending.into_iter().zip(outcomes) {
             let Some(partition) = partitions.get_mut(&key) else { continue };
             let rejected_bytes =
                 batches.get(outcome.base_offsets.len()).map_or(0, |batch| batch.header.size_in_bytes());
             advance(partition, &mut batches, &outcome);
             match outcome.rejection {
                 None => {
-                    partition.position.next_offset = next_offset.unwrap_or(partition.position.next_offset);
+                    let position = &mut partition.position;
+                    (position.next_offset, position.epoch) = next.unwrap_or((position.next_offset, position.epoch));
                     partition.clear_problem();
                 }
                 Some(error) => {

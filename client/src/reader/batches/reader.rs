@@ -1,6 +1,6 @@
 //! The positions of a [`BatchReader`], and the events that move them.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
@@ -59,6 +59,7 @@ pub struct BatchReader {
     pub(super) ready: VecDeque<Ready>,
     /// The source of request ids and turns.
     pub(super) counter: u64,
+    pub(super) last_fetch_time: Duration,
 }
 
 /// A topic and a partition.
@@ -94,7 +95,16 @@ impl BatchReader {
     /// Creates a reader without partitions. `limits` apply to each request.
     pub fn new(client: Client, limits: FetchLimits) -> Self {
         let (partition_bytes_max, slots, requests) = (limits.bytes_max, Vec::new(), Vec::new());
-        Self { client, limits, partition_bytes_max, slots, requests, ready: VecDeque::new(), counter: 0 }
+        Self {
+            client,
+            limits,
+            partition_bytes_max,
+            slots,
+            requests,
+            ready: VecDeque::new(),
+            counter: 0,
+            last_fetch_time: Duration::ZERO,
+        }
     }
 
     /// Changes the limits of the requests that have not begun. `partition_bytes_max` limits each partition's share.
@@ -142,6 +152,16 @@ impl BatchReader {
             self.start_all();
             self.receive().await;
         }
+    }
+
+    /// Returns the next event if it has arrived already. It begins no request.
+    pub fn try_next(&mut self) -> Option<BatchEvent> {
+        self.pop().map(|(event, _)| event)
+    }
+
+    /// Returns how long the last fetch took, including its wait at the broker. It shows the speed of the link.
+    pub fn last_fetch_time(&self) -> Duration {
+        self.last_fetch_time
     }
 
     /// Sends the next requests if no event is left, so that the brokers work while the caller processes the last one.

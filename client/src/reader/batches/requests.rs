@@ -32,6 +32,7 @@ pub(super) struct Request {
     id: u64,
     /// The leader of a fetch.
     fetch: Option<(i32, FetchKind)>,
+    begun: Instant,
     keys: Vec<Key>,
     /// One for each key.
     outcomes: BoxFuture<'static, Vec<Outcome>>,
@@ -132,7 +133,7 @@ impl BatchReader {
             self.slots[at].request = Some(id);
             keys.push(self.slots[at].key.clone());
         }
-        self.requests.push(Request { id, fetch, keys, outcomes });
+        self.requests.push(Request { id, fetch, begun: Instant::now(), keys, outcomes });
     }
 
     /// Whether a fetch of this kind is in flight.
@@ -161,6 +162,9 @@ impl BatchReader {
 
     /// Queues the events of a request, and pauses the partitions that failed.
     fn settle(&mut self, request: &Request, outcomes: Vec<Outcome>) {
+        if request.fetch.is_some() {
+            self.last_fetch_time = request.begun.elapsed();
+        }
         let (retry, mut paused, mut pause) = (*self.client.cluster().retry(), Vec::new(), Duration::MAX);
         for (key, outcome) in request.keys.iter().zip(outcomes) {
             let Some(at) = self.awaiting(key, request.id) else { continue };

@@ -1,0 +1,155 @@
+//! Applies what the reader has found at the source: it queues batches, declares gaps, and stops or pauses partitions.
+
+use std::{ops::Range, time::Duration};
+
+use tidemark_client::{BatchEvent, Fetched, MissCause, Missed, ReadError};
+use tokio::time::Instant;
+
+use super::{batches::prepare, position::RECREATED, state::PartitionKey, table::Partition};
+use crate::{fingerprint::Fingerprint, flow::session::Session};
+
+/// The pause after a failed fetch.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// Applies the events of one response. Each comes with the leader epoch of the position after it.
+pub(super) async fn apply(session: &Session<'_>, events: Vec<(BatchEvent, Option<i32>)>) {
+    let key_of = |event: &BatchEvent| (session.config.selection.copy_of(event.topic()), event.partition());
+    let events: Vec<_> = events.into_iter().map(|(event, epoch)| (key_of(&event), event, epoch)).collect();
+    // The lag is updated first, because the bandwidth limit may hold the records back for long.
+    for (key, event, _) in &events {
+        if let (Some(partition), BatchEvent::Batches(fetched)) = (session.table.lock().get_mut(key), event) {
+            observe_source(partition, fetched);
+        }
+    }
+    for (key, event, epoch) in events {
+        match event {
+            BatchEvent::Batches(fetched) => take_batches(session, &key, &fetched, epoch).await,
+            BatchEvent::Missed(missed) => change(session, &key, |partition| on_missed(&key, partition, missed)),
+            BatchEvent::Failed { error, .. } => {
+                change(session, &key, |partition| fail(session, &key, partition, &error))
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Changes a partition, and wakes the writer if that has given it work.
+fn change(session: &Session<'_>, key: &PartitionKey, apply: impl FnOnce(&mut Partition)) {
+    let mut partitions = session.table.lock();
+    let Some(partition) = partitions.get_mut(key).filter(|partition| partition.position.stopped.is_none()) else {
+        return;
+    };
+    let offset = partition.fetch_offset;
+    apply(partition);
+    if partition.is_dirty || partition.fetch_offset != offset {
+        session.table.writable.notify_one();
+    }
+}
+
+async fn take_batches(session: &Session<'_>, key: &PartitionKey, fetched: &Fetched, epoch: Option<i32>) {
+    // The batches are obsolete if they follow a gap that is not declared yet, or the writer has rewound the partition.
+    let is_next = |partition: &Partition| partition.fetch_offset == fetched.offset;
+    let Some(previous) = session.table.lock().get(key).filter(|one| is_next(one)).map(|one| one.predecessor) else {
+        return;
+    };
+    let losses = session.source.consumer.fetch_connections_lost();
+    let loss = previous.find_loss(&session.source.consumer, fetched).await;
+    let bytes: usize = fetched.batches().iter().map(|batch| batch.bytes.len()).sum();
+    if bytes > 0 {
+        session.config.bandwidth.acquire(bytes).await;
+    }
+    change(session, key, |partition| match loss {
+        _ if !is_next(partition) => {}
+        Ok(None) => enqueue(session, key, partition, fetched, (epoch, losses)),
+        Ok(Some(offset)) => partition.stop(key, lost_records(offset)),
+        Err(error) => fail(session, key, partition, &error),
+    });
+}
+
+fn on_missed(key: &PartitionKey, partition: &mut Partition, Missed { offsets, cause, .. }: Missed) {
+    match cause {
+        MissCause::Recreated => partition.stop(key, RECREATED.to_owned()),
+        MissCause::Truncated => partition.stop(key, lost_records(offsets.start)),
+        _ if offsets.start == partition.fetch_offset => skip_gap(key, partition, offsets),
+        _ => {}
+    }
+}
+
+fn fail(session: &Session<'_>, key: &PartitionKey, partition: &mut Partition, error: &ReadError) {
+    match error {
+        ReadError::OffsetOutOfRange { offset, latest, .. } if offset > latest => {
+            partition.stop(key, lost_records(*latest))
+        }
+        error => {
+            partition.pause(key, format!("source: {error}"), RETRY_PAUSE);
+            session.table.stale.notify_one();
+        }
+    }
+}
+
+fn lost_records(from: i64) -> String {
+    format!("the source lost its records from offset {from} on after they were copied")
+}
+
+fn observe_source(partition: &mut Partition, fetched: &Fetched) {
+    let now = Instant::now();
+    (partition.source_end, partition.source_end_at) = (fetched.high_watermark.max(fetched.next_offset), now);
+    partition.publish_lag();
+    partition.source_start = fetched.log_start_offset;
+    let oldest = partition.position.oldest;
+    partition.update_oldest();
+    partition.is_dirty |= partition.position.oldest != oldest;
+    let open_at = Some(fetched.next_offset).filter(|next| (0..=*next).contains(&fetched.last_stable_offset));
+    let since = partition.blocked.filter(|(offset, _)| Some(*offset) == open_at).map_or(now, |(_, since)| since);
+    partition.blocked = open_at.filter(|offset| *offset < partition.source_end).map(|offset| (offset, since));
+}
+
+fn enqueue(
+    session: &Session<'_>,
+    key: &PartitionKey,
+    partition: &mut Partition,
+    fetched: &Fetched,
+    (epoch, losses): (Option<i32>, u64),
+) {
+    if let Some(first) = fetched.batches().first() {
+        let backlog_bytes = partition.lag().saturating_mul(partition.record_bytes);
+        session.warnings().check(&key.0, partition.retention, first.header.max_timestamp, backlog_bytes);
+    }
+    let bytes_max = partition.batch_bytes_max.min(session.pacing().batch_bytes_max);
+    match prepare(fetched.batches(), fetched.offset, bytes_max) {
+        Ok(batches) => partition.queue.extend(batches),
+        Err(error) => {
+            let problem = format!("source: a batch at or after offset {} is corrupt: {error}", fetched.offset);
+            return partition.pause(key, problem, RETRY_PAUSE * 20);
+        }
+    }
+    (partition.fetch_offset, partition.fetch_epoch) = (fetched.next_offset, epoch);
+    if !fetched.is_empty() {
+        partition.predecessor.seen_after_losses = Some(losses);
+    }
+    if let Some(last) = fetched.batches().last() {
+        partition.predecessor.fingerprint = Some(Fingerprint::of(&last.header));
+        partition.metrics.fetched(last.header.max_timestamp);
+    } else if partition.lag() == 0 || partition.blocked.is_some() {
+        partition.clear_problem();
+    }
+}
+
+fn skip_gap(key: &PartitionKey, partition: &mut Partition, Range { start: from, end: earliest }: Range<i64>) {
+    // The records before the gap are written first.
+    partition.is_before_gap = partition.position.next_offset != from;
+    if partition.is_before_gap {
+        return;
+    }
+    tracing::warn!(
+        copy = key.0,
+        partition = key.1,
+        from,
+        to = earliest,
+        "the source deleted records before they were copied"
+    );
+    partition.metrics.add_gap(earliest - from);
+    partition.position.skip_to(earliest);
+    partition.is_dirty = true;
+    partition.rewind();
+}
