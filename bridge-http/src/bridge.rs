@@ -11,12 +11,15 @@ use tokio::sync::{OnceCell, watch};
 use crate::{
     BridgeConfig, Host, MetricsPage,
     access::Sessions,
+    attempts::PartitionCounts,
     body::BodyLimits,
     durable::StreamCache,
     group_offsets::OffsetLocks,
     memory_budget::MemoryBudget,
     metrics::Counters,
     rest::{Instances, PeerConnections},
+    retention::Retentions,
+    upload::SpoolSpace,
 };
 
 /// The allowance in a produce request for the key, the headers and the batch header.
@@ -39,6 +42,7 @@ pub(crate) struct Session {
     /// The address of the client that opened the session. Where ACLs apply, each address has its own session.
     pub(crate) address: IpAddr,
     pub(crate) peer_connections: PeerConnections,
+    pub(crate) retentions: Retentions,
     shared: Arc<Shared>,
 }
 
@@ -47,6 +51,8 @@ pub(crate) struct Shared {
     pub(crate) config: BridgeConfig,
     pub(crate) bodies: BodyLimits,
     pub(crate) responses: MemoryBudget,
+    pub(crate) spool_space: SpoolSpace,
+    pub(crate) partition_counts: PartitionCounts,
     pub(crate) counters: Counters,
     pub(crate) offset_locks: OffsetLocks,
     pub(crate) durable_streams: StreamCache,
@@ -71,6 +77,8 @@ impl Bridge {
         let shared = Shared {
             responses: MemoryBudget::new(config.large_responses_total_bytes_max),
             bodies: BodyLimits::new(config.body_bytes_max, config.large_bodies_total_bytes_max),
+            spool_space: SpoolSpace::new(config.spool_directory.clone()),
+            partition_counts: PartitionCounts::default(),
             config,
             counters: Counters::default(),
             offset_locks: OffsetLocks::default(),
@@ -115,6 +123,7 @@ impl Bridge {
             principal,
             address,
             peer_connections: PeerConnections::default(),
+            retentions: Retentions::default(),
             shared,
         }))
     }

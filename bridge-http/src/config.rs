@@ -1,8 +1,8 @@
 //! The limits and timeouts of the bridge.
 
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
-use crate::{AllowedOrigin, Dialect, TrustedProxy};
+use crate::{AllowedOrigin, Dialect, ReportAccess, TrustedProxy};
 
 /// Settings of the bridge. Start from the default and change fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub struct BridgeConfig {
     pub target_bytes_max: usize,
     /// The maximum number of header lines. Default 100.
     pub headers_max: usize,
-    /// The maximum number of open connections. Further ones get a 503 and are closed. Default 1,024.
+    /// The maximum number of open connections. A further one replaces an idle one, or gets a 503. Default 1,024.
     pub connections_max: usize,
     /// The time to receive a request's headers, and for a new connection to send its first byte. Default 10 s.
     pub head_timeout: Duration,
@@ -52,6 +52,12 @@ pub struct BridgeConfig {
     pub consumers_max: usize,
     /// The time without a request after which a consumer instance expires. Default 5 min.
     pub consumer_timeout: Duration,
+    /// The query parameters of a write that become record headers, beside `event`. Default none.
+    pub query_headers: Vec<String>,
+    /// Who may write with GET. Default nobody.
+    pub reports: ReportAccess,
+    /// Where the result lines of large uploads wait, in files without a name. Default the system's temporary directory.
+    pub spool_directory: Option<PathBuf>,
 }
 
 impl Default for BridgeConfig {
@@ -78,6 +84,9 @@ impl Default for BridgeConfig {
             rest_dialect: Dialect::default(),
             consumers_max: 1000,
             consumer_timeout: Duration::from_secs(300),
+            query_headers: Vec::new(),
+            reports: ReportAccess::default(),
+            spool_directory: None,
         }
     }
 }

@@ -142,6 +142,14 @@ impl Problem {
         Self(Box::new(Parts { kind, detail: detail.into(), kafka_error: None, members, headers }))
     }
 
+    pub(crate) fn kind(&self) -> Kind {
+        self.0.kind
+    }
+
+    pub(crate) fn status(&self) -> u16 {
+        self.0.kind.row().1
+    }
+
     /// Closes the connection after the response.
     pub(crate) fn closing(self) -> Self {
         self.header(CONNECTION, HeaderValue::from_static("close"))

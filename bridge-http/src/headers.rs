@@ -22,6 +22,15 @@ pub(crate) const RECORD_TOMBSTONE: HeaderName = HeaderName::from_static("record-
 /// The prefix of the HTTP headers that carry record headers.
 pub(crate) const RECORD_HEADER: &str = "record-header-";
 
+/// Response to a write: why a stored record may not stay.
+pub(crate) const RECORD_WARNING: HeaderName = HeaderName::from_static("record-warning");
+/// Response to a write of several records: how many were new.
+pub(crate) const RECORDS_WRITTEN: HeaderName = HeaderName::from_static("records-written");
+/// Response to a write of several records: how many an earlier request had written.
+pub(crate) const RECORDS_REPEATED: HeaderName = HeaderName::from_static("records-repeated");
+/// Response to a write of several records: how many have an error as their result.
+pub(crate) const RECORDS_FAILED: HeaderName = HeaderName::from_static("records-failed");
+
 /// Request: the id of the last event that came (server-sent events).
 pub(crate) const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 /// Response: tells nginx not to buffer the body.

@@ -109,7 +109,7 @@ pub(crate) fn stamp(input: Input, id: u128, sequence: Option<Sequence>) -> Stamp
 /// A record that is in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct StoredRecord {
-    /// The offset of an old repeat is `None`, and its timestamp is -1.
+    /// The offset of a repeat that an older broker could not compare is `None`, and its timestamp is -1.
     pub(crate) position: RecordPosition,
     pub(crate) is_repeat: bool,
 }
@@ -138,8 +138,8 @@ impl StoredRecord {
             Verdict::Skipped(last) => Err(Problem::new(
                 Kind::OutOfSequence,
                 format!(
-                    "the producer has reached number {last}, and partition {partition} has no record with this \
-                     number; to write the record, give it a new number or epoch"
+                    "the producer has reached number {last}, and no record with this number was found in partition \
+                     {partition}; to write the record, give it a new number or epoch"
                 ),
             )),
         }

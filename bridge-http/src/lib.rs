@@ -5,6 +5,7 @@
 //! hyper parses them, and `router` lists the modules that have routes.
 
 mod access;
+mod attempts;
 mod body;
 mod bridge;
 mod bulk;
@@ -31,6 +32,7 @@ mod memory_budget;
 mod metrics;
 mod metrics_server;
 mod missed;
+mod occupancy;
 mod openapi;
 mod origin;
 mod page;
@@ -45,7 +47,9 @@ mod query;
 mod read_params;
 mod reading;
 mod replay;
+mod report;
 mod rest;
+mod retention;
 mod route;
 mod router;
 mod schema;
@@ -53,6 +57,7 @@ mod server;
 mod streams;
 mod strict_json;
 mod timestamp;
+mod upload;
 
 use std::sync::Arc;
 
@@ -65,6 +70,7 @@ pub use host::{
 pub use metrics_server::{serve_metrics, serve_while_starting};
 pub use origin::AllowedOrigin;
 pub use proxy::TrustedProxy;
+pub use report::ReportAccess;
 pub use rest::Dialect;
 pub use server::{serve, serve_in};
 

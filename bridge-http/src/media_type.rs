@@ -69,6 +69,11 @@ pub(crate) fn essence(headers: &HeaderMap) -> Option<String> {
     Some(headers.get(CONTENT_TYPE)?.to_str().ok()?.split(';').next()?.trim().to_ascii_lowercase())
 }
 
+/// Returns the character set that the request's content type names.
+pub(crate) fn charset(headers: &HeaderMap) -> Option<&str> {
+    ParsedType::parse(headers.get(CONTENT_TYPE)?.to_str().ok()?)?.charset.filter(|name| !name.is_empty())
+}
+
 struct ParsedType<'a> {
     kind: String,
     subtype: String,

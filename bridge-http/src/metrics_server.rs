@@ -85,7 +85,12 @@ async fn serve(
                 Some(tls) => tls.accept(stream, peer.ip()).await.ok()?.stream,
                 None => Box::new(stream),
             };
-            http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await.ok()
+            http1::Builder::new()
+                .keep_alive(false)
+                .title_case_headers(true)
+                .serve_connection(TokioIo::new(stream), service)
+                .await
+                .ok()
         }));
     }
 }

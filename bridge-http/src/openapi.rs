@@ -25,11 +25,17 @@ pub(crate) fn routes() -> Vec<Route> {
             any(),
         )
     };
-    vec![route("/v1/openapi.json", "getOpenApi"), route("/openapi", "getOpenApiAtStrimziPath")]
+    vec![
+        route("/v1/openapi.json", "getOpenApi"),
+        route("/openapi", "getOpenApiAtStrimziPath"),
+        route("/openapi/v3", "getOpenApiV3AtStrimziPath"),
+    ]
 }
 
 async fn serve(base_url: Option<Extension<Arc<BaseUrl>>>) -> Json<Value> {
-    Json(document(router::table(), base_url.as_ref().map_or("", |base_url| &base_url.prefix)))
+    // Strimzi's bridge takes X-Forwarded-Path for the prefix here.
+    let prefix = base_url.as_ref().map_or("", |base_url| base_url.path.as_ref().unwrap_or(&base_url.prefix));
+    Json(document(router::table(), prefix))
 }
 
 /// Describes `routes`, which a proxy may serve below `prefix`.

@@ -148,7 +148,7 @@ mod tests {
     }
 
     fn at(host: &str, scheme: Option<&str>) -> BaseUrl {
-        BaseUrl { host: Some(host.to_owned()), scheme: scheme.map(str::to_owned), prefix: String::new() }
+        BaseUrl { host: Some(host.to_owned()), scheme: scheme.map(str::to_owned), ..BaseUrl::default() }
     }
 
     #[test]

@@ -37,6 +37,15 @@ pub(crate) fn validate(path: &str) -> Result<(), Problem> {
     Ok(())
 }
 
+/// Returns the path that the router knows, if a client has written it in another way: with an encoded colon, as
+/// generated clients do, or with a slash at the end, as gateways do that append an empty path.
+pub(crate) fn normalized(path: &str) -> Option<String> {
+    let trimmed =
+        path.strip_suffix('/').filter(|path| path.starts_with("/v1/streams/") || path.starts_with("/topics/"));
+    let has_colon = path.contains("%3A") || path.contains("%3a");
+    (trimmed.is_some() || has_colon).then(|| trimmed.unwrap_or(path).replace("%3A", ":").replace("%3a", ":"))
+}
+
 /// Checks a topic name against Kafka's rules.
 ///
 /// # Errors

@@ -14,6 +14,12 @@ pub(crate) fn minimal(headers: &HeaderMap) -> bool {
     preferences(headers).any(|(name, value)| name.eq_ignore_ascii_case("return") && value == "minimal")
 }
 
+/// Whether the client of a chunked upload wants no results before the end, even if it pauses.
+pub(crate) fn results_at_end(headers: &HeaderMap) -> bool {
+    preferences(headers)
+        .any(|(name, value)| name.eq_ignore_ascii_case("results") && value.eq_ignore_ascii_case("at-end"))
+}
+
 /// Returns the duration from `Prefer: wait`.
 pub(crate) fn wait(headers: &HeaderMap) -> Option<Duration> {
     let mut found = preferences(headers).filter(|(name, _)| name.eq_ignore_ascii_case("wait"));

@@ -1,4 +1,4 @@
-//! `POST /v1/streams/{topic}/records`: writes one record. `bulk` writes many.
+//! `POST /v1/streams/{topic}/records`: writes one record. `bulk` writes many, and `report` one that comes with GET.
 
 use std::sync::Arc;
 
@@ -7,35 +7,32 @@ use axum::{
     http::{
         HeaderMap, HeaderName, HeaderValue, Method, StatusCode,
         header::{CONTENT_TYPE, LOCATION},
-        request::Parts,
     },
     response::{IntoResponse, Response},
 };
-use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::Value;
 use tidemark_client::{ClientError, IdempotentWriter, KafkaError, ProducerRecord, RecordPosition};
 use tidemark_record::dedup::{Gaps, Sequence, Verdict};
 use tokio::time::Instant;
 
 use crate::{
+    attempts::Attempts,
     body::must_have_length,
     bridge::Bridge,
     error::{Kind, Problem},
-    headers::{
-        IDEMPOTENCY_REPLAYED, PREFERENCE_APPLIED, RECORD_HEADER, RECORD_KEY, RECORD_KEY_BASE64, RECORD_POSITION,
-        RECORD_TIMESTAMP, RECORD_TOMBSTONE, single,
-    },
+    headers::{IDEMPOTENCY_REPLAYED, PREFERENCE_APPLIED, RECORD_POSITION, RECORD_TOMBSTONE, single},
     identity::{self, Identity, Name, StoredRecord},
-    input::{self, Input, ItemFormat, Syntax, set_content_type},
+    input::{self, Input, ItemFormat, Syntax, describe_request, record_from_request, set_content_type},
     json_body,
     media_type::{self, MediaType},
-    path, percent, preferences,
+    path, preferences,
     producers::Progress,
     proxy::BaseUrl,
-    query::Query,
+    retention::Expired,
     route::Route,
     schema::{any, bytes, integer, nullable, object, one_of, string, unsigned},
-    timestamp,
 };
 
 const JSON_ENVELOPE: &str = "application/vnd.tidemark.record+json";
@@ -43,13 +40,28 @@ const CBOR_ENVELOPE: &str = "application/vnd.tidemark.record+cbor";
 const CLOUD_EVENT: &str = "application/cloudevents+json";
 
 pub(crate) fn routes() -> Vec<Route> {
-    let position = object(&[
+    let (topic, key) = ("/v1/streams/{topic}/records", "/v1/streams/{topic}/keys/{key}");
+    vec![
+        describe(Route::new(Method::POST, topic, "writeRecord", produce)),
+        describe(Route::new(Method::PUT, topic, "putRecord", produce)),
+        describe(Route::new(Method::POST, key, "writeRecordWithKey", produce)),
+        describe(Route::new(Method::PUT, key, "putRecordWithKey", produce)),
+    ]
+}
+
+/// Describes the body of [`written`].
+pub(crate) fn position_schema() -> Value {
+    object(&[
         ("topic", string()),
         ("partition", unsigned()),
         ("offset", nullable(integer())),
         ("timestamp", integer()),
-    ]);
-    let route = Route::new(Method::POST, "/v1/streams/{topic}/records", "writeRecord", produce)
+        ("warning?", string()),
+    ])
+}
+
+fn describe(route: Route) -> Route {
+    let route = route
         .summary("Writes one record.")
         .header("Record-Tombstone", one_of(&["true"]), "Writes a null value.")
         .body("application/json", any())
@@ -58,30 +70,27 @@ pub(crate) fn routes() -> Vec<Route> {
         .body(CBOR_ENVELOPE, bytes())
         .body(CLOUD_EVENT, object(&[("id", string()), ("source", string())]))
         .status(200, "An earlier request has written the record.")
-        .response(200, "application/json", position.clone())
-        .response(201, "application/json", position)
+        .response(200, "application/json", position_schema())
+        .response(201, "application/json", position_schema())
         .status(204, "The record is written, and the request had `Prefer: return=minimal`.");
-    vec![identity::describe(describe_record_headers(route))]
+    identity::describe(describe_request(route))
 }
 
-/// Describes what [`record_from_request`] reads.
-pub(crate) fn describe_record_headers(route: Route) -> Route {
-    route
-        .query("partition", unsigned(), "The partition. By default, the key determines it.")
-        .header("Record-Key", string(), "The key, percent-encoded.")
-        .header("Record-Key-Base64", string(), "The key in Base64.")
-        .header("Record-Timestamp", string(), "Milliseconds since 1970, or RFC 3339.")
+#[derive(Deserialize)]
+struct Parameters {
+    topic: String,
+    key: Option<String>,
 }
 
 async fn produce(
     State(bridge): State<Bridge>,
-    Path(topic): Path<String>,
+    Path(Parameters { topic, key }): Path<Parameters>,
     request: Request,
 ) -> Result<Response, Problem> {
     path::topic(&topic)?;
     let (parts, body) = request.into_parts();
     let headers = &parts.headers;
-    let mut record = record_from_request(&parts)?;
+    let mut record = record_from_request(&parts, key.as_deref(), &bridge.config)?;
     let event = input::event_from_headers(&mut record, headers)?;
     let (identity, media_type) = (Identity::of(headers)?, MediaType::of(headers)?);
     if !headers.contains_key(RECORD_TOMBSTONE) {
@@ -91,18 +100,29 @@ async fn produce(
     let body = bridge.bodies.take(headers, body).await?;
     let mut input = decode(record, headers, media_type, &body.bytes)?;
     let event = input.event.take().or(event);
+    let (stored, expired) = store(&bridge, &topic, input, name_and_sequence(identity, event.as_ref())?).await?;
+    Ok(written(parts.extensions.get::<Arc<BaseUrl>>(), &topic, &stored, expired, preferences::minimal(headers)))
+}
+
+/// Writes a record, and checks whether its topic will keep it.
+pub(crate) async fn store(
+    bridge: &Bridge,
+    topic: &str,
+    input: Input,
+    identity: Option<(Name<'_>, Option<Sequence>)>,
+) -> Result<(StoredRecord, Option<Expired>), Problem> {
     let (bytes, started) = (input.record.value.as_ref().map_or(0, Bytes::len), Instant::now());
-    let stored = match name_and_sequence(identity, event.as_ref())? {
-        Some((name, sequence)) => Box::pin(write_once(&bridge, &topic, input, name, sequence)).await?,
+    let stored = match identity {
+        Some((name, sequence)) => Box::pin(write_once(bridge, topic, input, name, sequence)).await?,
         None => {
-            let position = bridge.producer.send(ProducerRecord { topic: topic.clone(), ..input.record }).await?;
+            let position = bridge.producer.send(ProducerRecord { topic: topic.to_owned(), ..input.record }).await?;
             StoredRecord { position, is_repeat: false }
         }
     };
     if !stored.is_repeat {
         bridge.counters.written(bytes, started.elapsed());
     }
-    Ok(written(parts.extensions.get::<Arc<BaseUrl>>(), &topic, &stored, preferences::minimal(headers)))
+    Ok((stored, Expired::of(bridge, topic, stored.position).await))
 }
 
 fn decode(
@@ -174,12 +194,21 @@ async fn write_once(
         let verdicts = writer.append(topic, partition, records, gaps).await;
         verdicts.map(|mut verdicts| verdicts.pop().unwrap_or(Verdict::Aborted)).map_err(|error| write_failed(&error))
     };
+    let attempts = Attempts { bridge, topic, count: partition_count };
+    if let [Some((partition, verdict))] = attempts.before_growth(records).await?[..] {
+        return StoredRecord::of(verdict, partition);
+    }
     let mut verdict = append(Gaps::Reject).await?;
-    if let (Verdict::Gap, Some(Sequence { epoch, number, .. })) = (verdict, sequence) {
-        // The preceding record may be in another partition.
+    if let (Verdict::Gap | Verdict::Skipped(_), Some(Sequence { epoch, number, .. })) = (verdict, sequence) {
+        // The preceding record, or this one, may be in another partition.
         let progress = Progress::load(bridge, topic, id).await?;
-        if progress.check(epoch, number)? >= Some(number) && !progress.has_reached(partition, epoch, number) {
-            return Err(identity::mismatch());
+        if progress.check(epoch, number)? >= Some(number) {
+            if let [Some((partition, verdict))] = attempts.of_numbers(&progress, records).await?[..] {
+                return StoredRecord::of(verdict, partition);
+            }
+            if !progress.has_reached(partition, epoch, number) {
+                return Err(identity::mismatch());
+            }
         }
         verdict = append(Gaps::Allow).await?;
     }
@@ -199,55 +228,14 @@ pub(crate) fn check_partition(record: &ProducerRecord, count: i32) -> Result<(),
     Err(Problem::new(Kind::UnknownPartition, detail).member("kafka_error", KafkaError::UNKNOWN_TOPIC_OR_PARTITION))
 }
 
-/// Reads `?partition` and the `Record-` headers into a record without topic and value.
-pub(crate) fn record_from_request(parts: &Parts) -> Result<ProducerRecord, Problem> {
-    let query = Query::parse(parts.uri.query(), &["partition"])?;
-    let partition = query.text("partition").map(path::partition).transpose();
-    let partition =
-        partition.map_err(|_| crate::query::invalid("partition must be a non-negative integer".to_owned()))?;
-    let mut record = ProducerRecord { partition, ..ProducerRecord::default() };
-    describe(&mut record, &parts.headers)?;
-    Ok(record)
-}
-
-/// Sets the record's key, timestamp and headers from the request.
-fn describe(record: &mut ProducerRecord, headers: &HeaderMap) -> Result<(), Problem> {
-    record.key = match (single(headers, &RECORD_KEY)?, single(headers, &RECORD_KEY_BASE64)?) {
-        (None, None) => None,
-        (Some(text), None) => Some(decoded(&RECORD_KEY, text.as_bytes())?),
-        (None, Some(text)) => {
-            let detail = "record-key-base64 is not Base64 (RFC 4648, section 4, with padding)";
-            Some(STANDARD.decode(text).map_err(|_| Problem::new(Kind::Unprocessable, detail))?.into())
-        }
-        (Some(_), Some(_)) => {
-            return Err(Problem::new(Kind::InvalidHeader, "send either record-key or record-key-base64, not both"));
-        }
-    };
-    if let Some(text) = single(headers, &RECORD_TIMESTAMP)? {
-        let wrong = |cause| Problem::new(Kind::InvalidHeader, format!("record-timestamp: {cause}"));
-        record.timestamp_ms = Some(timestamp::for_record(text).map_err(wrong)?);
-    }
-    let own = headers.keys().filter_map(|name| Some((name, name.as_str().strip_prefix(RECORD_HEADER)?)));
-    for (http_name, name) in own {
-        let name = decoded(http_name, name.as_bytes())?;
-        let name = String::from_utf8(name.into())
-            .map_err(|_| Problem::new(Kind::Unprocessable, "a record header's name must be UTF-8"))?;
-        for value in headers.get_all(http_name) {
-            record.headers.push(tidemark_client::Header::new(name.clone(), decoded(http_name, value.as_bytes())?));
-        }
-    }
-    Ok(())
-}
-
-fn decoded(name: &HeaderName, text: &[u8]) -> Result<Bytes, Problem> {
-    let detail =
-        || format!("{name} is percent-encoded: a percent sign must be followed by two hex digits (%25 is one)");
-    let decoded = percent::decode(text).ok_or_else(|| Problem::new(Kind::Unprocessable, detail()))?;
-    Ok(Bytes::from(decoded.into_owned()))
-}
-
 /// The response for a record that is stored.
-fn written(base_url: Option<&Arc<BaseUrl>>, topic: &str, stored: &StoredRecord, minimal: bool) -> Response {
+pub(crate) fn written(
+    base_url: Option<&Arc<BaseUrl>>,
+    topic: &str,
+    stored: &StoredRecord,
+    expired: Option<Expired>,
+    minimal: bool,
+) -> Response {
     let mut headers = HeaderMap::new();
     let RecordPosition { partition, offset, timestamp_ms } = stored.position;
     if stored.is_repeat {
@@ -259,13 +247,19 @@ fn written(base_url: Option<&Arc<BaseUrl>>, topic: &str, stored: &StoredRecord, 
         insert(&mut headers, RECORD_POSITION, format!("{partition}:{offset}"));
         insert(&mut headers, LOCATION, location);
     }
+    if let Some(expired) = expired {
+        expired.add_header(&mut headers);
+    }
     if minimal {
         headers.insert(PREFERENCE_APPLIED, HeaderValue::from_static("return=minimal"));
         return (StatusCode::NO_CONTENT, headers).into_response();
     }
     // A topic's name needs no escaping.
-    let offset = serde_json::Value::from(offset);
-    let body = format!(r#"{{"topic":"{topic}","partition":{partition},"offset":{offset},"timestamp":{timestamp_ms}}}"#);
+    let offset = Value::from(offset);
+    let warning = expired.map(|expired| format!(r#","warning":"{expired}""#)).unwrap_or_default();
+    let body = format!(
+        r#"{{"topic":"{topic}","partition":{partition},"offset":{offset},"timestamp":{timestamp_ms}{warning}}}"#
+    );
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     (if stored.is_repeat { StatusCode::OK } else { StatusCode::CREATED }, headers, body).into_response()
 }
@@ -286,7 +280,7 @@ mod tests {
             headers.append(HeaderName::try_from(*name).unwrap(), HeaderValue::from_str(value).unwrap());
         }
         let mut record = ProducerRecord::new("t");
-        match describe(&mut record, &headers) {
+        match input::read_headers(&mut record, &headers) {
             Ok(()) => Ok(decode(record, &headers, MediaType::Other, &Bytes::new()).unwrap().record),
             Err(problem) => Err(problem.into_response().status().as_u16()),
         }
@@ -346,11 +340,11 @@ mod tests {
     fn the_response_says_where_the_record_is() {
         let position = RecordPosition { partition: 2, offset: Some(7), timestamp_ms: 9 };
         let position = StoredRecord { position, is_repeat: false };
-        let full = written(None, "t", &position, false);
+        let full = written(None, "t", &position, None, false);
         assert_eq!(full.status(), 201);
         assert_eq!(full.headers()["record-position"], "2:7");
         assert_eq!(full.headers()["location"], "/v1/streams/t/partitions/2/records?offset=7&limit=1");
-        let minimal = written(None, "t", &position, true);
+        let minimal = written(None, "t", &position, None, true);
         assert_eq!((minimal.status().as_u16(), &minimal.headers()["record-position"]), (204, &"2:7".parse().unwrap()));
         assert_eq!(minimal.headers()["preference-applied"], "return=minimal");
     }

@@ -43,7 +43,9 @@ async fn get(
     let progress = Progress::load(&bridge, &topic, Name::Producer(&name).id(&bridge, &topic)).await?;
     let unknown = || format!("producer {name:?} has written nothing to topic {topic} in the last 24 hours");
     let last = progress.last().ok_or_else(|| Problem::new(Kind::UnknownProducer, unknown()))?;
-    Ok(Json(json!({"producer": name, "epoch": last.epoch, "seq": last.number, "resume_seq": last.resume_at})))
+    // Invalid records after the last one may have been corrected since, so a client must not leave them out.
+    let resume_seq = last.resume_at.min(last.number.saturating_add(1));
+    Ok(Json(json!({"producer": name, "epoch": last.epoch, "seq": last.number, "resume_seq": resume_seq})))
 }
 
 /// A producer's last record in each partition.
@@ -76,9 +78,10 @@ impl Progress {
     /// # Errors
     /// The epoch is stale, or numbers are missing before this one.
     pub(crate) fn check(&self, epoch: i64, number: i64) -> Result<Option<i64>, Problem> {
+        let follows_invalid = self.0.iter().flatten().any(|last| last.epoch == epoch && number <= last.resume_at);
         match self.last().filter(|last| last.epoch >= epoch) {
             Some(last) if last.epoch > epoch => Err(stale_epoch(last.epoch)),
-            Some(last) if number - 1 > last.number => {
+            Some(last) if number - 1 > last.number && !follows_invalid => {
                 let expected = last.number + 1;
                 Err(Problem::new(Kind::OutOfSequence, format!("the next sequence number is {expected}, not {number}"))
                     .member("expected_seq", expected)

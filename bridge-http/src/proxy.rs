@@ -15,6 +15,7 @@ const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 const X_FORWARDED_PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
+const X_FORWARDED_PATH: HeaderName = HeaderName::from_static("x-forwarded-path");
 
 /// Addresses of proxies: one, or a network such as `10.0.0.0/8`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,6 +57,8 @@ pub(crate) struct BaseUrl {
     pub(crate) scheme: Option<String>,
     /// The prefix of the bridge's paths: empty, or a path without a trailing slash.
     pub(crate) prefix: String,
+    /// The path that the client asked for, if a proxy reported one that is not the prefix and the bridge's own path.
+    pub(crate) path: Option<String>,
 }
 
 impl BaseUrl {
@@ -78,6 +81,15 @@ impl BaseUrl {
             host: extended(&X_FORWARDED_HOST).or_else(|| forwarded("host")).or_else(own_host),
             scheme: extended(&X_FORWARDED_PROTO).or_else(|| forwarded("proto")),
             prefix: extended(&X_FORWARDED_PREFIX).and_then(|prefix| path(&prefix)).unwrap_or_default(),
+            path: extended(&X_FORWARDED_PATH).and_then(|whole| path(whole.split('?').next()?)),
+        }
+    }
+
+    /// Takes the prefix from the client's path, if that ends with the path that the bridge has received.
+    pub(crate) fn derive_prefix(&mut self, received: &str) {
+        if let Some(prefix) = self.path.as_ref().and_then(|path| path.strip_suffix(received.trim_end_matches('/'))) {
+            self.prefix = prefix.to_owned();
+            self.path = None;
         }
     }
 }

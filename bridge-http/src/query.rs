@@ -17,13 +17,19 @@ impl Query {
     /// # Errors
     /// A name is unknown or repeated, or the query cannot be decoded.
     pub(crate) fn parse(query: Option<&str>, known: &[&str]) -> Result<Self, Problem> {
+        Self::parse_or_advise(query, known, None)
+    }
+
+    /// Like [`Self::parse`], with advice for the sender of an unknown name.
+    pub(crate) fn parse_or_advise(query: Option<&str>, known: &[&str], advice: Option<&str>) -> Result<Self, Problem> {
         let mut parameters: Vec<(String, String)> = Vec::new();
         for part in query.unwrap_or_default().split('&').filter(|part| !part.is_empty()) {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
             let (name, value) = (decode(name)?, decode(value)?);
             if !known.contains(&name.as_str()) {
                 let list = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-                return Err(invalid(format!("parameter {name:?} is not known here; known: {list}")));
+                let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
+                return Err(invalid(format!("parameter {name:?} is not known here; known: {list}{advice}")));
             }
             if parameters.iter().any(|(other, _)| *other == name) {
                 return Err(invalid(format!("parameter {name:?} occurs more than once")));

@@ -66,9 +66,14 @@ impl Route {
     }
 
     /// Gives the route another error format than problem details.
-    pub(crate) fn errors(mut self, media_type: &str, schema: Value, render_problem: ProblemRenderer) -> Self {
+    pub(crate) fn errors(self, media_type: &str, schema: Value, render_problem: ProblemRenderer) -> Self {
+        Self { render_problem, ..self.error_body(media_type, schema) }
+    }
+
+    /// Describes a further media type that a response with an error status can have.
+    pub(crate) fn error_body(mut self, media_type: &str, schema: Value) -> Self {
         self.operation["responses"]["default"]["content"][media_type]["schema"] = schema;
-        Self { render_problem, ..self }
+        self
     }
 
     /// Sets the sentence that says what the route does.

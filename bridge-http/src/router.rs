@@ -3,7 +3,7 @@
 use axum::{
     Router,
     extract::{Request, State},
-    http::Method,
+    http::{Method, Uri},
     routing::{MethodFilter, on},
 };
 
@@ -23,6 +23,7 @@ pub(crate) fn table() -> Vec<Route> {
         crate::replay::routes(),
         crate::produce::routes(),
         crate::bulk::routes(),
+        crate::report::routes(),
         crate::producers::routes(),
         crate::group_offsets::routes(),
         crate::durable::routes(),
@@ -50,13 +51,20 @@ pub(crate) fn router(bridge: Bridge) -> Router {
     router.fallback(unknown_path).method_not_allowed_fallback(method_not_allowed).with_state(bridge)
 }
 
-async fn unknown_path() -> Problem {
-    Problem::new(Kind::UnknownPath, "/v1/openapi.json lists all paths")
+/// Completes a problem that no route renders. Outside `/v1/`, it gets the members that Kafka REST clients read.
+pub(crate) fn before_handler(problem: Problem, uri: &Uri) -> Problem {
+    if uri.path().starts_with("/v1/") {
+        return problem;
+    }
+    let (status, message) = (problem.status(), problem.to_json()["detail"].take());
+    problem.member("error_code", status).member("message", message)
 }
 
-async fn method_not_allowed(method: Method) -> Problem {
-    Problem::new(
-        Kind::MethodNotAllowed,
-        format!("this path does not support {method}; the Allow header lists its methods"),
-    )
+async fn unknown_path(uri: Uri) -> Problem {
+    before_handler(Problem::new(Kind::UnknownPath, "/v1/openapi.json lists all paths"), &uri)
+}
+
+async fn method_not_allowed(method: Method, uri: Uri) -> Problem {
+    let detail = format!("this path does not support {method}; the Allow header lists its methods");
+    before_handler(Problem::new(Kind::MethodNotAllowed, detail), &uri)
 }

@@ -25,6 +25,7 @@ use crate::{
     guard::{Exchange, GuardedStream, ResponseBody},
     keep_alive,
     metrics::{GaugeGuard, add},
+    occupancy::Occupancy,
     origin::RequestOrigin,
     path,
     proxy::BaseUrl,
@@ -69,7 +70,7 @@ pub async fn serve_in(
     let (stop, stopping) = watch::channel(false);
     let bridge = Bridge::new(client, config, host, metrics_page, stopping);
     let routes = router::router(bridge.clone());
-    let mut connections = JoinSet::new();
+    let (mut connections, mut occupancy) = (JoinSet::new(), Occupancy::default());
     let mut shutdown = std::pin::pin!(shutdown);
     let mut session_expiry = std::pin::pin!(bridge.sessions.expire());
     loop {
@@ -78,7 +79,7 @@ pub async fn serve_in(
             // The other node has counted the client's connection against its own limit.
             Some(AcceptedConnection { stream, address, identity }) = accept_peer(&bridge) => {
                 let source = Source { address, identity, logins: None, is_encrypted: false, is_peer: true };
-                connections.spawn(connection(bridge.clone(), routes.clone(), stream, source));
+                connections.spawn(connection(bridge.clone(), routes.clone(), stream, source, Arc::default()));
                 continue;
             }
             () = &mut session_expiry => continue,
@@ -86,9 +87,14 @@ pub async fn serve_in(
             () = &mut shutdown => break,
         };
         match accepted {
-            Ok((stream, _)) if connections.len() >= bridge.config.connections_max => refuse(&bridge, stream),
             Ok((stream, peer)) => {
-                connections.spawn(client_connection(bridge.clone(), routes.clone(), stream, peer.ip().to_canonical()));
+                while connections.try_join_next().is_some() {}
+                let Some(exchange) = occupancy.admit(connections.len(), bridge.config.connections_max) else {
+                    refuse(&bridge, stream);
+                    continue;
+                };
+                let address = peer.ip().to_canonical();
+                connections.spawn(client_connection(bridge.clone(), routes.clone(), stream, address, exchange));
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept an HTTP connection; retrying");
@@ -116,8 +122,8 @@ async fn accept_peer(bridge: &Bridge) -> Option<AcceptedConnection> {
 /// Sends a 503 to a connection above the limit, if that is possible without blocking.
 fn refuse(bridge: &Bridge, stream: TcpStream) {
     add(&bridge.counters.connections_refused, 1);
-    const RESPONSE: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 1\r\nconnection: close\r\n\
-        content-type: application/problem+json\r\n\r\n\
+    const RESPONSE: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\
+        Content-Type: application/problem+json\r\n\r\n\
         {\"type\":\"/problems/overloaded\",\"title\":\"the bridge is overloaded\",\"status\":503,\
         \"detail\":\"too many connections; tidemark.http.connections.max sets the limit\",\"retryable\":true,\"kafka_error\":null}";
     // A response over TLS would need a handshake.
@@ -128,7 +134,13 @@ fn refuse(bridge: &Bridge, stream: TcpStream) {
 }
 
 /// Performs the TLS handshake if the bridge serves HTTPS, and then serves the connection.
-async fn client_connection(bridge: Bridge, routes: Router, stream: TcpStream, address: IpAddr) {
+async fn client_connection(
+    bridge: Bridge,
+    routes: Router,
+    stream: TcpStream,
+    address: IpAddr,
+    exchange: Arc<Exchange>,
+) {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "a connection closed before it was set up");
         return;
@@ -142,18 +154,25 @@ async fn client_connection(bridge: Bridge, routes: Router, stream: TcpStream, ad
         },
     };
     let source = Source { address, identity, logins, is_encrypted: bridge.host.tls.is_some(), is_peer: false };
-    connection(bridge, routes, stream, source).await;
+    connection(bridge, routes, stream, source, exchange).await;
 }
 
 /// Serves one connection to its end.
-async fn connection(bridge: Bridge, routes: Router, stream: Box<dyn ByteStream>, source: Source) {
+async fn connection(
+    bridge: Bridge,
+    routes: Router,
+    stream: Box<dyn ByteStream>,
+    source: Source,
+    exchange: Arc<Exchange>,
+) {
     let _open = GaugeGuard::new(&bridge.counters.connections);
     let source = Arc::new(source);
-    let exchange = Arc::new(Exchange::default());
     let guarded = GuardedStream::new(stream, Arc::clone(&exchange), &bridge.config);
     let service = service_fn(|request| response(&bridge, &routes, &exchange, &source, request));
     let mut serving = std::pin::pin!(
         http1::Builder::new()
+            // Arduino's HTTP client knows only Content-Length and Transfer-Encoding, not their lower case.
+            .title_case_headers(true)
             .max_headers(bridge.config.headers_max)
             .max_buf_size(HTTP_BUFFER_BYTES.max(bridge.config.head_bytes_max + 2 * CURSOR_BYTES_MAX))
             .serve_connection(TokioIo::new(guarded), service)
@@ -200,18 +219,23 @@ async fn route(
     mut request: Request<Incoming>,
 ) -> Response<Body> {
     let mut base_url = BaseUrl::of(request.headers(), source.address, &bridge.config.trusted_proxies);
+    base_url.derive_prefix(request.uri().path());
     if source.is_encrypted {
         base_url.scheme.get_or_insert_with(|| "https".to_owned());
     }
     let origin = match RequestOrigin::validate(request.headers(), &base_url, &bridge.config.allowed_origins) {
         Ok(origin) => origin,
-        Err(problem) => return problem.into_response(),
+        Err(problem) => return router::before_handler(problem, request.uri()).into_response(),
     };
     let mut response = if let Some(response) = origin.preflight(request.method(), request.headers()) {
         response
     } else if let Err(problem) = path::validate(request.uri().path()) {
-        problem.into_response()
+        router::before_handler(problem, request.uri()).into_response()
     } else {
+        if let Some(path) = path::normalized(request.uri().path()) {
+            let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
+            *request.uri_mut() = (path + &query).parse().unwrap_or_default();
+        }
         request.extensions_mut().insert(Arc::clone(exchange));
         request.extensions_mut().insert(Arc::new(base_url));
         request.extensions_mut().insert(Arc::clone(source));

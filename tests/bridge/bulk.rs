@@ -12,8 +12,8 @@ use tidemark_client::{Compression, admin::NewTopic};
 
 use crate::{broker, client, with_topic};
 
-const TARGET: &str = "POST /v1/streams/t/records:bulk";
-const NDJSON: (&str, &str) = ("Content-Type", "application/x-ndjson");
+pub(crate) const TARGET: &str = "POST /v1/streams/t/records:bulk";
+pub(crate) const NDJSON: (&str, &str) = ("Content-Type", "application/x-ndjson");
 
 pub(crate) fn upload(broker: &Broker, headers: &[(&str, &str)], body: impl AsRef<[u8]>) -> Lines {
     Upload::begin(broker.http().unwrap(), TARGET, headers, body.as_ref().len()).unwrap().finish(body.as_ref()).unwrap()
@@ -24,7 +24,7 @@ pub(crate) fn statuses(response: &Lines) -> Vec<u64> {
     response.lines.iter().map(|line| line["status"].as_u64().unwrap()).collect()
 }
 
-fn values(broker: &Broker) -> Vec<String> {
+pub(crate) fn values(broker: &Broker) -> Vec<String> {
     let records = consume(broker.kafka(), "t", 1);
     records.iter().map(|record| record.payload_view::<str>().unwrap().unwrap().to_owned()).collect()
 }
@@ -74,8 +74,7 @@ async fn an_interrupted_upload_resumes_and_a_new_file_needs_a_new_epoch() {
     let file = "10\n11\n12\n";
     let mut cut = Upload::begin(broker.http().unwrap(), TARGET, &epoch("1"), file.len()).unwrap();
     cut.send(b"10\n1");
-    cut.await_response().unwrap();
-    drop(cut);
+    assert_eq!(cut.cut_short().unwrap().status, 400);
     assert_eq!(http.get("/v1/streams/t/producers/gw7").json()["resume_seq"], 1);
     assert_eq!(statuses(&upload(&broker, &epoch("1"), file)), [200, 201, 201]);
     let from = |number| [&epoch("1")[..], &[("Producer-Seq", number)]].concat();
@@ -83,7 +82,10 @@ async fn an_interrupted_upload_resumes_and_a_new_file_needs_a_new_epoch() {
     assert_eq!(upload(&broker, &from("9"), "19\n").status, 409);
     assert_eq!(upload(&broker, &epoch("1"), "20\n21\n22\n23\n24\n").status, 422);
     let aborted = upload(&broker, &epoch("1"), "10\n21\n22\n23\n24\n");
-    assert!(!aborted.complete && aborted.lines[1]["aborted"] == true && aborted.lines[1]["line"] == 2, "{aborted:?}");
+    assert!(
+        aborted.status == 422 && aborted.lines[1]["aborted"] == true && aborted.lines[1]["line"] == 2,
+        "{aborted:?}"
+    );
     assert_eq!(statuses(&upload(&broker, &epoch("2"), "20\n")), [201]);
     assert_eq!(upload(&broker, &epoch("1"), file).status, 403);
     for status in [201, 200] {
@@ -101,14 +103,14 @@ fn compressed_bodies_are_streamed_and_must_be_complete() {
         // Two concatenated members or frames, which meet inside a line.
         let body = [&file[..5000], &file[5000..]].map(|part| codec.compress(part.as_bytes(), None).unwrap()).concat();
         assert_eq!(statuses(&upload(&broker, &headers, &body)), [201; 1500]);
-        assert!(!upload(&broker, &headers, &body[..body.len() - 3]).complete);
+        assert_eq!(upload(&broker, &headers, &body[..body.len() - 3]).status, 400);
         assert_eq!(upload(&broker, &headers, "this is not compressed\n").status, 400);
         assert_eq!(upload(&broker, &[NDJSON], &body).status, 400);
     }
     assert!(values(&broker).iter().eq(file.lines().chain(file.lines())));
     let bomb = Compression::Zstd.compress(&vec![b'1'; 40 << 20], None).unwrap();
     let response = upload(&broker, &[NDJSON, ("Content-Encoding", "zstd")], bomb);
-    assert!(!response.complete && response.lines[1]["status"] == 413, "{response:?}");
+    assert!(response.status == 413 && response.lines[1]["status"] == 413, "{response:?}");
 }
 
 #[test]
@@ -120,5 +122,5 @@ fn the_body_timeout_limits_pauses_and_not_the_upload() {
         std::thread::sleep(Duration::from_millis(100));
     }
     let response = slow.finish(b"").unwrap();
-    assert_eq!((response.lines.len(), &response.lines[30]["status"], response.complete), (31, &json!(408), false));
+    assert_eq!((response.lines.len(), &response.lines[30]["status"], response.status), (31, &json!(408), 408));
 }

@@ -57,7 +57,7 @@ fn a_reader_that_may_be_gone_is_not_waited_for_long() {
     assert_eq!(Http::open(&broker).post("t", &[], b"x").status, 201);
     let get = "GET /v1/streams/t/partitions/0/records?offset=1&max_wait=60000 HTTP/1.1\r\nHost: x\r\n\r\n";
     let response = send_and_close(&broker, get);
-    assert!(response.starts_with("HTTP/1.1 204 ") && response.contains("next-offset: 1\r\n"), "{response:?}");
+    assert!(response.starts_with("HTTP/1.1 204 ") && response.contains("Next-Offset: 1\r\n"), "{response:?}");
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_kept_connection_says_how_long_it_stays() {
     stream.write_all(b"GET /healthy HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     let mut all = String::new();
     stream.read_to_string(&mut all).unwrap();
-    assert!(all.contains("keep-alive: timeout=1\r\n"), "{all:?}");
+    assert!(all.contains("Keep-Alive: timeout=1\r\n"), "{all:?}");
 }
 
 #[test]

@@ -29,7 +29,7 @@ impl Events {
         write!(stream, "GET {path} HTTP/1.0\r\nAccept: text/event-stream\r\n{headers}\r\n").unwrap();
         let mut events = Self { stream: BufReader::new(stream), first_id: None };
         let head = events.block();
-        assert!(head[0].contains(" 200 ") && head.contains(&"content-type: text/event-stream".to_owned()), "{head:?}");
+        assert!(head[0].contains(" 200 ") && head.contains(&"Content-Type: text/event-stream".to_owned()), "{head:?}");
         let opening = events.block();
         assert_eq!(opening[0], "retry: 1000");
         events.first_id = opening.get(1).map(|line| line.strip_prefix("id: ").unwrap().to_owned());

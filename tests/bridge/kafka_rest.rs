@@ -2,6 +2,7 @@
 
 mod confluent;
 mod consumers;
+mod strimzi;
 mod topics;
 mod v3;
 

@@ -10,13 +10,17 @@
 
 mod bulk;
 mod clients;
+mod clocks;
+mod connections;
 mod durable_streams;
 mod events;
 mod formats;
+mod gateways;
 mod kafka_rest;
 mod large_reads;
 mod metrics;
 mod missed;
+mod numbering;
 mod origins;
 mod preconditions;
 mod produce;
@@ -25,8 +29,11 @@ mod replay;
 mod retries;
 mod survive;
 mod topic_replay;
+mod upload_status;
 
-use harness::{Broker, http::Http};
+use std::{net::SocketAddr, process::Command};
+
+use harness::{Broker, Process, http::Http, wait::TIMEOUT};
 use tidemark_client::{Client, ClientConfig, Cursor, admin::NewTopic};
 
 /// The binary under test, with HTTP.
@@ -47,6 +54,30 @@ async fn with_topic(partitions: i32) -> (Broker, Http) {
     created.unwrap().into_iter().for_each(|(_, created)| _ = created.unwrap());
     let http = Http::open(&broker);
     (broker, http)
+}
+
+/// Starts `tidemark bridge` in front of a broker.
+fn standalone(broker: &Broker) -> (Process, SocketAddr) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
+    command.args(["bridge", "--http", "127.0.0.1:0", "--json", "--bootstrap", &broker.kafka().to_string()]);
+    let process = Process::start(command);
+    let banner: serde_json::Value = process.await_line(TIMEOUT, |line| serde_json::from_str(line).ok()).unwrap();
+    (process, banner["http"].as_str().unwrap().parse().unwrap())
+}
+
+/// Runs a command of the program against a broker.
+fn run(broker: &Broker, line: &str) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
+    let output = command.args(line.split(' ')).args(["--bootstrap", &broker.kafka().to_string()]).output().unwrap();
+    assert!(output.status.success(), "{line}: {output:?}");
+}
+
+/// Returns the number of records that were written to the topic `t`.
+fn stored(broker: &Broker) -> u64 {
+    let mut http = Http::open(broker);
+    let partitions = http.get("/v1/streams/t").json()["partitions"].as_array().map_or(0, Vec::len);
+    let end = |partition| http.get(&format!("/v1/streams/t/partitions/{partition}")).json()["latest"].as_u64();
+    (0..partitions).filter_map(end).sum()
 }
 
 /// Returns the last offsets that a cursor names.

@@ -11,7 +11,7 @@ type Case = (&'static str, &'static [(&'static str, &'static str)], usize, u16, 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_kafka_client_reads_what_was_posted() {
-    let broker = broker().start();
+    let broker = broker().set("log.retention.ms", "-1").start();
     let mut http = Http::open(&broker);
     let bytes: Vec<u8> = (0..=255).collect();
     let headers = [

@@ -66,7 +66,7 @@ fn every_format_preserves_all_bytes() {
         assert_eq!((raw.status, raw.body.as_slice()), (200, *value));
         assert_eq!(raw.header("next-offset"), Some((at + 1).to_string().as_str()));
         // Posting a raw response writes the same record again.
-        let own = raw.headers.iter().filter(|(name, _)| name.starts_with("record-") && name != "record-position");
+        let own = raw.headers.iter().filter(|(name, _)| name.starts_with("Record-") && name != "Record-Position");
         let own: Vec<_> = own.map(|(name, value)| (name.as_str(), value.as_str())).collect();
         assert_eq!(http.post("copy", &own, &raw.body).status, 201);
     }

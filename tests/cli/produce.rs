@@ -134,3 +134,14 @@ fn times_in_another_unit_are_refused_and_old_ones_are_warned_of() {
     assert!(old.err.contains("keeps records for 7 days") && old.err.contains("retention.ms=-1"), "{old:?}");
     assert_eq!(tidemark(&broker, &["produce", "t", "x", "--timestamp", "-6d"]).err, "");
 }
+
+#[test]
+fn a_closed_stdout_does_not_hide_lines_that_were_not_written() {
+    let broker = broker().start();
+    for (arguments, code) in [(["--partition", "7"], 1), (["--key-separator", ":"], 1), (["--partition", "0"], 0)] {
+        let (_, closed) = std::io::pipe().unwrap();
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_tidemark"));
+        command.args(["produce", "t", "x", "--bootstrap", &broker.kafka().to_string()]).args(arguments);
+        assert_eq!(command.stdout(closed).output().unwrap().status.code(), Some(code), "{arguments:?}");
+    }
+}

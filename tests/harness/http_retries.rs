@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     io::{self, BufRead, BufReader, Read, Write},
-    net::{SocketAddr, TcpStream},
+    net::{Shutdown, SocketAddr, TcpStream},
     sync::{
         Mutex,
         atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
@@ -19,21 +19,26 @@ use rdkafka::{
 };
 use serde_json::Value;
 
-use crate::{eventually, wait::TIMEOUT};
+use crate::{eventually, http::Http, wait::TIMEOUT};
 
 /// The number of partitions that the topic `t` must have for [`write_through_failure`].
 pub const PARTITIONS: i32 = 3;
 const UPLOAD_LINES: usize = 6000;
 
-/// A request whose body is sent in parts. Unlike [`Http`](crate::http::Http), it returns connection failures.
+/// A request whose body is sent in parts. Unlike [`Http`], it returns connection failures.
 #[derive(Debug)]
-pub struct Upload(TcpStream);
+pub struct Upload {
+    stream: TcpStream,
+    is_chunked: bool,
+}
 
 /// A response that consists of lines of JSON.
 #[derive(Debug)]
 pub struct Lines {
     /// The status code.
     pub status: u16,
+    /// The status line and the headers, in lower case.
+    pub head: String,
     /// The complete lines.
     pub lines: Vec<Value>,
     /// Whether the response ended properly.
@@ -43,41 +48,72 @@ pub struct Lines {
 impl Upload {
     /// Sends the head of a request. `target` is the method and the path.
     pub fn begin(address: SocketAddr, target: &str, headers: &[(&str, &str)], length: usize) -> io::Result<Self> {
+        Self::begin_with(address, target, headers, Some(length))
+    }
+
+    /// Like [`Self::begin`]. Without a length, each part of the body is a chunk.
+    pub fn begin_with(
+        address: SocketAddr,
+        target: &str,
+        headers: &[(&str, &str)],
+        length: Option<usize>,
+    ) -> io::Result<Self> {
         let mut stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
         stream.set_write_timeout(Some(TIMEOUT))?;
         let headers: String = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-        let head = format!(
-            "{target} HTTP/1.1\r\nHost: test\r\nConnection: close\r\nContent-Length: {length}\r\n{headers}\r\n"
-        );
+        let framing =
+            length.map_or("Transfer-Encoding: chunked".to_owned(), |length| format!("Content-Length: {length}"));
+        let head = format!("{target} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n{framing}\r\n{headers}\r\n");
         stream.write_all(head.as_bytes())?;
-        Ok(Self(stream))
+        Ok(Self { stream, is_chunked: length.is_none() })
     }
 
     /// Sends a part of the body. A failure shows in [`Self::finish`].
     pub fn send(&mut self, part: &[u8]) {
-        let _ = self.0.write_all(part);
+        let _ = match self.is_chunked {
+            true => self.stream.write_all(&[format!("{:x}\r\n", part.len()).as_bytes(), part, b"\r\n"].concat()),
+            false => self.stream.write_all(part),
+        };
     }
 
-    /// Waits until the response begins.
-    pub fn await_response(&self) -> io::Result<()> {
-        self.0.peek(&mut [0]).map(drop)
+    /// Waits until the response begins, and returns its status. The response stays unread.
+    pub fn await_response(&self) -> io::Result<u16> {
+        let mut start = [0; "HTTP/1.1 200".len()];
+        self.stream.peek(&mut start)?;
+        String::from_utf8_lossy(&start[9..]).parse().map_err(io::Error::other)
+    }
+
+    /// Closes the sending side before the body is complete, and reads the response.
+    pub fn cut_short(self) -> io::Result<Lines> {
+        self.stream.shutdown(Shutdown::Write)?;
+        self.receive()
     }
 
     /// Sends the last part of the body, and only then reads the response.
     pub fn finish(mut self, part: &[u8]) -> io::Result<Lines> {
         self.send(part);
-        let (mut reader, mut head, mut body) = (BufReader::new(self.0), String::new(), Vec::new());
+        if !part.is_empty() {
+            self.send(b"");
+        }
+        self.receive()
+    }
+
+    fn receive(self) -> io::Result<Lines> {
+        let (mut reader, mut head, mut body) = (BufReader::new(self.stream), String::new(), Vec::new());
         while reader.read_line(&mut head)? > 2 {}
         let status =
             head.split(' ').nth(1).and_then(|status| status.parse().ok()).ok_or(io::ErrorKind::UnexpectedEof)?;
+        head.make_ascii_lowercase();
+        let has_length =
+            |length| !head.contains("content-length") || head.contains(&format!("content-length: {length}\r"));
         let complete = match head.contains("transfer-encoding: chunked") {
             true => read_chunks(&mut reader, &mut body).is_ok(),
-            false => reader.read_to_end(&mut body).is_ok(),
+            false => reader.read_to_end(&mut body).is_ok_and(has_length),
         };
         let lines = body.split(|byte| *byte == b'\n').map_while(|line| serde_json::from_slice(line).ok()).collect();
-        Ok(Lines { status, lines, complete })
+        Ok(Lines { status, head, lines, complete })
     }
 }
 
@@ -204,7 +240,8 @@ impl Clients {
         let begin = || Upload::begin(self.bridge(client), "POST /v1/streams/t/records:bulk", &headers, file.len());
         let (mut first, (start, rest)) = (begin().unwrap(), file.split_at(file.len() * 3 / 4));
         first.send(start);
-        first.await_response().unwrap();
+        let (mut http, progress) = (Http::connect(self.bridge(client)), format!("/v1/streams/t/producers/{name}"));
+        eventually("the upload has written records", TIMEOUT, || (http.get(&progress).status == 200).then_some(()));
         self.started.fetch_add(1, SeqCst);
         eventually("the failure is over", TIMEOUT, || self.recovered.load(SeqCst).then_some(()));
         let earlier = first.finish(rest).map_or(Vec::new(), |response| response.lines);

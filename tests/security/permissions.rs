@@ -4,7 +4,11 @@ use std::collections::BTreeSet;
 
 use harness::{Broker, BrokerOptions, Connection};
 use tidemark_client::wire::{
-    append::*, broker::DescribeBrokerRequest, copy_history::DescribeCopyHistoryRequest, mirror::*,
+    append::*,
+    broker::DescribeBrokerRequest,
+    copy_history::DescribeCopyHistoryRequest,
+    mirror::*,
+    retries::{CompareStampsRequest, DescribeRetentionRequest, SkipSequenceRequest},
 };
 use uuid::Uuid;
 
@@ -49,6 +53,9 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
         case::<ConditionalAppendRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
         case::<IdempotentAppendRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
         case::<DescribeSequenceRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
+        case::<CompareStampsRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
+        case::<SkipSequenceRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
+        case::<DescribeRetentionRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
         case::<DescribeReadinessRequest>(|_, _| {}),
         case::<DescribeBrokerRequest>(|request, _| request.broker_id = 1).needs(DESCRIBE, CLUSTER),
     ]

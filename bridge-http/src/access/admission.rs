@@ -6,8 +6,8 @@ use axum::{
     body::{Body, HttpBody},
     extract::Request,
     http::{
-        HeaderValue, Method, StatusCode,
-        header::{AUTHORIZATION, RETRY_AFTER},
+        Extensions, HeaderValue, Method, StatusCode,
+        header::{AUTHORIZATION, CONTENT_LENGTH, RETRY_AFTER},
         request::Parts,
     },
     response::Response,
@@ -47,7 +47,8 @@ pub(crate) async fn admit(
     let may_log_in = !head.headers.contains_key(AUTHORIZATION)
         && &*session.principal == ANONYMOUS
         && bridge.host.logins.as_ref().is_some_and(|logins| logins.checks_credentials());
-    // Clients such as wget send their password only after a challenge. A stale epoch is the only other cause of a 403.
+    head.extensions.insert(Denials { may_log_in });
+    // A stale epoch is the only other cause of a 403.
     let finish = |response: Response| match response.status() {
         StatusCode::FORBIDDEN if may_log_in && !response.headers().contains_key(PRODUCER_EPOCH) => Err(unauthorized()),
         _ => Ok(end_at_expiry(response, expires_ms)),
@@ -67,9 +68,14 @@ fn check_quota(session: &Bridge, traffic: Traffic) -> Result<(), Problem> {
     let Some(wait) = session.client.throttled_for(traffic).filter(|wait| *wait > THROTTLE_WAIT_MAX) else {
         return Ok(());
     };
+    Err(throttled(session, wait))
+}
+
+/// The problem for a caller that must wait for its quota.
+pub(crate) fn throttled(session: &Bridge, wait: Duration) -> Problem {
     let seconds = wait.as_secs() + 1;
     let detail = format!("{} has exceeded a quota; retry in {seconds} s", session.principal);
-    Err(Problem::new(Kind::Throttled, detail).header(RETRY_AFTER, HeaderValue::from(seconds)))
+    Problem::new(Kind::Throttled, detail).header(RETRY_AFTER, HeaderValue::from(seconds))
 }
 
 /// Returns the session of the caller, and the time at which its credential expires.
@@ -94,8 +100,9 @@ async fn authenticate(bridge: &Bridge, head: &Parts) -> Result<(Bridge, Option<i
 
 /// Returns the quota that a route uses. A caller that has written too much can still read and commit.
 fn traffic(method: &Method, path: &str) -> Traffic {
-    let has_records = path.contains("/records") || path.starts_with("/v1/ds/");
+    let has_records = path.contains("/records") || path.starts_with("/v1/ds/") || path.contains("/keys/");
     match *method {
+        Method::GET if path.contains("/report/") => Traffic::Produce,
         Method::GET if has_records => Traffic::Fetch,
         Method::POST if path.ends_with("/records:read") => Traffic::Fetch,
         Method::POST | Method::PUT if has_records || path.starts_with("/topics/") => Traffic::Produce,
@@ -105,7 +112,9 @@ fn traffic(method: &Method, path: &str) -> Traffic {
 
 /// Cuts off a streamed response when the caller's credential expires. The client can resume with a new one.
 fn end_at_expiry(response: Response, expires_ms: Option<i64>) -> Response {
-    let Some(expires_ms) = expires_ms.filter(|_| response.body().size_hint().exact().is_none()) else {
+    let is_stream =
+        || response.body().size_hint().exact().is_none() && !response.headers().contains_key(CONTENT_LENGTH);
+    let Some(expires_ms) = expires_ms.filter(|_| is_stream()) else {
         return response;
     };
     let expiry = Box::pin(sleep(time_until(expires_ms)));
@@ -130,6 +139,23 @@ impl Expiry {
     /// Fails with 401 once the credential has expired.
     pub(crate) fn check(self) -> Result<(), Problem> {
         if time_until(self.0).is_zero() { Err(unauthorized()) } else { Ok(()) }
+    }
+}
+
+/// A request extension for handlers that report a denial inside a response with the results of other records.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Denials {
+    may_log_in: bool,
+}
+
+impl Denials {
+    pub(crate) fn of(extensions: &Extensions) -> Self {
+        extensions.get().copied().unwrap_or_default()
+    }
+
+    /// Turns a denial into 401 for an anonymous caller. Clients such as wget send their password only after that.
+    pub(crate) fn challenge(self, problem: Problem) -> Problem {
+        if self.may_log_in && problem.kind() == Kind::Forbidden { unauthorized() } else { problem }
     }
 }
 

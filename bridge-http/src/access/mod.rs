@@ -6,9 +6,10 @@
 mod admission;
 mod credential;
 mod passthrough;
+mod pending;
 mod sessions;
 
-pub(crate) use admission::{Expiry, admit};
+pub(crate) use admission::{Denials, Expiry, admit, throttled};
 pub(crate) use credential::{Source, unauthorized};
 pub use passthrough::PassthroughLogins;
 pub(crate) use sessions::Sessions;

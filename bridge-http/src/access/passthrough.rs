@@ -12,9 +12,10 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use futures_util::future::BoxFuture;
 use ring::{hmac, rand::SystemRandom};
 use serde_json::Value;
-use tidemark_client::{Client, ClientConfig, Login, wire::scram::Mechanism};
+use tidemark_client::{Client, ClientConfig, ClientError, Login, wire::scram::Mechanism};
 use tokio::time::Instant;
 
+use super::pending::Pending;
 use crate::{Caller, Credential, Identity, LoginFailure, Logins};
 
 /// The cluster checks a credential again after this time, so a changed password or a deleted user stops working.
@@ -32,6 +33,7 @@ pub struct PassthroughLogins {
     /// Credentials are looked up by a keyed digest, so the time of a lookup reveals nothing about them.
     digest_key: hmac::Key,
     state: Mutex<State>,
+    verifying: Pending<Result<(), ClientError>>,
 }
 
 #[derive(Default)]
@@ -49,7 +51,7 @@ impl PassthroughLogins {
     pub fn new(config: ClientConfig, allows_anonymous: bool) -> io::Result<Self> {
         let digest_key = hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new());
         let digest_key = digest_key.map_err(|_| io::Error::other("the system provides no random numbers"))?;
-        Ok(Self { config, allows_anonymous, digest_key, state: Mutex::default() })
+        Ok(Self { config, allows_anonymous, digest_key, state: Mutex::default(), verifying: Pending::default() })
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -73,7 +75,8 @@ impl PassthroughLogins {
         if self.lock().verified_at.get(digest).is_some_and(is_recent) {
             return Ok(());
         }
-        Box::pin(Client::connect_once(config.clone())).await.map_err(|error| match error.kafka_error() {
+        let log_in = async { Client::connect_once(config.clone()).await.map(drop) };
+        Box::pin(self.verifying.join(digest, log_in)).await.map_err(|error| match error.kafka_error() {
             Some(error) if REJECTIONS.contains(&error.code) => LoginFailure::Rejected,
             _ => LoginFailure::Unavailable(error),
         })?;

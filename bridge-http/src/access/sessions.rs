@@ -8,12 +8,13 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use tidemark_client::Client;
+use tidemark_client::{Client, ClientError};
 use tokio::{
     sync::Notify,
     time::{Instant, sleep},
 };
 
+use super::pending::Pending;
 use crate::{Caller, bridge::Bridge, error::Problem};
 
 /// Beyond this number, the least recently used session is dropped. Requests that still use it are not affected.
@@ -24,6 +25,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Sessions {
     by_key: Mutex<BTreeMap<Vec<u8>, Entry>>,
     added: Notify,
+    connecting: Pending<Result<Client, ClientError>>,
 }
 
 struct Entry {
@@ -42,9 +44,10 @@ impl Sessions {
             entry.used_at = Instant::now();
             return Ok(entry.session.clone());
         }
-        let client = Client::connect_once((caller.client_config)()).await?;
+        let connect = async { Client::connect_once((caller.client_config)()).await };
+        let client = self.connecting.join(&caller.session_key, connect).await?;
         let mut sessions = self.lock();
-        if sessions.len() >= SESSIONS_MAX {
+        if sessions.len() >= SESSIONS_MAX && !sessions.contains_key(&caller.session_key) {
             let oldest = sessions.values().map(|entry| entry.used_at).min();
             sessions.retain(|_, entry| Some(entry.used_at) != oldest);
         }

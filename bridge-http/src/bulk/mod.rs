@@ -1,17 +1,21 @@
 //! `POST /v1/streams/{topic}/records:bulk`: writes a body of any size in bounded memory.
 //!
 //! ```text
-//! body -> decompressor -> splitter -> reader -> chunk of records -> writer -> results -> response
+//! body -> decompressor -> splitter -> reader -> chunk of records -> writer -> lines -> response
 //! ```
 //!
-//! `upload` connects these steps. It writes one chunk at a time and reads the next one meanwhile. After a failure each
-//! partition therefore holds a prefix of its records, which is what lets an upload resume.
+//! `route` connects these steps, and `crate::upload` runs them. They write one chunk at a time and read the next one
+//! meanwhile. After a failure each partition therefore holds a prefix of its records, which is what lets an upload
+//! resume. `writer` leaves records with an identity to `stamped`, and their numbers to `numbered`.
 
+mod content_type;
 mod decompressor;
+mod lines;
+mod numbered;
 mod reader;
-mod results;
+mod route;
 mod splitter;
-mod upload;
+mod stamped;
 mod writer;
 
-pub(crate) use upload::routes;
+pub(crate) use route::routes;

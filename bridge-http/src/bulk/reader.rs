@@ -2,28 +2,24 @@
 
 use std::time::Duration;
 
-use axum::{
-    body::{Body, BodyDataStream},
-    http::HeaderMap,
-};
+use axum::http::HeaderMap;
 use bytes::Bytes;
-use futures_util::StreamExt;
+use futures_util::FutureExt;
 use tidemark_client::ProducerRecord;
-use tokio::{task::coop::consume_budget, time::sleep};
-
-use super::{
-    decompressor::Decompressor,
-    splitter::{ArrayState, Framing, Splitter},
+use tokio::{
+    task::coop::consume_budget,
+    time::{sleep, timeout},
 };
+
+use super::{content_type::format_of, decompressor::Decompressor, splitter::Splitter};
 use crate::{
     body,
     bridge::Bridge,
-    cbor::Scanner,
     error::{Kind, Problem},
-    input::{Input, ItemFormat, Syntax, set_content_type},
-    media_type,
+    input::{Input, ItemFormat, set_content_type},
     memory_budget::Reservation,
     strict_json,
+    upload::UploadBody,
 };
 
 /// The size at which a chunk is full. It fits a topic's default `max.message.bytes`.
@@ -33,21 +29,27 @@ const RECORD_OVERHEAD_BYTES: usize = 256;
 /// An upload that cannot get memory tries again this often, with [`MEMORY_PAUSE`] in between.
 const MEMORY_ATTEMPTS: usize = 40;
 const MEMORY_PAUSE: Duration = Duration::from_millis(50);
+/// A record that is held back is written after a pause of this length.
+const HOLD_MAX: Duration = Duration::from_secs(1);
 
 /// A record of the upload, or the reason why its item is invalid.
 pub(super) struct Line {
     pub(super) number: u64,
     pub(super) input: Result<Input, Problem>,
+    bytes: usize,
 }
 
 /// The futures of all methods can be dropped without losing data.
 pub(super) struct Reader {
     bridge: Bridge,
-    body: BodyDataStream,
+    pub(super) body: UploadBody,
     decompressor: Decompressor,
     splitter: Splitter,
     pub(super) format: ItemFormat,
     is_json: bool,
+    /// Whether the last valid record so far waits for the next chunk. The last record of the upload is then written
+    /// together with the invalid lines after it, and its stamp can count their numbers.
+    pub(super) holds_last_record: bool,
     /// The fields that the request's headers set for every record.
     template: ProducerRecord,
     chunk: Vec<Line>,
@@ -63,19 +65,21 @@ impl Reader {
         bridge: &Bridge,
         headers: &HeaderMap,
         mut template: ProducerRecord,
-        body: Body,
+        body: UploadBody,
     ) -> Result<Self, Problem> {
         let (framing, format, content_type) = format_of(headers)?;
+        let is_json = matches!(format, ItemFormat::CloudEvent) || content_type == "application/json";
         if !matches!(format, ItemFormat::Envelope(_)) {
             set_content_type(&mut template, content_type);
         }
         Ok(Self {
             bridge: bridge.clone(),
-            body: body.into_data_stream(),
+            body,
             decompressor: Decompressor::new(body::encoding(headers)?)?,
             splitter: Splitter::new(framing, bridge.config.body_bytes_max),
             format,
-            is_json: content_type.ends_with("json"),
+            is_json,
+            holds_last_record: false,
             template,
             chunk: Vec::new(),
             chunk_bytes: 0,
@@ -91,22 +95,41 @@ impl Reader {
     /// The body cannot be read any further. All complete records before the error have been returned.
     pub(super) async fn next_chunk(&mut self) -> Result<Vec<Line>, Problem> {
         self.writing_bytes = 0;
+        self.read_ahead().now_or_never();
         let mut attempts = 0;
-        while self.chunk.is_empty() {
+        while self.ready_lines() == 0 {
             if let Some(end) = &self.end {
                 return end.clone().map(|()| Vec::new());
             }
             match self.reserve() {
-                Ok(()) => self.advance().await,
+                Ok(()) if self.chunk.is_empty() => self.advance().await,
+                Ok(()) if timeout(HOLD_MAX, self.advance()).await.is_ok() => {}
+                _ if !self.chunk.is_empty() => return Ok(self.take(self.chunk.len())),
                 Err(problem) if attempts == MEMORY_ATTEMPTS => return Err(problem),
-                Err(_) => {
+                _ => {
                     attempts += 1;
                     sleep(MEMORY_PAUSE).await;
                 }
             }
         }
-        self.writing_bytes = std::mem::take(&mut self.chunk_bytes);
-        Ok(std::mem::take(&mut self.chunk))
+        Ok(self.take(self.ready_lines()))
+    }
+
+    fn ready_lines(&self) -> usize {
+        let holds = self.holds_last_record && self.end.is_none();
+        let last_valid = self.chunk.iter().rposition(|line| line.input.is_ok()).filter(|_| holds);
+        last_valid.filter(|index| *index > 0 || self.chunk_bytes < CHUNK_BYTES).unwrap_or(self.chunk.len())
+    }
+
+    fn take(&mut self, count: usize) -> Vec<Line> {
+        let held = self.chunk.split_off(count);
+        let held_bytes = held.iter().map(|line| line.bytes).sum();
+        self.writing_bytes = std::mem::replace(&mut self.chunk_bytes, held_bytes) - held_bytes;
+        std::mem::replace(&mut self.chunk, held)
+    }
+
+    pub(super) fn is_inside_record(&self) -> bool {
+        self.splitter.buffered_bytes() > 0
     }
 
     /// Fills the next chunk as far as the budget allows.
@@ -114,11 +137,6 @@ impl Reader {
         while self.end.is_none() && self.chunk_bytes < CHUNK_BYTES && self.reserve().is_ok() {
             self.advance().await;
         }
-    }
-
-    /// Discards the rest of the body.
-    pub(super) async fn discard(&mut self) {
-        while let Some(Ok(_)) = self.body.next().await {}
     }
 
     fn reserve(&mut self) -> Result<(), Problem> {
@@ -141,8 +159,9 @@ impl Reader {
         {
             let item_bytes = item.as_ref().map_or(0, Bytes::len);
             let input = item.and_then(|item| self.decode(item));
-            self.chunk_bytes += RECORD_OVERHEAD_BYTES + input.as_ref().map_or(item_bytes, Input::bytes);
-            self.chunk.push(Line { number: self.splitter.line, input });
+            let bytes = RECORD_OVERHEAD_BYTES + input.as_ref().map_or(item_bytes, Input::bytes);
+            self.chunk_bytes += bytes;
+            self.chunk.push(Line { number: self.splitter.line, input, bytes });
         }
         if self.chunk_bytes > before {
             return Ok(());
@@ -151,8 +170,8 @@ impl Reader {
             self.end = Some(Ok(()));
         } else if let Some(piece) = self.decompressor.next()? {
             self.splitter.push(&piece);
-        } else if let Some(piece) = self.body.next().await {
-            self.decompressor.push(piece.map_err(|error| body::failed(&error))?);
+        } else if let Some(piece) = self.body.next().await? {
+            self.decompressor.push(piece);
         } else {
             self.decompressor.finish()?;
             self.splitter.complete = true;
@@ -172,27 +191,4 @@ impl Reader {
         }
         Ok(input)
     }
-}
-
-/// Returns the framing of a body, and the meaning and content type of its items.
-fn format_of(headers: &HeaderMap) -> Result<(Framing, ItemFormat, &'static str), Problem> {
-    use ItemFormat::{CloudEvent, Envelope, Value};
-    let (lines, array) = (Framing::Lines { skipping: false }, Framing::Array(ArrayState::default()));
-    let sequence = Framing::Cbor(Scanner::default());
-    let (json, cbor) = (Syntax::Json.content_type(), Syntax::Cbor.content_type());
-    Ok(match media_type::essence(headers).unwrap_or_default().as_str() {
-        "application/x-ndjson" | "application/ndjson" | "application/jsonl" => (lines, Value, json),
-        "application/json" => (array, Value, json),
-        "text/plain" => (lines, Value, "text/plain"),
-        "application/cbor-seq" => (sequence, Value, cbor),
-        "application/vnd.tidemark.record+ndjson" => (lines, Envelope(Syntax::Json), json),
-        "application/vnd.tidemark.record+cbor-seq" => (sequence, Envelope(Syntax::Cbor), cbor),
-        "application/cloudevents-batch+json" => (array, CloudEvent, "application/cloudevents+json"),
-        _ => {
-            let detail = "set Content-Type to application/x-ndjson, application/json, text/plain, application/cbor-seq, \
-                          application/vnd.tidemark.record+ndjson, application/vnd.tidemark.record+cbor-seq or \
-                          application/cloudevents-batch+json";
-            return Err(Problem::new(Kind::UnsupportedMediaType, detail));
-        }
-    })
 }

@@ -14,12 +14,19 @@ use crate::{
 /// How items are separated, with the state of the search for the next separator.
 #[derive(Debug)]
 pub(super) enum Framing {
-    /// `skipping` is set while the rest of an oversized line is discarded.
-    Lines {
-        skipping: bool,
-    },
+    Lines(LineState),
     Cbor(Scanner),
     Array(ArrayState),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct LineState {
+    /// Whether the rest of an oversized line is being discarded.
+    skipping: bool,
+    /// Whether a CR without LF ends a line. The first line decides, so that the lines of other files can contain one.
+    ends_at_cr: Option<bool>,
+    /// Whether the last byte was a CR that ended a line.
+    after_cr: bool,
 }
 
 #[derive(Debug, Default)]
@@ -75,14 +82,14 @@ impl Splitter {
     /// The start of the next item cannot be found any more.
     pub(super) fn next(&mut self) -> Result<Option<Item>, Problem> {
         if !self.encoding_checked {
-            if self.buffer.len() < BYTE_ORDER_MARK.len() && !self.complete && !self.buffer.contains(&b'\n') {
+            if self.buffer.len() < BYTE_ORDER_MARK.len() && !self.complete && !self.buffer.iter().any(is_line_end) {
                 return Ok(None);
             }
             self.check_encoding()?;
         }
         let before = self.buffer.len();
         let item = match &mut self.framing {
-            Framing::Lines { .. } => self.next_line(),
+            Framing::Lines(_) => self.next_line(),
             Framing::Array(_) => self.next_element()?,
             Framing::Cbor(scanner) => match scanner.scan(&self.buffer) {
                 Ok(None) if self.complete && before > 0 => return Err(invalid("the body ends inside a CBOR item")),
@@ -123,13 +130,28 @@ impl Splitter {
     }
 
     fn next_line(&mut self) -> Option<Item> {
-        while !self.buffer.is_empty() {
-            let end = self.searched + (&self.buffer[self.searched..]).skip_until(b'\n').unwrap_or(0);
-            let ended = self.buffer[..end].strip_suffix(b"\n");
-            let line = ended.unwrap_or(&self.buffer);
-            let (len, is_ended) = (line.strip_suffix(b"\r").unwrap_or(line).len(), ended.is_some());
-            if let Framing::Lines { skipping: skipping @ true } = &mut self.framing {
-                *skipping = !is_ended;
+        while let (Framing::Lines(state), Some(&first)) = (&mut self.framing, self.buffer.first()) {
+            if std::mem::take(&mut state.after_cr) {
+                state.ends_at_cr.get_or_insert(first != b'\n');
+                self.buffer.advance(usize::from(first == b'\n'));
+                continue;
+            }
+            let mut rest = &self.buffer[self.searched..];
+            let end = self.searched
+                + match state.ends_at_cr {
+                    Some(false) => rest.skip_until(b'\n').unwrap_or(0),
+                    _ => rest.iter().position(is_line_end).map_or(rest.len(), |index| index + 1),
+                };
+            let line = &self.buffer[..end];
+            state.after_cr = line.ends_with(b"\r") && state.ends_at_cr != Some(false);
+            if line.ends_with(b"\n") {
+                state.ends_at_cr.get_or_insert(false);
+            }
+            let is_ended = line.ends_with(b"\n") || state.after_cr;
+            let line = line.strip_suffix(b"\n").unwrap_or(line);
+            let len = line.strip_suffix(b"\r").unwrap_or(line).len();
+            if state.skipping {
+                state.skipping = !is_ended;
                 self.buffer.advance(end);
                 continue;
             }
@@ -137,7 +159,7 @@ impl Splitter {
                 self.searched = end;
                 return None;
             }
-            self.framing = Framing::Lines { skipping: !is_ended };
+            state.skipping = !is_ended;
             match self.take(len, end) {
                 Ok(line) if line.trim_ascii().is_empty() => {}
                 item => return Some(item),
@@ -180,6 +202,10 @@ impl Splitter {
     }
 }
 
+fn is_line_end(byte: &u8) -> bool {
+    matches!(byte, b'\n' | b'\r')
+}
+
 fn invalid(detail: impl Into<String>) -> Problem {
     Problem::new(Kind::InvalidBody, detail)
 }
@@ -213,10 +239,19 @@ mod tests {
 
     #[test]
     fn lines_survive_a_byte_order_mark_blank_lines_and_an_oversized_line() {
-        let lines = || Framing::Lines { skipping: false };
+        let lines = || Framing::Lines(LineState::default());
         let found = split(lines, b"\xef\xbb\xbf0123456789abcdef\r\n \r\n\n0123456789abcdefghijk\nlast");
         assert_eq!(found.unwrap(), [(1, Some("0123456789abcdef".into())), (4, None), (5, Some("last".into()))]);
         assert_eq!(split(lines, b"\xff\xfe1\0"), None);
+    }
+
+    #[test]
+    fn the_first_line_decides_whether_a_carriage_return_ends_a_line() {
+        let lines = || Framing::Lines(LineState::default());
+        assert_eq!(split(lines, b"a\rb\r\nc\nd\r"), numbered(&[b"a", b"b", b"c", b"d"]));
+        assert_eq!(split(lines, b"a\r\nb\rc\r\nd"), numbered(&[b"a", b"b\rc", b"d"]));
+        assert_eq!(split(lines, b"a\nb\rc\n"), numbered(&[b"a", b"b\rc"]));
+        assert_eq!(split(lines, b"0123456789abcdefghijk\r\ra").unwrap(), [(1, None), (3, Some("a".into()))]);
     }
 
     #[test]

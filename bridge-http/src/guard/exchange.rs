@@ -3,13 +3,14 @@
 use std::{
     future::poll_fn,
     sync::{
-        OnceLock,
+        Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll},
 };
 
 use futures_util::task::AtomicWaker;
+use tokio::time::Instant;
 
 use super::Refusal;
 
@@ -24,6 +25,17 @@ pub(crate) struct Exchange {
     client_ended: AtomicBool,
     /// A handler that waits for [`Self::client_ended`].
     handler: AtomicWaker,
+    idleness: Mutex<Idleness>,
+}
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Idleness {
+    #[default]
+    Active,
+    /// The connection waits for the first byte of a further request.
+    Since(Instant),
+    /// The connection must close as soon as it would wait for a request.
+    Unwanted,
 }
 
 impl Exchange {
@@ -71,6 +83,44 @@ impl Exchange {
     pub(crate) fn answered(&self) {
         self.busy.store(false, Ordering::Release);
         self.waits.wake();
+    }
+
+    fn idleness(&self) -> MutexGuard<'_, Idleness> {
+        self.idleness.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Marks a wait for the next request. Returns false if the connection must close instead, and otherwise wakes the
+    /// task when it must.
+    pub(super) fn may_idle(&self, context: &Context<'_>) -> bool {
+        self.waits.register(context.waker());
+        let mut idleness = self.idleness();
+        if *idleness == Idleness::Active {
+            *idleness = Idleness::Since(Instant::now());
+        }
+        *idleness != Idleness::Unwanted
+    }
+
+    /// Marks the arrival of bytes of a request's head.
+    pub(super) fn end_idling(&self) {
+        let mut idleness = self.idleness();
+        if *idleness != Idleness::Unwanted {
+            *idleness = Idleness::Active;
+        }
+    }
+
+    pub(crate) fn idle_since(&self) -> Option<Instant> {
+        if let Idleness::Since(since) = *self.idleness() { Some(since) } else { None }
+    }
+
+    /// Asks the connection to close, unless it has had a request since then. One that is just arriving is still served.
+    pub(crate) fn close_if_idle_since(&self, since: Instant) -> bool {
+        let mut idleness = self.idleness();
+        let is_idle = *idleness == Idleness::Since(since);
+        if is_idle {
+            *idleness = Idleness::Unwanted;
+            self.waits.wake();
+        }
+        is_idle
     }
 
     /// Records that the client has closed its sending side during a response.

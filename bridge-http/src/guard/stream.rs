@@ -119,6 +119,7 @@ impl<S> GuardedStream<S> {
 
     fn validate_head(&mut self, seen: usize) {
         if seen == 0 {
+            self.exchange.end_idling();
             // Empty lines before a request are ignored (RFC 9112, section 2.2), such as the newline that `echo` adds to
             // a body.
             while let Some(bytes) = empty_line(&self.buffer) {
@@ -232,6 +233,10 @@ impl<S> GuardedStream<S> {
             Phase::Head { .. } => (Wait::Request, self.head_timeout),
             Phase::Body(_) => (Wait::Body, self.body_timeout),
         };
+        if wait == Wait::Request && self.served && !self.exchange.may_idle(context) {
+            self.peer_ended = true;
+            return Poll::Ready(Ok(()));
+        }
         if self.wait != wait {
             self.wait = wait;
             if wait != Wait::Nothing {
@@ -335,6 +340,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> GuardedStream<S> {
         deadline.as_mut().poll(context).map(|()| Err(io::ErrorKind::TimedOut.into()))
     }
 
+    /// A client that has read an early status and closed may have left a part of its upload in the socket. A failed write
+    /// would end the connection before that is read.
+    fn pretend_if_uploading<T>(&self, written: Poll<io::Result<T>>, success: T) -> Poll<io::Result<T>> {
+        match written {
+            Poll::Ready(Err(_)) if self.exchange.has_long_body() && self.exchange.is_busy() => Poll::Ready(Ok(success)),
+            written => written,
+        }
+    }
+
     /// Discards input until the client closes the connection or a limit is reached.
     fn poll_linger(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some((deadline, left, end)) = &mut self.linger else { return Poll::Ready(Ok(())) };
@@ -358,6 +372,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for GuardedStream<S> {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let written = Pin::new(&mut this.stream).poll_write(context, bytes);
+        let written = this.pretend_if_uploading(written, bytes.len());
         this.watch(context, written)
     }
 
@@ -368,6 +383,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for GuardedStream<S> {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let written = Pin::new(&mut this.stream).poll_write_vectored(context, pieces);
+        let written = this.pretend_if_uploading(written, pieces.iter().map(|piece| piece.len()).sum());
         this.watch(context, written)
     }
 
@@ -378,6 +394,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for GuardedStream<S> {
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let flushed = Pin::new(&mut this.stream).poll_flush(context);
+        let flushed = this.pretend_if_uploading(flushed, ());
         this.watch(context, flushed)
     }
 

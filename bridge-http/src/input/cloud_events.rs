@@ -1,5 +1,7 @@
 //! Maps the HTTP binding of CloudEvents 1.0 to its Kafka binding. An event keeps its mode and its data.
 
+use std::borrow::Cow;
+
 use axum::http::HeaderMap;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -25,7 +27,8 @@ pub(crate) fn from_headers(
     let mut attributes = Vec::new();
     for name in headers.keys() {
         let Some(attribute) = name.as_str().strip_prefix("ce-") else { continue };
-        let decoded = percent::decode(single(headers, name)?.unwrap_or_default().as_bytes());
+        let text = unquoted(single(headers, name)?.unwrap_or_default());
+        let decoded = percent::decode(text.as_bytes());
         let value = decoded.and_then(|bytes| String::from_utf8(bytes.into_owned()).ok());
         let invalid = || Problem::new(Kind::InvalidHeader, format!("{name} must be percent-encoded UTF-8"));
         attributes.push((attribute, value.ok_or_else(invalid)?));
@@ -39,6 +42,21 @@ pub(crate) fn from_headers(
     record.key = record.key.take().or_else(|| find("partitionkey").map(Into::into));
     record.headers.extend(attributes.into_iter().map(|(name, value)| Header::new(format!("ce_{name}"), value)));
     Ok(Some((source, id)))
+}
+
+/// Removes the quotes and escapes of a quoted string (RFC 9110, section 5.6.4). Any other text stays as it is.
+fn unquoted(text: &str) -> Cow<'_, str> {
+    let Some(quoted) = text.strip_prefix('"') else { return text.into() };
+    let (mut rest, mut content) = (quoted.chars(), String::new());
+    while let Some(next) = rest.next() {
+        match next {
+            '"' if rest.as_str().is_empty() => return content.into(),
+            '"' => break,
+            '\\' => content.extend(rest.next()),
+            other => content.push(other),
+        }
+    }
+    text.into()
 }
 
 #[derive(Deserialize)]

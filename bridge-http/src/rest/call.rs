@@ -78,6 +78,12 @@ impl Call {
         }
     }
 
+    /// Returns the URL that the client asked for, if a proxy has replaced more than its prefix.
+    pub(super) fn rewritten_url(&self) -> Option<String> {
+        let BaseUrl { host, scheme, path, .. } = self.head.extensions.get::<Arc<BaseUrl>>()?.as_ref();
+        Some(format!("{}://{}{}", scheme.as_deref().unwrap_or("http"), host.as_ref()?, path.as_ref()?))
+    }
+
     pub(super) fn take_body(&mut self) -> Body {
         std::mem::take(self.body.get_mut())
     }

@@ -7,14 +7,17 @@ use axum::{
     http::{HeaderMap, StatusCode, header::CONTENT_TYPE},
     response::{IntoResponse, Response},
 };
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use tidemark_client::{ClientError, ConsumeError, KafkaError, ProduceError, ReadError};
 
 use super::{
     Dialect,
     call::{JSON, V2_JSON, json_response},
 };
-use crate::error::{Kind, Problem};
+use crate::{
+    error::{Kind, Problem},
+    upload::Tally,
+};
 
 /// Confluent's error codes. The first three digits are the HTTP status.
 pub(super) mod code {
@@ -50,11 +53,13 @@ pub(super) struct RestError {
     pub(super) message: String,
     /// Response headers such as `Retry-After`.
     headers: Option<Box<HeaderMap>>,
+    /// Further members of the response body.
+    members: Option<Box<Map<String, Value>>>,
 }
 
 impl RestError {
     pub(super) fn new(code: u16, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), headers: None }
+        Self { code, message: message.into(), headers: None, members: None }
     }
 
     /// An error with the status 503 and `Retry-After`.
@@ -76,23 +81,24 @@ impl RestError {
         if self.code < 1000 { self.code } else { self.code / 100 }
     }
 
-    /// Fails a whole request if none of its records was written because of the caller's permissions or the cluster's
-    /// state. Many clients look only at the status.
-    pub(super) fn check_whole_request<T>(results: &[Result<T, Self>]) -> Result<(), Self> {
-        match Self::if_all_failed(results) {
-            Some(error) if matches!(error.status(), 401 | 403 | 429 | 503 | 507) => Err(error.clone()),
-            _ => Ok(()),
+    /// Turns the error of a record into that of its request. The response keeps `results`, the body that reports on each
+    /// record.
+    pub(super) fn of_request(mut self, tally: &Tally, results: Value) -> Self {
+        if tally.written > 0 {
+            self.message += &format!("; {} other records of the request were written", tally.written);
         }
-    }
-
-    /// Returns the first error if all results are errors.
-    pub(super) fn if_all_failed<T>(results: &[Result<T, Self>]) -> Option<&Self> {
-        results.first()?.as_ref().err().filter(|_| results.iter().all(Result::is_err))
+        tally.add_headers(self.headers.get_or_insert_default());
+        if let Value::Object(members) = results {
+            self.members = Some(Box::new(members));
+        }
+        self
     }
 
     pub(super) fn to_json(&self, dialect: Dialect) -> Value {
         let code = if dialect == Dialect::Strimzi { self.status() } else { self.code };
-        json!({"error_code": code, "message": self.message})
+        let mut body = self.members.as_deref().cloned().unwrap_or_default();
+        body.extend([("error_code".to_owned(), code.into()), ("message".to_owned(), self.message.as_str().into())]);
+        body.into()
     }
 
     pub(super) fn into_v2_response(self, dialect: Dialect) -> Response {
@@ -132,7 +138,7 @@ impl From<Problem> for RestError {
             503 => code::BROKER_UNAVAILABLE,
             status => status,
         };
-        Self { code, message, headers: Some(Box::new(head.headers)) }
+        Self { code, message, headers: Some(Box::new(head.headers)), members: None }
     }
 }
 

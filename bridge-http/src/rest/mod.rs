@@ -9,6 +9,7 @@ mod error;
 mod fetch;
 mod produce;
 mod record_list;
+mod record_writer;
 mod routes;
 mod topics;
 mod v3;

@@ -1,24 +1,23 @@
 //! Version 2: `POST /topics/{topic}` and `POST /topics/{topic}/partitions/{partition}` write a list of records.
 
 use axum::{http::Method, response::Response};
-use bytes::Bytes;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json, value::RawValue};
-use tidemark_client::{Delivery, Header, ProduceError, ProducerRecord, RecordPosition};
-use tokio::time::Instant;
+use tidemark_client::{Header, ProducerRecord};
 
 use super::{
     Dialect,
     call::{Call, V2_JSON, json_response, no_content, parse},
     embedded_format::EmbeddedFormat,
     error::{RestError, code},
+    record_writer::{Outcome, RecordWriter, count},
     routes::route,
 };
 use crate::{
-    bridge::Bridge,
     route::Route,
     schema::{any, array, boolean, integer, nullable, object, string, unsigned},
     timestamp,
+    upload::Tally,
 };
 
 /// The largest number of records in a request. It bounds the memory for a body full of tiny records.
@@ -47,9 +46,9 @@ fn describe(mut route: Route) -> Route {
     let number = || nullable(integer());
     let result = object(&[("partition?", number()), ("offset?", number()), ("error_code?", number())]);
     route
-        .query("async", boolean(), "Responds before the records are acknowledged.")
+        .query("async", boolean(), "Responds without a body if all records are written.")
         .response(200, V2_JSON, object(&[("offsets", array(result))]))
-        .status(204, "The records of an asynchronous request are queued.")
+        .status(204, "The records of an asynchronous request are written.")
 }
 
 #[derive(Deserialize)]
@@ -96,19 +95,23 @@ async fn produce(mut call: Call) -> Result<Response, RestError> {
     let body = call.read_json().await?;
     let is_async = call.query(&["async"])?.text("async").map_or(Ok(false), |text| text.to_ascii_lowercase().parse());
     let is_async = is_async.map_err(|_| RestError::new(code::BAD_REQUEST, "async must be true or false"))?;
-    let mut writer = RecordWriter::new(&call.bridge);
-    let mut queued = Vec::new();
-    for record in decode_records(&call, &body.bytes)? {
-        queued.push(writer.queue(record).await);
-    }
-    if is_async && queued.iter().all(Result::is_ok) {
-        return Ok(no_content());
-    }
-    let mut results = Vec::with_capacity(queued.len());
-    for record in queued {
-        results.push(async { record?.acknowledged().await }.await);
-    }
-    respond(call.dialect(), &results)
+    let records = decode_records(&call, &body.bytes)?;
+    let outcomes = RecordWriter::of(&call)?.write(records.into_iter().map(Ok).collect()).await;
+    let (dialect, mut tally) = (call.dialect(), Tally::default());
+    let failure = match count(&mut tally, &outcomes) {
+        // The sender of an asynchronous request reads only the status.
+        None if is_async => outcomes.iter().find_map(|outcome| outcome.as_ref().err()),
+        // Strimzi's clients look for an unknown topic or partition in the entries.
+        Some(error) if !is_async && dialect == Dialect::Strimzi && error.status() == 404 => None,
+        failure => failure,
+    };
+    let mut response = match failure {
+        Some(error) => return Err(error.clone().of_request(&tally, results(dialect, &outcomes))),
+        None if is_async => no_content(),
+        None => json_response(V2_JSON, &results(dialect, &outcomes)),
+    };
+    tally.add_headers(response.headers_mut());
+    Ok(response)
 }
 
 /// Decodes all records before any is written, so that an invalid request has no effect.
@@ -150,17 +153,11 @@ pub(super) fn decode_timestamp(text: &str) -> Result<i64, RestError> {
     timestamp::for_record(text).map_err(|cause| RestError::new(code::INVALID_PAYLOAD, format!("timestamp: {cause}")))
 }
 
-fn respond(dialect: Dialect, results: &[Result<RecordPosition, RestError>]) -> Result<Response, RestError> {
-    RestError::check_whole_request(results)?;
-    if let Some(error) =
-        RestError::if_all_failed(results).filter(|error| dialect == Dialect::Confluent && error.status() == 404)
-    {
-        return Err(error.clone());
-    }
-    let entry = |result: &Result<RecordPosition, RestError>| match (dialect, result) {
-        (Dialect::Strimzi, Ok(position)) => json!({"partition": position.partition, "offset": position.offset}),
+fn results(dialect: Dialect, outcomes: &[Outcome]) -> Value {
+    let entry = |outcome: &Outcome| match (dialect, outcome) {
+        (Dialect::Strimzi, Ok((position, _))) => json!({"partition": position.partition, "offset": position.offset}),
         (Dialect::Strimzi, Err(error)) => error.to_json(dialect),
-        (Dialect::Confluent, Ok(position)) => {
+        (Dialect::Confluent, Ok((position, _))) => {
             json!({"partition": position.partition, "offset": position.offset, "error_code": null, "error": null})
         }
         (Dialect::Confluent, Err(error)) => {
@@ -173,51 +170,10 @@ fn respond(dialect: Dialect, results: &[Result<RecordPosition, RestError>]) -> R
         }
     };
     let mut body = json!({});
-    body["offsets"] = results.iter().map(entry).collect();
+    body["offsets"] = outcomes.iter().map(entry).collect();
     if dialect == Dialect::Confluent {
         body["key_schema_id"] = Value::Null;
         body["value_schema_id"] = Value::Null;
     }
-    Ok(json_response(V2_JSON, &body))
-}
-
-/// Queues the records of one request, which all belong to one topic.
-pub(super) struct RecordWriter {
-    bridge: Bridge,
-    /// Why the topic's metadata is unavailable. Without it, each further record would wait for the same timeout.
-    topic_error: Option<RestError>,
-}
-
-/// A record in the producer's queue.
-pub(super) struct QueuedRecord {
-    bridge: Bridge,
-    delivery: Delivery,
-    value_bytes: usize,
-    queued_at: Instant,
-}
-
-impl RecordWriter {
-    pub(super) fn new(bridge: &Bridge) -> Self {
-        Self { bridge: bridge.clone(), topic_error: None }
-    }
-
-    pub(super) async fn queue(&mut self, record: ProducerRecord) -> Result<QueuedRecord, RestError> {
-        if let Some(error) = &self.topic_error {
-            return Err(error.clone());
-        }
-        let (value_bytes, queued_at) = (record.value.as_ref().map_or(0, Bytes::len), Instant::now());
-        match self.bridge.producer.queue(record).await {
-            Ok(delivery) => Ok(QueuedRecord { bridge: self.bridge.clone(), delivery, value_bytes, queued_at }),
-            Err(ProduceError::Client(error)) => Err(self.topic_error.insert(error.into()).clone()),
-            Err(error) => Err(error.into()),
-        }
-    }
-}
-
-impl QueuedRecord {
-    pub(super) async fn acknowledged(self) -> Result<RecordPosition, RestError> {
-        let position = self.delivery.await?;
-        self.bridge.counters.written(self.value_bytes, self.queued_at.elapsed());
-        Ok(position)
-    }
+    body
 }

@@ -418,7 +418,7 @@ async fn a_refusal_waits_for_the_responses_before_it() {
 async fn methods_that_are_not_served_are_named() {
     let bridge = start(BridgeConfig::default()).await;
     let cases = [
-        ("PUT /v1/streams/t/records", "GET,HEAD,POST"),
+        ("DELETE /v1/streams/t/records", "GET,HEAD,POST,PUT"),
         ("PUT /v1/streams/t", "GET,HEAD"),
         ("POST /v1/streams", "GET,HEAD"),
         ("DELETE /v1/streams/t", "GET,HEAD"),

@@ -121,14 +121,18 @@ impl Produce {
         let took = begun.elapsed().as_secs_f64();
         let result =
             if self.json_result { deliveries.json().to_string() } else { deliveries.summary(self.acks != Acks::None) };
-        output::print_line(&result)?;
-        retention.check(deliveries.oldest_ms()).await;
+        // A closed stdout ends a command with exit code 0, so it must not hide lines that failed.
+        let printed = output::print_line(&result);
+        retention.check(deliveries.oldest()).await;
         tracing::debug!(records = deliveries.records(), seconds = took, "finished producing");
         if let Some(failure) = if is_message { deliveries.failure_of_message() } else { deliveries.failure() } {
             return Err(failure);
         }
         let resume = "correct it and continue from there: the lines before it were written";
-        stopped_by.map_or(Ok(()), |failure| Err(if is_message { failure } else { failure.next(resume) }))
+        match stopped_by {
+            Some(failure) => Err(if is_message { failure } else { failure.next(resume) }),
+            None => Ok(printed?),
+        }
     }
 
     /// Prints a note if the topic does not exist, so that a typing error is noticed. The broker's
@@ -197,7 +201,7 @@ async fn send_all(
         if !deliveries.take_ready() {
             return Ok(());
         }
-        retention.check(deliveries.oldest_ms()).await;
+        retention.check(deliveries.oldest()).await;
         bar.inc(bytes);
     }
     Ok(())

@@ -37,8 +37,8 @@ pub(super) struct Deliveries {
     topic: String,
     waiting: VecDeque<QueuedRecord>,
     written: BTreeMap<i32, PartitionTotals>,
-    /// The oldest timestamp of a record that was written.
-    oldest_ms: Option<i64>,
+    /// The written record with the oldest timestamp.
+    oldest: Option<RecordPosition>,
     /// The last line that was written.
     last_written: u64,
     failed: BTreeSet<u64>,
@@ -96,7 +96,8 @@ impl Deliveries {
         match outcome {
             Ok(position) => {
                 self.last_written = self.last_written.max(line);
-                self.oldest_ms = Some(self.oldest_ms.map_or(position.timestamp_ms, |ms| ms.min(position.timestamp_ms)));
+                self.oldest =
+                    self.oldest.filter(|oldest| oldest.timestamp_ms <= position.timestamp_ms).or(Some(position));
                 let written = self.written.entry(position.partition).or_default();
                 written.records += 1;
                 if let Some(offset) = position.offset {
@@ -113,9 +114,9 @@ impl Deliveries {
         }
     }
 
-    /// The oldest timestamp of a record that was written, in milliseconds since 1970.
-    pub(super) fn oldest_ms(&self) -> Option<i64> {
-        self.oldest_ms
+    /// Returns the written record with the oldest timestamp.
+    pub(super) fn oldest(&self) -> Option<RecordPosition> {
+        self.oldest
     }
 
     /// Returns the number of acknowledged records.

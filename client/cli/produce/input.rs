@@ -64,7 +64,8 @@ impl Source {
     /// Starts the reader thread. An error is always the last item.
     pub(super) fn start(self, format: LineFormat) -> Result<mpsc::Receiver<Result<Chunk, Failure>>, Failure> {
         let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
-        thread::spawn("lines", move || self.read(&format, &sender))
+        // After a panic in an ordinary thread, the input would seem to have ended.
+        thread::spawn_vital("lines", move || self.read(&format, &sender))
             .map_err(|cause| Failure::new(format!("cannot start a thread: {cause}")))?;
         Ok(receiver)
     }

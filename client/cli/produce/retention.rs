@@ -1,8 +1,6 @@
 //! Warns about records older than the topic's retention time, which the broker accepts and then soon deletes.
 
-use std::collections::HashMap;
-
-use tidemark_client::{Client, admin::ConfigResource};
+use tidemark_client::{Client, RecordPosition};
 use tokio::sync::OnceCell;
 
 use crate::{output, time};
@@ -27,24 +25,18 @@ impl Retention {
 
     /// Warns if the oldest written record has already expired. The settings are fetched only if a record predates the
     /// command.
-    pub(super) async fn check(&mut self, oldest_ms: Option<i64>) {
-        let Some(oldest_ms) = oldest_ms.filter(|oldest_ms| !self.warned && *oldest_ms < self.begun_ms) else { return };
-        let Some(retention_ms) = *self.kept_ms.get_or_init(|| self.ask()).await else { return };
+    pub(super) async fn check(&mut self, oldest: Option<RecordPosition>) {
+        let Some(oldest) = oldest.filter(|oldest| !self.warned && oldest.timestamp_ms < self.begun_ms) else { return };
+        // A user to whom the broker does not tell the retention gets no warning.
+        let ask = || async { self.client.retention_ms(&self.topic, oldest.partition).await.ok()? };
+        let (oldest_ms, Some(retention_ms)) = (oldest.timestamp_ms, *self.kept_ms.get_or_init(ask).await) else {
+            return;
+        };
         if oldest_ms >= time::now_ms().saturating_sub(retention_ms) {
             return;
         }
         self.warned = true;
         output::note(&warning(&self.topic, oldest_ms, retention_ms));
-    }
-
-    /// Fetches the retention time. A user who may not read the settings gets no warning.
-    async fn ask(&self) -> Option<i64> {
-        let resource = ConfigResource::Topic(self.topic.clone());
-        let (_, entries) = self.client.admin().describe_configs(&[resource]).await.ok()?.pop()?;
-        let settings: HashMap<_, _> = entries.ok()?.into_iter().map(|entry| (entry.name, entry.value)).collect();
-        let value = |name| settings.get(name).and_then(Option::as_deref);
-        let deletes = value("cleanup.policy").is_none_or(|policy| policy.contains("delete"));
-        value("retention.ms")?.parse().ok().filter(|retention_ms| deletes && *retention_ms >= 0)
     }
 }
 

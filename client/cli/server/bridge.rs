@@ -2,7 +2,8 @@
 
 use std::{str::FromStr, time::Duration};
 
-use tidemark_bridge_http::BridgeConfig;
+use tidemark_bridge_http::{BridgeConfig, ReportAccess};
+use tidemark_record::dedup::STAMP_HEADER;
 use tidemark_server::config::{ConfigError, Settings, http_connections_max};
 
 /// The memory budget holds at least this many bodies of the maximum size: one compressed and one decompressed.
@@ -28,8 +29,40 @@ pub(super) fn config(settings: &Settings<'_>, request_bytes_max: usize) -> Resul
         rest_dialect: parsed(settings, "tidemark.http.rest.dialect")?,
         consumers_max: settings.value("tidemark.http.consumers.max")?,
         consumer_timeout: time("tidemark.http.consumer.timeout.ms")?,
+        query_headers: query_headers(settings)?,
+        reports: reports(settings)?,
         ..default
     })
+}
+
+fn query_headers(settings: &Settings<'_>) -> Result<Vec<String>, ConfigError> {
+    const KEY: &str = "tidemark.http.query.headers";
+    let mut names: Vec<_> = items(settings, KEY).map(str::to_owned).collect();
+    names.sort();
+    names.dedup();
+    match names.iter().find(|name| ["partition", "key", STAMP_HEADER].contains(&name.as_str())) {
+        Some(name) => Err(invalid(settings, KEY, &format!("{name} already has a meaning; remove it from the list"))),
+        None => Ok(names),
+    }
+}
+
+/// The errors show no value, because two of them are secret.
+fn reports(settings: &Settings<'_>) -> Result<ReportAccess, ConfigError> {
+    const SECRETS: &str = "tidemark.http.report.secrets";
+    const USER: &str = "tidemark.http.report.user";
+    const PASSWORD: &str = "tidemark.http.report.password";
+    let refused = |key: &str, cause: &str| ConfigError::Value { key: key.to_owned(), why: format!("{key}: {cause}") };
+    let reports = ReportAccess::new(settings.text(SECRETS)).map_err(|cause| refused(SECRETS, &cause))?;
+    match (settings.text(USER), settings.text(PASSWORD)) {
+        ("", "") => Ok(reports),
+        ("", _) => Err(refused(PASSWORD, &format!("the password has no user; set {USER}"))),
+        (_, "") => Err(refused(USER, &format!("the user has no password; set {PASSWORD}"))),
+        _ if !reports.is_enabled() => Err(refused(USER, &format!("no topic can be written with GET; set {SECRETS}"))),
+        (user, _) if user.contains(':') => {
+            Err(refused(USER, "a name has no colon in HTTP; write alice, not User:alice"))
+        }
+        (user, password) => Ok(reports.with_login(user, password)),
+    }
 }
 
 /// Returns `tidemark.http.login.required`, or `None` for `auto`.
@@ -50,8 +83,11 @@ fn parsed<T: FromStr<Err = String>>(settings: &Settings<'_>, key: &str) -> Resul
 }
 
 fn list<T: FromStr<Err = String>>(settings: &Settings<'_>, key: &str) -> Result<Vec<T>, ConfigError> {
-    let items = settings.text(key).split(',').map(str::trim).filter(|item| !item.is_empty());
-    items.map(str::parse).collect::<Result<_, String>>().map_err(|cause| invalid(settings, key, &cause))
+    items(settings, key).map(str::parse).collect::<Result<_, String>>().map_err(|cause| invalid(settings, key, &cause))
+}
+
+fn items<'a>(settings: &Settings<'a>, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    settings.text(key).split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 #[cfg(test)]
@@ -71,8 +107,9 @@ mod tests {
     fn every_declared_setting_is_read_and_has_the_default_of_the_bridge() {
         let own = BROKER_SETTINGS.iter().filter(|own| own.name.starts_with("tidemark.http.") && own.flag.is_none());
         // The broker computes the default of the connections.
+        let computed = |name: &str| if name.ends_with("connections.max") { "1024" } else { "" };
         let properties: BTreeMap<_, _> =
-            own.map(|own| (own.name.to_owned(), own.default.unwrap_or("1024").to_owned())).collect();
+            own.map(|own| (own.name.to_owned(), own.default.unwrap_or(computed(own.name)).to_owned())).collect();
         let settings = Settings::check(&properties).unwrap();
         assert_eq!(config(&settings, 100 << 20), Ok(BridgeConfig::default()));
         assert_eq!(login_required(&settings), Ok(None));
@@ -99,6 +136,7 @@ mod tests {
             ("tidemark.http.allowed.origins", "a.example"),
             ("tidemark.http.rest.dialect", "karapace"),
             ("tidemark.http.trusted.proxies", "proxy"),
+            ("tidemark.http.query.headers", "site,partition"),
         ] {
             let message = resolve(&[(key, value)]).unwrap_err().to_string();
             assert!(message.contains(key) && message.contains(value), "{message}");

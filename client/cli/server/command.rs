@@ -126,7 +126,9 @@ impl Server {
         let stopped = signals::watch()?;
         let Some(mut config) = settings.resolve_patiently(&stopped).await? else { return Ok(()) };
         config.api.loggers = Arc::new(loggers);
-        let (bridge, login_required) = settings.bridge(config.net.request_bytes_max)?;
+        let (mut bridge, login_required) = settings.bridge(config.net.request_bytes_max)?;
+        // The temporary directory may be in memory, or missing in a container.
+        bridge.spool_directory = Some(config.storage.dir.clone());
         settings.report(&config);
         let mirroring = EmbeddedMirror::resolve(config.mirror.as_ref())?;
         let BoundPorts { kafka, http, raft } = bound::bind(&config)?;

@@ -6,11 +6,15 @@
 
 use std::{
     collections::HashMap,
+    ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use tidemark_record::dedup::{Gaps, Position, RECORDS_MAX, STAMP_HEADER, Sequence, Table, Verdict, WINDOW_MS};
+use tidemark_record::{
+    BatchHeader,
+    dedup::{Gaps, Position, RECORDS_MAX, STAMP_HEADER, Search, Sequence, Table, Verdict, WINDOW_MS},
+};
 use tokio::{sync::OwnedMutexGuard, time::Instant};
 use uuid::Uuid;
 
@@ -68,10 +72,11 @@ impl Fallback {
             return Ok(vec![Verdict::InProgress]);
         }
         let mut guard = self.lock_table(&state, topic, partition).await?;
+        let search = self.search(&guard.table, topic, partition, records).await?;
         let (name, records) = (topic.to_owned(), records.to_vec());
         let task = tasks::spawn(async move {
             *lock(&state.writing) = first_id;
-            let verdicts = write(&state.producer, &mut guard.table, (&name, partition), records, gaps).await;
+            let verdicts = write(&state.producer, (&mut guard.table, &search), (&name, partition), records, gaps).await;
             *lock(&state.writing) = None;
             verdicts
         });
@@ -93,6 +98,51 @@ impl Fallback {
         let state = self.state(topic, partition).await?;
         let guard = self.lock_table(&state, topic, partition).await?;
         Ok(guard.table.last_sequence(id, clock::wall_ms()))
+    }
+
+    pub(super) async fn compare(
+        &self,
+        topic: &str,
+        partition: i32,
+        records: &[StampedRecord],
+    ) -> Result<Vec<Option<Verdict>>, ClientError> {
+        let state = self.state(topic, partition).await?;
+        let table = &self.lock_table(&state, topic, partition).await?.table;
+        let (search, now_ms) = (self.search(table, topic, partition, records).await?, clock::wall_ms());
+        Ok(records.iter().map(|stamped| table.compare(&search, &stamped.stamp, now_ms)).collect())
+    }
+
+    pub(super) async fn skip(
+        &self,
+        topic: &str,
+        partition: i32,
+        id: u128,
+        epoch: i64,
+        next: i64,
+    ) -> Result<(), ClientError> {
+        let state = self.state(topic, partition).await?;
+        self.lock_table(&state, topic, partition).await?.table.skip(id, epoch, next);
+        Ok(())
+    }
+
+    /// Reads the records from the log that the table has evicted.
+    async fn search(
+        &self,
+        table: &Table,
+        topic: &str,
+        partition: i32,
+        records: &[StampedRecord],
+    ) -> Result<Search, ClientError> {
+        let stamps: Vec<_> = records.iter().map(|stamped| stamped.stamp).collect();
+        let mut search = table.search(&stamps, clock::wall_ms());
+        while let Some(offset) = search.next_offset() {
+            let read = read_batches(&self.client, (topic, partition), offset..offset + 1, |header, batch| {
+                search.read(header, batch)
+            });
+            let next_offset = read.await?;
+            search.skip_to(next_offset.unwrap_or(i64::MAX));
+        }
+        Ok(search)
     }
 
     async fn state(&self, topic: &str, partition: i32) -> Result<Arc<PartitionState>, ClientError> {
@@ -140,13 +190,13 @@ impl Fallback {
 
 async fn write(
     producer: &Producer,
-    table: &mut Table,
+    (table, search): (&mut Table, &Search),
     (topic, partition): (&str, i32),
     records: Vec<StampedRecord>,
     gaps: Gaps,
 ) -> Result<Vec<Verdict>, ProduceError> {
     let stamps: Vec<_> = records.iter().map(|stamped| stamped.stamp).collect();
-    let mut verdicts = table.begin(&stamps, gaps, clock::wall_ms());
+    let mut verdicts = table.begin_after(search, &stamps, gaps, clock::wall_ms());
     // The table's lock already excludes other requests.
     stamps.iter().for_each(|stamp| table.finish(stamp));
     let (mut deliveries, mut failure) = (Vec::new(), None);
@@ -191,21 +241,32 @@ async fn catch_up(log: &mut LogTable, client: &Client, topic: &str, partition: i
         }
     };
     while offset < end {
-        match client.fetch_once(topic, partition, offset, &FetchLimits::default()).await {
-            Ok(fetched) if fetched.is_empty() && fetched.high_watermark < end => return Err(timed_out(topic)),
-            // Compaction has removed the rest.
-            Ok(fetched) if fetched.is_empty() => break,
-            Ok(fetched) => {
-                fetched.batches().iter().for_each(|batch| log.table.insert_batch(&batch.header, &batch.bytes, now_ms));
-                offset = fetched.next_offset;
-                log.next_offset = Some(offset);
-            }
-            Err(ReadError::OffsetOutOfRange { earliest, .. }) if earliest > offset => offset = earliest,
-            Err(ReadError::Client(error)) => return Err(error),
-            Err(error) => return Err(ClientError::Invalid(error.to_string())),
-        }
+        let insert = |header: &_, batch: &_| log.table.insert_batch(header, batch, now_ms);
+        let Some(next_offset) = read_batches(client, (topic, partition), offset..end, insert).await? else { break };
+        (offset, log.next_offset) = (next_offset, Some(next_offset));
     }
     Ok(())
+}
+
+/// Visits the first batches of a committed range. Returns the offset at which to continue, or `None` if compaction has
+/// removed the rest of the log.
+async fn read_batches(
+    client: &Client,
+    (topic, partition): (&str, i32),
+    offsets: Range<i64>,
+    mut visit: impl FnMut(&BatchHeader, &[u8]),
+) -> Result<Option<i64>, ClientError> {
+    match client.fetch_once(topic, partition, offsets.start, &FetchLimits::default()).await {
+        Ok(fetched) if fetched.is_empty() && fetched.high_watermark < offsets.end => Err(timed_out(topic)),
+        Ok(fetched) if fetched.is_empty() => Ok(None),
+        Ok(fetched) => {
+            fetched.batches().iter().for_each(|batch| visit(&batch.header, &batch.bytes));
+            Ok(Some(fetched.next_offset))
+        }
+        Err(ReadError::OffsetOutOfRange { earliest, .. }) if earliest > offsets.start => Ok(Some(earliest)),
+        Err(ReadError::Client(error)) => Err(error),
+        Err(error) => Err(ClientError::Invalid(error.to_string())),
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

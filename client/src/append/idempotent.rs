@@ -48,7 +48,7 @@ pub struct IdempotentWriter {
     retry: RetryConfig,
     /// By broker id. All requests to a broker are pipelined on one connection.
     links: Mutex<HashMap<i32, Arc<OnceCell<Link>>>>,
-    fallback: Fallback,
+    pub(super) fallback: Fallback,
 }
 
 impl IdempotentWriter {
@@ -134,7 +134,7 @@ impl IdempotentWriter {
         .await
     }
 
-    async fn retrying<T, F>(&self, topic: &str, attempt: impl Fn(bool) -> F) -> Result<T, ClientError>
+    pub(super) async fn retrying<T, F>(&self, topic: &str, attempt: impl Fn(bool) -> F) -> Result<T, ClientError>
     where
         F: Future<Output = Result<T, ClientError>>,
     {
@@ -152,7 +152,7 @@ impl IdempotentWriter {
         }
     }
 
-    async fn link(&self, topic: &str, partition: i32, creation: Creation) -> Result<Link, ClientError> {
+    pub(super) async fn link(&self, topic: &str, partition: i32, creation: Creation) -> Result<Link, ClientError> {
         let cluster = self.client.cluster();
         let (leader, _) = cluster.leader(topic, partition, creation).await?;
         let slot = {

@@ -10,7 +10,7 @@ use tokio::{
 };
 
 use super::{
-    ConsumerConfig,
+    ConsumerConfig, OffsetReset,
     fetcher::Fetcher,
     manual,
     member::Member,
@@ -360,6 +360,19 @@ impl Consumer {
         let places = start_offsets::find(&self.client, &self.coordinator, &self.config, &partitions).await?;
         self.fetcher.assign(&places);
         (self.has_uncommitted, self.lost) = (false, false);
+        Ok(())
+    }
+
+    /// Adds partitions that were created after [`Self::assign`]. Without a committed offset they begin at their first
+    /// record, because all their records are newer than the consumer. The future can be dropped at any time.
+    ///
+    /// # Errors
+    /// As [`Self::poll`].
+    pub async fn assign_new(&mut self, partitions: &[(String, i32)]) -> Result<(), ConsumeError> {
+        self.wait_for_assignment().await?;
+        let config = ConsumerConfig { offset_reset: OffsetReset::Earliest, ..ConsumerConfig::clone(&self.config) };
+        let places = start_offsets::find(&self.client, &self.coordinator, &config, partitions).await?;
+        self.fetcher.add(&places);
         Ok(())
     }
 

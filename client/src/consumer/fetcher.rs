@@ -45,6 +45,11 @@ impl Fetcher {
     pub(super) fn assign(&mut self, places: &[StartOffset]) {
         self.reader.retain(|_, _| false);
         self.partitions.clear();
+        self.add(places);
+    }
+
+    /// Extends the assignment. The other partitions keep their positions.
+    pub(super) fn add(&mut self, places: &[StartOffset]) {
         for StartOffset { topic, partition, offset, committed, skipped_from } in places {
             // The offsets of a group are deleted with their topic, so a missing one may belong to a new topic.
             let topic_id = self.topic_ids.get(topic).copied().filter(|_| !committed);

@@ -16,6 +16,7 @@ pub mod frame;
 pub mod mirror;
 mod own_message;
 mod response;
+pub mod retries;
 pub mod scram;
 mod secret;
 pub mod shape;

@@ -32,6 +32,7 @@ use tidemark_wire::{
     mirror::{
         AlterMirrorsRequest, DescribeMirrorsRequest, DigestBatchesRequest, MirrorAppendRequest, ReportMirroredRequest,
     },
+    retries::{CompareStampsRequest, DescribeRetentionRequest, SkipSequenceRequest},
     shape::{self, Shape},
 };
 
@@ -41,17 +42,17 @@ use super::{
     handlers::{
         add_offsets_to_txn, add_partitions_to_txn, add_raft_voter, alter_client_quotas, alter_configs, alter_mirrors,
         alter_partition_reassignments, alter_replica_log_dirs, alter_user_scram_credentials, api_versions,
-        conditional_append, consumer_group_describe, consumer_group_heartbeat, create_acls, create_partitions,
-        create_topics, delete_acls, delete_groups, delete_records, delete_topics, describe_acls, describe_broker,
-        describe_client_quotas, describe_cluster, describe_configs, describe_copy_history, describe_groups,
-        describe_log_dirs, describe_mirrors, describe_producers, describe_quorum, describe_readiness,
-        describe_sequence, describe_topic_partitions, describe_transactions, describe_user_scram_credentials,
-        digest_batches, elect_leaders, end_txn, fetch, find_coordinator, heartbeat, idempotent_append,
-        incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources, list_groups,
-        list_offsets, list_partition_reassignments, list_transactions, metadata, mirror_append, offset_commit,
-        offset_delete, offset_fetch, offset_for_leader_epoch, produce, remove_raft_voter, report_mirrored,
-        sasl_authenticate, sasl_handshake, sync_group, txn_offset_commit, unregister_broker, update_features,
-        write_txn_markers,
+        compare_stamps, conditional_append, consumer_group_describe, consumer_group_heartbeat, create_acls,
+        create_partitions, create_topics, delete_acls, delete_groups, delete_records, delete_topics, describe_acls,
+        describe_broker, describe_client_quotas, describe_cluster, describe_configs, describe_copy_history,
+        describe_groups, describe_log_dirs, describe_mirrors, describe_producers, describe_quorum, describe_readiness,
+        describe_retention, describe_sequence, describe_topic_partitions, describe_transactions,
+        describe_user_scram_credentials, digest_batches, elect_leaders, end_txn, fetch, find_coordinator, heartbeat,
+        idempotent_append, incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources,
+        list_groups, list_offsets, list_partition_reassignments, list_transactions, metadata, mirror_append,
+        offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce, remove_raft_voter,
+        report_mirrored, sasl_authenticate, sasl_handshake, skip_sequence, sync_group, txn_offset_commit,
+        unregister_broker, update_features, write_txn_markers,
     },
     header::{FixedHeader, take_client_id},
     refusal::Refusal,
@@ -276,6 +277,9 @@ pub(super) static APIS: &[Api] = &[
     api!(DescribeReadiness, describe_readiness, DescribeReadinessRequest),
     api!(DescribeBroker, describe_broker, DescribeBrokerRequest),
     api!(DescribeCopyHistory, describe_copy_history, DescribeCopyHistoryRequest),
+    api!(CompareStamps, compare_stamps, CompareStampsRequest),
+    api!(SkipSequence, skip_sequence, SkipSequenceRequest),
+    api!(DescribeRetention, describe_retention, DescribeRetentionRequest),
 ];
 
 impl Api {

@@ -1,4 +1,4 @@
-//! Finds the partition for ConditionalAppend, IdempotentAppend and DescribeSequence, with the checks of Produce.
+//! Finds the partition for the requests of the HTTP bridge, such as IdempotentAppend, with the checks of Produce.
 
 use std::{sync::Arc, time::Duration};
 

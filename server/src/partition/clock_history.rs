@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use super::partitions::Partitions;
+use super::{partition::Partition, partitions::Partitions};
 use crate::{
     log::Log,
     os::clock::Reading,
@@ -50,6 +50,23 @@ impl SegmentTimes {
         overlapping
             .map(|own| timestamp_ms.saturating_add(own.behind_ms).min(own.corrected_ms))
             .fold(timestamp_ms, i64::max)
+    }
+
+    /// Returns the first offset that may have been appended since `time_ms`, although its times are earlier.
+    pub fn first_misdated_since(&self, time_ms: i64) -> Option<i64> {
+        let recent = self.misdated.iter().filter(|own| own.corrected_ms >= time_ms);
+        recent.map(|own| own.first_offset).chain(self.behind_from).min()
+    }
+}
+
+impl Partition {
+    /// Returns the times for the segments of the partition.
+    pub(super) fn segment_times(&self) -> SegmentTimes {
+        let (history, key) = (self.expiry.history(), self.key());
+        SegmentTimes {
+            misdated: history.misdated.iter().filter(|own| own.key == key).copied().collect(),
+            behind_from: history.is_behind.then(|| history.ends.get(&key).copied().unwrap_or(0)),
+        }
     }
 }
 
@@ -128,15 +145,6 @@ impl Partitions {
         match self.storage.store_clock(&stored) {
             Ok(()) => history.is_dirty = false,
             Err(error) => tracing::debug!(%error, "cannot store the time; the next look at the clock tries again"),
-        }
-    }
-
-    /// Returns the times for the segments of a partition.
-    pub(super) fn segment_times(&self, key: ReplicaKey) -> SegmentTimes {
-        let history = self.expiry.history();
-        SegmentTimes {
-            misdated: history.misdated.iter().filter(|own| own.key == key).copied().collect(),
-            behind_from: history.is_behind.then(|| history.ends.get(&key).copied().unwrap_or(0)),
         }
     }
 

@@ -3,37 +3,31 @@
 //! The leader builds the table from its log when the first stamped record of its epoch arrives, so ordinary produce
 //! requests never touch it. Appends hold the read lock until their outcome is known and can share a disk sync. A load
 //! takes the write lock and waits until the whole log is committed, so it sees every earlier append.
+//! `dedup_load` reads the log.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
-    time::Duration,
-};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use tidemark_record::{
     BatchBuilder, BatchHeader, HEADER_LEN, Records,
-    dedup::{Gaps, Position, Sequence, Stamp, Table, Verdict, WINDOW_MS},
+    dedup::{Gaps, Position, STAMP_HEADER, Search, Sequence, Stamp, Table, Verdict, WINDOW_MS},
 };
 use tokio::{
     sync::{OwnedRwLockReadGuard, RwLock},
-    task::yield_now,
-    time::timeout,
+    time::Instant,
 };
 
 use super::{
     append::{AckLevel, AppendError, AppendOptions, AppendResult},
     conditional::plain_header,
-    fetch::{FetchError, FetchParams},
     partition::Partition,
     partitions::Partitions,
     validate::invalid,
 };
 use crate::tasks::{self, TaskKind};
 
-/// How much of the log a load reads before it lets other tasks run.
-const READ_BYTES: usize = 256 * 1024;
-/// How long a load waits for the end of the log to be committed.
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// A stamp whose time is this far behind the broker's clock is stored with the broker's time, so that a load finds it.
+const SENDER_LAG_MS_MAX: i64 = 3_600_000;
 /// The number of table entries that a broker keeps after a retention check, at roughly 150 bytes each.
 const BROKER_ENTRIES_MAX: usize = 2_000_000;
 
@@ -46,7 +40,16 @@ struct State {
     /// The leader epoch in which the table matches the log. `None` if it must be loaded.
     epoch: Option<i32>,
     table: Table,
+    /// The wall clock at the load, and the moment of it.
+    loaded: Option<(i64, Instant)>,
     used_ms: i64,
+}
+
+impl State {
+    /// The table's time counts on from its load, so that it forgets nothing when the wall clock is set.
+    fn now_ms(&self) -> i64 {
+        self.loaded.map_or(0, |(wall_ms, at)| wall_ms.saturating_add(at.elapsed().as_millis().try_into().unwrap_or(0)))
+    }
 }
 
 /// Access to the loaded table of a partition that this broker leads.
@@ -54,6 +57,7 @@ struct State {
 pub struct Deduplicator {
     partition: Arc<Partition>,
     state: OwnedRwLockReadGuard<Mutex<State>>,
+    now_ms: i64,
 }
 
 impl Partition {
@@ -66,16 +70,18 @@ impl Partition {
         loop {
             let state = Arc::clone(&slot).read_owned().await;
             if lock(&state).epoch == Some(self.leading_epoch()?) {
-                lock(&state).used_ms = self.clock.wall_ms();
-                return Ok(Deduplicator { partition: self, state });
+                let now_ms = lock(&state).now_ms();
+                lock(&state).used_ms = now_ms;
+                return Ok(Deduplicator { partition: self, state, now_ms });
             }
             drop(state);
             let state = Arc::clone(&slot).write_owned().await;
             let (epoch, partition) = (self.leading_epoch()?, Arc::clone(&self));
             if lock(&state).epoch != Some(epoch) {
                 let load = tasks::spawn(TaskKind::Dedup, async move {
-                    let table = partition.load_table(epoch).await?;
-                    *lock(&state) = State { epoch: Some(epoch), table, used_ms: partition.clock.wall_ms() };
+                    let loaded @ (now_ms, _) = (partition.clock.wall_ms(), Instant::now());
+                    let table = partition.load_table(epoch, now_ms).await?;
+                    *lock(&state) = State { epoch: Some(epoch), table, loaded: Some(loaded), used_ms: now_ms };
                     Ok::<_, AppendError>(())
                 });
                 load.await.map_err(|_| AppendError::NotLeader)??;
@@ -87,58 +93,39 @@ impl Partition {
         let role = self.role();
         if role.leads() { Ok(role.epoch()) } else { Err(AppendError::NotLeader) }
     }
-
-    async fn load_table(&self, epoch: i32) -> Result<Table, AppendError> {
-        let (end, now_ms) = (self.log_end_offset(), self.clock.wall_ms());
-        timeout(COMMIT_TIMEOUT, self.waiters.committed(end)).await.map_err(|_| AppendError::NotLeader)??;
-        let mut params = FetchParams {
-            offset: self.replica.with_log(|log| log.first_offset_written_since(now_ms - WINDOW_MS))?,
-            max_bytes: READ_BYTES,
-            min_one: true,
-            read_committed: false,
-            current_leader_epoch: epoch,
-            follower_may_serve: false,
-        };
-        let mut table = Table::default();
-        while params.offset < end {
-            let next_offset = match self.fetch(&params) {
-                Ok(fetched) => {
-                    let bytes = fetched.records.read_all().map_err(|error| AppendError::Storage(error.to_string()))?;
-                    insert_batches(&mut table, &bytes, now_ms).unwrap_or(end)
-                }
-                Err(FetchError::OffsetOutOfRange { log_start_offset, .. }) => log_start_offset,
-                // Consumers cannot read damaged records either, so a retry may write them again.
-                Err(FetchError::Storage(cause)) => {
-                    self.damaged_until(params.offset).ok_or_else(|| AppendError::Storage(cause.to_string()))?
-                }
-                Err(_) => return Err(AppendError::NotLeader),
-            };
-            params.offset = next_offset.max(params.offset + 1);
-            yield_now().await;
-        }
-        Ok(table)
-    }
-}
-
-/// Inserts the stamps of all complete batches, and returns the offset after the last of them.
-fn insert_batches(table: &mut Table, mut bytes: &[u8], now_ms: i64) -> Option<i64> {
-    let mut next_offset = None;
-    while let Ok(header) = BatchHeader::parse(bytes)
-        && let Some((batch, rest)) = bytes.split_at_checked(header.size_in_bytes())
-    {
-        // Stamped batches have no producer id, so most batches of Kafka producers need not be decompressed.
-        if !header.has_producer_id() {
-            table.insert_batch(&header, batch, now_ms);
-        }
-        (next_offset, bytes) = (Some(header.next_offset()), rest);
-    }
-    next_offset
 }
 
 impl Deduplicator {
     /// The last committed record of a producer.
     pub fn last_sequence(&self, id: u128) -> Option<Sequence> {
-        lock(&self.state).table.last_sequence(id, self.partition.clock.wall_ms())
+        lock(&self.state).table.last_sequence(id, self.now_ms)
+    }
+
+    /// See [`Table::skip`].
+    pub fn skip(&self, id: u128, epoch: i64, next: i64) {
+        lock(&self.state).table.skip(id, epoch, next);
+    }
+
+    /// Returns [`Table::compare`] for each stamp.
+    ///
+    /// # Errors
+    /// This broker is not the leader, or the log cannot be read.
+    pub async fn compare(&self, stamps: &[Stamp]) -> Result<Vec<Option<Verdict>>, AppendError> {
+        let search = self.search(stamps).await?;
+        let state = self.current_state()?;
+        Ok(stamps.iter().map(|stamp| state.table.compare(&search, stamp, self.now_ms)).collect())
+    }
+
+    /// Reads the records from the log that the table has evicted. It completes at once if there are none.
+    async fn search(&self, stamps: &[Stamp]) -> Result<Search, AppendError> {
+        let mut search = lock(&self.state).table.search(stamps, self.now_ms);
+        self.partition.complete_search(&mut search, self.partition.leading_epoch()?).await?;
+        Ok(search)
+    }
+
+    fn current_state(&self) -> Result<MutexGuard<'_, State>, AppendError> {
+        let state = lock(&self.state);
+        if state.epoch == Some(self.partition.leading_epoch()?) { Ok(state) } else { Err(AppendError::NotLeader) }
     }
 
     /// Appends the new records of a batch with `acks=all`. The returned future resolves to a verdict for each record
@@ -146,28 +133,26 @@ impl Deduplicator {
     ///
     /// # Errors
     /// A record has no stamp, or the errors of [`Partition::append`].
-    pub fn append(
+    pub async fn append(
         self,
-        batch: &Bytes,
+        batch: Bytes,
         gaps: Gaps,
     ) -> Result<impl Future<Output = Result<Vec<Verdict>, AppendError>> + use<>, AppendError> {
-        let (header, now_ms) = (plain_header(batch)?, self.partition.clock.wall_ms());
-        let (mut stamps, mut timestamps) = (Vec::new(), Vec::new());
+        let (header, wall_ms) = (plain_header(&batch)?, self.partition.clock.wall_ms());
+        let (mut stamps, mut timestamps, mut corrected_ms) = (Vec::new(), Vec::new(), None);
         for record in Records::new(&batch[HEADER_LEN..], header.records_count) {
             let record = record.map_err(|error| invalid(error.to_string()))?;
             let stamp = Stamp::of(&record).ok_or_else(|| invalid("every record must have a valid stamp"))?;
-            stamps.push(Stamp { sent_ms: now_ms, ..stamp });
+            corrected_ms =
+                corrected_ms.or((wall_ms.saturating_sub(stamp.sent_ms) > SENDER_LAG_MS_MAX).then_some(wall_ms));
+            stamps.push(Stamp { sent_ms: self.now_ms, ..stamp });
             timestamps.push(header.base_timestamp.wrapping_add(record.timestamp_delta));
         }
-        let verdicts = {
-            let mut state = lock(&self.state);
-            if state.epoch != Some(self.partition.leading_epoch()?) {
-                return Err(AppendError::NotLeader);
-            }
-            state.table.begin(&stamps, gaps, now_ms)
-        };
+        let search = self.search(&stamps).await?;
+        let verdicts = self.current_state()?.table.begin_after(&search, &stamps, gaps, self.now_ms);
         let append = verdicts.contains(&None).then(|| {
-            self.partition.append(&new_records(&header, batch, &verdicts)?, &AppendOptions::client(AckLevel::All))
+            let records = new_records(&header, &batch, &verdicts, corrected_ms)?;
+            self.partition.append(&records, &AppendOptions::client(AckLevel::All))
         });
         let task = tasks::spawn(TaskKind::Dedup, async move {
             let outcome = match append {
@@ -203,15 +188,26 @@ impl Deduplicator {
     }
 }
 
-/// Returns a batch of the records that have no verdict yet.
-fn new_records(header: &BatchHeader, batch: &Bytes, verdicts: &[Option<Verdict>]) -> Result<Bytes, AppendError> {
-    if verdicts.iter().all(Option::is_none) {
+/// Returns a batch of the records that have no verdict yet. `corrected_ms` replaces the time in their stamps.
+fn new_records(
+    header: &BatchHeader,
+    batch: &Bytes,
+    verdicts: &[Option<Verdict>],
+    corrected_ms: Option<i64>,
+) -> Result<Bytes, AppendError> {
+    if verdicts.iter().all(Option::is_none) && corrected_ms.is_none() {
         return Ok(batch.clone());
     }
     let mut builder = BatchBuilder::new();
     let records = Records::new(&batch[HEADER_LEN..], header.records_count).flatten();
     for (record, _) in records.zip(verdicts).filter(|(_, verdict)| verdict.is_none()) {
-        let headers: Vec<_> = record.headers().map(|header| (header.name, header.value)).collect();
+        let mut corrected = Vec::new();
+        let mut headers: Vec<_> = record.headers().map(|header| (header.name, header.value)).collect();
+        if let (Some(sent_ms), Some(stamp)) = (corrected_ms, Stamp::of(&record)) {
+            Stamp { sent_ms, ..stamp }.encode(&mut corrected);
+            let own = headers.iter_mut().filter(|(name, _)| *name == STAMP_HEADER.as_bytes());
+            own.for_each(|(_, value)| *value = Some(&corrected));
+        }
         let timestamp_ms = header.base_timestamp.wrapping_add(record.timestamp_delta);
         builder.append(timestamp_ms, record.key, record.value, headers.into_iter());
     }
@@ -225,12 +221,15 @@ impl Partitions {
         let idle =
             partitions.iter().filter_map(|partition| Some((partition, partition.dedup.0.get()?.try_write().ok()?)));
         let mut idle: Vec<_> = idle.collect();
-        idle.sort_by_cached_key(|(_, state)| std::cmp::Reverse(lock(state).used_ms));
+        idle.sort_by_cached_key(|(_, state)| {
+            let state = lock(state);
+            state.now_ms() - state.used_ms
+        });
         let mut entries = 0;
         for (partition, state) in idle {
             let mut state = lock(&state);
             let is_current =
-                state.epoch == partition.leading_epoch().ok() && partition.clock.wall_ms() - state.used_ms <= WINDOW_MS;
+                state.epoch == partition.leading_epoch().ok() && state.now_ms() - state.used_ms <= WINDOW_MS;
             if is_current && entries + state.table.entries() <= BROKER_ENTRIES_MAX {
                 entries += state.table.entries();
             } else {

@@ -29,6 +29,12 @@ pub(super) struct ExpiredArrivals {
 }
 
 impl Partition {
+    /// Returns the age at which records are deleted, or `None` if none are deleted by their age.
+    pub fn retention_ms(&self) -> Option<i64> {
+        let log = self.settings.load().log;
+        (log.deletes && log.retention_ms >= 0).then_some(log.retention_ms)
+    }
+
     /// Counts and reports a batch whose newest record is older than the retention.
     pub(super) fn note_age(&self, header: &BatchHeader, settings: &PartitionSettings, now: Reading) {
         let (age_ms, retention_ms) = (now.wall_ms.saturating_sub(header.max_timestamp), settings.log.retention_ms);

@@ -90,7 +90,7 @@ impl Partitions {
     /// Returns the time for expiry in milliseconds since 1970, or `None` while the clock cannot be trusted. The first
     /// call happens before anything is written.
     pub fn expiry_ms(&self) -> Option<i64> {
-        let ExpiryClock { clock, began, trust, .. } = &self.expiry;
+        let ExpiryClock { clock, began, trust, .. } = &*self.expiry;
         // The clock is read under the lock, so that the looks are in order.
         let mut trust = trust.lock().unwrap_or_else(PoisonError::into_inner);
         let now = clock.read();

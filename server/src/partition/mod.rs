@@ -21,6 +21,7 @@ mod compaction;
 mod conditional;
 mod damaged;
 mod dedup;
+mod dedup_load;
 mod delete_records;
 mod expired_arrivals;
 mod expiry_clock;

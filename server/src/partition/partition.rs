@@ -12,6 +12,7 @@ use super::{
     append::{AckLevel, Append, AppendError, AppendOptions, AppendOrigin, ProposedAppend, appended},
     dedup::DedupSlot,
     expired_arrivals::ExpiredArrivals,
+    expiry_clock::ExpiryClock,
     leadership::LeadershipCache,
     partitions::PartitionsConfig,
     presence::ExpectedReplica,
@@ -52,6 +53,7 @@ pub struct Partition {
     pub(super) waiters: Arc<Waiters>,
     pub(super) settings: ArcSwap<PartitionSettings>,
     pub(super) clock: Clock,
+    pub(super) expiry: Arc<ExpiryClock>,
     pub(super) expired: Arc<ExpiredArrivals>,
     pub(super) broker_id: i32,
     /// `replica.lag.time.max.ms`.
@@ -69,6 +71,7 @@ pub struct Partition {
 /// The state that all partitions of a broker share.
 pub(super) struct Shared<'a> {
     pub clock: Clock,
+    pub expiry: Arc<ExpiryClock>,
     pub roles: Arc<Notify>,
     pub groups: Arc<OnceLock<RaftGroups>>,
     pub expired: Arc<ExpiredArrivals>,
@@ -83,7 +86,7 @@ impl Partition {
         settings: Arc<PartitionSettings>,
         shared: Shared<'_>,
     ) -> Self {
-        let Shared { clock, roles, groups, expired, config } = shared;
+        let Shared { clock, expiry, roles, groups, expired, config } = shared;
         let waiters = Arc::new(Waiters::new(replica.high_watermark(), roles));
         replica.listen(waiters.clone());
         replica.configure(settings.log, settings.flush_messages, settings.flush_ms);
@@ -95,6 +98,7 @@ impl Partition {
             waiters,
             settings: ArcSwap::new(settings),
             clock,
+            expiry,
             expired,
             broker_id,
             lag_ms_max,

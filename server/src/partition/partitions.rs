@@ -98,7 +98,7 @@ fn dir_name(topic: &Topic, index: i32) -> String {
 pub struct Partitions {
     pub(super) config: PartitionsConfig,
     pub(super) clock: Clock,
-    pub(super) expiry: ExpiryClock,
+    pub(super) expiry: Arc<ExpiryClock>,
     pub(super) storage: Arc<Storage>,
     /// The cleaner's settings, including dynamic changes.
     pub(super) cleaner: watch::Sender<CleanerConfig>,
@@ -155,12 +155,20 @@ impl Partitions {
         storage.protect(&replica);
         let expired_arrivals = Arc::<ExpiredArrivals>::default();
         let expired = expired_arrivals.clone();
-        let shared = Shared { clock: clock.clone(), roles, groups: Arc::clone(&groups), expired, config: &config };
+        let expiry = Arc::new(ExpiryClock::new(clock.clone()));
+        let shared = Shared {
+            clock: clock.clone(),
+            expiry: expiry.clone(),
+            roles,
+            groups: Arc::clone(&groups),
+            expired,
+            config: &config,
+        };
         let metadata_log = Arc::new(Partition::new(key, replica, Arc::new(settings), shared));
         let partitions = Self {
             cleaner: watch::Sender::new(config.cleaner),
             config,
-            expiry: ExpiryClock::new(clock.clone()),
+            expiry,
             clock,
             storage,
             topics: RwLock::default(),
@@ -366,7 +374,14 @@ impl Partitions {
         };
         let (roles, groups) = (self.roles.clone(), Arc::clone(&self.groups));
         let expired = self.expired_arrivals.clone();
-        let shared = Shared { clock: self.clock.clone(), roles, groups, expired, config: &self.config };
+        let shared = Shared {
+            clock: self.clock.clone(),
+            expiry: self.expiry.clone(),
+            roles,
+            groups,
+            expired,
+            config: &self.config,
+        };
         if let (ExpectedReplica::Member { node, .. }, true) = (presence, replica.has_lost_node_id()) {
             replica.set_unreadable_member(*node);
         }

@@ -42,7 +42,7 @@ impl Partitions {
     pub async fn apply_retention(&self) {
         let now_ms = self.expiry_ms();
         for partition in self.all() {
-            partition.retain(now_ms, &self.segment_times(partition.key())).await;
+            partition.retain(now_ms, &partition.segment_times()).await;
         }
         self.trim_dedup_tables();
         self.make_missing();

@@ -5,3 +5,4 @@ mod client;
 mod logins;
 mod permissions;
 mod setup;
+mod writes;

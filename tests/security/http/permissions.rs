@@ -5,11 +5,20 @@ use serde_json::json;
 
 use super::{
     client::Https,
-    setup::{PASSWORD, WRITE, embedded, standalone, start, token},
+    setup::{PASSWORD, SECRET, WRITE, embedded, standalone, start, token},
 };
 
-const PUBLIC_PATHS: [&str; 8] =
-    ["/", "/healthy", "/ready", "/metrics", "/openapi", "/v1/openapi.json", "/console/script.js", "/console/style.css"];
+const PUBLIC_PATHS: [&str; 9] = [
+    "/",
+    "/healthy",
+    "/ready",
+    "/metrics",
+    "/openapi",
+    "/openapi/v3",
+    "/v1/openapi.json",
+    "/console/script.js",
+    "/console/style.css",
+];
 const POLL: &str = "GET /consumers/g/instances/a/records?timeout=30000";
 const DELETE: &str = "DELETE /consumers/g/instances/a";
 
@@ -70,6 +79,7 @@ fn every_described_route_rejects_a_bad_login_and_a_user_without_acls() {
             "{partition}" => "0",
             "{group}" => "g",
             "{instance}" => "a",
+            "{secret}" => SECRET,
             _ if segment.starts_with('{') => "s",
             _ => segment,
         });

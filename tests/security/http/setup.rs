@@ -11,6 +11,7 @@ use super::client::Https;
 use crate::fixture::{SecureBroker, Workspace};
 
 pub const PASSWORD: &str = "correct:horse-ä";
+pub const SECRET: &str = "0123456789abcdef";
 pub const WRITE: &str = "POST /v1/streams/t/records";
 
 fn signing_key() -> Ed25519KeyPair {
@@ -35,6 +36,7 @@ pub fn start() -> SecureBroker {
         "sasl.oauthbearer.expected.audience=kafka",
         "connection.failed.authentication.delay.ms=0",
         "offsets.topic.num.partitions=1",
+        &format!("tidemark.http.report.secrets=t:{SECRET}"),
         "tidemark.http.trusted.proxies=127.0.0.1",
     ];
     let broker = SecureBroker::start_in(workspace, &settings.join("\n"));

@@ -27,7 +27,7 @@ use super::registry::InstanceKey;
 use crate::{
     Peers,
     access::Source,
-    keep_alive,
+    keep_alive, percent,
     rest::{
         call::{Call, no_content},
         error::{RestError, code},
@@ -36,6 +36,8 @@ use crate::{
 
 /// Request header: the URL under which the client reached the first node.
 const BASE_URL: HeaderName = HeaderName::from_static("tidemark-base-url");
+/// Request header: the URL of the client's request, if a proxy has rewritten more than its prefix.
+const REQUEST_URL: HeaderName = HeaderName::from_static("tidemark-request-url");
 /// Request header: the node only reports whether it has the instance.
 const PROBE: HeaderName = HeaderName::from_static("tidemark-probe");
 /// The status with which a node reports that it does not have the instance.
@@ -82,10 +84,14 @@ fn is_forwarded(call: &Call) -> bool {
     Source::of(&call.head.extensions).is_some_and(|source| source.is_peer)
 }
 
-/// Returns the URL under which the client reached the cluster, even if another node forwarded the request.
-pub(super) fn client_base_url(call: &Call) -> String {
-    let forwarded = call.head.headers.get(BASE_URL).filter(|_| is_forwarded(call));
-    forwarded.and_then(|url| url.to_str().ok()).map_or_else(|| call.base_url(), str::to_owned)
+/// Returns the URL under which the client reaches the instance that it is creating, even if another node has forwarded
+/// the request.
+pub(super) fn client_url(call: &Call, key: &InstanceKey) -> String {
+    let forwarded = |name| call.head.headers.get(name).filter(|_| is_forwarded(call))?.to_str().ok().map(str::to_owned);
+    match forwarded(REQUEST_URL).or_else(|| call.rewritten_url()) {
+        Some(group_url) => format!("{group_url}/instances/{}", percent::encode_segment(&key.name)),
+        None => forwarded(BASE_URL).unwrap_or_else(|| call.base_url()) + &key.path(),
+    }
 }
 
 /// Returns the response to another node's probe, or to its request for an instance that this node does not have.
@@ -156,6 +162,7 @@ impl<'a> Forwarder<'a> {
             headers.append(name, value.clone());
         }
         headers.extend(HeaderValue::try_from(self.call.base_url()).map(|url| (BASE_URL, url)));
+        headers.extend(self.call.rewritten_url().and_then(|url| Some((REQUEST_URL, url.parse().ok()?))));
         self.send(node_id, request, self.call.bridge.config.wait_max + REQUEST_TIMEOUT).await
     }
 

@@ -11,6 +11,7 @@ use tidemark_client::{
 use tokio::time::{Instant, timeout};
 
 use super::{
+    awaited::{Awaited, topic_names},
     command::{Command, SeekTarget, Subscription, TopicPartition},
     settings::InstanceSettings,
 };
@@ -18,7 +19,7 @@ use crate::{
     bridge::Bridge,
     rest::{
         Dialect,
-        call::{V2_JSON, json_response, no_content, only},
+        call::{V2_JSON, json_response, no_content},
         error::{RestError, code},
         topics,
     },
@@ -38,6 +39,7 @@ pub(super) struct Instance {
     topics: Vec<String>,
     matched_at: Instant,
     consumer: Option<Consumer>,
+    awaited: Awaited,
     /// Whether the client may still be processing the records of the last poll. Until it polls again or commits its
     /// positions, these records are not committed automatically, and their partitions are not given up.
     pub(super) is_processing: bool,
@@ -55,6 +57,7 @@ impl Instance {
             topics: Vec::new(),
             matched_at: Instant::now(),
             consumer: None,
+            awaited: Awaited::default(),
             is_processing: false,
             missed: Vec::new(),
             is_deleted: false,
@@ -115,11 +118,23 @@ impl Instance {
         self.consumer.get_or_insert_with(|| {
             let (client, config) = (self.bridge.client.clone(), self.settings.consumer.clone());
             match &self.subscription {
-                Subscription::Manual(partitions) => Consumer::assign(client, partitions.clone(), config),
+                Subscription::Manual(partitions) => {
+                    let existing = partitions.iter().filter(|partition| !self.awaited.0.contains_key(partition));
+                    Consumer::assign(client, existing.cloned().collect(), config)
+                }
                 _ if self.topics.is_empty() => Consumer::assign(client, Vec::new(), config),
                 _ => Consumer::subscribe(client, &self.topics, config),
             }
         })
+    }
+
+    /// Lets the consumer read the assigned partitions whose topics have been created. Returns whether others remain.
+    pub(super) async fn add_created_partitions(&mut self) -> Result<bool, RestError> {
+        self.consumer();
+        if let Some(consumer) = &mut self.consumer {
+            self.awaited.hand_over(&self.bridge.client, consumer).await?;
+        }
+        Ok(!self.awaited.0.is_empty())
     }
 
     /// Returns the consumer once it has its partitions.
@@ -160,6 +175,10 @@ impl Instance {
             (Pattern(old), Pattern(new)) if old.as_str() == new.as_str() => return Ok(no_content()),
             _ => resolve_topics(&self.bridge, &subscription).await?,
         };
+        self.awaited = match &subscription {
+            Manual(partitions) => Awaited::among(&self.bridge.client, partitions).await?,
+            _ => Awaited::default(),
+        };
         self.close_consumer().await;
         (self.subscription, self.topics, self.matched_at) = (subscription, topics, Instant::now());
         // The consumer joins now, so that the first poll finds records.
@@ -184,10 +203,12 @@ impl Instance {
 
     /// Returns the sorted partitions of each topic. During a rebalance there are none.
     async fn assignment(&mut self) -> Result<BTreeMap<&str, Vec<i32>>, RestError> {
-        let consumer = self.consumer();
-        timeout(Duration::ZERO, consumer.wait_for_assignment()).await.unwrap_or(Ok(()))?;
+        timeout(Duration::ZERO, self.consumer().wait_for_assignment()).await.unwrap_or(Ok(()))?;
         let mut topics = BTreeMap::<_, Vec<_>>::new();
-        consumer.assignment().for_each(|(topic, partition)| topics.entry(topic).or_default().push(partition));
+        let awaited = self.awaited.0.keys().map(|(topic, partition)| (topic.as_str(), *partition));
+        for (topic, partition) in self.consumer.iter().flat_map(Consumer::assignment).chain(awaited) {
+            topics.entry(topic).or_default().push(partition);
+        }
         topics.values_mut().for_each(|partitions| partitions.sort_unstable());
         Ok(topics)
     }
@@ -243,9 +264,12 @@ impl Instance {
         let (admin, isolation) = (self.bridge.client.admin(), self.settings.consumer.limits.isolation);
         let code =
             if self.bridge.config.rest_dialect == Dialect::Strimzi { code::NOT_FOUND } else { code::ILLEGAL_STATE };
+        self.add_created_partitions().await?;
+        let (awaited, existing): (Vec<_>, Vec<_>) =
+            targets.iter().partition(|(partition, _)| self.awaited.0.contains_key(partition));
         let consumer = self.assigned_consumer().await?;
         let mut offsets = Vec::new();
-        for ((topic, partition), target) in targets {
+        for ((topic, partition), target) in existing {
             if !consumer.assignment().any(|assigned| assigned == (topic, *partition)) {
                 return Err(RestError::new(
                     code,
@@ -267,11 +291,16 @@ impl Instance {
             offsets.extend(offset.map(|offset| (topic, *partition, offset)));
         }
         offsets.into_iter().for_each(|(topic, partition, offset)| consumer.seek(topic, partition, offset));
+        // A partition that does not exist yet begins and ends before its first record.
+        self.awaited.0.extend(awaited.into_iter().map(|(partition, target)| match target {
+            SeekTarget::Offset(offset) => (partition.clone(), Some(*offset)),
+            SeekTarget::Lookup(_) => (partition.clone(), None),
+        }));
         Ok(no_content())
     }
 }
 
-/// Returns the sorted topics of a subscription. Manually assigned partitions must exist.
+/// Returns the sorted topics of a subscription.
 async fn resolve_topics(bridge: &Bridge, subscription: &Subscription) -> Result<Vec<String>, RestError> {
     match subscription {
         Subscription::None => Ok(Vec::new()),
@@ -286,17 +315,6 @@ async fn resolve_topics(bridge: &Bridge, subscription: &Subscription) -> Result<
         Subscription::Pattern(pattern) => {
             Ok(topics::names(&bridge.client).await?.into_iter().filter(|name| pattern.is_match(name)).collect())
         }
-        Subscription::Manual(partitions) => {
-            let mut names = Vec::new();
-            let by_topic: Vec<_> = partitions.chunk_by(|one, other| one.0 == other.0).collect();
-            for partitions in by_topic {
-                let topic = only(bridge.client.admin().describe_topics(&[&partitions[0].0]).await?)?;
-                partitions
-                    .iter()
-                    .try_for_each(|(_, partition)| topics::find_partition(&topic, *partition).map(drop))?;
-                names.push(topic.name);
-            }
-            Ok(names)
-        }
+        Subscription::Manual(partitions) => Ok(topic_names(partitions.iter()).into_iter().map(str::to_owned).collect()),
     }
 }

@@ -3,6 +3,7 @@
 //! `routes` parses a request into a `command`. If the `registry` of this node has the instance, the instance's task
 //! executes the command (`instance`, `poll`). Otherwise, `forward` sends the request to the node that has it.
 
+mod awaited;
 mod command;
 mod forward;
 mod instance;

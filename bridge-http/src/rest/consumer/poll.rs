@@ -7,6 +7,7 @@ use tidemark_client::{Compression, Consumer, ConsumerEvent, Fetched};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
+    awaited::AWAITED_INTERVAL,
     command::Subscription,
     instance::{ASSIGNMENT_WAIT, Instance},
 };
@@ -127,12 +128,14 @@ impl Poll {
         let wait = self.wait.unwrap_or(instance.settings.poll_wait).min(bridge.config.wait_max);
         let deadline = Instant::now() + wait;
         loop {
-            match instance.consumer().poll_event(deadline.saturating_duration_since(Instant::now())).await? {
+            let slice = if instance.add_created_partitions().await? { AWAITED_INTERVAL } else { wait };
+            match instance.consumer().poll_event(slice.min(deadline.saturating_duration_since(Instant::now()))).await? {
                 Some(ConsumerEvent::Records(fetched)) => return Ok(Some(fetched)),
                 Some(ConsumerEvent::Missed(missed)) => {
                     tracing::warn!(group = instance.settings.consumer.group, %missed, "a consumer has missed records");
                     instance.missed.push(missed);
                 }
+                None if Instant::now() < deadline => {}
                 None => return Ok(None),
             }
         }

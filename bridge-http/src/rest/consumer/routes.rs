@@ -116,7 +116,7 @@ async fn create(mut call: Call) -> Result<Response, RestError> {
             return Ok(response);
         }
     }
-    let response = json!({"instance_id": key.name, "base_uri": forward::client_base_url(&call) + &key.path()});
+    let response = json!({"instance_id": key.name, "base_uri": forward::client_url(&call, &key)});
     call.bridge.instances.create(&call.bridge, key, settings)?;
     Ok(json_response(V2_JSON, &response))
 }

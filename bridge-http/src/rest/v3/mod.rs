@@ -4,4 +4,5 @@ mod cluster;
 mod object_splitter;
 pub(super) mod produce;
 mod record;
+mod stream;
 pub(super) mod topics;

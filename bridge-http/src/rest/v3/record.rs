@@ -7,13 +7,14 @@ use tidemark_client::ProducerRecord;
 
 use super::cluster::Cluster;
 use crate::{
-    bridge::Bridge,
     rest::{
         call::{Call, parse},
         embedded_format::{EmbeddedFormat, needs_schema_registry},
         error::{RestError, code},
-        produce::{HeaderRequest, QueuedRecord, RecordWriter, decode_timestamp},
+        produce::{HeaderRequest, decode_timestamp},
+        record_writer::{Outcome, RecordWriter},
     },
+    retention::Expired,
     schema::{any, array, nullable, object, one_of, string, unsigned},
 };
 
@@ -56,48 +57,39 @@ pub(super) fn schema(more_members: &[(&str, Value)]) -> Value {
     object(&[more_members, &members].concat())
 }
 
+/// The report of a stored record with its warning, or the reason why it is not stored.
+pub(super) type Report = Result<(Value, Option<Expired>), RestError>;
+
 /// The topic that a request writes to.
 pub(super) struct Destination {
-    pub(super) bridge: Bridge,
+    pub(super) writer: RecordWriter,
     cluster_id: String,
-    topic: String,
 }
 
 impl Destination {
     pub(super) async fn of(call: &Call) -> Result<Self, RestError> {
-        Ok(Self {
-            bridge: call.bridge.clone(),
-            cluster_id: Cluster::of(call).await?.id,
-            topic: call.topic()?.to_owned(),
-        })
+        Ok(Self { cluster_id: Cluster::of(call).await?.id, writer: RecordWriter::of(call)? })
     }
 
-    /// Writes records in order, and returns a report or an error for each.
-    pub(super) async fn write(&self, records: &[Bytes]) -> Vec<Result<Value, RestError>> {
-        let mut writer = RecordWriter::new(&self.bridge);
-        let mut queued = Vec::new();
-        for json in records {
-            queued.push(self.queue(&mut writer, json).await);
-        }
-        let mut reports = Vec::new();
-        for record in queued {
-            reports.push(complete_report(record).await);
-        }
-        reports
+    /// Writes records in order, and returns a report for each.
+    pub(super) async fn write(&self, records: &[Bytes]) -> Vec<Report> {
+        let report = json!({"error_code": 200, "cluster_id": self.cluster_id, "topic_name": self.writer.topic});
+        let mut reports = vec![report; records.len()];
+        let records = records.iter().zip(&mut reports).map(|(json, report)| self.decode(json, report)).collect();
+        let outcomes = self.writer.write(records).await;
+        reports.into_iter().zip(outcomes).map(|(report, outcome)| complete_report(report, outcome)).collect()
     }
 
-    async fn queue(&self, writer: &mut RecordWriter, json: &[u8]) -> Result<(QueuedRecord, Value), RestError> {
+    fn decode(&self, json: &[u8], report: &mut Value) -> Result<ProducerRecord, RestError> {
         let request: RecordRequest = parse(json)?;
-        let mut report = json!({"error_code": 200, "cluster_id": self.cluster_id, "topic_name": self.topic});
-        let record = ProducerRecord {
-            topic: self.topic.clone(),
+        Ok(ProducerRecord {
+            topic: self.writer.topic.clone(),
             partition: request.partition_id,
-            key: decode("key", request.key, &mut report)?,
-            value: decode("value", request.value, &mut report)?,
+            key: decode("key", request.key, report)?,
+            value: decode("value", request.value, report)?,
             headers: request.headers.into_iter().flatten().map(HeaderRequest::decode).collect::<Result<_, _>>()?,
             timestamp_ms: request.timestamp.map(|json| decode_timestamp(json.get().trim_matches('"'))).transpose()?,
-        };
-        Ok((writer.queue(record).await?, report))
+        })
     }
 }
 
@@ -113,12 +105,14 @@ fn decode(member: &str, data: Option<Data<'_>>, report: &mut Value) -> Result<Op
     Ok(bytes)
 }
 
-async fn complete_report(queued: Result<(QueuedRecord, Value), RestError>) -> Result<Value, RestError> {
-    let (record, mut report) = queued?;
-    let position = record.acknowledged().await?;
+fn complete_report(mut report: Value, outcome: Outcome) -> Report {
+    let (position, expired) = outcome?;
     report["partition_id"] = position.partition.into();
     report["offset"] = position.offset.into();
     report["timestamp"] =
         jiff::Timestamp::from_millisecond(position.timestamp_ms).ok().map(|time| time.to_string()).into();
-    Ok(report)
+    if let Some(expired) = expired {
+        report["message"] = expired.to_string().into();
+    }
+    Ok((report, expired))
 }

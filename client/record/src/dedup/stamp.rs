@@ -29,6 +29,7 @@ pub struct Sequence {
     /// The sequence number.
     pub number: i64,
     /// If this record is in the log, no record with a number below this one is still outstanding in any partition.
+    /// It is above `number + 1` if invalid records have used the numbers in between.
     pub resume_at: i64,
 }
 

@@ -2,13 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::{Sequence, Stamp};
-use crate::{BatchHeader, Records, TimestampType, builder, inflate::INFLATED_BYTES_MAX};
+use super::{
+    Search, Sequence, Stamp,
+    producer::{Entry, ProducerState},
+    search::{self, for_each_stamp},
+};
+use crate::BatchHeader;
 
 /// How long a stamp is remembered.
 pub const WINDOW_MS: i64 = 24 * 60 * 60 * 1000;
 /// How many idempotency keys a table remembers. It remembers as many producers, and as many numbered records.
 pub const RECORDS_MAX: usize = 100_000;
+/// How many offsets a span of evicted records covers at first.
+const SPAN_OFFSETS_MIN: i64 = 64;
+/// Above this number of spans, each covers twice as many offsets. It leaves room for one span of each producer.
+const SPANS_MAX: usize = 2 * RECORDS_MAX;
 
 /// Where a record is stored in its partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +41,7 @@ pub enum Gaps {
 pub enum Verdict {
     /// The record was new.
     Written(Position),
-    /// The record was written before. Only the position of a recent record is known.
+    /// The record was written before. Without a position, the record was too old to be compared.
     Duplicate(Option<Position>),
     /// A different record was written under the same identity.
     Mismatch,
@@ -56,49 +64,6 @@ impl Verdict {
     }
 }
 
-#[derive(Debug, Clone, Copy)]
-struct Entry {
-    fingerprint: u32,
-    position: Position,
-}
-
-impl Entry {
-    fn compare(&self, stamp: &Stamp) -> Verdict {
-        if self.fingerprint == stamp.fingerprint { Verdict::Duplicate(Some(self.position)) } else { Verdict::Mismatch }
-    }
-}
-
-#[derive(Debug)]
-struct ProducerState {
-    last: Sequence,
-    sent_ms: i64,
-    /// The first record of the epoch is never evicted, so that another file under the same epoch is always noticed.
-    first: (i64, Entry),
-    /// Records by ascending number. Those up to `evicted_up_to` have been removed.
-    recent: VecDeque<(i64, Entry)>,
-    evicted_up_to: i64,
-}
-
-impl ProducerState {
-    fn look_up(&self, number: i64, stamp: &Stamp) -> Verdict {
-        match self.recent.binary_search_by_key(&number, |(number, _)| *number) {
-            Ok(index) => self.recent[index].1.compare(stamp),
-            Err(_) if number == self.first.0 => self.first.1.compare(stamp),
-            Err(_) if (self.first.0..=self.evicted_up_to).contains(&number) => Verdict::Duplicate(None),
-            Err(_) => Verdict::Skipped(self.last.number),
-        }
-    }
-
-    fn evict(&mut self, offset: i64) {
-        if let Some((number, _)) = self.recent.pop_front_if(|(_, entry)| entry.position.offset == offset) {
-            self.evicted_up_to = number;
-        }
-        if self.recent.len() < self.recent.capacity() / 4 {
-            self.recent.shrink_to_fit();
-        }
-    }
-}
-
 /// The recent stamps of one partition.
 #[derive(Debug, Default)]
 pub struct Table {
@@ -111,12 +76,59 @@ pub struct Table {
     numbered_order: VecDeque<(u128, i64)>,
     /// The ids between [`Self::begin`] and [`Self::finish`].
     in_progress: BTreeSet<u128>,
+    /// An upper bound for the number of spans of all producers.
+    spans: usize,
+    /// How often the length of spans has been doubled.
+    span_doublings: u32,
 }
 
 impl Table {
     /// Decides on the records of one request. `None` marks a new record: the caller writes it, and then calls
     /// [`Self::insert`] if it succeeded and [`Self::finish`] in any case.
+    ///
+    /// This takes an evicted number for a repeat without comparing it; [`Self::begin_after`] compares it.
     pub fn begin(&mut self, stamps: &[Stamp], gaps: Gaps, now_ms: i64) -> Vec<Option<Verdict>> {
+        self.decide(stamps, None, gaps, now_ms)
+    }
+
+    /// Like [`Self::begin`], with the results of a completed [`Self::search`] for the same stamps.
+    pub fn begin_after(&mut self, search: &Search, stamps: &[Stamp], gaps: Gaps, now_ms: i64) -> Vec<Option<Verdict>> {
+        self.decide(stamps, Some(search), gaps, now_ms)
+    }
+
+    /// Starts the search for those of the stamps whose numbers have been evicted. There usually are none.
+    pub fn search(&self, stamps: &[Stamp], now_ms: i64) -> Search {
+        let wanted = stamps.iter().filter_map(search::key).filter_map(|key @ (id, epoch, number)| {
+            let known = self.producer(id, now_ms).filter(|known| known.last.epoch == epoch)?;
+            Some((key, (known.offsets_of_evicted(number)?, None)))
+        });
+        let mut search = Search::default();
+        search.wanted.extend(wanted);
+        search
+    }
+
+    /// Compares a stamp with the stored record of the same identity, after a completed [`Self::search`]. The verdict
+    /// is a duplicate, a mismatch or a write in progress, and `None` if the partition has no such record.
+    pub fn compare(&self, search: &Search, stamp: &Stamp, now_ms: i64) -> Option<Verdict> {
+        let verdict = match stamp.sequence {
+            Some(sequence) => self.check_sequence(stamp, sequence, Some(search), Gaps::Allow, now_ms),
+            None => self.check_key(stamp, now_ms),
+        };
+        match verdict {
+            None => self.in_progress.contains(&stamp.id).then_some(Verdict::InProgress),
+            Some(Verdict::Skipped(_) | Verdict::StaleEpoch(_)) => None,
+            verdict => verdict,
+        }
+    }
+
+    /// Notes that a producer has used the numbers before `next` without writing records for the last of them.
+    pub fn skip(&mut self, id: u128, epoch: i64, next: i64) {
+        if let Some(known) = self.producers.get_mut(&id).filter(|known| known.last.epoch == epoch) {
+            known.last.resume_at = known.last.resume_at.max(next);
+        }
+    }
+
+    fn decide(&mut self, stamps: &[Stamp], search: Option<&Search>, gaps: Gaps, now_ms: i64) -> Vec<Option<Verdict>> {
         let mut accepted = BTreeMap::<u128, Option<Sequence>>::new();
         let mut stopped = false;
         let mut verdicts = Vec::with_capacity(stamps.len());
@@ -128,11 +140,8 @@ impl Table {
                 }
                 (_, Some(_)) => Some(Verdict::InProgress),
                 _ if self.in_progress.contains(&stamp.id) => Some(Verdict::InProgress),
-                (Some(sequence), None) => self.check_sequence(stamp, sequence, gaps, now_ms),
-                (None, None) => {
-                    let known = self.keys.get(&stamp.id).filter(|(_, sent_ms)| is_recent(*sent_ms, now_ms));
-                    known.map(|(entry, _)| entry.compare(stamp))
-                }
+                (Some(sequence), None) => self.check_sequence(stamp, sequence, search, gaps, now_ms),
+                (None, None) => self.check_key(stamp, now_ms),
             };
             match verdict {
                 Some(verdict) => stopped |= stamp.sequence.is_some() && verdict.stops_producer(),
@@ -144,11 +153,23 @@ impl Table {
         verdicts
     }
 
-    fn check_sequence(&self, stamp: &Stamp, next: Sequence, gaps: Gaps, now_ms: i64) -> Option<Verdict> {
+    fn check_key(&self, stamp: &Stamp, now_ms: i64) -> Option<Verdict> {
+        let known = self.keys.get(&stamp.id).filter(|(_, sent_ms)| is_recent(*sent_ms, now_ms));
+        known.map(|(entry, _)| entry.compare(stamp))
+    }
+
+    fn check_sequence(
+        &self,
+        stamp: &Stamp,
+        next: Sequence,
+        search: Option<&Search>,
+        gaps: Gaps,
+        now_ms: i64,
+    ) -> Option<Verdict> {
         match self.producer(stamp.id, now_ms) {
             Some(known) if next.epoch < known.last.epoch => Some(Verdict::StaleEpoch(known.last.epoch)),
             Some(known) if next.epoch == known.last.epoch && next.number <= known.last.number => {
-                Some(known.look_up(next.number, stamp))
+                Some(known.look_up(next.number, stamp, search))
             }
             known => check_gap(known.map(|known| known.last), next, gaps),
         }
@@ -176,8 +197,8 @@ impl Table {
     }
 
     fn insert_numbered(&mut self, stamp: &Stamp, last: Sequence, entry: Entry) {
-        let (first, sent_ms) = ((last.number, entry), stamp.sent_ms);
-        let fresh = || ProducerState { last, sent_ms, first, recent: VecDeque::new(), evicted_up_to: -1 };
+        let sent_ms = stamp.sent_ms;
+        let fresh = || ProducerState::new(last, sent_ms, entry);
         let state = self.producers.entry(stamp.id).or_insert_with(fresh);
         // A number that does not increase was accepted because the producer had expired.
         if state.last.epoch != last.epoch || state.last.number >= last.number {
@@ -190,7 +211,12 @@ impl Table {
             && let Some((id, offset)) = self.numbered_order.pop_front()
             && let Some(state) = self.producers.get_mut(&id)
         {
-            state.evict(offset);
+            let before = state.evicted.len();
+            state.evict(offset, SPAN_OFFSETS_MIN << self.span_doublings);
+            self.spans += state.evicted.len() - before;
+        }
+        if self.spans > SPANS_MAX {
+            self.merge_spans();
         }
         // Producers are evicted a tenth at a time, because finding the oldest ones takes a pass over all of them.
         if self.producers.len() > RECORDS_MAX + RECORDS_MAX / 10 {
@@ -201,18 +227,31 @@ impl Table {
         }
     }
 
+    /// Frees a quarter of the spans at least, so that the passes over all producers stay rare.
+    fn merge_spans(&mut self) {
+        loop {
+            self.spans = self.producers.values().map(|state| state.evicted.len()).sum();
+            if self.spans <= SPANS_MAX / 4 * 3 || self.span_doublings >= SPAN_OFFSETS_MIN.leading_zeros() - 1 {
+                return;
+            }
+            self.span_doublings += 1;
+            self.producers.values_mut().for_each(|state| state.merge_spans(SPAN_OFFSETS_MIN << self.span_doublings));
+        }
+    }
+
     /// Remembers the recent stamps of a committed batch. Records that cannot be decoded have no stamps.
     pub fn insert_batch(&mut self, header: &BatchHeader, batch: &[u8], now_ms: i64) {
-        let Ok(payload) = builder::inflated(header, batch, INFLATED_BYTES_MAX) else { return };
-        for record in Records::new(&payload, header.records_count).flatten() {
-            let Some(stamp) = Stamp::of(&record).filter(|stamp| is_recent(stamp.sent_ms, now_ms)) else { continue };
-            let timestamp_ms = match header.attributes.timestamp_type() {
-                TimestampType::LogAppend => header.max_timestamp,
-                TimestampType::Create => header.base_timestamp.wrapping_add(record.timestamp_delta),
-            };
-            let offset = header.base_offset.saturating_add(record.offset_delta.into());
-            self.insert(&Stamp { sent_ms: stamp.sent_ms.min(now_ms), ..stamp }, Position { offset, timestamp_ms });
-        }
+        self.insert_batch_with(header, batch, now_ms, |sent_ms| sent_ms);
+    }
+
+    /// Like [`Self::insert_batch`]. `correct` turns the time in a stamp into the time from which its age counts.
+    pub fn insert_batch_with(&mut self, header: &BatchHeader, batch: &[u8], now_ms: i64, correct: impl Fn(i64) -> i64) {
+        for_each_stamp(header, batch, |stamp, position| {
+            let sent_ms = correct(stamp.sent_ms).min(now_ms);
+            if is_recent(sent_ms, now_ms) {
+                self.insert(&Stamp { sent_ms, ..stamp }, position);
+            }
+        });
     }
 
     /// The last record of a producer in this partition.
@@ -220,9 +259,9 @@ impl Table {
         self.producer(id, now_ms).map(|state| state.last)
     }
 
-    /// The number of entries, as a measure of the table's memory.
+    /// The number of entries, as a measure of the table's memory. Four spans take as much as an entry.
     pub fn entries(&self) -> usize {
-        self.key_order.len() + self.numbered_order.len() + self.producers.len()
+        self.key_order.len() + self.numbered_order.len() + self.producers.len() + self.spans / 4
     }
 
     fn producer(&self, id: u128, now_ms: i64) -> Option<&ProducerState> {

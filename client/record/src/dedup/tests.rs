@@ -88,3 +88,39 @@ fn the_longest_idle_producers_are_evicted() {
     assert!(table.last_sequence(0, count).is_none());
     assert!(table.last_sequence(RECORDS_MAX as u128 / 5, count).is_some());
 }
+
+/// Completes a search in a log that has one stamp at each offset.
+fn search(table: &Table, log: &[Stamp], stamps: &[Stamp]) -> Search {
+    let mut search = table.search(stamps, 0);
+    while let Some(offset) = search.next_offset() {
+        let (mut builder, mut text) = (crate::BatchBuilder::new(), Vec::new());
+        log[offset as usize].encode(&mut text);
+        builder.append(0, None, None, [(STAMP_HEADER.as_bytes(), Some(&text[..]))].into_iter());
+        let batch = builder.build().unwrap();
+        search.read(&crate::BatchHeader { base_offset: offset, ..crate::BatchHeader::parse(&batch).unwrap() }, &batch);
+    }
+    search
+}
+
+#[test]
+fn evicted_records_are_compared_with_the_log_in_bounded_memory() {
+    // The producers take turns, so that each evicted record begins with a span of its own. They use even numbers.
+    const PRODUCERS: i64 = 100;
+    let stamp = |id: i64, number, fingerprint| Stamp { id: id as u128, ..numbered(0, number, fingerprint) };
+    let log: Vec<_> = (0..500_000).map(|offset| stamp(offset % PRODUCERS, offset / PRODUCERS * 2, 7)).collect();
+    let mut table = Table::default();
+    (0..).zip(&log).for_each(|(offset, stamp)| table.insert(stamp, at(offset)));
+    assert!(table.entries() <= RECORDS_MAX * 3 / 2 + 100, "{}", table.entries());
+    for offset in (100..500_000).step_by(9973) {
+        let (id, number) = (offset % PRODUCERS, offset / PRODUCERS * 2);
+        let stamps = [stamp(id, number - 1, 7), stamp(id, number, 7), stamp(id, number, 8), stamp(id, 10_000, 7)];
+        let found = search(&table, &log, &stamps);
+        let expected = [Skipped(9998), Duplicate(Some(at(offset))), Mismatch, Aborted];
+        assert_eq!(table.begin_after(&found, &stamps, Gaps::Allow, 0), expected.map(Some), "{offset}");
+        assert_eq!(
+            stamps.map(|stamp| table.compare(&found, &stamp, 0)),
+            [None, Some(expected[1]), Some(Mismatch), None]
+        );
+    }
+    assert_eq!(table.begin_after(&Search::default(), &[stamp(1, 2, 7)], Gaps::Allow, 0), [Some(InProgress)]);
+}

@@ -75,6 +75,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
                     &append::VERSIONS,
                     &tidemark_wire::broker::VERSIONS,
                     &tidemark_wire::copy_history::VERSIONS,
+                    &tidemark_wire::retries::VERSIONS,
                 ]
                 .concat(),
             )

@@ -3,7 +3,10 @@
 
 use futures_util::FutureExt;
 use kafka_protocol::error::ResponseError;
-use tidemark_record::{BatchHeader, dedup::Gaps};
+use tidemark_record::{
+    BatchHeader,
+    dedup::{Gaps, Verdict},
+};
 use tidemark_wire::{
     append::{IdempotentAppendRequest, IdempotentAppendResponse, RECORDS_MAX},
     shape::Shape,
@@ -16,12 +19,13 @@ use crate::{
         reply::{HandlerAction, Reply},
         writable_partition::{self, COMMIT_TIMEOUT, Rejection},
     },
-    partition::Deduplicator,
+    partition::AppendError,
 };
 
 pub(in crate::api) static REQUEST: Shape = IdempotentAppendRequest::SHAPE;
 
-/// Appends at once if the table is loaded and the partition has capacity. Otherwise the connection waits for both.
+/// Appends at once if the table is loaded and knows enough, and the partition has capacity. Otherwise the connection
+/// waits.
 pub(in crate::api) fn handle(context: &RequestContext, request: IdempotentAppendRequest) -> HandlerAction {
     let version = context.version;
     let partition = match writable_partition::find(context, &request.topic, request.partition) {
@@ -31,23 +35,22 @@ pub(in crate::api) fn handle(context: &RequestContext, request: IdempotentAppend
     if BatchHeader::parse(&request.records).is_ok_and(|header| header.records_count > RECORDS_MAX as i32) {
         return HandlerAction::ready(&rejected(ResponseError::RecordListTooLarge.into()), version);
     }
-    let mut ready = Box::pin(async move {
+    let gaps = if request.allow_gaps == 0 { Gaps::Reject } else { Gaps::Allow };
+    let mut appended = Box::pin(async move {
         timeout(COMMIT_TIMEOUT, partition.wait_for_capacity()).await.map_err(|_| ResponseError::RequestTimedOut)?;
-        writable_partition::deduplicator(partition).await
+        Ok(writable_partition::deduplicator(partition).await?.append(request.records, gaps).await?)
     });
-    match ready.as_mut().now_or_never() {
-        Some(deduplicator) => append(deduplicator, &request, version),
-        None => HandlerAction::Exclusive(Box::pin(async move { append(ready.await, &request, version).reply().await })),
+    match appended.as_mut().now_or_never() {
+        Some(appended) => respond(appended, version),
+        None => HandlerAction::Exclusive(Box::pin(async move { respond(appended.await, version).reply().await })),
     }
 }
 
-fn append(
-    deduplicator: Result<Deduplicator, Rejection>,
-    request: &IdempotentAppendRequest,
+fn respond(
+    appended: Result<impl Future<Output = Result<Vec<Verdict>, AppendError>> + Send + 'static, Rejection>,
     version: i16,
 ) -> HandlerAction {
-    let gaps = if request.allow_gaps == 0 { Gaps::Reject } else { Gaps::Allow };
-    let committed = match deduplicator.and_then(|deduplicator| Ok(deduplicator.append(&request.records, gaps)?)) {
+    let committed = match appended {
         Ok(committed) => committed,
         Err(rejection) => return HandlerAction::ready(&rejected(rejection), version),
     };

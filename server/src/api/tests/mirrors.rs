@@ -120,6 +120,13 @@ async fn mirror_apis_are_advertised_only_on_request() {
     let reported = client.ask(2, requested.with_unknown_tagged_field(TAG, Bytes::new())).await.unknown_tagged_fields;
     assert_eq!(
         decode(&reported[&TAG]),
-        [&VERSIONS[..], &tidemark_wire::append::VERSIONS, &tidemark_wire::broker::VERSIONS].concat()
+        [
+            &VERSIONS[..],
+            &tidemark_wire::append::VERSIONS,
+            &tidemark_wire::broker::VERSIONS,
+            &tidemark_wire::copy_history::VERSIONS,
+            &tidemark_wire::retries::VERSIONS
+        ]
+        .concat()
     );
 }

@@ -13,8 +13,9 @@ use tokio::{
 
 use super::Stream;
 
-/// Connections the kernel may hold before they are accepted.
-const BACKLOG: u32 = 1024;
+/// Connections the kernel may hold before they are accepted. Linux reduces it to `net.core.somaxconn`. A device that
+/// finds no room waits a second or more before it tries again.
+const BACKLOG: u32 = 16_384;
 /// In-process connections that may wait to be accepted.
 const IN_PROCESS_BACKLOG: usize = 64;
 /// Bytes that an in-process connection holds in each direction.

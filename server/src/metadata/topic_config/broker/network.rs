@@ -2,7 +2,7 @@
 
 use super::setting::{BrokerSetting, setting};
 use crate::metadata::topic_config::{
-    ConfigKind::{Boolean, Int, List, Long, String},
+    ConfigKind::{Boolean, Int, List, Long, Password, String},
     Constraint::{Min, PerHost, Range},
 };
 
@@ -61,7 +61,8 @@ pub(super) const HTTP: &[BrokerSetting] = &[
          and there is a keystore without a prefix.")
         .flag("--http HOST:PORT"),
     setting("tidemark.http.connections.max", Long, None,
-        "The number of open HTTP connections.")
+        "The number of open HTTP connections. At the limit, a new connection replaces the one that has \
+         been idle longest.")
         .valid(Range(1, 1_000_000)).shown("half the limit of open files, at most one for each 256 KiB of memory"),
     setting("tidemark.http.body.bytes.max", Long, Some("1048576"),
         "The size of an HTTP request's body, at most half of `socket.request.max.bytes`. For records above 1 MiB, \
@@ -82,6 +83,14 @@ pub(super) const HTTP: &[BrokerSetting] = &[
     setting("tidemark.http.login.required", String, Some("auto"),
         "Whether an HTTP request without credentials gets 401: `true`, `false` or `auto`. With `auto`, it does unless \
          a Kafka listener would admit the caller without a login and a certificate."),
+    setting("tidemark.http.query.headers", String, Some(""),
+        "The query parameters of a write that become record headers (`site,device`). `event` always does."),
+    setting("tidemark.http.report.secrets", Password, None,
+        "Lets devices write with GET: a list of `TOPIC:SECRET`, in which each secret has at least 16 characters."),
+    setting("tidemark.http.report.user", String, Some(""),
+        "The user as which a write with GET logs in. Without one, the caller is admitted like any other."),
+    setting("tidemark.http.report.password", Password, None,
+        "The password of `tidemark.http.report.user`."),
     setting("tidemark.http.rest.dialect", String, Some("strimzi"),
         "The dialect of the Kafka REST API: `strimzi` or `confluent`. Use the same one on all brokers."),
     setting("tidemark.http.consumers.max", Long, Some("1000"),

@@ -1,0 +1,11 @@
+//! `GET /v1/streams/{topic}/report/{secret}`: writes the query as a record, for devices that can only send GET.
+//!
+//! `secrets` decides who may, `route` has the handler, and `values` builds the record. The path contains the secret, so
+//! no part of it may appear in a response or in the log before the secret has been found to be right.
+
+mod route;
+mod secrets;
+mod values;
+
+pub(crate) use route::routes;
+pub use secrets::ReportAccess;
