@@ -79,6 +79,8 @@ fn records_that_the_target_has_deleted_are_named_by_every_command() {
     let by_report = async { tidemark_mirror::promote(&connect(&pair.core).await, "copy.a", &options, &progress).await };
     assert!(Runtime::new().unwrap().block_on(by_report).unwrap_err().to_string().contains("lacks offsets 0 to 9"));
     assert!(cli(&pair.core, &format!("{promote} --allow-shorter-history")).success().contains("lacks offsets 0 to 9"));
+    let audited = |line: &str| ["audit", "copy promoted", "copy.a"].iter().all(|word| line.contains(word));
+    eventually("the promotion is audited", TIMEOUT, || pair.core.printed().lines().any(audited).then_some(()));
 }
 
 #[test]

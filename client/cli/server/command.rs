@@ -75,7 +75,7 @@ pub(crate) struct Server {
     /// contact first
     #[arg(long, value_name = "ID@HOST:PORT,…")]
     pub voters: Option<String>,
-    /// Copy topics to this cluster, at the same offsets; it must be a Tidemark
+    /// Copy topics to this cluster; a Tidemark gets them at the same offsets
     #[arg(long, value_name = "HOST:PORT,…")]
     pub mirror_to: Option<String>,
     /// Which topics are copied: regular expressions for whole names [default: .*]

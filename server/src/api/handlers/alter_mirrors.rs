@@ -40,12 +40,18 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterMirrorsRequ
             };
             return AlterMirrorsResponse { topics: names.into_iter().map(refused).collect() };
         };
+        let events: Vec<_> = changes.iter().map(|change| audit_event(&change.step)).collect();
         let mut charge = MutationCharge::new(&context, true);
         let checked = changes.into_iter().map(|change| admit(&context, &mut charge, &change).map(|()| change));
         let alter = |changes: Vec<_>| async move { controller.alter_mirrors(&changes).await };
         let changed = resource::decided(checked.collect(), alter).await;
         let succeeded = names.iter().zip(&changed).filter(|(_, changed)| changed.is_ok());
         charge.settle(&succeeded.map(|(name, _)| name.as_str()).collect::<Vec<_>>());
+        for ((name, event), changed) in names.iter().zip(events).zip(&changed) {
+            if let (Some(event), Ok(_)) = (event, changed) {
+                context.audit(event, name);
+            }
+        }
         let response = |(name, changed): (String, Result<controller::MirroredTopic, ResourceError>)| match changed {
             Ok(controller::MirroredTopic { id, partitions, mirror, configs_left_out }) => MirroredTopic {
                 configs_left_out: configs_left_out.into_iter().map(|name| Name { name }).collect(),
@@ -55,6 +61,17 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterMirrorsRequ
         };
         AlterMirrorsResponse { topics: names.into_iter().zip(changed).map(response).collect() }
     })
+}
+
+/// Names the steps that an operator takes: they change who may write to a topic, or delete its records.
+fn audit_event(step: &MirrorStep) -> Option<&'static str> {
+    match step {
+        MirrorStep::Promote => Some("promotion begun"),
+        MirrorStep::Promoted { .. } => Some("copy promoted"),
+        MirrorStep::Reverse(_) => Some("topic made a copy"),
+        MirrorStep::Recreate(_) => Some("topic deleted and created again as a copy"),
+        _ => None,
+    }
 }
 
 /// Checks the permissions and the quota for one change. A claim can create the topic or add partitions to it.
