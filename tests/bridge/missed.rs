@@ -207,6 +207,21 @@ fn a_reader_learns_that_its_broker_was_restored_from_an_older_backup() {
 }
 
 #[test]
+fn a_reader_learns_of_a_restore_although_the_broker_was_started_equally_often_since_the_backup() {
+    let ((mut original, _), backup) = (started(1), tempfile::tempdir().unwrap());
+    write(&original, 0, &["a"]);
+    assert!(original.terminate().success());
+    copy_dir(original.data(), backup.path());
+    let original = original.restart();
+    write(&original, 0, &["b", "c"]);
+    let (_, cursor) = page(&mut Http::open(&original), RECORDS);
+    let restored = broker().data(backup.path()).start();
+    write(&restored, 0, &["x", "y", "z"]);
+    let (missed, _) = gone(&Http::open(&restored).get(&format!("{RECORDS}?cursor={cursor}")));
+    assert_eq!(missed, json!([{"cause": "truncated", "partition": 0, "from": 1, "to": 3}]));
+}
+
+#[test]
 fn a_durable_stream_reports_deleted_messages_and_the_offset_of_its_predecessor() {
     let broker = broker().start();
     let mut http = Http::open(&broker);

@@ -80,7 +80,7 @@ impl Node {
         let starting = registry.gauge("tidemark_starting", "1 while the broker recovers or waits for its cluster", &[]);
         starting.set(1);
         descriptors::raise_limit();
-        let storage = open_storage(disk, config, &random)?;
+        let storage = open_storage(disk, config, &clock, &random)?;
         let stop = watch::Sender::new(false);
         reload_keys(&config.security, &clock, &registry, &stop);
         let voters = config.cluster.as_ref().filter(|cluster| !cluster.voters.is_empty());
@@ -215,10 +215,14 @@ impl Node {
 
 /// Opens the data directory. A new single broker takes its cluster id from its broker certificate, if it has one, so
 /// that the certificate stays valid when other brokers join.
-fn open_storage(disk: SharedDisk, config: &Config, random: &Random) -> Result<Arc<Storage>, StartError> {
+fn open_storage(disk: SharedDisk, config: &Config, clock: &Clock, random: &Random) -> Result<Arc<Storage>, StartError> {
     check_settings(&disk, config)?;
     let tls = config.security.peers.as_ref();
-    let settings = StorageConfig { standalone: config.storage.standalone && tls.is_none(), ..config.storage.clone() };
+    let settings = StorageConfig {
+        standalone: config.storage.standalone && tls.is_none(),
+        started_ms: Some(clock.wall_ms()),
+        ..config.storage.clone()
+    };
     let storage = Storage::open(disk, &settings, random)?;
     if let Some(tls) = tls.filter(|_| config.storage.standalone && storage.properties().cluster_id.is_empty()) {
         storage.join_cluster(&tls.name.cluster_id(), &[], storage.properties().incarnation)?;

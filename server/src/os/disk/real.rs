@@ -130,6 +130,13 @@ impl Disk for RealDisk {
         Ok(stat.f_blocks.saturating_mul(stat.f_frsize))
     }
 
+    fn identity(&self, path: &Path) -> Option<String> {
+        // A file system soon reuses the number of a deleted inode.
+        let found = fs::metadata(path).ok()?;
+        let created = found.created().ok().and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
+        Some(format!("{}-{}", found.ino(), created.unwrap_or_default().as_nanos()))
+    }
+
     fn boot_id(&self) -> io::Result<String> {
         boot::id()
     }

@@ -106,6 +106,11 @@ pub trait Disk: Send + Sync + Debug {
     /// `WouldBlock` if another process holds it.
     fn lock(&self, path: &Path) -> io::Result<DiskLock>;
 
+    /// Returns a text that tells a directory from a copy of it, if the disk has one.
+    fn identity(&self, _: &Path) -> Option<String> {
+        None
+    }
+
     /// Lets only the owner use a directory, its files and the files that are created in it later.
     ///
     /// # Errors

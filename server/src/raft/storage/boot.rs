@@ -1,5 +1,5 @@
 //! `boot.properties` records the machine's boot id and whether the broker stopped cleanly. `recovery` uses it to decide
-//! whether data in the page cache may have been lost.
+//! whether data in the page cache may have been lost. The file also identifies the directory, which `restore` needs.
 
 use std::path::Path;
 
@@ -28,13 +28,27 @@ pub(in crate::raft) enum LastShutdown {
 /// Reads how the previous process ended. An unreadable file counts as a power cut.
 pub(in crate::raft) fn last(disk: &SharedDisk, dir: &Path) -> LastShutdown {
     let Some(text) = read(disk, dir) else { return LastShutdown::Uncached };
-    let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+    let value = |key| value_of(&text, key);
     let same_boot = || disk.boot_id().is_ok_and(|now| value("boot.id") == Some(&now));
     match (value("version") == Some(&VERSION.to_string()), value("clean")) {
         (true, Some("true")) => LastShutdown::Clean,
         (true, _) if same_boot() => LastShutdown::Killed,
         _ => LastShutdown::Uncached,
     }
+}
+
+/// Returns whether the file was written in another directory than the one that has it now.
+pub(super) fn is_copy(disk: &SharedDisk, dir: &Path) -> bool {
+    read(disk, dir).is_some_and(|text| value_of(&text, "directory.id").is_some_and(|id| id != identity(disk, dir)))
+}
+
+/// The data directory itself is often a mount point, which a restore leaves in place.
+fn identity(disk: &SharedDisk, dir: &Path) -> String {
+    disk.identity(&dir.join("journal")).unwrap_or_default()
+}
+
+fn value_of<'a>(text: &'a str, key: &str) -> Option<&'a str> {
+    text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='))
 }
 
 fn read(disk: &SharedDisk, dir: &Path) -> Option<String> {
@@ -57,7 +71,8 @@ pub(in crate::raft) fn end(disk: &SharedDisk, dir: &Path) -> Result<(), StorageE
 fn write(disk: &SharedDisk, dir: &Path, clean: bool) -> Result<(), StorageError> {
     // Without a boot id, every unclean stop counts as a power cut.
     let boot_id = disk.boot_id().unwrap_or_default();
-    let text = format!("version={VERSION}\nboot.id={boot_id}\nclean={clean}\n");
+    let directory = identity(disk, dir);
+    let text = format!("version={VERSION}\nboot.id={boot_id}\ndirectory.id={directory}\nclean={clean}\n");
     whole_file::replace(disk, &dir.join(FILE), text.as_bytes())
 }
 

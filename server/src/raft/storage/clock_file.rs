@@ -1,7 +1,7 @@
 //! `clock.properties` holds the latest trusted time, and the offsets that were appended under a wrong clock.
 //! `partition::clock_history` keeps it up to date. Releases that do not know the file ignore it.
 
-use std::fmt::Write;
+use std::{fmt::Write, path::Path};
 
 use uuid::Uuid;
 
@@ -9,7 +9,10 @@ use super::{
     directory::{ReplicaKey, Storage},
     whole_file,
 };
-use crate::{os::disk::OpenMode, raft::error::StorageError};
+use crate::{
+    os::disk::{OpenMode, SharedDisk},
+    raft::error::StorageError,
+};
 
 /// The name of the file, for messages.
 pub const CLOCK_FILE: &str = "clock.properties";
@@ -42,6 +45,16 @@ pub struct StoredClock {
 }
 
 impl StoredClock {
+    pub(super) fn read(disk: &SharedDisk, dir: &Path) -> Self {
+        let read = || {
+            let file = disk.open(&dir.join(CLOCK_FILE), OpenMode::Read).ok()?;
+            let mut bytes = vec![0; usize::try_from(file.size().ok()?.min(BYTES_MAX)).ok()?];
+            file.read_exact_at(&mut bytes, 0).ok()?;
+            Some(Self::parse(&String::from_utf8_lossy(&bytes)))
+        };
+        read().unwrap_or_default()
+    }
+
     /// Reads the lines that it understands, so that an edited file still counts.
     fn parse(text: &str) -> Self {
         let mut stored = Self::default();
@@ -82,13 +95,7 @@ impl StoredClock {
 impl Storage {
     /// Reads the file. One that is missing or unreadable counts as empty.
     pub fn stored_clock(&self) -> StoredClock {
-        let read = || {
-            let file = self.shared.disk.open(&self.dir().join(CLOCK_FILE), OpenMode::Read).ok()?;
-            let mut bytes = vec![0; usize::try_from(file.size().ok()?.min(BYTES_MAX)).ok()?];
-            file.read_exact_at(&mut bytes, 0).ok()?;
-            Some(StoredClock::parse(&String::from_utf8_lossy(&bytes)))
-        };
-        read().unwrap_or_default()
+        StoredClock::read(&self.shared.disk, self.dir())
     }
 
     /// Replaces the file durably. Blocks on the disk.

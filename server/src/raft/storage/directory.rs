@@ -61,6 +61,8 @@ pub struct StorageConfig {
     pub scrub_interval: Duration,
     /// Opens the directory for cluster recovery, which is allowed even after an interrupted recovery.
     pub recovers: bool,
+    /// The machine's time at this start, in milliseconds since 1970.
+    pub started_ms: Option<i64>,
     /// How the journal uses its files.
     pub journal: JournalConfig,
 }
@@ -72,6 +74,7 @@ impl StorageConfig {
             dir,
             node_id,
             standalone: true,
+            started_ms: None,
             reserve_bytes: 64 << 20,
             checkpoint_bytes: 64 << 20,
             scrub_interval: SCRUB_INTERVAL,
@@ -256,7 +259,9 @@ impl Storage {
         }
         // Open this before any write, because the handle only reports later write errors.
         let file_system = disk.file_system(dir);
-        let context = RecoveryContext { ended: boot::last(&disk, dir), opens_given_up: config.recovers };
+        let skipped_epochs = super::restore::epochs_to_skip(&disk, dir, config.started_ms);
+        let context =
+            RecoveryContext { ended: boot::last(&disk, dir), opens_given_up: config.recovers, skipped_epochs };
         let recovered = recovery::recover(&disk, dir, config.journal, random, context)?;
         placement::protect(&disk, &dir.join("journal"));
         let file_system = file_system.ok().filter(|file_system| recovered.lies_on(&**file_system, dir));
@@ -315,6 +320,11 @@ impl Storage {
             *storage.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(handle);
         }
         Ok(storage)
+    }
+
+    /// Whether produce requests are rejected because the disk is nearly full.
+    pub fn lacks_space(&self) -> bool {
+        !self.shared.free_space.take(0)
     }
 
     /// The contents of `meta.properties`.

@@ -15,6 +15,7 @@ pub(super) mod meta_properties;
 mod placement;
 pub(super) mod recovery;
 mod reopen;
+mod restore;
 mod scrub;
 pub(super) mod survivor;
 mod whole_file;

@@ -102,6 +102,8 @@ pub(in crate::raft) struct RecoveryContext {
     pub ended: LastShutdown,
     /// Also opens members that were given up, so that an operator can inspect them.
     pub opens_given_up: bool,
+    /// The leader epochs that may have been used after a backup of this directory.
+    pub skipped_epochs: i32,
 }
 
 /// Recovers the logs from the journal and opens the journal for writing.
@@ -113,7 +115,7 @@ pub(in crate::raft) fn recover(
     dir: &Path,
     config: JournalConfig,
     random: &Random,
-    RecoveryContext { ended, opens_given_up }: RecoveryContext,
+    RecoveryContext { ended, opens_given_up, skipped_epochs }: RecoveryContext,
 ) -> Result<RecoveryOutcome, StorageError> {
     let recovery = journal::recover(disk, &dir.join("journal"), config)?;
     for damage in recovery.damage() {
@@ -168,7 +170,8 @@ pub(in crate::raft) fn recover(
         found.lacks_records &= !damaged && matches!(found.state, State::Failed(_));
     }
     let replayed = recovery.end().0.saturating_sub(replay_from.0);
-    let boot_epoch = last_boot_epoch.saturating_add(1);
+    let skipped_epochs = if last_boot_epoch < super::restore::SKIPPING_EPOCH_MAX { skipped_epochs } else { 0 };
+    let boot_epoch = last_boot_epoch.saturating_add(1 + skipped_epochs);
     let journal = recovery.start(boot_epoch, random.u64())?;
     // This record overwrites the torn bytes, so it must carry the information that they existed.
     let started = journal.append(&Record::BootEpoch { epoch: boot_epoch, torn, nonce: random.u64() }, None)?;

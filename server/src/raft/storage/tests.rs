@@ -46,7 +46,7 @@ fn seeds(usual: u64) -> std::ops::Range<u64> {
 const DIR: &str = "/data/broker";
 const KEY: ReplicaKey = (Uuid::from_u128(7), 0);
 
-fn config() -> StorageConfig {
+pub(super) fn config() -> StorageConfig {
     let journal = JournalConfig { initial_file_bytes: 4096, file_bytes_max: 8192, inline_sync: true };
     StorageConfig { journal, reserve_bytes: 0, ..StorageConfig::new(DIR.into(), 1) }
 }
