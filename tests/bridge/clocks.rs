@@ -60,6 +60,17 @@ fn the_sender_of_an_expired_record_is_warned_on_every_route() {
 }
 
 #[test]
+fn a_record_from_the_future_does_not_make_the_next_start_distrust_its_clock() {
+    let mut broker = broker().set("log.message.timestamp.after.max.ms", &(2 * DAY_MS).to_string()).start();
+    let tomorrow = (now_ms() + DAY_MS).to_string();
+    assert_eq!(Http::open(&broker).post("t", &[("Record-Timestamp", &tomorrow)], b"x").status, 201);
+    assert!(broker.terminate().success());
+    let broker = broker.restart();
+    let stamped = Http::open(&broker).post("t", &[], b"y").json()["timestamp"].as_i64().unwrap();
+    assert!(stamped <= now_ms(), "{stamped}");
+}
+
+#[test]
 fn retries_are_recognised_across_a_boot_in_1970_and_the_correction_of_the_clock() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let set_clock = |off_ms: i64| file.as_file().write_all_at(format!("{off_ms:20}").as_bytes(), 0).unwrap();

@@ -23,7 +23,10 @@ fn a_placeholder_is_filled_in_or_refused_and_is_never_the_password() {
         .set("config.providers.env.class", "org.apache.kafka.common.config.provider.EnvVarConfigProvider");
     let refused = options.clone().try_start().unwrap_err();
     assert!(refused.contains("ADMIN_PASSWORD is not set"), "{refused}");
-    let broker = options.environment("ADMIN_PASSWORD", "hunter2").start();
+    let options = options.environment("ADMIN_PASSWORD", "hunter2");
+    let refused = options.clone().set("num.partitions", "${env:ADMIN_PASSWORD}").try_start().unwrap_err();
+    assert!(refused.contains("num.partitions=${env:ADMIN_PASSWORD}") && !refused.contains("hunter2"), "{refused}");
+    let broker = options.start();
     // These are `admin:${env:ADMIN_PASSWORD}` and `admin:hunter2`.
     for (credentials, status) in [("YWRtaW46JHtlbnY6QURNSU5fUEFTU1dPUkR9", 401), ("YWRtaW46aHVudGVyMg==", 201)] {
         let header = format!("Basic {credentials}");

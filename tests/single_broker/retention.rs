@@ -103,6 +103,11 @@ fn volatile_topics_forget_and_cached_ones_do_not() {
     let mut connection = broker.connect();
     requests::create(&mut connection, "volatile", 1, &[("tidemark.storage", "volatile")]);
     requests::create(&mut connection, "cached", 1, &[("write.caching", "true")]);
+    for change in ["volatile tidemark.storage=durable", "cached tidemark.storage=volatile"] {
+        let line = format!("topic config set {change} --bootstrap {}", broker.kafka());
+        let output = std::process::Command::new(env!("CARGO_BIN_EXE_tidemark")).args(line.split(' ')).output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stderr).contains("cannot change after a topic is created"), "{change}");
+    }
     for topic in ["volatile", "cached"] {
         fill(&mut connection, topic, 20);
         assert_eq!(requests::values(&requests::fetch(&mut connection, topic, 0).records.unwrap()).len(), 20);

@@ -40,7 +40,7 @@ pub(crate) struct Init {
     /// Take the id, brokers and settings of the running cluster at this address
     #[arg(long, short, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port)]
     bootstrap: Vec<String>,
-    /// The client settings for --bootstrap
+    /// The client settings for --bootstrap [default: the file in TIDEMARK_CLIENT_CONFIG]
     #[arg(long, value_name = "FILE", value_parser = ClientFile::read, requires = "bootstrap")]
     client_config: Option<ClientFile>,
     /// The path that each broker's folder will have on its machine [default: where it is created]
@@ -83,7 +83,11 @@ impl Init {
     /// Returns the manifest, and warnings about it.
     async fn plan(&self) -> Result<(Manifest, Vec<String>), Failure> {
         if !self.bootstrap.is_empty() {
-            let cluster = Bootstrap::of(self.bootstrap.clone()).with_file(self.client_config.clone());
+            // Without --bootstrap the variable is not read, because it may name a file that this command will write.
+            let named = std::env::var("TIDEMARK_CLIENT_CONFIG").ok().filter(|_| self.client_config.is_none());
+            let named = named.map(|path| ClientFile::read(&path)).transpose();
+            let named = named.map_err(|cause| Failure::new(format!("TIDEMARK_CLIENT_CONFIG: {cause}")))?;
+            let cluster = Bootstrap::of(self.bootstrap.clone()).with_file(self.client_config.clone().or(named));
             let admin = cluster.client().await?.admin();
             return running::manifest((&admin, &cluster.config()), &self.node, self.first_port).await;
         }

@@ -183,7 +183,9 @@ impl Row {
 
     /// Returns whether the partition has no leader, or will lose it because no majority is in sync.
     fn is_stuck(&self) -> bool {
-        self.leader.is_none() || self.isr.len() * 2 <= self.replicas.len()
+        // A new replica has no vote until it has caught up.
+        let joining = self.adding.iter().filter(|broker| !self.isr.contains(broker)).count();
+        self.leader.is_none() || self.isr.len() * 2 + joining <= self.replicas.len()
     }
 
     fn move_cell(&self) -> String {

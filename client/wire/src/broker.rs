@@ -57,6 +57,8 @@ pub mod kind {
     pub const CLOCK: &str = "clock";
     /// Records arrive with timestamps that are older than their topic's retention.
     pub const EXPIRED_RECORDS: &str = "expired-records";
+    /// The disk is nearly full, so the broker rejects records.
+    pub const DISK: &str = "disk";
     /// Partitions of this broker could not be created.
     pub const MISSING_PARTITIONS: &str = "missing-partitions";
 }

@@ -3,8 +3,17 @@
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use super::{
-    authorization, cluster::ClusterConfig, connections, error::ConfigError, groups, mirror::MirrorSettings,
-    placeholders::fill_placeholders, security::SecurityConfig, settings::Settings, transactions, unapplied::Unapplied,
+    authorization,
+    cluster::ClusterConfig,
+    connections,
+    error::ConfigError,
+    groups,
+    mirror::MirrorSettings,
+    placeholders::{fill_placeholders, with_placeholder},
+    security::SecurityConfig,
+    settings::Settings,
+    transactions,
+    unapplied::Unapplied,
 };
 use crate::{
     api::ApiConfig, controller::ControllerConfig, group::GroupConfig, net::NetConfig, partition::PartitionsConfig,
@@ -49,11 +58,13 @@ impl Config {
     ///
     /// # Errors
     /// The first invalid value.
-    pub fn resolve(properties: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
-        let (properties, unfilled) = fill_placeholders(properties);
+    pub fn resolve(written: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
+        let (properties, unfilled) = fill_placeholders(written);
         // A placeholder is a better explanation than what its text causes.
-        let explained =
-            |error: ConfigError| unfilled.iter().find(|own| own.key() == error.key()).cloned().unwrap_or(error);
+        let explained = |error: ConfigError| match unfilled.iter().find(|own| own.key() == error.key()) {
+            Some(own) => own.clone(),
+            None => with_placeholder(error, written, &properties),
+        };
         let mut settings = Settings::check(&properties).map_err(explained)?;
         settings.unfilled = unfilled.iter().map(|error| error.key().to_owned()).collect();
         let mut config = Self::read(&settings).map_err(explained)?;

@@ -34,6 +34,19 @@ pub fn fill_placeholders(properties: &BTreeMap<String, String>) -> (BTreeMap<Str
     (filled, errors)
 }
 
+/// Shows the placeholder in an error about its value, which may be a secret.
+pub(super) fn with_placeholder(
+    error: ConfigError,
+    written: &BTreeMap<String, String>,
+    filled: &BTreeMap<String, String>,
+) -> ConfigError {
+    let (key, message) = (error.key(), error.to_string());
+    let values = written.get(key).zip(filled.get(key)).filter(|(written, filled)| written != filled);
+    let shown =
+        values.map(|(written, filled)| message.replace(&format!("{key}={filled}"), &format!("{key}={written}")));
+    shown.filter(|shown| *shown != message).map(|shown| ConfigError::value(key, shown)).unwrap_or(error)
+}
+
 fn matches_whole(pattern: &str, name: &str) -> Result<bool, String> {
     let regex = Regex::new(&format!("^(?:{pattern})$"));
     regex.map(|regex| regex.is_match(name)).map_err(|_| format!("{pattern:?} is not a valid regular expression"))

@@ -37,14 +37,18 @@ pub(super) fn check(key: &str, value: &str) -> Result<(), ControllerError> {
 }
 
 impl Controller {
-    /// Returns a problem for each run-time value of this broker that release 0.1.0 accepted but that nothing applies.
+    /// Returns a problem for each run-time value of this broker that is stored but that nothing applies.
     pub fn setting_problems(&self) -> Vec<BrokerProblem> {
         let (image, own) = (self.image.load(), self.config.node_id);
         let owners = [(own, format!("--entity-name {own}")), (-1, "--entity-default".to_owned())];
         let mut problems = Vec::new();
         for (id, entity) in owners {
             for (key, value) in image.broker_configs(id).into_iter().flatten() {
-                let Some(setting) = broker_setting(key) else { continue };
+                let Some(setting) = broker_setting(key) else {
+                    let message = format!("{key} was set at run time, but it is unknown and has no effect");
+                    problems.push(BrokerProblem { kind: kind::IGNORED_SETTING.to_owned(), message });
+                    continue;
+                };
                 let is_lost = setting.effect == Effect::Applied && !setting.is_dynamic && !self.is_in_file(key, value);
                 if is_lost || setting.unsafe_with(value).is_some() {
                     let message = format!(

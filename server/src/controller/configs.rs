@@ -273,6 +273,10 @@ impl Controller {
             };
         }
         match resource {
+            Resource::Topic(_) if missing.is_none() && is_volatile(&own) != is_volatile(&after) => {
+                let cause = "tidemark.storage cannot change after a topic is created; create a new topic with it";
+                return Err(InvalidConfig(cause.into()));
+            }
             Resource::Topic(_) => check_together(&after).map_err(InvalidConfig)?,
             Resource::Owner(ConfigOwner::Group(_)) => {
                 check_group_together(&after, &self.config.broker_defaults).map_err(InvalidConfig)?;
@@ -312,6 +316,10 @@ impl Controller {
             .collect();
         self.change(&changes, received_by, validate_only).await
     }
+}
+
+fn is_volatile(configs: &BTreeMap<String, String>) -> bool {
+    configs.get("tidemark.storage").is_some_and(|value| value.trim() == "volatile")
 }
 
 fn edit_list(now: &str, change: &str, add: bool) -> String {

@@ -26,8 +26,8 @@ const BUILD_MS: i64 = match i64::from_str_radix(env!("TIDEMARK_BUILD_SECONDS"), 
 #[derive(Debug, Clone)]
 pub struct Clock {
     kind: Kind,
-    /// The floor, and the moment at which it was set.
-    floor: Arc<OnceLock<(i64, Instant)>>,
+    /// The floor, the estimate from which the clock counts on, and the moment at which they were set.
+    floor: Arc<OnceLock<(i64, i64, Instant)>>,
 }
 
 #[derive(Debug, Clone)]
@@ -72,8 +72,8 @@ impl Clock {
     pub fn read(&self) -> Reading {
         let machine_ms = self.machine_ms();
         let wall_ms = match self.floor.get() {
-            Some((floor_ms, since)) if machine_ms < floor_ms.saturating_sub(TOLERANCE_MS) => {
-                floor_ms.saturating_add(i64::try_from(since.elapsed().as_millis()).unwrap_or(0))
+            Some((floor_ms, estimate_ms, since)) if machine_ms < floor_ms.saturating_sub(TOLERANCE_MS) => {
+                estimate_ms.saturating_add(i64::try_from(since.elapsed().as_millis()).unwrap_or(0))
             }
             _ => machine_ms,
         };
@@ -88,7 +88,14 @@ impl Clock {
 
     /// Sets the floor to this time, or to the build date if that is later. Only the first call has an effect.
     pub fn set_floor(&self, passed_ms: i64) {
-        self.floor.get_or_init(|| (passed_ms.max(self.build_ms()), Instant::now()));
+        self.set_floor_and_estimate(passed_ms, passed_ms);
+    }
+
+    /// Like [`Self::set_floor`], but counts on from a later time that has probably passed. That time never makes the
+    /// machine's clock count as wrong.
+    pub fn set_floor_and_estimate(&self, passed_ms: i64, estimate_ms: i64) {
+        let floor_ms = passed_ms.max(self.build_ms());
+        self.floor.get_or_init(|| (floor_ms, estimate_ms.max(floor_ms), Instant::now()));
     }
 
     fn build_ms(&self) -> i64 {

@@ -77,8 +77,8 @@ impl Partitions {
         let replicas = self.storage.replicas();
         let newest_ms = replicas.iter().filter_map(|(_, replica)| replica.with_log(Log::newest_timestamp).ok()).max();
         // Records show how far the time had come since it was stored, but clients choose their timestamps.
-        self.clock
-            .set_floor(newest_ms.unwrap_or(0).clamp(trusted_ms, trusted_ms.saturating_add(2 * STORE_INTERVAL_MS)));
+        let estimate_ms = newest_ms.unwrap_or(0).min(trusted_ms.saturating_add(STORE_INTERVAL_MS));
+        self.clock.set_floor_and_estimate(trusted_ms, estimate_ms);
         let is_behind = behind_since.is_some();
         let ends = behind_since.map_or_else(|| self.log_ends(), HashMap::from_iter);
         *self.expiry.history() = ClockHistory { trusted_ms, ends, is_behind, misdated, is_dirty: false };

@@ -4,12 +4,16 @@ use tidemark_wire::broker::{BrokerProblem, kind};
 
 use super::partitions::Partitions;
 
+const DISK_FULL: &str =
+    "the disk is nearly full, so the broker rejects records; free up space or shorten the retention";
+
 impl Partitions {
     /// Returns what an operator should know.
     pub fn problems(&self) -> Vec<BrokerProblem> {
         let now = self.clock.read();
         let problems = [
             (kind::CLOCK, now.is_behind().then(|| self.describe_wrong_clock(now))),
+            (kind::DISK, self.storage.lacks_space().then(|| DISK_FULL.to_owned())),
             (kind::EXPIRED_RECORDS, self.describe_expired_arrivals()),
             (kind::MISSING_PARTITIONS, self.describe_missing(None)),
         ];
