@@ -51,6 +51,7 @@ pub(crate) async fn follow(bridge: Bridge, params: ReadParams, mut reading: Read
         [] => format!("{RETRY}id: {}\n\n", stream.next_id()?),
         missed => format!("{RETRY}\n{}", stream.report(missed)?),
     };
+    stream.reading.pause();
     let pieces = stream::unfold(stream, async |mut stream| Some((stream.next_piece().await?, stream)));
     let pieces = stream::once(ready(Bytes::from(opening))).chain(pieces).map(Ok::<_, Infallible>);
     let mut response = Body::from_stream(pieces).into_response();
@@ -89,7 +90,10 @@ impl Stream {
             };
             match piece {
                 Ok(piece) if piece.is_empty() => {}
-                Ok(piece) => return Some(piece),
+                Ok(piece) => {
+                    self.reading.pause();
+                    return Some(piece);
+                }
                 Err(problem) => {
                     self.left = 0;
                     return Some(format!("event: problem\ndata: {}\n\n", problem.to_json()).into());

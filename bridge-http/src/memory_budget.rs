@@ -42,6 +42,11 @@ impl MemoryBudget {
         Self { exempt_bytes, ..self }
     }
 
+    /// Whether more than half of the budget is reserved.
+    pub(crate) fn is_scarce(&self) -> bool {
+        self.free.available_permits() < self.bytes as usize / 2
+    }
+
     /// Reserves memory to build a response of `bytes`, but at most the whole budget.
     ///
     /// # Errors

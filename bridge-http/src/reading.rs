@@ -7,7 +7,11 @@ use tidemark_client::{
 };
 
 use crate::{
-    bridge::Bridge, error::Problem, memory_budget::Reservation, preferences::Format, query::invalid,
+    bridge::Bridge,
+    error::Problem,
+    memory_budget::{FREE_BYTES, Reservation},
+    preferences::Format,
+    query::invalid,
     read_params::ReadParams,
 };
 
@@ -116,6 +120,16 @@ impl Reading {
     /// Releases the memory of the records that have been sent.
     pub(crate) fn shrink(&mut self) {
         self.reservation.shrink(&self.bridge.responses, self.reader.memory_bytes());
+    }
+
+    /// Prepares to wait for a client, which may take minutes on a slow link. Waiting readers keep their batches only
+    /// within half of the budget, so that they cannot shut other readers out.
+    pub(crate) fn pause(&mut self) {
+        self.shrink();
+        if self.bridge.responses.is_scarce() && self.reader.memory_bytes() > FREE_BYTES {
+            self.reader.release_memory();
+            self.reservation = Reservation::default();
+        }
     }
 
     pub(crate) fn into_parts(self) -> (TopicReader, Reservation) {

@@ -48,6 +48,19 @@ fn a_page_decompresses_no_more_than_it_returns() {
 }
 
 #[test]
+fn event_streams_that_nobody_reads_leave_memory_for_other_readers() {
+    let broker = broker().start();
+    create(&broker, 4);
+    let large = batch(Compression::None, (0..100).map(|at| (at, vec![b'x'; 9000])));
+    (0..16).for_each(|index| append(&broker, [(index % 4, large.clone())]));
+    let mut streams: Vec<_> = (0..12).map(|_| Events::open(&broker, RECORDS, "")).collect();
+    assert!(streams.iter_mut().all(|stream| stream.next().is_some()));
+    let mut http = Http::open(&broker);
+    assert_eq!(replay(&mut http, "limit=1000").len(), 1600);
+    assert!((1..1600).all(|_| streams[11].next().is_some()));
+}
+
+#[test]
 fn batches_of_800_kb_are_merged_oldest_first() {
     let broker = broker().start();
     create(&broker, 4);

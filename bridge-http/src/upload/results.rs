@@ -87,7 +87,11 @@ impl Results {
         lock(&self.queue).is_complete = Some(error.is_none() || !self.has_begun());
         let _ = self.wake.try_send(());
         match error {
-            Some(error) if self.tally.is_empty() => drop(self.unsent.take().map(|(handler, _)| handler.send(error))),
+            Some(error) if self.tally.is_empty() => {
+                if let Some((handler, _)) = self.unsent.take() {
+                    let _ = handler.send(error);
+                }
+            }
             error => {
                 let status = self.tally.failure().and_then(|status| StatusCode::from_u16(status).ok());
                 let mut head = error.unwrap_or_else(|| status.unwrap_or(StatusCode::OK).into_response());
