@@ -10,7 +10,7 @@ use tokio::{
 };
 
 use super::{
-    ConsumerConfig, OffsetReset,
+    ConsumerConfig,
     fetcher::Fetcher,
     manual,
     member::Member,
@@ -106,6 +106,7 @@ impl Consumer {
             config: Arc::clone(&config),
             topics,
             member_id: String::new(),
+            first_counts: Default::default(),
             membership: joining,
             poll_state,
         };
@@ -370,8 +371,7 @@ impl Consumer {
     /// As [`Self::poll`].
     pub async fn assign_new(&mut self, partitions: &[(String, i32)]) -> Result<(), ConsumeError> {
         self.wait_for_assignment().await?;
-        let config = ConsumerConfig { offset_reset: OffsetReset::Earliest, ..ConsumerConfig::clone(&self.config) };
-        let places = start_offsets::find(&self.client, &self.coordinator, &config, partitions).await?;
+        let places = start_offsets::find_added(&self.client, &self.coordinator, &self.config, partitions).await?;
         self.fetcher.add(&places);
         Ok(())
     }

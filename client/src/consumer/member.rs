@@ -18,13 +18,15 @@ use super::{
     start_offsets,
 };
 use crate::{
-    Client, ClientError, ConsumeError, KafkaError,
+    Client, ClientError, ConsumeError, KafkaError, OffsetReset,
     admin::{Committer, group_id, outcome, text},
     coordinator::{Coordinator, RetryPolicy},
 };
 
 /// The timeout for leaving. After it, the session expires instead.
 const LEAVE_WAIT_MAX: Duration = Duration::from_secs(5);
+/// The leader of a group looks for new partitions at least this often.
+const REFRESH_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// First version of LeaveGroup that names several members.
 const MEMBERS_SINCE: i16 = 3;
 
@@ -36,6 +38,8 @@ pub(super) struct Member {
     pub(super) topics: Vec<String>,
     /// The id from the coordinator, or empty before the first join.
     pub(super) member_id: String,
+    /// The partitions that the topics had when the member began, if the reset policy needs to know.
+    pub(super) first_counts: Counts,
     pub(super) membership: watch::Sender<Membership>,
     pub(super) poll_state: watch::Receiver<PollState>,
 }
@@ -64,6 +68,11 @@ impl Member {
     }
 
     async fn live(&mut self) -> ConsumeError {
+        if self.config.offset_reset == OffsetReset::Latest {
+            let topics: Vec<_> = self.topics.iter().map(String::as_str).collect();
+            // The join reports the same errors.
+            self.first_counts = self.partitions_of(&topics).await.unwrap_or_default();
+        }
         loop {
             let ended = match self.join().await {
                 Ok(generation) => self.serve(generation).await,
@@ -86,7 +95,14 @@ impl Member {
         );
         let (client, coordinator, config) =
             (self.client.clone(), Arc::clone(&self.coordinator), Arc::clone(&self.config));
-        let finding = async move { start_offsets::find(&client, &coordinator, &config, &partitions).await };
+        let is_added =
+            |(topic, index): &(String, i32)| self.first_counts.get(topic).is_some_and(|count| index >= count);
+        let (added, others): (Vec<_>, Vec<_>) = partitions.into_iter().partition(is_added);
+        let finding = async move {
+            let mut places = start_offsets::find(&client, &coordinator, &config, &others).await?;
+            places.extend(start_offsets::find_added(&client, &coordinator, &config, &added).await?);
+            Ok::<_, ConsumeError>(places)
+        };
         tokio::pin!(finding);
         let mut reads: Option<Arc<Assignment>> = None;
         let (mut ends, mut notified) = (false, false);
@@ -180,7 +196,7 @@ impl Member {
     /// A missing topic is looked up with every heartbeat.
     fn refresh_interval(&self, shared_out: Option<&Counts>) -> Duration {
         let awaited = shared_out.is_some_and(|counts| counts.values().any(|count| *count == 0));
-        if awaited { Duration::ZERO } else { self.client.cluster().config.metadata_age_max }
+        if awaited { Duration::ZERO } else { self.client.cluster().config.metadata_age_max.min(REFRESH_INTERVAL_MAX) }
     }
 
     /// Sends LeaveGroup so that the group need not wait for the session timeout. A static member does not leave.

@@ -43,6 +43,17 @@ pub(super) async fn find(
     Ok(places)
 }
 
+/// Like [`find`], for partitions that are newer than the consumer. So are all their records, and none is skipped.
+pub(super) async fn find_added(
+    client: &Client,
+    coordinator: &Coordinator,
+    config: &ConsumerConfig,
+    partitions: &[(String, i32)],
+) -> Result<Vec<StartOffset>, ConsumeError> {
+    find(client, coordinator, &ConsumerConfig { offset_reset: OffsetReset::Earliest, ..config.clone() }, partitions)
+        .await
+}
+
 /// Notes the records that precede the start in partitions that were added to a topic which the group reads.
 async fn find_skipped(client: &Client, config: &ConsumerConfig, added: Vec<&mut StartOffset>) {
     let requested: Vec<_> = added.iter().map(|it| (it.topic.as_str(), it.partition, OffsetSpec::Earliest)).collect();

@@ -35,6 +35,21 @@ fn a_topic_can_be_assigned_before_it_exists() {
 }
 
 #[test]
+fn a_subscription_to_the_latest_records_gets_all_of_a_topic_that_is_newer() {
+    let (_broker, rest) = start(&[]);
+    rest.expect(200, "POST /consumers/g", r#"{"name":"a","format":"json","auto.offset.reset":"latest"}"#);
+    let instance = "/consumers/g/instances/a";
+    rest.expect(204, &format!("POST {instance}/subscription"), r#"{"topics":["t","later"]}"#);
+    harness::eventually("the instance reads", harness::wait::TIMEOUT, || {
+        rest.produce("t", 0, [1]);
+        (!rest.poll(instance, "timeout=200").is_empty()).then_some(())
+    });
+    rest.expect(201, "POST /admin/topics", r#"{"topic_name":"later","partitions_count":1}"#);
+    rest.produce("later", 0, [2]);
+    while !rest.receive(instance, 1).contains(&2) {}
+}
+
+#[test]
 fn links_follow_the_path_that_a_trusted_proxy_reports() {
     let (broker, _) = start(&[("tidemark.http.trusted.proxies", "127.0.0.1")]);
     let mut http = Http::open(&broker);
