@@ -67,6 +67,11 @@ impl Client {
         self.cluster.fetch_connections_lost()
     }
 
+    /// Like [`Self::fetch_connections_lost`], for the connections that carry writes and administrative requests.
+    pub fn other_connections_lost(&self) -> u64 {
+        self.cluster.other_connections_lost()
+    }
+
     /// Returns a handle for administrative operations.
     pub fn admin(&self) -> Admin {
         Admin::new(self.clone())

@@ -251,6 +251,10 @@ impl Cluster {
         self.pool.fetch_losses.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn other_connections_lost(&self) -> u64 {
+        self.pool.other_losses.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn retry(&self) -> &RetryConfig {
         &self.config.retry
     }

@@ -91,6 +91,8 @@ pub(crate) struct StoredReport {
     pub report: Report,
     pub condition: Condition,
     pub warning: Option<String>,
+    /// With this name, the next process of exact mode notices that the topic was deleted while no mirror ran.
+    pub source_topic: Option<String>,
     /// Whether a report that was read has these fields.
     pub is_detailed: bool,
     /// When a report that was read was stored. It is the target's time if the state topic has `LogAppendTime`.
@@ -100,6 +102,12 @@ pub(crate) struct StoredReport {
 impl StoredReport {
     pub fn new(report: Report, condition: Condition, warning: Option<&str>) -> Self {
         Self { report, condition, warning: warning.map(str::to_owned), ..Self::default() }
+    }
+
+    /// The report about a copy whose source topic no longer exists.
+    pub fn of_missing_source(last: &Report) -> Self {
+        let report = Report { at_ms: system::wall_ms(), trouble: Some(SOURCE_MISSING.to_owned()), ..*last };
+        Self::new(report, Condition::SourceMissing, None)
     }
 
     /// Whether this report has to be stored after `last`: it differs, or `last` is older than `repeat`.
@@ -124,6 +132,9 @@ impl StoredReport {
         if let Some(warning) = &self.warning {
             value["warning"] = json!(warning);
         }
+        if let Some(topic) = &self.source_topic {
+            value["topic"] = json!(topic);
+        }
         value
     }
 
@@ -135,6 +146,7 @@ impl StoredReport {
         Some(Self {
             condition: named.unwrap_or(if is_stalled { Condition::Stalled } else { Condition::Following }),
             warning: value["warning"].as_str().map(str::to_owned),
+            source_topic: value["topic"].as_str().map(str::to_owned),
             is_detailed: value.get("condition").is_some(),
             stored_ms: value[STORED_MS].as_i64().unwrap_or(report.at_ms),
             report,

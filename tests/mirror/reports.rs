@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness::{
-    BrokerOptions, eventually,
+    Broker, BrokerOptions, copy_dir, eventually,
     rig::SlowLink,
     transactions::{batch, produce},
     wait::TIMEOUT,
@@ -16,7 +16,8 @@ use tokio::runtime::Runtime;
 
 use crate::{
     brokers::BINARY,
-    pair::{Pair, cli, connect, json, numbers, values, verify, write},
+    data_loss::{await_compaction_of, mirror_once, put, roll},
+    pair::{Pair, cli, connect, json, numbers, start, values, verify, write},
 };
 
 /// Runs a mirror in this process, with a twenty-fifth of the usual intervals. It ends with the runtime.
@@ -195,4 +196,57 @@ fn the_target_is_asked_less_and_less_about_a_promoted_topic() {
         }
         (quiet.1.elapsed() > Duration::from_secs(2)).then_some(())
     });
+}
+
+#[test]
+fn a_restored_target_is_filled_again_although_its_source_is_idle() {
+    let (Pair { edge, mut core }, backup) = (Pair::start(), tempfile::tempdir().unwrap());
+    let _mirror = quick_mirror(&edge.kafka().to_string(), &core.kafka().to_string());
+    let await_copy = |core: &Broker, count| {
+        let copied = || cli(core, "consume copy.a").out.lines().count();
+        eventually("the copy is complete", TIMEOUT, || (copied() == count).then_some(()));
+    };
+    write(&edge, &["a"], numbers(0..10)).success();
+    await_copy(&core, 10);
+    core.kill();
+    copy_dir(core.data(), backup.path());
+    core = core.restart_in_place();
+    write(&edge, &["a"], numbers(10..20)).success();
+    await_copy(&core, 20);
+    core.kill();
+    std::fs::remove_dir_all(core.data()).unwrap();
+    copy_dir(backup.path(), core.data());
+    await_copy(&core.restart_in_place(), 20);
+}
+
+#[test]
+fn a_source_that_was_deleted_while_no_mirror_ran_stops_its_copy() {
+    for mode in ["exact", "relay"] {
+        let pair = Pair::start();
+        ["a", "b"].iter().for_each(|topic| drop(write(&pair.edge, &[topic], numbers(0..3)).success()));
+        let run = || start(&format!("mirror run {} --topics a|b --prefix copy. --mode {mode}", pair.forward()));
+        let first = run();
+        pair.await_status("the mirror reports", |now| now["lag_records"] == 0);
+        drop(first);
+        cli(&pair.edge, "topic delete a").success();
+        let _second = run();
+        let status = pair.await_status("the copy stops", |now| now["state"] == "stopped");
+        assert!(status["reason"].as_str().unwrap().contains("was deleted"), "{status}");
+    }
+}
+
+#[test]
+fn a_copy_that_only_the_target_compacts_is_not_equal() {
+    let core = BrokerOptions::new(BINARY).set("log.retention.ms", "-1").set("log.cleaner.backoff.ms", "50").start();
+    let pair = Pair { edge: BrokerOptions::new(BINARY).set("log.retention.ms", "-1").start(), core };
+    cli(&pair.edge, "topic create a -p 1 --config segment.bytes=1048576").success();
+    ["replaced", "kept"].iter().for_each(|value| put(&pair.edge, "a", "key", value));
+    roll(&pair.edge, "a");
+    mirror_once(&pair);
+    cli(&pair.core, "topic config set copy.a cleanup.policy=compact").success();
+    await_compaction_of(&pair.core, "copy.a", "replaced");
+    assert_eq!(pair.verified("a").0, Some(1));
+    assert!(cli(&pair.core, &format!("mirror promote copy.a {}", pair.forward())).failed().contains("compacts it"));
+    let accepted = format!("mirror verify {} --topics a --prefix copy. --allow-shorter-history", pair.forward());
+    cli(&pair.core, &accepted).success();
 }

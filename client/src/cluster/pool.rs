@@ -49,6 +49,8 @@ pub(super) struct Pool {
     throttles: [Arc<Throttle>; 3],
     /// The number of connections for fetches that have failed or that a broker has closed.
     pub(super) fetch_losses: Arc<AtomicU64>,
+    /// The same for all other connections.
+    pub(super) other_losses: Arc<AtomicU64>,
 }
 
 impl Pool {
@@ -120,9 +122,7 @@ impl Pool {
         Box::pin(async move {
             let connection = Connection::connect(address, config).await?;
             connection.report_throttling_to(self.throttle(traffic));
-            if traffic == Traffic::Fetch {
-                connection.report_loss_to(&self.fetch_losses);
-            }
+            connection.report_loss_to(if traffic == Traffic::Fetch { &self.fetch_losses } else { &self.other_losses });
             Ok(connection)
         })
     }

@@ -17,7 +17,7 @@ use super::{
     refusal::{Refusal, Refused},
     topic::{Clusters, Topic},
 };
-use crate::{MirrorConfig, copy_names::CopyNames, lookup::exact_copies, store::Values};
+use crate::{MirrorConfig, copy_names::CopyNames, lookup::exact_copies, report::StoredReport, store::Values};
 
 /// What the mirror knows before a discovery. All maps are keyed by the source topic's name.
 #[derive(Debug)]
@@ -31,6 +31,8 @@ pub(super) struct KnownTopics {
     pub refused: BTreeMap<String, Refused>,
     /// How often this process has taken a topic back from another.
     pub takeovers: HashMap<String, u32>,
+    /// Whether no discovery of this process has succeeded yet.
+    pub is_first: bool,
 }
 
 /// The result of a discovery.
@@ -47,6 +49,8 @@ pub(super) struct Discovery {
     pub refused: BTreeMap<String, Refused>,
     /// The topics that were deleted at the source or are no longer selected.
     pub removed: Vec<String>,
+    /// The last reports about the topics that were deleted at the source before this process began.
+    pub farewells: Values,
     /// One of the addresses now belongs to a cluster with another id, so the mirror must start over.
     pub is_cluster_replaced: bool,
     /// How long the source took to list its topics.
@@ -62,6 +66,10 @@ pub(super) async fn discover(clusters: &Clusters, mut known: KnownTopics) -> Res
     let removed = known.topics.keys().chain(known.refused.keys()).filter(|name| !names.contains(name));
     let mut found = Discovery { removed: removed.cloned().collect(), took: begun.elapsed(), ..Discovery::default() };
     known.refused.retain(|name, _| names.contains(name));
+    if known.is_first {
+        let is_missing = |name: &String| known.config.selection.contains(name) && !names.contains(name);
+        found.farewells = farewells(&clusters.store.read().await?, is_missing);
+    }
     known.watch_source(clusters, &selected).await;
     selected.retain(|topic| known.needs_target(topic));
     known.recheck(clusters, &mut selected, &mut found).await?;
@@ -77,6 +85,17 @@ pub(super) async fn discover(clusters: &Clusters, mut known: KnownTopics) -> Res
         found.stored = clusters.store.read().await?;
     }
     Ok(Discovery { refused: known.refused, ..found })
+}
+
+/// Replaces the stored reports whose source topic is missing.
+fn farewells(stored: &Values, is_missing: impl Fn(&String) -> bool) -> Values {
+    let reports = stored.iter().filter_map(|(key, value)| Some((key, StoredReport::from_json(value)?)));
+    let orphans = reports.filter(|(_, last)| last.source_topic.as_ref().is_some_and(&is_missing));
+    let farewell = |(key, last): (&String, StoredReport)| {
+        tracing::warn!(topic = last.source_topic, "the topic is gone from the source; its copy is kept");
+        (key.clone(), StoredReport::of_missing_source(&last.report).to_json())
+    };
+    orphans.map(farewell).collect()
 }
 
 impl KnownTopics {

@@ -209,6 +209,7 @@ impl Mirror {
         let known = KnownTopics {
             config: self.config.clone(),
             takeovers: self.takeovers.clone(),
+            is_first: self.source_round_trip.is_zero(),
             topics: self.topics.clone(),
             unconfirmed: self.unconfirmed.clone(),
             refused: self.refused.clone(),

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     history::History,
     pace::{POLL_PAUSE_MAX, poll_pause},
-    report::{Condition, Report, SOURCE_MISSING, StoredReport},
+    report::StoredReport,
     store::Values,
     system,
 };
@@ -49,7 +49,7 @@ impl Mirror {
             Event::Appended { sent, latency, response } => self.on_appended(sent, latency, &response),
             Event::Surveyed(survey) => self.on_surveyed(survey),
             Event::SettingsSurveyed(survey) => self.on_settings_surveyed(survey),
-            Event::Reported(reporter) => self.reporter = Some(reporter),
+            Event::Reported(reporter) => self.on_reported(reporter),
             Event::Released { topic, result } => self.holds.on_released(&topic, result),
             Event::Stopped { result: Ok(()), .. } => {}
             Event::Stopped { topic, result: Err(error) } => {
@@ -78,6 +78,7 @@ impl Mirror {
         };
         let pause = poll_pause(self.config.refresh, found.took, self.config.bandwidth.is_idle(), POLL_PAUSE_MAX);
         (self.discovery_due, self.source_round_trip) = (Some(now + pause), found.took);
+        self.farewells.extend(found.farewells);
         for name in found.removed {
             self.refused.remove(&name);
             self.takeovers.remove(&name);
@@ -107,9 +108,9 @@ impl Mirror {
     fn report_missing(&mut self, name: &str) {
         let Some(topic) = self.topics.get(name) else { return };
         tracing::warn!(topic = name, "the topic is gone from the source; its copy is kept");
-        let report = Report { trouble: Some(SOURCE_MISSING.to_owned()), ..self.report_of(name, system::wall_ms()) };
+        let report = StoredReport::of_missing_source(&self.report_of(name, system::wall_ms()));
         let keys = self.clusters.store.keys(topic.copy.id);
-        self.farewells.insert(keys.report(), StoredReport::new(report, Condition::SourceMissing, None).to_json());
+        self.farewells.insert(keys.report(), report.to_json());
         self.farewells.insert(keys.starts(), serde_json::Value::Null);
         self.survey_due = self.survey_due.map(|_| Instant::now());
     }

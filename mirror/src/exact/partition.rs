@@ -220,6 +220,14 @@ impl Partition {
         }
     }
 
+    /// Aligns the partition again, and reports a problem until then, because the copy may be shorter than it was.
+    pub fn doubt_copy(&mut self) {
+        self.realign();
+        if self.error.is_none() {
+            (self.error, self.was_unreachable) = (Some("the end of the copy is being checked".to_owned()), true);
+        }
+    }
+
     /// Records that the target has committed an append of this generation.
     pub fn acknowledge(&mut self, progress: Progress) {
         self.copied = self.copied.max(progress.next_offset);

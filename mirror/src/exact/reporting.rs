@@ -6,13 +6,17 @@ use std::{
     time::Duration,
 };
 
-use tidemark_client::{Client, admin::MirrorState};
+use tidemark_client::{
+    Client,
+    admin::{MirrorState, OffsetSpec},
+};
 use tokio::time::Instant;
 
 use super::{
     error::CopyError,
     links::CopyHandle,
-    mirror::{Event, Mirror},
+    mirror::{Event, Key, Mirror},
+    partition::Partition,
     topic::{Clusters, Topic},
 };
 use crate::{
@@ -37,6 +41,8 @@ pub(super) struct Update {
     pub groups: Option<GroupOffsets>,
     /// The log start offsets of the source, if all are known.
     pub starts: Option<Vec<i64>>,
+    /// The partitions that are aligned, and the offsets up to which the target has acknowledged them.
+    pub copied: Vec<(i32, i64)>,
     pub report: StoredReport,
 }
 
@@ -49,6 +55,10 @@ pub(super) struct Reporter {
     /// The last reports about topics that the source no longer has.
     farewells: Values,
     not_before: Option<Instant>,
+    /// The connections to the target that were lost when the ends of the copies were last checked.
+    connections_lost: u64,
+    /// The partitions of which the target has lost acknowledged records, until they are aligned again.
+    pub shortened: Vec<Key>,
 }
 
 #[derive(Default)]
@@ -61,6 +71,13 @@ struct TargetState {
 }
 
 impl Mirror {
+    pub fn on_reported(&mut self, mut reporter: Reporter) {
+        for key in reporter.shortened.drain(..) {
+            self.partitions.entry(key).and_modify(Partition::doubt_copy);
+        }
+        self.reporter = Some(reporter);
+    }
+
     /// Starts to store the updates, unless earlier updates are still being stored or took long.
     pub fn start_reporting(&mut self, updates: Vec<Update>) {
         let begun = Instant::now();
@@ -84,21 +101,43 @@ impl Mirror {
 }
 
 impl Reporter {
+    /// Finds the copies that a restore of the target has shortened. Without new records, no append would show that.
+    async fn check_ends(&mut self, target: &Client, updates: &[Update]) {
+        let lost = target.other_connections_lost();
+        if lost == self.connections_lost {
+            return;
+        }
+        self.is_uncertain = true;
+        let copied = updates.iter().flat_map(|update| update.copied.iter().map(|copied| (&update.topic, *copied)));
+        let copied: Vec<_> = copied.collect();
+        let wanted = copied.iter().map(|(topic, (index, _))| (topic.copy.name.as_str(), *index, OffsetSpec::Latest));
+        let listed = target.admin().list_offsets(&wanted.collect::<Vec<_>>()).await;
+        for ((topic, (index, end)), (.., listed)) in copied.into_iter().zip(listed) {
+            // The alignment explains an error.
+            if listed.ok().and_then(|listed| listed.offset).is_none_or(|offset| offset < end) {
+                self.shortened.push((topic.source.name.clone(), index));
+            }
+        }
+        self.connections_lost = lost;
+    }
+
     async fn store(
         &mut self,
         clusters: &Clusters,
         metrics: &FlowMetrics,
-        updates: Vec<Update>,
+        mut updates: Vec<Update>,
         busy_repeat: Duration,
     ) -> Result<(), CopyError> {
         clusters.store.write_all(self.farewells.clone()).await?;
         self.farewells.clear();
+        self.check_ends(&clusters.target, &updates).await;
+        updates.retain(|update| self.shortened.iter().all(|(name, _)| *name != update.topic.source.name));
         let current: HashSet<&CopyHandle> = updates.iter().map(|update| &update.topic.copy).collect();
         self.copies.retain(|copy, _| current.contains(copy));
         let is_known = !self.is_uncertain && self.copies.len() == updates.len();
         let stored = if is_known { Values::new() } else { clusters.store.read().await? };
         let (mut offsets, mut reports, mut checkpoints) = (Values::new(), Values::new(), Vec::new());
-        for Update { topic, groups, starts, mut report } in updates {
+        for Update { topic, groups, starts, mut report, .. } in updates {
             let keys = clusters.store.keys(topic.copy.id);
             let is_new = self.is_uncertain || !self.copies.contains_key(&topic.copy);
             let claimed = || TargetState { settings: topic.claimed_settings.clone(), ..TargetState::default() };

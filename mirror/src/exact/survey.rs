@@ -120,10 +120,12 @@ impl Mirror {
                 .or_else(|| groups.as_ref().err().map(|error| format!("cannot read group offsets: {error}")))
                 .or_else(|| self.holds.error_of(name));
             let report = StoredReport::new(report, condition, self.retention_warnings.of(&topic.copy.name));
+            let report = StoredReport { source_topic: Some(name.clone()), ..report };
+            let copied = self.partitions_of(name).filter_map(|(index, one)| Some((index, one.copied_end()?))).collect();
             let groups = groups.as_mut().ok().map(|groups| groups.remove(name).unwrap_or_default());
             let starts = self.partitions_of(name).map(|(_, partition)| partition.log_start).collect();
             self.queue_release(name);
-            updates.push(Update { topic, groups, starts, report });
+            updates.push(Update { topic, groups, starts, copied, report });
         }
         self.start_reporting(updates);
     }

@@ -14,7 +14,9 @@ use crate::{
     Condition, Progress,
     exact::find_fork,
     lookup::{describe_topic, first_record_in, offsets_of, readable_offsets},
+    permission::Side,
     report::Report,
+    settings::TopicSettings,
     status::{deleted, exact_details},
     store::{Keys, Store},
     system,
@@ -131,6 +133,14 @@ impl Candidate<'_> {
                 })
                 .collect();
             gaps.extend(undeclared);
+            // The promotion itself needs no permission for the settings.
+            let of_copy = TopicSettings::read(target, Side::Target, name).await;
+            let of_source = TopicSettings::read(source, Side::Source, &copy.source.topic).await;
+            if of_copy.is_ok_and(|own| own.is_compacted) && of_source.is_ok_and(|own| !own.is_compacted) {
+                missing
+                    .deleted
+                    .push(format!("{name} may lack records: the target compacts it, and the source does not"));
+            }
         } else if starts.is_empty() && copied(OffsetSpec::Earliest).await?.iter().any(|start| *start > 0) {
             missing.other.push(format!(
                 "the target has deleted the oldest records of {name}, and its mirror has not reported whether the source has them"

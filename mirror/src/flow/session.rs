@@ -49,6 +49,8 @@ pub(crate) struct Session<'a> {
     pub stored: State,
     pub table: Table,
     pub metrics: FlowMetrics,
+    /// The copies whose source topics were deleted before the session began.
+    pub orphans: OnceLock<Vec<String>>,
     lease_producer: OnceLock<Producer>,
 }
 
@@ -81,6 +83,7 @@ impl<'a> Session<'a> {
             stored,
             table: Table::default(),
             metrics,
+            orphans: OnceLock::new(),
             lease_producer: OnceLock::new(),
         })
     }

@@ -77,6 +77,9 @@ impl<'a> Discovery<'a> {
         let Session { config, memory, source, target, table, .. } = self.session;
         let mut topics = source.selected(&config.selection).await?;
         memory.first_topics.get_or_init(|| topics.keys().cloned().collect());
+        if self.session.orphans.get().is_none() {
+            _ = self.session.orphans.set(self.find_orphans(&topics).await?);
+        }
         if config.topics_interval.is_none() {
             let fixed = self.fixed.get_or_insert_with(|| topics.keys().cloned().collect());
             topics.retain(|name, _| fixed.contains(name));
@@ -100,6 +103,25 @@ impl<'a> Discovery<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the copies with a stored position whose source topics do not exist.
+    async fn find_orphans(&self, selected: &Topics) -> Result<Vec<String>, FlowError> {
+        let Session { source, stored, .. } = self.session;
+        let left = stored.positions.iter().filter(|((_, index), position)| {
+            *index == 0
+                && position.source_cluster == source.cluster_id
+                && !selected.contains_key(&position.source_topic)
+        });
+        let (copies, names): (Vec<_>, Vec<_>) =
+            left.map(|(key, one)| (key.0.clone(), one.source_topic.clone())).unzip();
+        let existing = if names.is_empty() { Topics::new() } else { describe(&source.admin, &names).await? };
+        Ok(copies
+            .into_iter()
+            .zip(names)
+            .filter(|(_, name)| !existing.contains_key(name))
+            .map(|(copy, _)| copy)
+            .collect())
     }
 
     /// Gives the partitions their source's new metadata, and returns the copies that seem to have been deleted.

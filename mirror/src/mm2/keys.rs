@@ -44,7 +44,11 @@ const KEYS: &[(&str, KeyUse, &str)] = &[
     ("client.id request.timeout.ms", Used, "a client setting"),
     ("ssl.protocol ssl.provider ssl.keymanager.* ssl.trustmanager.* \
       ssl.secure.random.* ssl.client.auth security.providers", Ignored, "it configures Java's TLS library or a server"),
-    ("security.protocol ssl.* sasl.*", Used, "a security setting of the client"),
+    ("security.protocol sasl.* ssl.keystore.location ssl.keystore.password ssl.keystore.type ssl.keystore.key \
+      ssl.keystore.certificate.chain ssl.truststore.location ssl.truststore.password ssl.truststore.type \
+      ssl.truststore.certificates ssl.key.location ssl.key.password ssl.key.pem ssl.certificate.location \
+      ssl.certificate.pem ssl.ca.location ssl.ca.pem ssl.enabled.protocols ssl.cipher.suites \
+      ssl.endpoint.identification.algorithm ssl.engine.factory.class", Used, "a security setting of the client"),
     ("refresh.groups.enabled refresh.groups.interval.seconds", Ignored, "groups are listed again for every checkpoint"),
     ("tasks.max tasks.max.enforce", Ignored, "one process copies all partitions of a flow concurrently"),
     ("use.incremental.alter.configs", Ignored, "Kafka 4.0 removed it; settings are always changed incrementally"),
@@ -92,7 +96,7 @@ pub(super) fn meaning(key: &str) -> Option<(KeyUse, &'static str)> {
 /// Whether the client library reads the key.
 pub(super) fn is_client_key(key: &str) -> bool {
     matches!(key, "client.id" | "request.timeout.ms" | "security.protocol")
-        || key.starts_with("ssl.")
+        || key.starts_with("ssl.") && meaning(&key.to_lowercase()).is_some()
         || key.starts_with("sasl.")
 }
 

@@ -89,7 +89,9 @@ impl Comparison<'_> {
             },
         };
         verified.report.partitions += 1;
-        verified.report.offsets += (source.range.end - source.range.start).max(0);
+        let deleted = excess.iter().filter(|(_, cause)| *cause == Cause::DeletedAtTarget);
+        let deleted: i64 = deleted.map(|(offsets, _)| (offsets.end - offsets.start).max(0)).sum();
+        verified.report.offsets += (source.range.end - source.range.start - deleted).max(0);
         excess
             .into_iter()
             .for_each(|(offsets, cause)| verified.add_one_sided(self.copy, self.partition, offsets, cause));

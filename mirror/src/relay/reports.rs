@@ -88,5 +88,8 @@ pub(super) fn all(session: &Session<'_>, offset: fn(&Partition) -> i64) -> Repor
             report.trouble = Some(format!("partition {index}: {problem}"));
         }
     }
+    for copy in session.orphans.get().into_iter().flatten() {
+        reports.entry(copy.clone()).or_insert_with(|| StoredReport::of_missing_source(&Report::default()));
+    }
     reports
 }

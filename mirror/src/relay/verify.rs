@@ -25,7 +25,13 @@ impl<'a> RelayedCopies<'a> {
     }
 
     /// Compares a topic and adds the result to `verified`. Returns false if the copy is not relayed.
-    pub async fn compare(&self, topic: &str, copy: &str, verified: &mut Verification) -> Result<bool, ReadError> {
+    pub async fn compare(
+        &self,
+        topic: &str,
+        copy: &str,
+        options: &crate::VerifyOptions,
+        verified: &mut Verification,
+    ) -> Result<bool, ReadError> {
         let flows = self.states.iter().map(|(_, state)| state.positions_of(copy)).filter(|found| !found.is_empty());
         let Some(positions) = flows.max_by_key(|found| found[0].1.source_cluster == self.source_cluster) else {
             return Ok(false);
@@ -33,7 +39,8 @@ impl<'a> RelayedCopies<'a> {
         let metadata = self.source.topic(topic).await?;
         let source_settings = settings::describe(&self.source.admin(), topic).await?;
         let copy_settings = settings::describe(&self.target.admin(), copy).await?;
-        let is_compacted = is_compacted(&source_settings) || is_compacted(&copy_settings);
+        let is_compacted =
+            is_compacted(&source_settings) || options.allows_shorter_history && is_compacted(&copy_settings);
         let with_timestamps = settings::keeps_timestamps(&copy_settings);
         for partition in 0..metadata.partitions.len() as i32 {
             let Some(&(_, position)) = positions.iter().find(|(index, _)| *index == partition) else {

@@ -6,7 +6,7 @@ use tidemark_client::{Client, Isolation, ReadError, admin::MirrorState};
 
 use super::{
     digests::PartitionPair,
-    result::{Cause, Verification},
+    result::{Cause, Verification, VerifyOptions},
     topics::VerifyError,
 };
 use crate::{
@@ -42,6 +42,7 @@ impl Verification {
         (source, name): (&Client, &str),
         (target, copy_name): (&Client, &str),
         details: Option<&CopyDetails>,
+        options: &VerifyOptions,
         progress: Progress<'_>,
     ) -> Result<(), VerifyError> {
         let topic = describe_topic(source, name).await?;
@@ -50,7 +51,8 @@ impl Verification {
             return Ok(());
         };
         let is_compacted = TopicSettings::read(source, Side::Source, name).await?.is_compacted
-            || TopicSettings::read(target, Side::Target, copy_name).await?.is_compacted;
+            || options.allows_shorter_history
+                && TopicSettings::read(target, Side::Target, copy_name).await?.is_compacted;
         let mirrored = details.map(|details| &details.status.copy);
         let promoted = mirrored.filter(|copy| matches!(copy.state, MirrorState::Promoting | MirrorState::Writable));
         let fork = match promoted {

@@ -7,7 +7,7 @@ use crate::history::Gap;
 /// The options of a comparison.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct VerifyOptions {
-    /// Whether the target may have deleted records that the source still has. By default, that is a difference.
+    /// Whether the target may have deleted or compacted records that the source keeps. By default, that is a difference.
     pub allows_shorter_history: bool,
 }
 

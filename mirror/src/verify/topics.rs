@@ -74,13 +74,16 @@ pub async fn verify_with(
     let compared: Vec<String> = topics.iter().map(|topic| names.copy_of(selection, &topic.name)).collect();
     for (topic, name) in topics.iter().zip(&compared) {
         let exact = copies.iter().find(|one| one.status.copy.topic == *name && one.status.mode == Mode::Exact);
-        if exact.is_some() || !relayed.compare(&topic.name, name, &mut verified).await? {
+        if exact.is_some() || !relayed.compare(&topic.name, name, options, &mut verified).await? {
             let mut before = verified.clone();
-            verified.compare_exact((source, &topic.name), (target, name), exact, progress).await?;
+            verified.compare_exact((source, &topic.name), (target, name), exact, options, progress).await?;
             // Relay mode may have started on the topic meanwhile. Its batches differ although the records are equal.
             if exact.is_none()
                 && verified.report.differences.len() > before.report.differences.len()
-                && RelayedCopies::read(source, target, progress).await?.compare(&topic.name, name, &mut before).await?
+                && RelayedCopies::read(source, target, progress)
+                    .await?
+                    .compare(&topic.name, name, options, &mut before)
+                    .await?
             {
                 verified = before;
             }
