@@ -17,3 +17,15 @@ pub fn copy_dir(from: &Path, to: &Path) {
         }
     }
 }
+
+/// Copies a data directory so that its broker cannot tell, and therefore uses its leader epochs again.
+///
+/// # Panics
+/// As [`copy_dir`].
+pub fn copy_unnoticed(from: &Path, to: &Path) {
+    copy_dir(from, to);
+    let boot = std::fs::read_to_string(to.join("boot.properties")).unwrap();
+    let kept: String = boot.split_inclusive('\n').filter(|line| !line.starts_with("directory.id=")).collect();
+    std::fs::write(to.join("boot.properties"), kept).unwrap();
+    let _ = std::fs::remove_file(to.join("clock.properties"));
+}

@@ -31,7 +31,7 @@ pub mod wait;
 pub use apache::Apache;
 pub use broker::{Broker, BrokerOptions, StartingBroker};
 pub use connection::{Connection, encode_request, frame};
-pub use files::copy_dir;
+pub use files::{copy_dir, copy_unnoticed};
 pub use ports::free_ports;
 pub use process::Process;
 pub use wait::eventually;

@@ -1,7 +1,7 @@
 //! Compacted sources that were restored from a backup, or have removed the marker of a partly copied transaction.
 
 use harness::{
-    Broker, copy_dir, eventually,
+    Broker, copy_dir, copy_unnoticed, eventually,
     transactions::{end, fetch, latest},
     wait::TIMEOUT,
 };
@@ -34,7 +34,7 @@ fn a_restored_source_stops_its_copy_in_both_modes_even_if_compaction_has_removed
     write(&pair.edge, "a", 3);
     // A broker that starts with only old records distrusts its clock, and does not compact.
     crate::pair::write(&pair.edge, &["recent"], ["now".to_owned()]).success();
-    pair.edge = restart(pair.edge, &|data| copy_dir(data, &backup.path().join("data")));
+    pair.edge = restart(pair.edge, &|data| copy_unnoticed(data, &backup.path().join("data")));
     write(&pair.edge, "b", 3);
     let run = |pair: &Pair, topic: &str| {
         let mode = if topic.starts_with("relayed") { "relay" } else { "exact" };

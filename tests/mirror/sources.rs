@@ -116,7 +116,7 @@ fn a_restored_source_that_has_reused_its_offsets_and_epochs_stops_its_copy() {
     let (mut pair, backup) = (Pair::start(), tempfile::tempdir().unwrap());
     write(&pair.edge, &["a"], numbers(0..100)).success();
     assert!(pair.edge.terminate().success());
-    copy_dir(pair.edge.data(), &backup.path().join("data"));
+    harness::copy_unnoticed(pair.edge.data(), &backup.path().join("data"));
     pair.edge = pair.edge.restart();
     write(&pair.edge, &["a"], numbers(100..101)).success();
     let mirror = pair.mirror("a");
