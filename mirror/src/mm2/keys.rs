@@ -55,7 +55,7 @@ const KEYS: &[(&str, KeyUse, &str)] = &[
     ("add.source.alias.to.metrics", Ignored, "Kafka 4.0 removed it; metrics always have the label source"),
     ("isolation.level", Ignored, "only committed records are read"),
     ("acks enable.idempotence max.in.flight.requests.per.connection transactional.id", Ignored,
-        "records are always written idempotently, with acks=all and five requests in flight"),
+        "records are always written idempotently, with acks=all"),
     ("compression.* batch.size linger.ms buffer.memory max.request.size max.block.ms partitioner.*", Ignored,
         "batches keep the codec, size and partition that they have at the source"),
     ("offset.flush.* transaction.boundary*", Ignored, "positions are committed together with the records"),
