@@ -10,7 +10,8 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use crate::{Content, Identity, Password, Role, Store, Trust, Verifier, defects};
 
 fn content(name: &str) -> Content {
-    let path = format!("{}/../../tests/security/stores/files/{name}", env!("CARGO_MANIFEST_DIR"));
+    // Cargo runs tests in the package's folder. A path that is compiled in goes stale when checkouts share a cache.
+    let path = format!("../../tests/security/stores/files/{name}");
     Store::file("file", path).with_passwords([Password::new("password", Some("key-secret"))]).read().unwrap()
 }
 
