@@ -91,8 +91,8 @@ pub const CONFINED: &[(&str, &[&str])] = &[
     ("openraft", &["server/src/raft/"]),
     ("memmap2", &["server/src/os/"]),
     ("crc32c", &["server/src/os/checksum.rs", "client/record/src/batch.rs"]),
-    ("rustls", &["server/src/os/network/", "client/", "tests/", "benches/"]),
-    ("x509_parser", &["server/src/auth/", "client/", "tests/"]),
+    ("rustls", &["server/src/os/network/", "client/", "src/cert/", "tests/", "benches/"]),
+    ("x509_parser", &["server/src/auth/", "client/", "src/cert/", "tests/"]),
     ("axum", &["bridge-http/"]),
 ];
 
