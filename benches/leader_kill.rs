@@ -14,7 +14,7 @@ use std::{
     collections::HashMap,
     process::ExitCode,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     thread,
@@ -30,6 +30,7 @@ use tidemark_client::{
     Client, ClientConfig,
     admin::{NewTopic, PartitionMove},
 };
+use tidemark_system::Mutex;
 
 const LOADED: i32 = 30;
 const IDLE: i32 = 70;
@@ -71,7 +72,7 @@ struct Acks {
 
 impl Acks {
     fn between(&self, from: Duration) -> HashMap<i32, Vec<Duration>> {
-        let times = self.times.lock().unwrap_or_else(PoisonError::into_inner);
+        let times = self.times.lock();
         times.iter().map(|(key, times)| (*key, times.iter().copied().filter(|time| *time >= from).collect())).collect()
     }
 }
@@ -96,7 +97,7 @@ impl ProducerContext for Context {
     fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
         match result {
             Ok(message) => {
-                let mut times = self.0.times.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut times = self.0.times.lock();
                 times.entry(message.partition()).or_default().push(self.0.origin.elapsed());
             }
             Err(_) => self.0.failed.store(true, Ordering::Relaxed),

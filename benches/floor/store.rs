@@ -6,10 +6,11 @@ use std::{
     io,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use tidemark_record::batch;
+use tidemark_system::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::{replicas::Replicas, sync::GroupCommit};
@@ -81,7 +82,7 @@ pub struct FetchResult {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 fn open(path: &Path) -> io::Result<File> {

@@ -4,11 +4,12 @@ use std::{
     fs::File,
     io,
     sync::{
-        Arc, Condvar, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
 
+use tidemark_system::{Condvar, Mutex};
 use tokio::sync::watch;
 
 /// The written and synced positions in the stream of appends. The file is used as a ring buffer.
@@ -25,7 +26,7 @@ impl GroupCommit {
     pub fn start(file: Arc<File>) -> io::Result<Arc<Self>> {
         let commit = Arc::new(Self {
             written: Mutex::new(0),
-            work: Condvar::new(),
+            work: Condvar::default(),
             asleep: AtomicBool::new(false),
             synced: watch::Sender::new(0),
         });
@@ -36,7 +37,7 @@ impl GroupCommit {
 
     /// Records that everything below `end` is written.
     pub fn wrote(&self, end: u64) {
-        *self.written.lock().unwrap_or_else(PoisonError::into_inner) = end;
+        *self.written.lock() = end;
         if self.asleep.load(Ordering::Acquire) {
             self.work.notify_one();
         }
@@ -51,10 +52,10 @@ impl GroupCommit {
         let mut done = 0;
         loop {
             let upto = {
-                let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut written = self.written.lock();
                 while *written == done {
                     self.asleep.store(true, Ordering::Release);
-                    written = self.work.wait(written).unwrap_or_else(PoisonError::into_inner);
+                    written = self.work.wait(written);
                 }
                 self.asleep.store(false, Ordering::Release);
                 *written

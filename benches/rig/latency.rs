@@ -2,10 +2,7 @@
 //! for every record that it held up.
 
 use std::{
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
     thread,
     time::{Duration, Instant},
 };
@@ -14,6 +11,7 @@ use rdkafka::{
     ClientConfig, ClientContext, Message, Offset,
     producer::{BaseRecord, DeliveryResult, Producer, ProducerContext, ThreadedProducer},
 };
+use tidemark_system::Mutex;
 
 use super::{Failure, Server, load::reader};
 
@@ -62,7 +60,7 @@ impl ProducerContext for AckTimes {
         match due {
             Some(due) => {
                 let ms = (self.origin.elapsed().saturating_sub(due)).as_secs_f64() * 1e3;
-                self.times.lock().unwrap_or_else(PoisonError::into_inner).0.push(ms);
+                self.times.lock().0.push(ms);
             }
             None => self.failed.store(true, Ordering::Relaxed),
         }
@@ -123,7 +121,7 @@ pub fn at_fixed_rate(server: &Server, topic: &str, per_s: u32, seconds: u64) -> 
     if responses.failed.load(Ordering::Relaxed) {
         return Err(format!("{}: a record was not acknowledged", server.kind.name()).into());
     }
-    let mut acks = responses.times.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let mut acks = responses.times.lock().clone();
     acks.0.drain(..acks.0.len().min((u64::from(per_s) * WARM_UP) as usize));
     Ok((acks, end_to_end))
 }

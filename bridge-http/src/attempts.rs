@@ -1,14 +1,11 @@
 //! Finds the earlier attempts of a write, which are in another partition if the topic has gained partitions since.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tidemark_client::{IdempotentWriter, StampedRecord};
 use tidemark_record::dedup::{Verdict, WINDOW_MS};
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 use crate::{bridge::Bridge, error::Problem, producers::Progress};
@@ -27,7 +24,7 @@ pub(crate) struct PartitionCounts(Mutex<BTreeMap<String, BTreeMap<i32, Instant>>
 impl PartitionCounts {
     /// Notes that records are placed among `count` partitions. Returns the smaller numbers that retries may still meet.
     pub(crate) fn earlier(&self, topic: &str, count: i32) -> Vec<i32> {
-        let (mut topics, now) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        let (mut topics, now) = (self.0.lock(), Instant::now());
         let Some(counts) = topics.get_mut(topic) else {
             if topics.len() >= TOPICS_MAX {
                 topics.pop_first();

@@ -1,14 +1,10 @@
 //! Warns the sender of a record that is so old that its topic's retention may delete it at once.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use axum::http::{HeaderMap, HeaderValue};
 use tidemark_client::RecordPosition;
+use tidemark_system::Mutex;
 use tokio::{
     sync::OnceCell,
     time::{Instant, timeout},
@@ -32,7 +28,7 @@ pub(crate) struct Retentions(Mutex<BTreeMap<String, (Instant, Lookup)>>);
 
 impl Retentions {
     fn lookup(&self, topic: &str) -> Lookup {
-        let mut topics = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut topics = self.0.lock();
         if let Some((_, lookup)) = topics.get(topic).filter(|(at, _)| at.elapsed() < CACHE_TIME) {
             return Arc::clone(lookup);
         }

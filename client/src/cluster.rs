@@ -8,13 +8,14 @@ mod pool;
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Arc, PoisonError, RwLock, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
 };
 
 use futures_util::future::BoxFuture;
 pub use metadata::{Broker, PartitionMetadata, TopicMetadata};
 use pool::Pool;
 pub(crate) use pool::Purpose;
+use tidemark_system::RwLock;
 use tokio::time::Instant;
 
 use crate::{
@@ -60,7 +61,7 @@ impl Cluster {
 
     /// Returns a topic from the cache if the entry is fresh.
     pub(crate) fn cached(&self, name: &str) -> Option<Arc<TopicMetadata>> {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.read();
         let cached = known.topics.get(name)?;
         let fetched = cached.fetched?;
         (fetched.elapsed() < self.config.metadata_age_max).then(|| Arc::clone(&cached.topic))
@@ -68,7 +69,7 @@ impl Cluster {
 
     /// Marks a topic's metadata as stale.
     pub(crate) fn invalidate(&self, name: &str) {
-        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.write();
         if let Some(cached) = known.topics.get_mut(name) {
             cached.fetched = None;
         }
@@ -127,7 +128,7 @@ impl Cluster {
                     KafkaError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION),
                 )),
             };
-            let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+            let mut known = self.known.write();
             known.learn_brokers(response.brokers, response.controller);
             match &result {
                 Ok(topic) => {
@@ -148,7 +149,7 @@ impl Cluster {
         Box::pin(async move {
             let connection = self.any().await?;
             let response = metadata::fetch(&connection, topics, Creation::Never).await?;
-            let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+            let mut known = self.known.write();
             known.learn_brokers(response.brokers.clone(), response.controller);
             Ok(response)
         })
@@ -192,7 +193,7 @@ impl Cluster {
     }
 
     fn address_of(&self, id: i32) -> Result<String, ClientError> {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.read();
         known.brokers.get(&id).map(Broker::address).ok_or_else(|| {
             let subject = Subject::Named(format!("broker {id}"));
             ClientError::kafka(subject, KafkaError::new(KafkaError::LEADER_NOT_AVAILABLE))
@@ -209,7 +210,7 @@ impl Cluster {
     pub(crate) fn any(&self) -> BoxFuture<'_, Result<Connection, ClientError>> {
         Box::pin(async move {
             let known: Vec<_> = {
-                let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+                let known = self.known.read();
                 known.brokers.values().map(Broker::address).collect()
             };
             let addresses = || known.iter().chain(&self.config.bootstrap);
@@ -233,7 +234,7 @@ impl Cluster {
 
     /// Connects to the controller, or else to any broker, which forwards the request (KIP-590).
     pub(crate) async fn controller(&self) -> Result<Connection, ClientError> {
-        let controller = self.known.read().unwrap_or_else(PoisonError::into_inner).controller;
+        let controller = self.known.read().controller;
         match controller {
             Some(id) => match self.broker(id).await {
                 Ok(connection) => Ok(connection),

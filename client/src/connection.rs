@@ -15,7 +15,7 @@ use std::{
     collections::HashMap,
     io,
     marker::PhantomData,
-    sync::{Arc, OnceLock, PoisonError, atomic::AtomicU64},
+    sync::{Arc, OnceLock, atomic::AtomicU64},
     time::Duration,
 };
 
@@ -303,7 +303,7 @@ impl Shared {
             renew_at: None,
         };
         session.log_in(&mut &*self).await?;
-        *self.state.new_session.lock().unwrap_or_else(PoisonError::into_inner) = Some(session);
+        *self.state.new_session.lock() = Some(session);
         Ok(())
     }
 

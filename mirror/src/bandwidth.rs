@@ -1,10 +1,8 @@
 //! A limit on the record bytes that a mirror sends per second. `limit` changes it while the mirror runs.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
+use tidemark_system::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 
 /// A waiting sender notices a changed limit after this time at the latest.
@@ -77,7 +75,7 @@ impl Bandwidth {
 
     /// Locks the state and accounts for the time that has passed.
     fn current(&self) -> MutexGuard<'_, State> {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         let now = Instant::now();
         let seconds = state.updated.replace(now).map_or(0.0, |updated| (now - updated).as_secs_f64());
         state.excess_bytes =

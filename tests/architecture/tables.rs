@@ -74,15 +74,16 @@ pub const EXCEPTIONS: &[(&str, &str, &str)] = &[
 
 /// The workspace packages that each package may depend on.
 pub const PACKAGES: &[(&str, &[&str])] = &[
+    ("client/system", &[]),
     ("client/record", &[]),
     ("client/properties", &[]),
     ("client/wire", &["tidemark-record"]),
     ("client/tls", &["tidemark-properties"]),
-    ("client", &["tidemark-properties", "tidemark-record", "tidemark-tls", "tidemark-wire"]),
-    ("server", &["tidemark-properties", "tidemark-record", "tidemark-tls", "tidemark-wire"]),
-    ("bridge-http", &["tidemark-client", "tidemark-record"]),
-    ("mirror", &["tidemark-client", "tidemark-properties", "tidemark-record"]),
-    ("tests", &["tidemark-client", "tidemark-record"]),
+    ("client", &["tidemark-system", "tidemark-properties", "tidemark-record", "tidemark-tls", "tidemark-wire"]),
+    ("server", &["tidemark-system", "tidemark-properties", "tidemark-record", "tidemark-tls", "tidemark-wire"]),
+    ("bridge-http", &["tidemark-system", "tidemark-client", "tidemark-record"]),
+    ("mirror", &["tidemark-system", "tidemark-client", "tidemark-properties", "tidemark-record"]),
+    ("tests", &["tidemark-system", "tidemark-client", "tidemark-record"]),
 ];
 
 /// Third-party crates that may be used only under these path prefixes.

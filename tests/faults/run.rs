@@ -1,10 +1,6 @@
 //! The steps of every run: load, scheduled faults, the final phase and the verdict.
 
-use std::{
-    path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use harness::{
     checker::{self, Report, Settings, Verdict},
@@ -14,6 +10,7 @@ use harness::{
     },
 };
 use tidemark_client::{Client, ClientConfig, admin::NewTopic};
+use tidemark_system::{Mutex, MutexGuard};
 
 /// A delivery timeout that outlasts every outage, so that most outcomes are known.
 pub const LONG_TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,7 +28,7 @@ pub type Alone = MutexGuard<'static, ()>;
 
 /// Waits for earlier runs. Call this before starting a broker.
 pub fn alone() -> Alone {
-    ALONE.lock().unwrap_or_else(PoisonError::into_inner)
+    ALONE.lock()
 }
 
 /// A number that the environment may set.

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     thread::JoinHandle,
@@ -18,6 +18,7 @@ use rdkafka::{
     producer::{BaseProducer, BaseRecord, Producer},
     types::RDKafkaErrorCode,
 };
+use tidemark_system::Mutex;
 
 /// The setting that selects the consumer protocol (KIP-848).
 pub const CONSUMER_PROTOCOL: (&str, &str) = ("group.protocol", "consumer");
@@ -53,7 +54,7 @@ impl ConsumerContext for Watch {
         let partitions = |list: &TopicPartitionList| -> BTreeSet<i32> {
             list.elements().iter().map(rdkafka::topic_partition_list::TopicPartitionListElem::partition).collect()
         };
-        let mut shared = self.0.lock().unwrap();
+        let mut shared = self.0.lock();
         match rebalance {
             Rebalance::Assign(list) => {
                 let new = partitions(list);
@@ -106,12 +107,12 @@ impl Member {
 
     /// Returns the events so far.
     pub fn events(&self) -> Vec<Event> {
-        self.watch.0.lock().unwrap().events.clone()
+        self.watch.0.lock().events.clone()
     }
 
     /// Returns the assigned partitions.
     pub fn holds(&self) -> BTreeSet<i32> {
-        self.watch.0.lock().unwrap().holds.clone()
+        self.watch.0.lock().holds.clone()
     }
 
     /// Returns the consumed partitions and offsets.
@@ -149,16 +150,16 @@ fn run(consumer: &BaseConsumer<Watch>, watch: &Watch, stop: &AtomicBool, commits
         let message = match consumer.poll(Duration::from_millis(50)) {
             Some(Ok(message)) => message,
             Some(Err(KafkaError::MessageConsumptionFatal(code))) => {
-                watch.0.lock().unwrap().events.push(Event::Fatal(code));
+                watch.0.lock().events.push(Event::Fatal(code));
                 break;
             }
             // Other errors are temporary while a broker is down.
             Some(Err(_)) | None => continue,
         };
         let (partition, offset) = (message.partition(), message.offset());
-        watch.0.lock().unwrap().events.push(Event::Read(partition, offset));
+        watch.0.lock().events.push(Event::Read(partition, offset));
         if commits && consumer.commit_message(&message, CommitMode::Sync).is_ok() {
-            watch.0.lock().unwrap().events.push(Event::Committed(vec![(partition, offset + 1)]));
+            watch.0.lock().events.push(Event::Committed(vec![(partition, offset + 1)]));
         }
     }
 }

@@ -4,10 +4,7 @@ use std::{
     collections::BTreeMap,
     io::{self, BufRead, BufReader, Read, Write},
     net::{Shutdown, SocketAddr, TcpStream},
-    sync::{
-        Mutex,
-        atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
-    },
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
     thread,
 };
 
@@ -18,6 +15,7 @@ use rdkafka::{
     message::OwnedMessage,
 };
 use serde_json::Value;
+use tidemark_system::Mutex;
 
 use crate::{eventually, http::Http, wait::TIMEOUT};
 
@@ -178,7 +176,7 @@ pub fn write_through_failure(bridges: Vec<SocketAddr>, fail: impl FnOnce() -> (V
         let threads: Vec<_> = uploads.chain(posts).collect();
         clients.await_started(threads.len());
         let (bridges, broker) = fail();
-        *clients.bridges.lock().unwrap() = bridges;
+        *clients.bridges.lock() = bridges;
         clients.recovered.store(true, SeqCst);
         (threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect::<Positions>(), broker)
     });
@@ -192,7 +190,7 @@ pub fn write_through_failure(bridges: Vec<SocketAddr>, fail: impl FnOnce() -> (V
 
 impl Clients {
     fn bridge(&self, client: usize) -> SocketAddr {
-        let bridges = self.bridges.lock().unwrap();
+        let bridges = self.bridges.lock();
         bridges[client % bridges.len()]
     }
 

@@ -3,11 +3,12 @@
 use std::{
     io::{BufRead, BufReader, Read},
     process::{Child, Command, ExitStatus, Stdio},
-    sync::{Arc, Condvar, Mutex},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use rustix::process::{Pid, Signal, kill_process};
+use tidemark_system::{Condvar, Mutex};
 
 /// Lines kept for a failing test; older ones are dropped.
 const LINES_MAX: usize = 5_000;
@@ -33,7 +34,7 @@ impl Process {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
         let output = SharedOutput::default();
-        output.0.lock().unwrap().open_pipes = 2;
+        output.0.lock().open_pipes = 2;
         keep(child.stdout.take().expect("piped"), Arc::clone(&output));
         keep(child.stderr.take().expect("piped"), Arc::clone(&output));
         Self { child, output }
@@ -46,7 +47,7 @@ impl Process {
     pub fn await_line<T>(&self, limit: Duration, pick: impl Fn(&str) -> Option<T>) -> Result<T, String> {
         let end = Instant::now() + limit;
         let (lock, changed) = &*self.output;
-        let mut output = lock.lock().unwrap();
+        let mut output = lock.lock();
         loop {
             if let Some(found) = output.lines.iter().find_map(|line| pick(line)) {
                 return Ok(found);
@@ -55,13 +56,13 @@ impl Process {
             if output.open_pipes == 0 || left.is_zero() {
                 return Err(output.lines.join("\n"));
             }
-            output = changed.wait_timeout(output, left).unwrap().0;
+            output = changed.wait_timeout(output, left);
         }
     }
 
     /// The output so far.
     pub fn printed(&self) -> String {
-        self.output.0.lock().unwrap().lines.join("\n")
+        self.output.0.lock().lines.join("\n")
     }
 
     /// The id.
@@ -105,14 +106,14 @@ impl Drop for Process {
 fn keep(pipe: impl Read + Send + 'static, output: SharedOutput) {
     std::thread::spawn(move || {
         for line in BufReader::new(pipe).split(b'\n').map_while(Result::ok) {
-            let mut kept = output.0.lock().unwrap();
+            let mut kept = output.0.lock();
             if kept.lines.len() == LINES_MAX {
                 kept.lines.drain(..LINES_MAX / 2);
             }
             kept.lines.push(String::from_utf8_lossy(&line).into_owned());
             output.1.notify_all();
         }
-        output.0.lock().unwrap().open_pipes -= 1;
+        output.0.lock().open_pipes -= 1;
         output.1.notify_all();
     });
 }

@@ -1,6 +1,6 @@
 //! Failovers, failbacks and holds in the situations where a mistake would lose records.
 
-use std::{collections::BTreeSet, sync::Mutex};
+use std::collections::BTreeSet;
 
 use harness::{
     Broker, BrokerOptions, eventually,
@@ -9,6 +9,7 @@ use harness::{
 };
 use tidemark_mirror::{Promotion, promote, reverse};
 use tidemark_record::BatchBuilder;
+use tidemark_system::Mutex;
 use tokio::{runtime::Runtime, sync::Notify};
 
 use crate::{
@@ -143,7 +144,7 @@ fn a_reversal_that_is_interrupted_at_each_progress_message_loses_nothing() {
         Runtime::new().unwrap().block_on(async {
             let (core, edge, interrupt) = (connect(&pair.core).await, connect(&pair.edge).await, Notify::new());
             let progress = |line: &str| {
-                if seen.lock().unwrap().insert(line.to_owned()) {
+                if seen.lock().insert(line.to_owned()) {
                     interrupt.notify_one();
                 }
             };
@@ -155,7 +156,7 @@ fn a_reversal_that_is_interrupted_at_each_progress_message_loses_nothing() {
         })
     };
     let backup = (0..50).find_map(|_| attempt()).unwrap().unmirrored.unwrap();
-    let seen = seen.into_inner().unwrap();
+    let seen = seen.into_inner();
     assert!(seen.iter().filter(|line| line.starts_with("copying")).count() >= 4, "{seen:?}");
     assert_eq!(committed(&pair.edge, "a", "common").len(), 10);
     assert_eq!(committed(&pair.edge, &backup, "unmirrored"), [(10, "unmirrored".to_owned())]);
@@ -201,7 +202,7 @@ fn a_promotion_without_the_source_waits_for_a_new_report_without_lag() {
     cli(&pair.edge, "group reset g --to 15 --topic a --yes").success();
     let (run, mirrors) = (format!("mirror run {} --topics a --prefix copy.", pair.forward()), Mutex::new(Vec::new()));
     let progress = |line: &str| {
-        let mut mirrors = mirrors.lock().unwrap();
+        let mut mirrors = mirrors.lock();
         match mirrors.len() {
             0 => mirrors.push(start(&format!("{run} --bandwidth 1"))),
             1 if line.contains("records remain") => mirrors.push(start(&run)),
@@ -211,7 +212,7 @@ fn a_promotion_without_the_source_waits_for_a_new_report_without_lag() {
     let options = Promotion { source: None, now: false, timeout: TIMEOUT };
     let promotion = async { promote(&connect(&pair.core).await, "copy.a", &options, &progress).await };
     let groups = Runtime::new().unwrap().block_on(promotion).unwrap();
-    assert_eq!(mirrors.lock().unwrap().len(), 2, "the promotion has waited through a report with lag");
+    assert_eq!(mirrors.lock().len(), 2, "the promotion has waited through a report with lag");
     assert_eq!(groups[0].offsets, [(0, 15)]);
     assert!(values(&pair.core, "copy.a").into_iter().eq(0..20));
 }

@@ -11,12 +11,13 @@ use std::{
     collections::HashMap,
     net::{Ipv4Addr, SocketAddr},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
+use tidemark_system::Mutex;
 use tokio::{
     net::{TcpListener, TcpStream},
     runtime::Runtime,
@@ -115,11 +116,11 @@ impl ProxyAddress {
 
     /// Where the broker really listens. Before that, calls are dropped; it may change with every start.
     pub fn set_target(&self, target: SocketAddr) {
-        *self.target.lock().unwrap_or_else(PoisonError::into_inner) = Some(target);
+        *self.target.lock() = Some(target);
     }
 
     fn target(&self) -> Option<SocketAddr> {
-        *self.target.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.target.lock()
     }
 }
 

@@ -6,12 +6,11 @@ use std::{
     fs::File,
     io::{self, BufWriter, Write},
     path::{Path, PathBuf},
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU32, AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU32, AtomicU64, Ordering},
     time::Instant,
 };
+
+use tidemark_system::Mutex;
 
 use crate::checker::{Event, Function, Kind, Line, MicroOp, Operation, Settings, State};
 
@@ -58,10 +57,6 @@ impl Recorder {
         &self.path
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Writes a line and returns its index.
     ///
     /// # Panics
@@ -70,7 +65,7 @@ impl Recorder {
         if let Event::Operation(operation) = &event {
             self.count(operation);
         }
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         let index = inner.next_index;
         inner.next_index += 1;
         // Taken under the lock, so that time never goes back.
@@ -152,7 +147,7 @@ impl Recorder {
 
     /// The highest reported offset of a key.
     pub fn highest(&self, key: &str) -> Option<i64> {
-        self.inner().highest.get(key).copied()
+        self.inner.lock().highest.get(key).copied()
     }
 
     /// Flushes the history file.
@@ -160,7 +155,7 @@ impl Recorder {
     /// # Errors
     /// Fails on an I/O error.
     pub fn flush(&self) -> io::Result<()> {
-        self.inner().out.flush()
+        self.inner.lock().out.flush()
     }
 }
 

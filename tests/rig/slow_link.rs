@@ -5,10 +5,11 @@
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
+use tidemark_system::Mutex;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{
@@ -90,18 +91,18 @@ impl SlowLink {
 
     /// Changes the link, also for open connections.
     pub fn set_shape(&self, shape: LinkShape) {
-        self.shared.state.lock().unwrap().shape = shape;
+        self.shared.state.lock().shape = shape;
     }
 
     /// Makes the open connections drop all bytes for ever, as after a change of the site's address. New ones work.
     pub fn strand_connections(&self) {
-        let mut state = self.shared.state.lock().unwrap();
+        let mut state = self.shared.state.lock();
         state.alive_from = state.calls;
     }
 
     /// The bytes that were carried so far in both directions, without the headers of TCP and IP.
     pub fn carried_bytes(&self) -> u64 {
-        self.shared.state.lock().unwrap().carried.iter().sum()
+        self.shared.state.lock().carried.iter().sum()
     }
 }
 
@@ -114,7 +115,7 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
 
 async fn serve(caller: TcpStream, shared: Arc<Shared>) -> Option<()> {
     let (call, round_trip) = {
-        let mut state = shared.state.lock().unwrap();
+        let mut state = shared.state.lock();
         state.calls += 1;
         (state.calls - 1, state.shape.round_trip)
     };
@@ -124,7 +125,7 @@ async fn serve(caller: TcpStream, shared: Arc<Shared>) -> Option<()> {
     caller.set_nodelay(true).and(callee.set_nodelay(true)).ok()?;
     let (caller, callee) = (caller.into_split(), callee.into_split());
     let halves = tokio::join!(carry(caller.0, callee.1, &shared, call, 0), carry(callee.0, caller.1, &shared, call, 1));
-    if call < shared.state.lock().unwrap().alive_from {
+    if call < shared.state.lock().alive_from {
         std::future::pending::<()>().await;
     }
     drop(halves);
@@ -139,7 +140,7 @@ async fn carry(
     call: u64,
     direction: usize,
 ) -> OwnedWriteHalf {
-    let is_alive = || call >= shared.state.lock().unwrap().alive_from;
+    let is_alive = || call >= shared.state.lock().alive_from;
     let (buffer, mut buffered) = mpsc::unbounded_channel::<Vec<u8>>();
     let (wire, mut travelling) = mpsc::unbounded_channel::<(Instant, Vec<u8>)>();
     let read = async move {
@@ -181,7 +182,7 @@ async fn carry(
 impl Shared {
     /// Takes the link for one packet of up to `bytes`. Returns its size, when it has been sent, and its delay.
     fn reserve(&self, direction: usize, bytes: usize) -> (usize, Instant, Duration) {
-        let (mut state, now) = (self.state.lock().unwrap(), Instant::now());
+        let (mut state, now) = (self.state.lock(), Instant::now());
         let LinkShape { bits_per_second, round_trip } = state.shape;
         // On a fast link, a packet is as long as five milliseconds.
         let len = bytes.min(((bits_per_second / 1600.0) as usize).max(1400));

@@ -3,7 +3,7 @@
 use std::{
     cell::Cell,
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError, mpsc},
+    sync::{Arc, mpsc},
     time::{Duration, Instant},
 };
 
@@ -15,6 +15,7 @@ use rdkafka::{
     producer::{BaseRecord, DeliveryResult, Producer, ProducerContext, ThreadedProducer},
     util::Timeout,
 };
+use tidemark_system::Mutex;
 
 use super::{
     client::{Key, PolledKey},
@@ -47,7 +48,7 @@ impl ProducerContext for Offsets {
         if let Ok(message) = result
             && message.offset() >= 0
         {
-            self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(*value, message.offset());
+            self.0.lock().insert(*value, message.offset());
         }
     }
 }
@@ -62,7 +63,7 @@ impl ClientContext for Rebalances {
 
 impl ConsumerContext for Rebalances {
     fn post_rebalance(&self, _: &BaseConsumer<Self>, rebalance: &Rebalance<'_>) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(match rebalance {
+        self.0.lock().push(match rebalance {
             Rebalance::Assign(keys) => format!("assigned {}", keys.count()),
             Rebalance::Revoke(keys) => format!("revoked {}", keys.count()),
             Rebalance::Error(error) => error.to_string(),
@@ -117,7 +118,7 @@ impl Transactional {
 
     /// The assignments and revocations since the last call.
     pub(super) fn rebalances(&self) -> Vec<String> {
-        std::mem::take(&mut *self.consumer.context().0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.consumer.context().0.lock())
     }
 
     /// Adds the group's next offsets to the transaction. If a coordinator dies meanwhile, librdkafka 2.16 may hang here
@@ -143,7 +144,7 @@ impl Transactional {
 
     /// The acknowledged offset of a value.
     pub(super) fn offset_of(&self, value: u64) -> Option<i64> {
-        self.producer.context().0.lock().unwrap_or_else(PoisonError::into_inner).get(&value).copied()
+        self.producer.context().0.lock().get(&value).copied()
     }
 
     pub(super) fn commit(&self) -> TransactionOutcome {

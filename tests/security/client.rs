@@ -202,7 +202,7 @@ async fn no_secret_appears_in_logs_metrics_settings_or_errors() {
     output += &format!("{admin:?} {:?}", admin.describe_configs(&[ConfigResource::Broker(Some(1))]).await.unwrap());
     output += &String::from_utf8(Http::connect(broker.https()).get("/metrics").body).unwrap();
     output += &std::fs::read_to_string(format!("/proc/{}/cmdline", broker.process.id())).unwrap();
-    output += &(broker.process.printed() + &workspace.transcript.lock().unwrap());
+    output += &(broker.process.printed() + &workspace.transcript.lock());
     for expected in ["audit", "# TYPE tidemark_", "sasl.jaas.config"] {
         assert!(output.contains(expected), "the searched text lacks {expected}");
     }

@@ -6,13 +6,13 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    sync::Mutex,
 };
 
 use harness::{Process, wait::TIMEOUT};
 use serde_json::Value;
 use tempfile::TempDir;
 use tidemark_client::{ClientConfig, Login};
+use tidemark_system::Mutex;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
 
@@ -85,7 +85,7 @@ impl Workspace {
         let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
         let output = child.wait_with_output().unwrap();
         let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
-        self.transcript.lock().unwrap().extend([stdout.as_str(), &stderr]);
+        self.transcript.lock().extend([stdout.as_str(), &stderr]);
         let words: Vec<_> = line.split_whitespace().collect();
         if ["cert", "user", "acl", "quota"].contains(&words[0]) && words.contains(&"--json") && !stdout.is_empty() {
             harness::documented::hold(Path::new(BINARY), &words[..2], &stdout);

@@ -1,10 +1,6 @@
 //! The test client on librdkafka, through the `rdkafka` crate.
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use harness::wait::TIMEOUT;
 use rdkafka::{
@@ -15,6 +11,7 @@ use rdkafka::{
     util::Timeout,
 };
 use tidemark_record::Compression;
+use tidemark_system::Mutex;
 
 use crate::client::{Client, Outcome, Record, Stream};
 
@@ -36,7 +33,7 @@ impl ProducerContext for DeliveryReports {
             Ok(message) => Ok(Some(message.offset()).filter(|offset| *offset >= 0)),
             Err((error, _)) => Err(error.to_string()),
         };
-        self.0.lock().unwrap().push((*number, outcome));
+        self.0.lock().push((*number, outcome));
     }
 }
 
@@ -88,12 +85,12 @@ impl Stream for LibrdkafkaStream {
 
     fn settled(&self) -> usize {
         self.producer.poll(Timeout::After(Duration::from_millis(1)));
-        self.delivered.0.lock().unwrap().len()
+        self.delivered.0.lock().len()
     }
 
     fn finish(self: Box<Self>) -> Vec<Outcome> {
         self.producer.flush(Timeout::After(2 * TIMEOUT)).expect("all delivered in the end");
-        let mut outcomes = self.delivered.0.lock().unwrap().clone();
+        let mut outcomes = self.delivered.0.lock().clone();
         outcomes.sort_by_key(|(number, _)| *number);
         outcomes
     }

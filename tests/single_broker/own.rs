@@ -1,16 +1,13 @@
 //! The test client on Tidemark's client library.
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use harness::wait::TIMEOUT;
 use tidemark_client::{
     Client as TidemarkClient, ClientConfig, Compression, Delivery, Header, Producer, ProducerConfig, ProducerRecord,
     Reader, ReaderConfig, Start, admin::OffsetSpec,
 };
+use tidemark_system::Mutex;
 use tokio::{runtime::Runtime, task::JoinSet};
 
 use crate::client::{Client, Outcome, Record, Stream};
@@ -133,7 +130,7 @@ struct OwnStream {
 
 async fn note(number: usize, delivery: Delivery, outcomes: Arc<Mutex<Vec<Outcome>>>) {
     let outcome = delivery.await.map(|position| position.offset).map_err(|error| error.to_string());
-    outcomes.lock().unwrap().push((number, outcome));
+    outcomes.lock().push((number, outcome));
 }
 
 impl Stream for OwnStream {
@@ -145,7 +142,7 @@ impl Stream for OwnStream {
     }
 
     fn settled(&self) -> usize {
-        self.outcomes.lock().unwrap().len()
+        self.outcomes.lock().len()
     }
 
     fn finish(self: Box<Self>) -> Vec<Outcome> {
@@ -155,7 +152,7 @@ impl Stream for OwnStream {
             waiting.join_all().await;
         };
         runtime.block_on(async { tokio::time::timeout(2 * TIMEOUT, all).await.expect("all delivered in the end") });
-        let mut outcomes = outcomes.lock().unwrap().clone();
+        let mut outcomes = outcomes.lock().clone();
         outcomes.sort_by_key(|(number, _)| *number);
         outcomes
     }

@@ -1,18 +1,13 @@
 //! The logins of a bridge that runs without a broker: it logs in to the cluster with each caller's own credential.
 
-use std::{
-    collections::BTreeMap,
-    io,
-    net::IpAddr,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, net::IpAddr, time::Duration};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use futures_util::future::BoxFuture;
 use ring::{hmac, rand::SystemRandom};
 use serde_json::Value;
 use tidemark_client::{Client, ClientConfig, ClientError, Login, wire::scram::Mechanism};
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 use super::pending::Pending;
@@ -54,10 +49,6 @@ impl PassthroughLogins {
         Ok(Self { config, allows_anonymous, digest_key, state: Mutex::default(), verifying: Pending::default() })
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn digest(&self, fields: &[&str]) -> Vec<u8> {
         hmac::sign(&self.digest_key, fields.join("\0").as_bytes()).as_ref().to_vec()
     }
@@ -72,7 +63,7 @@ impl PassthroughLogins {
     /// Logs in to the cluster, unless the same credential has recently succeeded.
     async fn verify(&self, digest: &[u8], config: &ClientConfig) -> Result<(), LoginFailure> {
         let is_recent = |at: &Instant| at.elapsed() < RECHECK_INTERVAL;
-        if self.lock().verified_at.get(digest).is_some_and(is_recent) {
+        if self.state.lock().verified_at.get(digest).is_some_and(is_recent) {
             return Ok(());
         }
         let log_in = async { Client::connect_once(config.clone()).await.map(drop) };
@@ -80,7 +71,7 @@ impl PassthroughLogins {
             Some(error) if REJECTIONS.contains(&error.code) => LoginFailure::Rejected,
             _ => LoginFailure::Unavailable(error),
         })?;
-        let verified_at = &mut self.lock().verified_at;
+        let verified_at = &mut self.state.lock().verified_at;
         verified_at.retain(|_, at| is_recent(at));
         if verified_at.len() < VERIFIED_MAX {
             verified_at.insert(digest.to_vec(), Instant::now());
@@ -90,7 +81,7 @@ impl PassthroughLogins {
 
     /// Logs the address of the client, which the cluster does not see.
     fn audit(&self, identity: &Identity, address: IpAddr) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.audited_at.is_none_or(|at| at.elapsed() >= AUDIT_INTERVAL) {
             state.audited_at = Some(Instant::now());
             let principal: String = identity.principal.chars().take(200).collect();

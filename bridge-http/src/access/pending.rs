@@ -3,9 +3,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 
+use tidemark_system::Mutex;
 use tokio::sync::OnceCell;
 
 /// The operations that are running, by key.
@@ -21,7 +22,7 @@ impl<T: Clone> Pending<T> {
     /// Returns the result of the running operation with this key, or else runs `operation`.
     pub(super) async fn join(&self, key: &[u8], operation: impl Future<Output = T>) -> T {
         let result = {
-            let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut running = self.0.lock();
             let known = running.get(key).and_then(Weak::upgrade).filter(|result| !result.initialized());
             known.unwrap_or_else(|| {
                 let result = Arc::default();

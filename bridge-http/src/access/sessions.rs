@@ -1,14 +1,10 @@
 //! Keeps the client and producer of each recent caller, so that a request does not have to connect to the cluster.
 
-use std::{
-    collections::BTreeMap,
-    net::IpAddr,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 use futures_util::future::join_all;
 use tidemark_client::{Client, ClientError};
+use tidemark_system::Mutex;
 use tokio::{
     sync::Notify,
     time::{Instant, sleep},
@@ -34,19 +30,15 @@ struct Entry {
 }
 
 impl Sessions {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Entry>> {
-        self.by_key.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the caller's session, and connects to the cluster if there is none.
     pub(super) async fn get(&self, bridge: &Bridge, caller: Caller, address: IpAddr) -> Result<Bridge, Problem> {
-        if let Some(entry) = self.lock().get_mut(&caller.session_key) {
+        if let Some(entry) = self.by_key.lock().get_mut(&caller.session_key) {
             entry.used_at = Instant::now();
             return Ok(entry.session.clone());
         }
         let connect = async { Client::connect_once((caller.client_config)()).await };
         let client = self.connecting.join(&caller.session_key, connect).await?;
-        let mut sessions = self.lock();
+        let mut sessions = self.by_key.lock();
         if sessions.len() >= SESSIONS_MAX && !sessions.contains_key(&caller.session_key) {
             let oldest = sessions.values().map(|entry| entry.used_at).min();
             sessions.retain(|_, entry| Some(entry.used_at) != oldest);
@@ -63,16 +55,18 @@ impl Sessions {
     pub(crate) async fn expire(&self) {
         loop {
             self.added.notified().await;
-            while !self.lock().is_empty() {
+            while !self.by_key.lock().is_empty() {
                 sleep(IDLE_TIMEOUT / 4).await;
-                self.lock().retain(|_, entry| entry.used_at.elapsed() < IDLE_TIMEOUT || entry.session.is_shared());
+                self.by_key
+                    .lock()
+                    .retain(|_, entry| entry.used_at.elapsed() < IDLE_TIMEOUT || entry.session.is_shared());
             }
         }
     }
 
     /// Drops all sessions after their queued records have been sent.
     pub(crate) async fn close(&self) {
-        let sessions = std::mem::take(&mut *self.lock());
+        let sessions = std::mem::take(&mut *self.by_key.lock());
         let closing: Vec<_> = sessions.values().map(|entry| entry.session.producer.close()).collect();
         join_all(closing).await;
     }

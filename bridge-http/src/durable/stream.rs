@@ -2,7 +2,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError, atomic::AtomicI64},
+    sync::{Arc, atomic::AtomicI64},
     time::Duration,
 };
 
@@ -11,6 +11,7 @@ use tidemark_client::{
     ClientError, ConditionalAppend, FetchLimits, Fetched, KafkaError, ProducerRecord, ReadError,
     STREAMED_BATCH_BYTES_MAX, admin::OffsetSpec,
 };
+use tidemark_system::Mutex;
 use tokio::{
     sync::OwnedMutexGuard,
     time::{Instant, timeout_at},
@@ -45,7 +46,7 @@ pub(crate) struct StreamCache {
 
 impl StreamCache {
     fn state_of(&self, id: Uuid) -> SharedState {
-        let mut states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut states = self.states.lock();
         if states.len() >= CACHED_STREAMS_MAX && !states.contains_key(&id) {
             states.retain(|_, state| Arc::strong_count(state) > 1);
         }

@@ -3,13 +3,14 @@
 use std::{
     future::poll_fn,
     sync::{
-        Mutex, MutexGuard, OnceLock, PoisonError,
+        OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll},
 };
 
 use futures_util::task::AtomicWaker;
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 use super::Refusal;
@@ -85,15 +86,11 @@ impl Exchange {
         self.waits.wake();
     }
 
-    fn idleness(&self) -> MutexGuard<'_, Idleness> {
-        self.idleness.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Marks a wait for the next request. Returns false if the connection must close instead, and otherwise wakes the
     /// task when it must.
     pub(super) fn may_idle(&self, context: &Context<'_>) -> bool {
         self.waits.register(context.waker());
-        let mut idleness = self.idleness();
+        let mut idleness = self.idleness.lock();
         if *idleness == Idleness::Active {
             *idleness = Idleness::Since(Instant::now());
         }
@@ -102,19 +99,19 @@ impl Exchange {
 
     /// Marks the arrival of bytes of a request's head.
     pub(super) fn end_idling(&self) {
-        let mut idleness = self.idleness();
+        let mut idleness = self.idleness.lock();
         if *idleness != Idleness::Unwanted {
             *idleness = Idleness::Active;
         }
     }
 
     pub(crate) fn idle_since(&self) -> Option<Instant> {
-        if let Idleness::Since(since) = *self.idleness() { Some(since) } else { None }
+        if let Idleness::Since(since) = *self.idleness.lock() { Some(since) } else { None }
     }
 
     /// Asks the connection to close, unless it has had a request since then. One that is just arriving is still served.
     pub(crate) fn close_if_idle_since(&self, since: Instant) -> bool {
-        let mut idleness = self.idleness();
+        let mut idleness = self.idleness.lock();
         let is_idle = *idleness == Idleness::Since(since);
         if is_idle {
             *idleness = Idleness::Unwanted;

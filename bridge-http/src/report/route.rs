@@ -1,9 +1,6 @@
 //! Checks the secret of a GET request, has the caller admitted like any other, and writes its record.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     extract::{Path, Request, State},
@@ -17,6 +14,7 @@ use futures_util::FutureExt;
 use serde::Deserialize;
 use serde_json::Value;
 use tidemark_client::ProducerRecord;
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 use super::values;
@@ -121,7 +119,7 @@ async fn write(bridge: &Bridge, topic: &str, input: Input) -> Result<Response, P
 fn audit(bridge: &Bridge, request: &Request) {
     static LOGGED_AT: Mutex<Option<Instant>> = Mutex::new(None);
     let Some(Source { address, .. }) = Source::of(request.extensions()) else { return };
-    let mut logged_at = LOGGED_AT.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut logged_at = LOGGED_AT.lock();
     if logged_at.is_none_or(|at| at.elapsed() >= AUDIT_INTERVAL) {
         *logged_at = Some(Instant::now());
         let address =

@@ -1,10 +1,6 @@
 //! Passes the result lines from the task of an upload to its response.
 
-use std::{
-    io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 
 use axum::{
     body::Body,
@@ -16,6 +12,7 @@ use axum::{
 };
 use bytes::Bytes;
 use futures_util::stream;
+use tidemark_system::{Mutex, MutexGuard};
 use tokio::{
     sync::{mpsc, oneshot},
     time::sleep,
@@ -136,5 +133,5 @@ async fn next_piece(queue: &Mutex<Queue>, woken: &mut mpsc::Receiver<()>) -> io:
 }
 
 fn lock(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
-    queue.lock().unwrap_or_else(PoisonError::into_inner)
+    queue.lock()
 }

@@ -157,7 +157,7 @@ pub(crate) fn topic_name(name: &str) -> TopicName {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Mutex;
+    use tidemark_system::Mutex;
 
     use super::*;
     use crate::fake_broker::FakeCluster;
@@ -167,7 +167,7 @@ mod tests {
         let admin = Client::connect(FakeCluster::new().config()).await.unwrap().admin();
         let requested = Mutex::new(Vec::new());
         let responses = admin.within_quota(&["a", "b", "c"], |names: Vec<String>| {
-            let mut requested = requested.lock().unwrap();
+            let mut requested = requested.lock();
             requested.push(names.join(" "));
             let refuse = |name: &String| match (name.as_str(), requested.len()) {
                 ("a", _) => Ok(()),
@@ -181,7 +181,7 @@ mod tests {
         responses.sort_by(|one, other| one.0.cmp(&other.0));
         let succeeded: Vec<bool> = responses.iter().map(|(_, response)| response.is_ok()).collect();
         assert_eq!(succeeded, [true, false, true]);
-        assert_eq!(*requested.lock().unwrap(), ["a b c", "c", "c"]);
+        assert_eq!(*requested.lock(), ["a b c", "c", "c"]);
     }
 
     #[test]

@@ -4,17 +4,13 @@
 //! not one that another writer is sending at the same moment. Reads and writes run in tasks of their own, so that a
 //! caller's timeout does not release the table while a write is in flight.
 
-use std::{
-    collections::HashMap,
-    ops::Range,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, ops::Range, sync::Arc, time::Duration};
 
 use tidemark_record::{
     BatchHeader,
     dedup::{Gaps, Position, RECORDS_MAX, STAMP_HEADER, Search, Sequence, Table, Verdict, WINDOW_MS},
 };
+use tidemark_system::{Mutex, MutexGuard};
 use tokio::{sync::OwnedMutexGuard, time::Instant};
 use uuid::Uuid;
 
@@ -270,5 +266,5 @@ async fn read_batches(
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }

@@ -1,16 +1,13 @@
 //! Writes stamped records at most once, however often and through whichever process they are sent.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use tidemark_record::{
     BatchBuilder,
     dedup::{Gaps, STAMP_HEADER, Sequence, Stamp, Verdict},
 };
+use tidemark_system::Mutex;
 use tokio::{sync::OnceCell, time::timeout_at};
 use uuid::Uuid;
 
@@ -156,7 +153,7 @@ impl IdempotentWriter {
         let cluster = self.client.cluster();
         let (leader, _) = cluster.leader(topic, partition, creation).await?;
         let slot = {
-            let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut links = self.links.lock();
             links.retain(|_, slot| slot.get().is_none_or(|(connection, _)| !connection.is_closed()));
             Arc::clone(links.entry(leader).or_default())
         };

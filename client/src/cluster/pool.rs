@@ -6,10 +6,11 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError, atomic::AtomicU64},
+    sync::{Arc, atomic::AtomicU64},
 };
 
 use futures_util::future::BoxFuture;
+use tidemark_system::Mutex;
 use tokio::sync::OnceCell;
 
 use crate::{
@@ -61,7 +62,7 @@ impl Pool {
     /// The shared connection; callers that find none wait for the same attempt.
     pub(super) async fn connection(&self, address: &str, config: &ClientConfig) -> Result<Connection, ClientError> {
         let slot = {
-            let mut shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut shared = self.shared.lock();
             let slot = shared.entry(address.to_owned()).or_default();
             if slot.get().is_some_and(Connection::is_unfit) {
                 *slot = Slot::default();
@@ -73,7 +74,7 @@ impl Pool {
 
     /// The shared connection, if it is open.
     pub(super) fn open_one(&self, address: &str) -> Option<Connection> {
-        let shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+        let shared = self.shared.lock();
         let open = shared.get(address)?.get()?;
         (!open.is_unfit()).then(|| open.clone())
     }
@@ -87,7 +88,7 @@ impl Pool {
         config: &ClientConfig,
     ) -> Result<Connection, ClientError> {
         let idle = {
-            let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut idle = self.idle.lock();
             let stack = idle.get_mut(&(address.to_owned(), purpose));
             stack.and_then(|stack| std::iter::from_fn(|| stack.pop()).find(Connection::check_fitness))
         };
@@ -102,7 +103,7 @@ impl Pool {
         if connection.is_closed() {
             return;
         }
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock();
         let stack = idle.entry((connection.address().to_owned(), purpose)).or_default();
         if stack.len() < IDLE_MAX {
             stack.push(connection);

@@ -1,11 +1,9 @@
 //! Estimates how long a written request may still be on its way. A modem, a tunnel or a proxy can accept a whole
 //! request at once and deliver it over minutes, and Kafka's protocol has no sign of life in that time.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 /// Until it is measured, a link is assumed to carry this much per request timeout: 35 kbit/s by default.
@@ -34,13 +32,13 @@ impl HiddenBytes {
 
     /// Returns the time that a request of this size gets besides the request timeout.
     pub(super) fn time(&self, bytes: usize) -> Duration {
-        Duration::try_from_secs_f64(*self.lock() * bytes as f64).unwrap_or(Duration::MAX)
+        Duration::try_from_secs_f64(*self.s_per_byte.lock() * bytes as f64).unwrap_or(Duration::MAX)
     }
 
     /// Follows a slower link at once and a faster one gradually, because a link may allow short bursts.
     pub(super) fn on_response(&self, bytes: usize, latency: Duration) {
         if bytes >= SAMPLE_BYTES_MIN {
-            let mut s_per_byte = self.lock();
+            let mut s_per_byte = self.s_per_byte.lock();
             let measured = MARGIN * latency.as_secs_f64() / bytes as f64;
             *s_per_byte = measured.max(*s_per_byte / 4.0).min(self.assumed_s_per_byte * SLOWDOWN_MAX);
         }
@@ -48,20 +46,16 @@ impl HiddenBytes {
 
     /// Gives the retry more time, in case the link was slow and not dead.
     pub(super) fn on_timeout(&self, bytes: usize, silent_since: Instant) {
-        *self.silent_since.lock().unwrap_or_else(PoisonError::into_inner) = Some(silent_since);
+        *self.silent_since.lock() = Some(silent_since);
         if bytes >= SAMPLE_BYTES_MIN {
-            let mut s_per_byte = self.lock();
+            let mut s_per_byte = self.s_per_byte.lock();
             *s_per_byte = (*s_per_byte * 2.0).clamp(self.assumed_s_per_byte, self.assumed_s_per_byte * SLOWDOWN_MAX);
         }
     }
 
     /// Whether a connection has timed out that fell silent after this time.
     pub(super) fn has_failed_after(&self, time: Instant) -> bool {
-        self.silent_since.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|since| since >= time)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, f64> {
-        self.s_per_byte.lock().unwrap_or_else(PoisonError::into_inner)
+        self.silent_since.lock().is_some_and(|since| since >= time)
     }
 }
 

@@ -8,11 +8,12 @@ use std::{
     collections::VecDeque,
     io,
     pin::{Pin, pin},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
 
+use tidemark_system::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     time::{Instant, timeout_at},
@@ -54,28 +55,28 @@ impl Progress {
 
     /// Relies on the broker's notices from here on. They show the progress exactly, whatever the link buffers.
     pub fn expect_notices(&self) {
-        self.lock().has_notices = true;
+        self.0.lock().has_notices = true;
     }
 
     pub fn has_notices(&self) -> bool {
-        self.lock().has_notices
+        self.0.lock().has_notices
     }
 
     /// Records that the write of a request with a response begins.
     pub fn begin_request(&self, bytes: usize) {
-        self.lock().unanswered.push_back(Request { bytes, begun: Instant::now(), written: None });
+        self.0.lock().unanswered.push_back(Request { bytes, begun: Instant::now(), written: None });
     }
 
     /// Records that the stream has accepted the whole request.
     pub fn end_request(&self) {
-        if let Some(request) = self.lock().unanswered.back_mut() {
+        if let Some(request) = self.0.lock().unanswered.back_mut() {
             request.written.get_or_insert_with(Instant::now);
         }
     }
 
     /// Records the response to the oldest request.
     pub fn answer(&self) {
-        let mut activity = self.lock();
+        let mut activity = self.0.lock();
         if let (Some(request), Some(hidden)) = (activity.unanswered.pop_front(), &activity.hidden_bytes) {
             hidden.on_response(request.bytes, request.begun.elapsed());
         }
@@ -83,7 +84,7 @@ impl Progress {
 
     /// Records that the oldest request has timed out.
     pub fn give_up(&self) {
-        let (silent_since, mut activity) = (self.last().0, self.lock());
+        let (silent_since, mut activity) = (self.last().0, self.0.lock());
         if let (Some(hidden), Some(request)) = (activity.hidden_bytes.take(), activity.unanswered.front()) {
             hidden.on_timeout(request.bytes, silent_since);
         }
@@ -91,7 +92,7 @@ impl Progress {
 
     /// Whether nothing was read since another connection of a slow link fell silent for good.
     pub fn is_doubtful(&self) -> bool {
-        let activity = self.lock();
+        let activity = self.0.lock();
         activity.hidden_bytes.as_ref().is_some_and(|hidden| hidden.has_failed_after(activity.read))
     }
 
@@ -121,16 +122,12 @@ impl Progress {
 
     /// Returns the time of the last progress, and how long the oldest request may need to leave the link's buffers.
     fn last(&self) -> (Instant, Duration) {
-        let activity = self.lock();
+        let activity = self.0.lock();
         let oldest = activity.unanswered.front();
         let written = oldest.and_then(|request| request.written).unwrap_or(activity.written);
         let hidden = activity.hidden_bytes.as_ref().filter(|_| !activity.has_notices);
         let allowance = oldest.zip(hidden).map(|(request, hidden)| hidden.time(request.bytes));
         (activity.read.max(written), allowance.unwrap_or_default())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Activity> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -144,7 +141,7 @@ impl AsyncRead for WatchedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
         if polled.is_ready() {
-            self.progress.lock().read = Instant::now();
+            self.progress.0.lock().read = Instant::now();
         }
         polled
     }
@@ -162,7 +159,7 @@ impl AsyncWrite for WatchedStream {
     ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_write_vectored(cx, parts);
         if polled.is_ready() {
-            self.progress.lock().written = Instant::now();
+            self.progress.0.lock().written = Instant::now();
         }
         polled
     }

@@ -5,12 +5,13 @@ use std::{
     collections::VecDeque,
     io,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
 };
 
 use bytes::{Bytes, BytesMut};
+use tidemark_system::Mutex;
 use tokio::{
     io::{AsyncWriteExt, ReadHalf, WriteHalf},
     sync::{Notify, OwnedSemaphorePermit, mpsc, oneshot},
@@ -147,7 +148,7 @@ impl Writer<'_> {
         let mut session = None;
         while let Some(request) = outgoing.recv().await {
             state.throttle.over().await;
-            session = session.or_else(|| state.new_session.lock().unwrap_or_else(PoisonError::into_inner).take());
+            session = session.or_else(|| state.new_session.lock().take());
             // The timeout of the waiting request also limits the login. An idle connection needs no renewal: brokers
             // accept a new login after the session has expired.
             if let Some(session) = session.as_mut().filter(|session| session.needs_renewal())
@@ -167,7 +168,7 @@ impl Writer<'_> {
         set_correlation(&mut frame, self.correlation_id);
         let waits_for_write = match reply {
             Reply::Frame => {
-                self.pending.lock().unwrap_or_else(PoisonError::into_inner).push_back((self.correlation_id, caller));
+                self.pending.lock().push_back((self.correlation_id, caller));
                 self.progress.begin_request(frame.len());
                 None
             }
@@ -210,7 +211,7 @@ async fn read_responses(
             }
             Err(FrameError::Io(error)) => return error.into(),
         };
-        let expected = pending.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+        let expected = pending.lock().pop_front();
         match (take_correlation(&mut frame), expected) {
             (Some(found), Some((expected, caller))) if found == expected => {
                 progress.answer();

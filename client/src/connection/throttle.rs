@@ -2,10 +2,11 @@
 //! connection, because the broker stops reading from that connection only. `wire::call` extracts the value.
 
 use std::{
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
+use tidemark_system::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use crate::retry::later;
@@ -41,7 +42,7 @@ impl Throttle {
             summary.extend(throttle_time_ms);
         }
         let end = later(Instant::now(), Duration::from_millis(wait_ms));
-        let mut until = self.until.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut until = self.until.lock();
         *until = (*until).max(Some(end));
     }
 
@@ -60,6 +61,6 @@ impl Throttle {
 
     /// Returns the end of the latest throttle time, which may be in the past.
     pub(super) fn last(&self) -> Option<Instant> {
-        *self.until.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.until.lock()
     }
 }

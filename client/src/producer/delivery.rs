@@ -4,10 +4,11 @@ use std::{
     future::Future,
     ops::Range,
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     task::{Context, Poll, Waker},
 };
 
+use tidemark_system::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::ProduceError;
@@ -47,7 +48,7 @@ impl Future for Delivery {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = &mut *self;
-        let mut state = this.completion.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = this.completion.0.lock();
         if let Some((records, outcome)) = state.settled.iter().find(|(records, _)| records.contains(&this.index)) {
             return Poll::Ready(match outcome {
                 Outcome::Written { base_offset, log_append_time_ms } => Ok(RecordPosition {
@@ -105,7 +106,7 @@ struct State {
 impl Completion {
     fn settle(&self, records: Range<u32>, outcome: Outcome) {
         let wakers = {
-            let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut state = self.0.lock();
             state.settled.push((records, outcome));
             std::mem::take(&mut state.wakers)
         };

@@ -2,12 +2,9 @@
 //!
 //! Unused offsets alone do not show a gap, because compaction leaves them too.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use tidemark_system::Mutex;
 use uuid::Uuid;
 
 use super::{StoredLimits, StoredPlace};
@@ -52,7 +49,7 @@ impl Histories {
         high_watermarks: Vec<(i32, i64)>,
     ) -> Result<History, ReadError> {
         let Some(id) = topic.id else { return Ok(None) };
-        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.0.lock();
         let epoch = |partition| topic.partition(partition).map_or(-1, |it| it.leader_epoch);
         if let Some(known) = lock().get(&id) {
             let is_covered = |(partition, end): &(i32, i64)| {

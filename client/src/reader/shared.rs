@@ -1,15 +1,12 @@
 //! What the readers of one client share, so that thousands of idle readers cost a broker no more than one does.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures_util::{
     FutureExt,
     future::{BoxFuture, WeakShared},
 };
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 use super::{Isolation, Position, batches::Outcome, history::Histories};
@@ -38,7 +35,7 @@ impl SharedReads {
     /// Joins an equal fetch that is running, or starts one. Each waiting fetch occupies a connection. It is cancelled
     /// when its last reader drops it.
     pub(super) fn join(self: &Arc<Self>, key: WaitKey, start: impl FnOnce() -> Fetching) -> Fetching {
-        let mut waits = self.waits.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waits = self.waits.lock();
         if let Some(running) = waits.get(&key).and_then(WeakShared::upgrade) {
             return running.boxed();
         }
@@ -51,7 +48,7 @@ impl SharedReads {
 
     /// Returns true unless another reader has begun to refresh the topic's metadata within `interval`.
     pub(super) fn claim_refresh(&self, topic: &str, interval: Duration) -> bool {
-        let mut refreshed = self.refreshed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refreshed = self.refreshed.lock();
         if refreshed.get(topic).is_some_and(|at| at.elapsed() < interval) {
             return false;
         }
@@ -66,6 +63,6 @@ struct Registration(Arc<SharedReads>, Arc<WaitKey>);
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.0.waits.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.1);
+        self.0.waits.lock().remove(&self.1);
     }
 }

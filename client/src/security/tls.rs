@@ -1,9 +1,6 @@
 //! TLS for client connections: the `ssl.*` settings and the handshake. `advice` describes its failures.
 
-use std::{
-    fmt, io,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{fmt, io, sync::Arc};
 
 use rustls::{
     ClientConfig, RootCertStore, SupportedProtocolVersion,
@@ -12,6 +9,7 @@ use rustls::{
     sign::SingleCertAndKey,
     version::{TLS12, TLS13},
 };
+use tidemark_system::Mutex;
 use tidemark_tls::{Identity, Keystore, Role, Snapshot, Store, Trust, Verifier, explained, validity_problem};
 use tokio::io::BufReader;
 use tokio_rustls::{TlsConnector, client::TlsStream};
@@ -101,7 +99,7 @@ impl Tls {
     }
 
     fn current(&self) -> Arc<Loaded> {
-        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut loaded = self.loaded.lock();
         let stores = loaded.0.read_again();
         if stores != loaded.0 {
             match self.settings.load(&stores) {

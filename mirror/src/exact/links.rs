@@ -1,9 +1,6 @@
 //! Appends to copies, over one connection per target broker. A connection is opened on demand and after a failure.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::HashMap;
 
 use bytes::Bytes;
 use tidemark_client::{
@@ -11,6 +8,7 @@ use tidemark_client::{
     admin::{MirroredTopic, ProducerState},
     cluster::TopicMetadata,
 };
+use tidemark_system::Mutex;
 use uuid::Uuid;
 
 use super::error::{CopyError, appended};
@@ -52,7 +50,7 @@ impl Links {
 
     /// Returns the connection to a broker if it is open.
     pub fn get(&self, broker: i32) -> Option<MirrorLink> {
-        let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let open = self.open.lock();
         open.get(&broker).filter(|link| !link.is_closed()).cloned()
     }
 
@@ -64,7 +62,7 @@ impl Links {
         let link = self.target.mirror_link(broker).await?;
         // Appends must stay in order, so a connection that another caller has opened meanwhile is kept.
         let link = self.get(broker).unwrap_or(link);
-        self.open.lock().unwrap_or_else(PoisonError::into_inner).insert(broker, link.clone());
+        self.open.lock().insert(broker, link.clone());
         Ok(link)
     }
 

@@ -17,7 +17,7 @@ use super::{
     error::{FlowError, is_fenced},
     heartbeats, lag,
     schedule::Schedule,
-    session::{Memory, Session, lock},
+    session::{Memory, Session},
 };
 use crate::{Bandwidth, Metrics, MirrorMakerFile, limit::follow_limit, system};
 
@@ -154,7 +154,7 @@ async fn open<'a, 'p>(
                 failed.inspect(|session| session.table.lock().clear());
                 stand_by(config, &target).await?;
                 *previous = None;
-                lock(&memory.pacing).reset_timeout();
+                memory.pacing.lock().reset_timeout();
             }
             restarted => restarted?,
         }

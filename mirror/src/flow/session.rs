@@ -2,10 +2,11 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
 };
 
 use tidemark_client::{BatchProducer, Isolation, Producer};
+use tidemark_system::{Mutex, MutexGuard};
 
 use super::{
     acls, checkpoints, clients::Clients, config::FlowConfig, error::FlowError, hold, lag,
@@ -34,11 +35,6 @@ impl Memory {
     }
 }
 
-/// Locks a part of the memory. No lock is held across an await.
-pub(crate) fn lock<T>(part: &Mutex<T>) -> MutexGuard<'_, T> {
-    part.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// What the jobs of a flow share.
 pub(crate) struct Session<'a> {
     pub config: &'a FlowConfig,
@@ -61,13 +57,13 @@ impl<'a> Session<'a> {
         source: Clients,
         target: Clients,
     ) -> Result<Self, FlowError> {
-        let (topic, mut stored) = (config.state_topic(), lock(&memory.committed).clone());
+        let (topic, mut stored) = (config.state_topic(), memory.committed.lock().clone());
         let (settings, read) = tokio::join!(
             target.admin.describe_topic_configs(&topic, &["cleanup.policy"]),
             stored.catch_up(&target.consumer, &topic, Isolation::ReadUncommitted),
         );
         // What was read before a failure is kept, so that a long topic is also read over a link that often drops.
-        lock(&memory.committed).clone_from(&stored);
+        memory.committed.lock().clone_from(&stored);
         if settings::value(&settings.unwrap_or_default(), "cleanup.policy").is_some_and(|policy| policy != "compact") {
             let problem =
                 format!("topic {topic} would lose positions through retention; set its cleanup.policy to compact");
@@ -122,11 +118,11 @@ impl<'a> Session<'a> {
     }
 
     pub fn pacing(&self) -> MutexGuard<'_, Pacing> {
-        lock(&self.memory.pacing)
+        self.memory.pacing.lock()
     }
 
     pub fn warnings(&self) -> MutexGuard<'_, RetentionWarnings> {
-        lock(&self.memory.warnings)
+        self.memory.warnings.lock()
     }
 
     /// Returns the producer that renews the lease during a long write. Most sessions never need it.

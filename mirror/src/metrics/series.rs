@@ -1,9 +1,8 @@
 //! The handles through which a mirror records its metrics. `encoding` defines the metric names.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
+
+use tidemark_system::{Mutex, MutexGuard};
 
 use super::samples::Samples;
 use crate::system::wall_ms;
@@ -118,5 +117,5 @@ fn label(name: &'static str, value: &str) -> (&'static str, String) {
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }

@@ -1,12 +1,9 @@
 //! The partitions of a running flow, which the fetcher, the writer and the periodic jobs share.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tidemark_client::cluster::TopicMetadata;
+use tidemark_system::{Mutex, MutexGuard};
 use tokio::{sync::Notify, time::Instant};
 
 use super::{
@@ -28,7 +25,7 @@ pub(crate) struct Table {
 
 impl Table {
     pub fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionKey, Partition>> {
-        self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
+        self.partitions.lock()
     }
 }
 

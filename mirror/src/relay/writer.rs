@@ -12,10 +12,7 @@ use super::{
     write::{self, Uncommitted},
 };
 use crate::{
-    flow::{
-        run::Stop,
-        session::{Session, lock},
-    },
+    flow::{run::Stop, session::Session},
     report::Condition,
 };
 
@@ -151,7 +148,7 @@ impl Writer<'_> {
         self.reporter.renew_lease(session);
         self.reporter.reported.extend(change.reports);
         self.uncommitted.on_committed(table, &change.positions);
-        lock(&session.memory.committed).apply_own(change.positions, next_offset);
+        session.memory.committed.lock().apply_own(change.positions, next_offset);
         Ok(Some(begun.elapsed()))
     }
 }

@@ -9,13 +9,10 @@
 //! The cache and each session have a lock. No lock is held across an await, and the cache's lock is never held while a
 //! session's is acquired.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use kafka_protocol::error::ResponseError;
+use tidemark_system::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -209,11 +206,11 @@ impl FetchSessions {
     ) -> Result<OpenFetch, ResponseError> {
         let SessionRequest { id, epoch, by_id } = request;
         if matches!(epoch, INITIAL_EPOCH | FINAL_EPOCH) {
-            self.cache().remove(id);
+            self.cache.lock().remove(id);
             let kind = if epoch == FINAL_EPOCH { Kind::Sessionless } else { Kind::New { by_id } };
             return Ok(OpenFetch { wanted, kind });
         }
-        let found = self.cache().slots.get(&id).map(|slot| slot.session.clone());
+        let found = self.cache.lock().slots.get(&id).map(|slot| slot.session.clone());
         let session = found.ok_or(ResponseError::FetchSessionIdNotFound)?;
         let mut held = lock(&session);
         if held.epoch != epoch {
@@ -228,10 +225,10 @@ impl FetchSessions {
         let (wanted, next_epoch) = (held.wanted(), held.epoch);
         drop(held);
         if wanted.is_empty() {
-            self.cache().remove(id);
+            self.cache.lock().remove(id);
             return Ok(OpenFetch { wanted, kind: Kind::Sessionless });
         }
-        if !self.cache().touch(id, wanted.len(), now) {
+        if !self.cache.lock().touch(id, wanted.len(), now) {
             return Err(ResponseError::FetchSessionIdNotFound);
         }
         Ok(OpenFetch { wanted, kind: Kind::Incremental { id, next_epoch, session } })
@@ -267,7 +264,7 @@ impl FetchSessions {
 
     /// Returns the new session's id, or 0 if the cache is full.
     fn create(&self, wanted: Vec<RequestedPartition>, reported: &[ReportedState], by_id: bool, now: Instant) -> i32 {
-        let mut cache = self.cache();
+        let mut cache = self.cache.lock();
         if !cache.has_capacity(wanted.len(), now) {
             return NO_SESSION;
         }
@@ -289,14 +286,10 @@ impl FetchSessions {
         cache.slots.insert(id, Slot { session: Arc::new(Mutex::new(session)), used: now, partitions });
         id
     }
-
-    fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 fn lock(session: &Mutex<Session>) -> MutexGuard<'_, Session> {
-    session.lock().unwrap_or_else(PoisonError::into_inner)
+    session.lock()
 }
 
 /// Kafka `FetchMetadata.nextEpoch`.

@@ -4,10 +4,10 @@
 use std::{
     collections::{BTreeMap, HashSet},
     fmt,
-    sync::{Mutex, PoisonError},
 };
 
 use kafka_protocol::{error::ResponseError, messages::incremental_alter_configs_request::AlterConfigsResource};
+use tidemark_system::Mutex;
 use tracing::level_filters::LevelFilter;
 
 use super::{config_entry::ConfigEntry, resource::ResourceError};
@@ -89,7 +89,7 @@ impl Loggers {
 
     /// Every logger with its effective level.
     pub(super) fn entries(&self) -> Vec<ConfigEntry<'static>> {
-        let levels = self.levels.lock().unwrap_or_else(PoisonError::into_inner);
+        let levels = self.levels.lock();
         let others = levels.keys().filter(|name| !NAMES.contains(&name.as_str())).cloned();
         let names = NAMES.iter().map(|name| (*name).to_owned()).chain(others);
         // Kafka's tool does not accept `::` in a name.
@@ -102,7 +102,7 @@ impl Loggers {
     pub(super) fn alter(&self, requested: &AlterConfigsResource, validate_only: bool) -> Result<(), ResourceError> {
         const SET: i8 = 0;
         const DELETE: i8 = 1;
-        let mut levels = self.levels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut levels = self.levels.lock();
         let (mut after, mut seen) = (levels.clone(), HashSet::new());
         for change in &requested.configs {
             let name = &change.name.replace('.', "::");

@@ -1,9 +1,6 @@
 //! A broker for the tests of `api` and `net`, with real partitions on a simulated disk and an in-memory metadata log.
 
-use std::{
-    path::PathBuf,
-    sync::{Arc, Mutex},
-};
+use std::{path::PathBuf, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
@@ -11,6 +8,7 @@ use kafka_protocol::{
     messages::{RequestHeader, ResponseHeader},
     protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes},
 };
+use tidemark_system::Mutex;
 
 use super::*;
 use crate::{
@@ -33,7 +31,7 @@ struct Memory(Arc<Mutex<Vec<MetadataRecord>>>);
 
 impl MetadataLog for Memory {
     fn propose(&self, records: &[MetadataRecord]) -> BoxFuture<'_, Result<CommittedRange, ProposeError>> {
-        let mut log = self.0.lock().unwrap();
+        let mut log = self.0.lock();
         let base_offset = log.len() as i64;
         log.extend_from_slice(records);
         let next_offset = log.len() as i64;
@@ -41,7 +39,7 @@ impl MetadataLog for Memory {
     }
 
     fn end_offset(&self) -> i64 {
-        self.0.lock().unwrap().len() as i64
+        self.0.lock().len() as i64
     }
 
     fn change_voters(&self, change: VoterChange) -> VoterChangeFuture<'_> {

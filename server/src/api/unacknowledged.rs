@@ -7,11 +7,11 @@
 use std::{
     collections::{HashMap, hash_map::Entry},
     hash::{DefaultHasher, Hash, Hasher},
-    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use kafka_protocol::error::ResponseError;
 use tidemark_record::BatchHeader;
+use tidemark_system::Mutex;
 
 /// The most tracked pairs of producer and partition. Beyond it, the table is cleared and the behaviour is Kafka's.
 const REMEMBERED_MAX: usize = 4096;
@@ -44,13 +44,9 @@ impl BatchSequence {
 pub struct UnacknowledgedBatches(Mutex<HashMap<Key, i32>>);
 
 impl UnacknowledgedBatches {
-    fn lock(&self) -> MutexGuard<'_, HashMap<Key, i32>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records the arrival of a batch. Returns whether earlier batches of its producer are unacknowledged.
     pub fn begin(&self, batch: BatchSequence) -> bool {
-        let mut first = self.lock();
+        let mut first = self.0.lock();
         if first.len() >= REMEMBERED_MAX {
             first.clear();
         }
@@ -63,7 +59,7 @@ impl UnacknowledgedBatches {
     /// Records the outcome of a batch. After a success the log knows the producer, and after an error the client may
     /// resend.
     pub fn end(&self, batch: BatchSequence, refused: Option<ResponseError>) {
-        if let Entry::Occupied(first) = self.lock().entry(batch.key)
+        if let Entry::Occupied(first) = self.0.lock().entry(batch.key)
             && refused.is_none_or(|error| !error.is_retriable() && *first.get() == batch.base_sequence)
         {
             first.remove();

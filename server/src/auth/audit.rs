@@ -3,14 +3,9 @@
 //! Each kind of event has its own rate limit per source, so a flood of denials cannot hide a change or another
 //! client's denial. The field `suppressed` counts the events of the same kind that were dropped before a line.
 
-use std::{
-    collections::BTreeMap,
-    fmt::Display,
-    net::IpAddr,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt::Display, net::IpAddr, time::Duration};
 
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 use super::Principal;
@@ -69,7 +64,7 @@ fn truncate(text: &str) -> &str {
 }
 
 fn admit(limit: &Mutex<RateLimit>, source: &str) -> Option<u64> {
-    limit.lock().unwrap_or_else(PoisonError::into_inner).admit(source, Instant::now())
+    limit.lock().admit(source, Instant::now())
 }
 
 /// Counts the lines of one kind in the current window.

@@ -1,10 +1,8 @@
 //! Verifies passwords against the user store: the SCRAM credentials in the metadata and the accounts in the settings.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::{BTreeMap, BTreeSet};
 
+use tidemark_system::Mutex;
 use tidemark_wire::{
     Secret,
     scram::{Credential, ITERATIONS, Mechanism},
@@ -51,7 +49,7 @@ impl Users {
         let mut credentials =
             Mechanism::ALL.into_iter().filter_map(|mechanism| image.scram_credential(user, mechanism));
         self.accounts.get(user).is_some_and(|expected| *expected == Secret::from(password))
-            || credentials.any(|credential| self.verified().contains(&self.digest(credential, password)))
+            || credentials.any(|credential| self.verified.lock().contains(&self.digest(credential, password)))
     }
 
     /// Checks the password against the user's SCRAM credentials. This takes milliseconds of CPU time, also for an
@@ -61,7 +59,7 @@ impl Users {
             let credential = self.credential(image, user, mechanism);
             let matches = credential.matches_password(mechanism, password.as_bytes());
             if matches {
-                let mut verified = self.verified();
+                let mut verified = self.verified.lock();
                 if verified.len() >= CACHED_PASSWORDS_MAX {
                     verified.clear();
                 }
@@ -74,9 +72,5 @@ impl Users {
     fn digest(&self, credential: &Credential, password: &str) -> Vec<u8> {
         let key = Mechanism::Sha256.hmac(self.key.expose().as_bytes(), &credential.stored_key);
         Mechanism::Sha256.hmac(&key, password.as_bytes())
-    }
-
-    fn verified(&self) -> MutexGuard<'_, BTreeSet<Vec<u8>>> {
-        self.verified.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -3,9 +3,10 @@
 use std::{
     collections::BTreeSet,
     fmt,
-    sync::{Arc, Mutex as StdMutex, MutexGuard as StdMutexGuard, PoisonError, atomic::AtomicU64},
+    sync::{Arc, atomic::AtomicU64},
 };
 
+use tidemark_system::Mutex as StdMutex;
 use tokio::{
     sync::{Mutex, watch},
     time::Instant,
@@ -177,8 +178,8 @@ impl Controller {
         i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX)
     }
 
-    pub(super) fn sessions(&self) -> StdMutexGuard<'_, Sessions> {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn sessions(&self) -> tidemark_system::MutexGuard<'_, Sessions> {
+        self.sessions.lock()
     }
 
     pub(super) fn restart_sessions(&self) {

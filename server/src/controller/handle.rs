@@ -1,8 +1,9 @@
 //! Publishes the metadata image. Readers get an immutable snapshot for the cost of one atomic load.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use tidemark_system::Mutex;
 use tokio::sync::watch;
 
 use crate::metadata::{Image, MetadataRecord};
@@ -67,7 +68,7 @@ impl Publisher {
     /// Applies a committed batch, and returns false if earlier batches are missing. A repeated batch has no effect. A
     /// snapshot needs no earlier batches, and has no effect if it represents the current image.
     pub(super) fn apply(&self, base_offset: i64, records: &[MetadataRecord], next_offset: i64) -> bool {
-        let _publishing = self.publishing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _publishing = self.publishing.lock();
         let applied = self.handle.applied();
         if next_offset <= applied {
             return true;

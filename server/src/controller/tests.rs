@@ -4,9 +4,11 @@ mod agents;
 mod cluster;
 
 use std::sync::{
-    Arc, Mutex,
+    Arc,
     atomic::{AtomicI64, Ordering},
 };
+
+use tidemark_system::Mutex;
 
 use super::{log::ProposeFuture, *};
 use crate::{
@@ -20,7 +22,7 @@ pub(super) struct Memory(pub(super) Arc<Mutex<Vec<MetadataRecord>>>, Arc<AtomicI
 
 impl MetadataLog for Memory {
     fn propose(&self, records: &[MetadataRecord]) -> ProposeFuture<'_> {
-        let mut log = self.0.lock().unwrap();
+        let mut log = self.0.lock();
         let base_offset = log.len() as i64;
         log.extend_from_slice(records);
         let next_offset = log.len() as i64;
@@ -28,7 +30,7 @@ impl MetadataLog for Memory {
     }
 
     fn end_offset(&self) -> i64 {
-        self.0.lock().unwrap().len() as i64
+        self.0.lock().len() as i64
     }
 
     fn start_at(&self, offset: i64) -> StartFuture<'_> {
@@ -91,7 +93,7 @@ async fn topics_are_created_and_replay_gives_the_same_image() {
     let checked = controller.create_topics(&[new_topic("d")], true).await;
     assert!(checked[0].is_ok() && controller.image().topic("d").is_none());
     let mut replayed = Image::default();
-    memory.0.lock().unwrap().iter().for_each(|record| replayed.apply(record));
+    memory.0.lock().iter().for_each(|record| replayed.apply(record));
     assert_eq!(&replayed, &*controller.image());
 }
 
@@ -176,7 +178,7 @@ async fn the_log_starts_at_the_newest_snapshot_and_gives_the_same_image() {
         }
         controller.create_topics(&[new_topic(&name)], false).await[0].as_ref().unwrap();
         let start = memory.1.load(Ordering::Relaxed);
-        let log = memory.0.lock().unwrap().clone();
+        let log = memory.0.lock().clone();
         let mut replayed = Image::default();
         log[start as usize..].iter().for_each(|record| replayed.apply(record));
         assert_eq!(replayed, *controller.image(), "round {round}");

@@ -4,12 +4,13 @@
 use std::{
     collections::HashSet,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicI64, Ordering},
     },
 };
 
 use futures_util::future::join_all;
+use tidemark_system::Mutex;
 use uuid::Uuid;
 
 use super::{
@@ -40,13 +41,13 @@ struct Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.in_flight.partitions.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.partition);
+        self.in_flight.partitions.lock().remove(&self.partition);
     }
 }
 
 impl InFlight {
     fn enter(self: &Arc<Self>, partition: (Uuid, i32)) -> Option<Slot> {
-        let mut partitions = self.partitions.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut partitions = self.partitions.lock();
         if partitions.len() >= ORDERS_MAX || !partitions.insert(partition) {
             return None;
         }

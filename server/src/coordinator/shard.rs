@@ -1,11 +1,8 @@
 //! Guards the state of one partition of an internal topic. `shard_task` loads and unloads it.
 
-use std::{
-    fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{fmt, sync::Arc, time::Duration};
 
+use tidemark_system::Mutex;
 use tokio::{
     sync::{Notify, oneshot},
     time::Instant,
@@ -53,10 +50,6 @@ impl<M: StateMachine> Shard<M> {
         Self { index, limits, config, clock, began, state, wakes: Notify::new() }
     }
 
-    fn state(&self) -> MutexGuard<'_, ShardState<M>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn at(&self) -> OperationContext<'_, M::Config> {
         let mono_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         OperationContext { now: CurrentTime { mono_ms, wall_ms: self.clock.wall_ms() }, config: &self.config }
@@ -67,7 +60,7 @@ impl<M: StateMachine> Shard<M> {
     /// # Errors
     /// Fails if the state is loading or this broker is not the coordinator.
     pub fn with<R>(&self, act: impl FnOnce(&mut M, OperationContext<'_, M::Config>) -> R) -> Result<R, M::Error> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         match &mut *state {
             ShardState::Inactive => Err(CoordinatorError::NotCoordinator.into()),
             ShardState::Loading { .. } => Err(CoordinatorError::LoadInProgress.into()),
@@ -97,7 +90,7 @@ impl<M: StateMachine> Shard<M> {
 
     /// Runs a closure on the state as soon as it is loaded. Does nothing if this broker is not the coordinator.
     pub fn when_active(&self, act: impl FnOnce(&mut M, OperationContext<'_, M::Config>) + Send + 'static) {
-        if let ShardState::Loading(later) = &mut *self.state() {
+        if let ShardState::Loading(later) = &mut *self.state.lock() {
             later.push(Box::new(act));
             return;
         }
@@ -107,12 +100,12 @@ impl<M: StateMachine> Shard<M> {
 
     /// Marks the shard as loading.
     pub(super) fn begin_loading(&self) {
-        *self.state() = ShardState::Loading(Vec::new());
+        *self.state.lock() = ShardState::Loading(Vec::new());
     }
 
     /// Activates the loaded state.
     pub(super) fn begin(&self, mut active: M) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let ShardState::Loading(later) = &mut *state {
             later.drain(..).for_each(|act| act(&mut active, self.at()));
         }
@@ -121,7 +114,7 @@ impl<M: StateMachine> Shard<M> {
 
     /// Drops the state, which fails all waiting requests.
     pub(super) fn resign(&self) {
-        let before = std::mem::replace(&mut *self.state(), ShardState::Inactive);
+        let before = std::mem::replace(&mut *self.state.lock(), ShardState::Inactive);
         drop(before);
     }
 

@@ -329,13 +329,13 @@ fn a_failed_sync_is_final() {
     let journal = open(&disk).unwrap().start(1, SALT).unwrap();
     append_entry(&journal, 0).unwrap();
     journal.sync_blocking(journal.written()).unwrap();
-    let heard = Arc::new(std::sync::Mutex::new(None));
+    let heard = Arc::new(tidemark_system::Mutex::new(None));
     let listener = heard.clone();
     disk.fail(Fault::Sync(1));
     let record = Record::BootEpoch { epoch: 2, torn: None, nonce: 0 };
-    journal.append(&record, Some(Box::new(move |result| *listener.lock().unwrap() = Some(result.is_ok())))).unwrap();
+    journal.append(&record, Some(Box::new(move |result| *listener.lock() = Some(result.is_ok())))).unwrap();
     assert!(journal.sync_blocking(journal.written()).is_err());
-    assert_eq!(*heard.lock().unwrap(), Some(false));
+    assert_eq!(*heard.lock(), Some(false));
     assert!(append_entry(&journal, 1).is_err() && journal.sync_blocking(Lsn(1)).is_ok());
     assert_eq!(replayed(&open(&disk.power_cut(1)).unwrap()), [0]);
 }
@@ -411,14 +411,14 @@ fn the_thread_answers_in_stream_order() {
     let disk: SharedDisk = Arc::new(crate::os::disk::RealDisk);
     let config = JournalConfig { initial_file_bytes: 4096, ..JournalConfig::default() };
     let journal = recover(&disk, &dir.path().join("journal"), config).unwrap().start(1, SALT).unwrap();
-    let order = Arc::new(std::sync::Mutex::new(Vec::new()));
+    let order = Arc::new(tidemark_system::Mutex::new(Vec::new()));
     for index in 0..500 {
         let order = order.clone();
-        let completion: Completion = Box::new(move |result| order.lock().unwrap().push((index, result.is_ok())));
+        let completion: Completion = Box::new(move |result| order.lock().push((index, result.is_ok())));
         journal.append(&Record::BootEpoch { epoch: index, torn: None, nonce: 0 }, Some(completion)).unwrap();
     }
     journal.close().unwrap();
-    assert!(order.lock().unwrap().iter().copied().eq((0..500).map(|index| (index, true))));
+    assert!(order.lock().iter().copied().eq((0..500).map(|index| (index, true))));
     let recovery = recover(&disk, &dir.path().join("journal"), config).unwrap();
     let mut epochs = 0;
     recovery

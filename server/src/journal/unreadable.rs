@@ -6,8 +6,10 @@
 use std::{
     collections::BTreeSet,
     io::{self, IoSlice},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
+
+use tidemark_system::Mutex;
 
 use super::{
     error::JournalError,
@@ -27,7 +29,7 @@ pub(super) struct UnreadableBlocks(Arc<Mutex<BTreeSet<u64>>>);
 impl UnreadableBlocks {
     /// Whether any block was unreadable.
     pub fn any(&self) -> bool {
-        !self.0.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+        !self.0.lock().is_empty()
     }
 }
 
@@ -51,7 +53,7 @@ impl JournalFile {
                 Err(cause) if is_unreadable(&cause) => {
                     block.copy_from_slice(&FILLER[..len]);
                     let first = offset / BLOCK * BLOCK;
-                    if self.unreadable.0.lock().unwrap_or_else(PoisonError::into_inner).insert(first) {
+                    if self.unreadable.0.lock().insert(first) {
                         let path = self.path.display();
                         tracing::error!(%path, offset = first, %cause, "cannot read a block of a journal file; treating its records as damaged");
                     }
@@ -68,7 +70,7 @@ impl JournalFile {
     /// # Errors
     /// Fails on an I/O error.
     pub fn overwrite(&self) -> Result<(), JournalError> {
-        for offset in std::mem::take(&mut *self.unreadable.0.lock().unwrap_or_else(PoisonError::into_inner)) {
+        for offset in std::mem::take(&mut *self.unreadable.0.lock()) {
             let filler = &FILLER[..BLOCK.min(self.len.saturating_sub(offset)) as usize];
             at(&self.path, self.file.write_all_at(&[IoSlice::new(filler)], offset))?;
         }

@@ -9,11 +9,13 @@ use std::{
     io::{self, IoSlice},
     path::PathBuf,
     sync::{
-        Arc, Condvar, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     thread::JoinHandle,
 };
+
+use tidemark_system::{Condvar, Mutex, MutexGuard};
 
 use super::{
     checkpoint::{self, Checkpoint},
@@ -153,8 +155,8 @@ impl Journal {
             config: start.config,
             salt: start.salt,
             state: Mutex::new(state),
-            work: Condvar::new(),
-            done: Condvar::new(),
+            work: Condvar::default(),
+            done: Condvar::default(),
             syncing: Mutex::new(()),
             written: AtomicU64::new(start.end.0),
             synced: AtomicU64::new(start.end.0),
@@ -265,7 +267,7 @@ impl Journal {
         let mut state = self.0.lock();
         while self.synced() < upto {
             state.check()?;
-            state = self.0.done.wait(state).unwrap_or_else(PoisonError::into_inner);
+            state = self.0.done.wait(state);
         }
         Ok(())
     }
@@ -331,7 +333,7 @@ impl Journal {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 impl State {
@@ -473,7 +475,7 @@ impl Shared {
                 let mut state = self.lock();
                 while state.dirty.is_empty() && !state.closing {
                     state.asleep = true;
-                    state = self.work.wait(state).unwrap_or_else(PoisonError::into_inner);
+                    state = self.work.wait(state);
                 }
                 if state.dirty.is_empty() || state.failed.is_some() {
                     return;

@@ -1,10 +1,8 @@
 //! Limits log messages that a hostile peer can trigger to one per second.
 
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -22,7 +20,7 @@ struct State {
 impl LogLimit {
     /// Returns the number of suppressed lines if a line may be logged now, and otherwise `None`.
     pub fn allow(&self) -> Option<u64> {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         if state.last.is_some_and(|last| last.elapsed() < INTERVAL) {
             state.suppressed += 1;
             return None;

@@ -1,16 +1,13 @@
 //! The registry of a broker's metrics. A lookup takes a lock, so code on a hot path keeps the handle it gets.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, text},
     metrics::MetricType,
 };
+use tidemark_system::Mutex;
 
 use super::instruments::{Counter, Gauge, Histogram};
 
@@ -61,7 +58,7 @@ impl Registry {
 
     fn add(&self, name: &'static str, help: &'static str, labels: &[(&str, &str)], metric: Metric) -> Metric {
         let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), escaped(value))).collect();
-        let mut families = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut families = self.0.lock();
         let family =
             families.entry(name).or_insert(Family { help, kind: metric.metric_type(), series: BTreeMap::new() });
         family.series.entry(labels).or_insert(metric).clone()
@@ -105,7 +102,7 @@ impl Registry {
 
 impl Collector for Registry {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for (name, family) in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        for (name, family) in self.0.lock().iter() {
             let mut encoder = encoder.encode_descriptor(name, family.help, None, family.kind)?;
             match family.series.first_key_value() {
                 Some((labels, metric)) if labels.is_empty() && family.series.len() == 1 => metric.encode(encoder)?,

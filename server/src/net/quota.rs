@@ -1,13 +1,9 @@
 //! Limits the number and the rate of connections, in total and per address, and gives each address a share of the
 //! memory budget. Connections inside the process are not counted.
 
-use std::{
-    collections::HashMap,
-    net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, net::IpAddr, sync::Arc, time::Duration};
 
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 use super::config::NetConfig;
@@ -92,20 +88,16 @@ impl Quota {
         })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns how long the next connection must wait at the given rate.
     pub(super) fn turn(&self, per_s: u32) -> Duration {
-        next_turn(&mut self.state().even_until, per_s)
+        next_turn(&mut self.state.lock().even_until, per_s)
     }
 
     /// Admits a connection unless it exceeds a limit.
     pub(super) fn admit(self: &Arc<Self>, ip: IpAddr, limits: Limits) -> Result<Admission, AdmissionError> {
         let ip = ip.to_canonical();
         let now = Instant::now();
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.open >= limits.all {
             return Err(AdmissionError::Total);
         }
@@ -142,7 +134,7 @@ pub(super) fn next_turn(even_until: &mut Option<Instant>, per_s: u32) -> Duratio
 
 impl Drop for Admission {
     fn drop(&mut self) {
-        let mut state = self.quota.state();
+        let mut state = self.quota.state.lock();
         state.open -= 1;
         if let Some(address) = state.addresses.get_mut(&self.ip) {
             address.open -= 1;

@@ -1,7 +1,8 @@
 //! Starts serving clients: the listeners, the connections from inside the process, and the tasks that reload keys.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use tidemark_system::Mutex;
 use tokio::{
     sync::{mpsc, watch},
     task::JoinHandle,
@@ -71,7 +72,7 @@ impl Ports {
     }
 
     pub fn take_bridge_streams(&self) -> mpsc::Receiver<BridgeStream> {
-        let streams = self.bridge_streams.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let streams = self.bridge_streams.lock().take();
         streams.unwrap_or_else(|| mpsc::channel(1).1)
     }
 }

@@ -2,13 +2,10 @@
 //! entries. They are replaced once a leader can fill the replacement. `raft` detects the damage, and `controller`
 //! decides on the replacement.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, time::Duration};
 
 use futures_util::future::join_all;
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -67,7 +64,7 @@ impl Partitions {
         let judged = judged.await;
         let mut orphans = HashMap::new();
         let mut replaced = Vec::new();
-        let mut before = self.orphans.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut before = self.orphans.0.lock();
         for (key, node, continues) in judged {
             if continues {
                 replaced.push((key.0, key.1, node));

@@ -5,13 +5,14 @@
 //! takes the write lock and waits until the whole log is committed, so it sees every earlier append.
 //! `dedup_load` reads the log.
 
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use tidemark_record::{
     BatchBuilder, BatchHeader, HEADER_LEN, Records,
     dedup::{Gaps, Position, STAMP_HEADER, Search, Sequence, Stamp, Table, Verdict, WINDOW_MS},
 };
+use tidemark_system::{Mutex, MutexGuard};
 use tokio::{
     sync::{OwnedRwLockReadGuard, RwLock},
     time::Instant,
@@ -240,5 +241,5 @@ impl Partitions {
 }
 
 fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
+    state.lock()
 }

@@ -2,14 +2,12 @@
 //! with a wrong clock are. They are acknowledged, as in Kafka, and the next round of retention may delete them.
 
 use std::{
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 
 use tidemark_record::BatchHeader;
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 use super::{partition::Partition, partitions::Partitions, settings::PartitionSettings};
@@ -46,7 +44,7 @@ impl Partition {
         }
         self.expired.records.fetch_add(header.records_count.unsigned_abs().into(), Ordering::Relaxed);
         let name = self.replica.with_log(|log| log.dir().file_name().map(|name| name.to_string_lossy().into_owned()));
-        let mut last = self.expired.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.expired.last.lock();
         if last.as_ref().is_none_or(|(_, at)| at.elapsed() >= WARN_INTERVAL) {
             let message = format!(
                 "records arrive in {} with timestamps that are {} hours old, so retention.ms={retention_ms} deletes them \
@@ -68,7 +66,7 @@ impl Partitions {
 
     /// Returns the last warning, unless it is a day old.
     pub(super) fn describe_expired_arrivals(&self) -> Option<String> {
-        let last = self.expired_arrivals.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = self.expired_arrivals.last.lock();
         last.as_ref().filter(|(_, at)| at.elapsed() < SHOWN).map(|(message, _)| message.clone())
     }
 }

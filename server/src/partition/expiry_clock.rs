@@ -4,8 +4,9 @@
 //! An edge clock without a battery starts in 1970 and jumps to the present. A clock with a bad time server can jump
 //! years ahead, which would expire everything on every replica.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use tidemark_system::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::{clock_history::ClockHistory, partition::Partition, partitions::Partitions};
@@ -82,7 +83,7 @@ impl ExpiryClock {
     }
 
     pub(super) fn history(&self) -> MutexGuard<'_, ClockHistory> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.history.lock()
     }
 }
 
@@ -92,7 +93,7 @@ impl Partitions {
     pub fn expiry_ms(&self) -> Option<i64> {
         let ExpiryClock { clock, began, trust, .. } = &*self.expiry;
         // The clock is read under the lock, so that the looks are in order.
-        let mut trust = trust.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut trust = trust.lock();
         let now = clock.read();
         let wall_ms = now.machine_ms;
         let monotonic_ms = i64::try_from(began.elapsed().as_millis()).unwrap_or(i64::MAX);

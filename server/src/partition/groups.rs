@@ -1,10 +1,7 @@
 //! Starts the Raft groups of the local replicas, and stops them before their logs are deleted. One task does this
 //! whenever the metadata changes the local replicas. `partitions` decides which replicas there should be.
 
-use std::{
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use super::{partition::Partition, partitions::Partitions, presence::ExpectedReplica};
 use crate::raft::{NodeId, RaftGroupError, RaftGroups, Role};
@@ -27,7 +24,7 @@ impl Partitions {
             for partition in self.all() {
                 failed |= !partition.start_group(groups).await;
             }
-            let to_delete = self.to_delete.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let to_delete = self.to_delete.lock().clone();
             for partition in &to_delete {
                 self.remove(groups, partition).await;
             }

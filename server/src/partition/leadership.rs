@@ -1,11 +1,9 @@
 //! The partitions that this broker leads and their in-sync replicas, as reported to the controller, and changes of a
 //! Raft group's members. The Raft group itself elects the leader.
 
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -80,7 +78,7 @@ struct CachedLeadership {
 
 impl LeadershipCache {
     fn forget(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).found = None;
+        self.0.lock().found = None;
     }
 }
 
@@ -90,7 +88,7 @@ impl Partition {
         if !role.leads() {
             return None;
         }
-        let mut leadership_cache = self.leadership_cache.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut leadership_cache = self.leadership_cache.0.lock();
         let fresh =
             |(at, found): &&(Instant, Leadership)| found.leader_epoch == role.epoch() && at.elapsed() < CACHE_LIFETIME;
         if let Some((_, found)) = leadership_cache.found.as_ref().filter(fresh) {

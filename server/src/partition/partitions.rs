@@ -4,9 +4,10 @@
 use std::{
     collections::{BTreeMap, HashMap},
     path::PathBuf,
-    sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, atomic::Ordering},
+    sync::{Arc, OnceLock, atomic::Ordering},
 };
 
+use tidemark_system::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
@@ -195,7 +196,7 @@ impl Partitions {
     /// A disk operation failed.
     pub fn start(&self, image: &Image, is_deleted: &dyn Fn(Uuid) -> bool) -> Result<(), StorageError> {
         let unclaimed: Vec<_> = {
-            let mut recovered = self.recovered.write().unwrap_or_else(PoisonError::into_inner);
+            let mut recovered = self.recovered.write();
             recovered.extract_if(|key, _| !self.has_place(image, *key)).collect()
         };
         // Delete first, because a topic that was created again under the same name uses the same directories.
@@ -231,7 +232,7 @@ impl Partitions {
         if defaults_changed {
             self.cleaner.send_replace(self.config.cleaner.changed_by(new, self.config.node_id));
         }
-        let mut missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut missing = self.missing.lock();
         // Delete first, because a topic that was created again under the same name uses the same directories.
         for gone in old.topics().filter(|topic| new.topic_by_id(topic.id).is_none()) {
             missing.retain(|(topic_id, _), _| *topic_id != gone.id);
@@ -260,14 +261,14 @@ impl Partitions {
 
     /// Returns the topic of each partition that could not be created for lack of disk space or file descriptors.
     pub(super) fn missing(&self) -> Vec<Arc<Topic>> {
-        let missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
+        let missing = self.missing.lock();
         let failed = missing.iter().filter(|((_, index), own)| !self.is_deleting(&dir_name(&own.topic, *index)));
         failed.map(|(_, own)| own.topic.clone()).collect()
     }
 
     /// Retries the partitions that could not be created.
     pub(super) fn make_missing(&self) {
-        let mut missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut missing = self.missing.lock();
         let mut cached = Vec::new();
         missing.retain(|(_, index), MissingPartition { topic, settings }| {
             let place = usize::try_from(*index).unwrap_or(usize::MAX);
@@ -359,7 +360,7 @@ impl Partitions {
         settings: &Arc<PartitionSettings>,
     ) -> Result<Option<Arc<Partition>>, StorageError> {
         let key = (topic.id, index);
-        let recovered = self.recovered.write().unwrap_or_else(PoisonError::into_inner).remove(&key);
+        let recovered = self.recovered.write().remove(&key);
         let replica = match recovered {
             Some(replica) if presence.fits(&replica) || presence.follows(&replica) => replica,
             recovered => {
@@ -387,7 +388,7 @@ impl Partitions {
         }
         let partition = Arc::new(Partition::new(key, replica, settings.clone(), shared));
         partition.becomes(presence);
-        self.write().entry(topic.id).or_default().insert(index, partition.clone());
+        self.topics.write().entry(topic.id).or_default().insert(index, partition.clone());
         if matches!(presence, ExpectedReplica::Member { .. }) {
             self.presence_changed.notify_one();
         }
@@ -421,27 +422,27 @@ impl Partitions {
     /// Removes a partition from this broker. Its files are deleted once its Raft group has stopped.
     fn schedule_deletion(&self, partition: &Arc<Partition>) {
         partition.end();
-        if let Some(partitions) = self.write().get_mut(&partition.topic_id()) {
+        if let Some(partitions) = self.topics.write().get_mut(&partition.topic_id()) {
             partitions.remove(&partition.partition_index());
         }
         if partition.replica.node().is_none() {
             return self.delete_files(partition);
         }
-        self.to_delete.lock().unwrap_or_else(PoisonError::into_inner).push(partition.clone());
+        self.to_delete.lock().push(partition.clone());
         self.presence_changed.notify_one();
     }
 
     /// Returns whether a directory still belongs to a replica that is being deleted.
     fn is_deleting(&self, dir: &str) -> bool {
-        let any = !self.to_delete.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
+        let any = !self.to_delete.lock().is_empty();
         any && self.storage.has_replica_in(dir)
     }
 
     /// Removes a member whose group has stopped.
     pub(super) fn finish_deletion(&self, to_delete: &Arc<Partition>) {
-        let _creation_lock = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _creation_lock = self.missing.lock();
         self.delete_files(to_delete);
-        self.to_delete.lock().unwrap_or_else(PoisonError::into_inner).retain(|one| !Arc::ptr_eq(one, to_delete));
+        self.to_delete.lock().retain(|one| !Arc::ptr_eq(one, to_delete));
     }
 
     fn delete_files(&self, partition: &Partition) {
@@ -459,9 +460,9 @@ impl Partitions {
     }
 
     fn delete(&self, topic_id: Uuid) {
-        let partitions = self.read().get(&topic_id).cloned().unwrap_or_default();
+        let partitions = self.topics.read().get(&topic_id).cloned().unwrap_or_default();
         partitions.values().for_each(|partition| self.schedule_deletion(partition));
-        self.write().remove(&topic_id);
+        self.topics.write().remove(&topic_id);
     }
 
     /// This broker's id.
@@ -471,17 +472,17 @@ impl Partitions {
 
     /// Returns the partition if this broker has a replica of it. A topic that was created again has a new id.
     pub fn get(&self, topic_id: Uuid, partition: i32) -> Option<Arc<Partition>> {
-        self.read().get(&topic_id)?.get(&partition).cloned()
+        self.topics.read().get(&topic_id)?.get(&partition).cloned()
     }
 
     /// Returns the number of partitions on this broker.
     pub fn len(&self) -> usize {
-        self.read().values().map(BTreeMap::len).sum()
+        self.topics.read().values().map(BTreeMap::len).sum()
     }
 
     /// Returns whether this broker has no partitions.
     pub fn is_empty(&self) -> bool {
-        self.read().is_empty()
+        self.topics.read().is_empty()
     }
 
     /// Returns the data directory and the size of each partition.
@@ -505,14 +506,6 @@ impl Partitions {
     }
 
     pub(super) fn all(&self) -> Vec<Arc<Partition>> {
-        self.read().values().flat_map(BTreeMap::values).cloned().collect()
-    }
-
-    fn read(&self) -> RwLockReadGuard<'_, ByTopic> {
-        self.topics.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, ByTopic> {
-        self.topics.write().unwrap_or_else(PoisonError::into_inner)
+        self.topics.read().values().flat_map(BTreeMap::values).cloned().collect()
     }
 }

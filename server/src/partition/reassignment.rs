@@ -1,7 +1,7 @@
 //! Tracks the target replicas of a reassignment, and whether this broker has reached them as the leader. `controller`
 //! chooses the target, and `raft` changes the members.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use tidemark_system::Mutex;
 
 use crate::{metadata::Replica, raft::NodeId};
 
@@ -22,7 +22,7 @@ struct TargetState {
 impl ReassignmentTarget {
     /// Sets the target. This must be called for every target in the metadata, in order.
     pub fn follow(&self, target: Option<&Vec<Replica>>) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if state.target.as_ref() != target {
             *state = TargetState { target: target.cloned(), reached_in: None };
         }
@@ -30,7 +30,7 @@ impl ReassignmentTarget {
 
     /// Records that the leader of this epoch has committed these members.
     pub fn reach(&self, leader_epoch: i32, members: &[NodeId]) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let is_target = |target: &Vec<Replica>| target.iter().copied().map(NodeId::from).eq(members.iter().copied());
         if state.target.as_ref().is_some_and(is_target) {
             state.reached_in = Some(leader_epoch);
@@ -39,13 +39,9 @@ impl ReassignmentTarget {
 
     /// Returns the target if it was reached in this leader epoch, and otherwise an empty list.
     pub fn reached(&self, leader_epoch: i32) -> Vec<Replica> {
-        let state = self.lock();
+        let state = self.0.lock();
         let reached = state.target.as_ref().filter(|_| state.reached_in == Some(leader_epoch));
         reached.cloned().unwrap_or_default()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, TargetState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -6,12 +6,13 @@ use std::{
     future::Future,
     pin::Pin,
     sync::{
-        Arc, Mutex, PoisonError, Weak,
+        Arc, Weak,
         atomic::{AtomicBool, AtomicI64, Ordering},
     },
     task::{Context, Poll, Waker},
 };
 
+use tidemark_system::Mutex;
 use tokio::{sync::Notify, time::Instant};
 
 use crate::raft::{CommitListener, Role, VisibleData};
@@ -99,7 +100,7 @@ impl Waiters {
 
     /// Fires `waiter` at once if the high watermark is not `seen` any more, else when it moves.
     pub(super) fn watch(&self, waiter: &Arc<FetchWaiter>, seen: i64, awaited: WaitCondition) {
-        let mut lists = self.lists();
+        let mut lists = self.lists.lock();
         if lists.ended.is_some() || self.high_watermark() != seen {
             drop(lists);
             waiter.fire();
@@ -114,7 +115,7 @@ impl Waiters {
 
     /// Wakes all waiting fetches, because a setting or the log start offset has changed.
     pub(super) fn wake_fetches(&self) {
-        let watchers = std::mem::take(&mut self.lists().watchers);
+        let watchers = std::mem::take(&mut self.lists.lock().watchers);
         watchers.iter().filter_map(|watcher| watcher.waiter.upgrade()).for_each(|waiter| waiter.fire());
     }
 
@@ -125,7 +126,7 @@ impl Waiters {
 
     /// Fails all current and future waits.
     pub(super) fn end(&self, error: CommitError) {
-        let mut lists = self.lists();
+        let mut lists = self.lists.lock();
         lists.ended.get_or_insert(error);
         let commits = std::mem::take(&mut lists.commits);
         drop(lists);
@@ -135,23 +136,19 @@ impl Waiters {
 
     /// Returns the error that was passed to [`Self::end`], if any.
     pub(super) fn ended(&self) -> Option<CommitError> {
-        self.lists().ended
-    }
-
-    fn lists(&self) -> std::sync::MutexGuard<'_, WaiterLists> {
-        self.lists.lock().unwrap_or_else(PoisonError::into_inner)
+        self.lists.lock().ended
     }
 
     #[cfg(test)]
     fn watching(&self) -> usize {
-        self.lists().watchers.len()
+        self.lists.lock().watchers.len()
     }
 }
 
 impl CommitListener for Waiters {
     fn on_commit(&self, high_watermark: i64, visible: VisibleData) {
         self.high_watermark.fetch_max(high_watermark, Ordering::AcqRel);
-        let mut lists = self.lists();
+        let mut lists = self.lists.lock();
         let mut wakers = Vec::new();
         lists.commits.retain_mut(|slot| {
             let waits = slot.target > high_watermark;
@@ -202,7 +199,7 @@ impl Future for CommitFuture {
         if this.waiters.high_watermark() >= this.target {
             return Poll::Ready(Ok(()));
         }
-        let mut lists = this.waiters.lists();
+        let mut lists = this.waiters.lists.lock();
         // Check again under the lock: a commit since the first check has already drained the list.
         if this.waiters.high_watermark() >= this.target {
             return Poll::Ready(Ok(()));
@@ -228,7 +225,7 @@ impl Drop for CommitFuture {
         if let Some(own) = self.slot
             && self.waiters.high_watermark() < self.target
         {
-            self.waiters.lists().commits.retain(|slot| slot.slot != own);
+            self.waiters.lists.lock().commits.retain(|slot| slot.slot != own);
         }
     }
 }
@@ -328,7 +325,7 @@ mod tests {
             assert!(poll(&mut wait, &flag).is_pending());
             waiters.watch(&FetchWaiter::new(1), 0, WaitCondition::Bytes);
         }
-        assert_eq!(waiters.lists().commits.len(), 0);
+        assert_eq!(waiters.lists.lock().commits.len(), 0);
         assert!(waiters.watching() <= SWEEP_MIN);
     }
 

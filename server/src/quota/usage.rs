@@ -3,13 +3,9 @@
 //! A bucket fills with each charge and drains at the quota's rate. It holds what Kafka's windows would allow at once.
 //! The throttle time is the time that the excess needs to drain.
 
-use std::{
-    collections::HashMap,
-    hash::BuildHasher,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, hash::BuildHasher, time::Duration};
 
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 use super::limits::{Quota, QuotaKind};
@@ -93,7 +89,7 @@ impl QuotaUsage {
     }
 
     fn with_level<T>(&self, quota: &Quota, update: impl FnOnce(&mut f64) -> T) -> T {
-        let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut buckets = self.buckets.lock();
         let now = Instant::now();
         let bucket = buckets.find_or_insert(quota, now);
         *bucket = Bucket { level: bucket.level_at(now), per_second: quota.per_second, updated: now };
@@ -169,9 +165,9 @@ mod tests {
         for client in 1..BUCKETS_MAX + 50 {
             charge(client, 1.0);
         }
-        assert_eq!(usage.buckets.lock().unwrap().by_hash.len(), BUCKETS_MAX + 1);
+        assert_eq!(usage.buckets.lock().by_hash.len(), BUCKETS_MAX + 1);
         advance(SWEEP_INTERVAL).await;
         assert_eq!(charge(0, 0.0), 9000);
-        assert_eq!(usage.buckets.lock().unwrap().by_hash.len(), 1);
+        assert_eq!(usage.buckets.lock().by_hash.len(), 1);
     }
 }

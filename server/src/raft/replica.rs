@@ -10,13 +10,14 @@
 use std::{
     io::IoSlice,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering},
     },
 };
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tidemark_record::{BatchHeader, batch::PATCHED_LEN};
+use tidemark_system::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::{
     commit::{CommitListener, VisibleData},
@@ -508,16 +509,16 @@ impl Replica {
     /// Replaces the log and returns the previous one.
     pub(super) fn replace(&self, state: State) -> State {
         // Wait for a running sync, which still needs the files.
-        let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _syncing = self.syncing.lock();
         std::mem::replace(&mut self.write().state, state)
     }
 
     pub(super) fn read(&self) -> RwLockReadGuard<'_, LockedState> {
-        self.held.read().unwrap_or_else(PoisonError::into_inner)
+        self.held.read()
     }
 
     pub(super) fn write(&self) -> RwLockWriteGuard<'_, LockedState> {
-        self.held.write().unwrap_or_else(PoisonError::into_inner)
+        self.held.write()
     }
 
     /// Takes the write lock of a solo replica. Fails for a Raft member.

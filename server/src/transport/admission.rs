@@ -6,7 +6,7 @@
 use std::{
     collections::HashMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     task::Context,
@@ -16,6 +16,7 @@ use futures_util::{
     future::{join_all, select_all},
     task::AtomicWaker,
 };
+use tidemark_system::Mutex;
 use tokio::{sync::watch, time::timeout};
 use uuid::Uuid;
 
@@ -105,7 +106,7 @@ impl Admissions {
         version: u8,
         max: usize,
     ) -> Result<Result<Admission, Blocker>, AdmissionError> {
-        let mut slots = self.slots();
+        let mut slots = self.0.lock();
         let of_broker = Lane::ALL.into_iter().filter_map(|lane| slots.get(&(hello.from, lane)));
         let duplicates: Vec<_> = of_broker.filter(|slot| slot.process != hello.process).cloned().collect();
         if !duplicates.is_empty() {
@@ -134,11 +135,7 @@ impl Admissions {
 
     /// Ends the connections of brokers that do not speak this protocol version.
     pub(super) fn stop_below(&self, version: u8) {
-        self.slots().values().filter(|slot| slot.version < version).for_each(|slot| slot.stop());
-    }
-
-    fn slots(&self) -> MutexGuard<'_, HashMap<(i32, Lane), Arc<Slot>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().values().filter(|slot| slot.version < version).for_each(|slot| slot.stop());
     }
 }
 
@@ -184,6 +181,6 @@ impl Admission {
 
 impl Drop for Admission {
     fn drop(&mut self) {
-        self.admissions.slots().remove(&(self.caller.broker_id, self.lane));
+        self.admissions.0.lock().remove(&(self.caller.broker_id, self.lane));
     }
 }

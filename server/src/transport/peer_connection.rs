@@ -7,15 +7,11 @@
 //! A task runs only while the connection is connecting or open. During the backoff, calls fail at once, unless the
 //! broker has connected to this one in the meantime.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::Context,
-    time::Duration,
-};
+use std::{collections::VecDeque, sync::Arc, task::Context, time::Duration};
 
 use bytes::Bytes;
 use futures_util::task::AtomicWaker;
+use tidemark_system::Mutex;
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
@@ -88,15 +84,11 @@ impl PeerConnection {
         Self { shared, to, lane, host, port, state: Mutex::new(state), waker: AtomicWaker::new() }
     }
 
-    fn state(&self) -> MutexGuard<'_, LineState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Queues a call; true if the caller must start a task that makes the connection.
     pub(super) fn push(&self, call: QueuedCall) -> Result<bool, CallError> {
         let config = &self.shared.config;
         let len = cost(&call.body);
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Some(error) = &state.ended {
             return Err(error.clone());
         }
@@ -129,7 +121,7 @@ impl PeerConnection {
         self.waker.register(cx.waker());
         let mut taken = 0;
         while taken < bytes_max {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if let Some(error) = &state.ended {
                 return Err(if *error == CallError::Stopped { Close::Shutdown } else { Close::Forgotten });
             }
@@ -150,16 +142,16 @@ impl PeerConnection {
 
     /// Records that frames with a total size of `bytes` were written.
     pub(super) fn sent(&self, frames: usize, bytes: usize) {
-        self.state().bytes -= bytes + frames * (CALL_BYTES - HEADER_BYTES);
+        self.state.lock().bytes -= bytes + frames * (CALL_BYTES - HEADER_BYTES);
     }
 
     pub(super) fn record_responses(&self, calls: usize) {
-        self.state().calls -= calls;
+        self.state.lock().calls -= calls;
     }
 
     /// Records a successful handshake.
     pub(super) fn opened(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.back_off = self.shared.config.back_off_min;
         if state.last_logged.take().is_some() {
             tracing::info!(broker = self.to, lane = self.lane.name(), "the broker is reachable again");
@@ -199,7 +191,7 @@ impl PeerConnection {
     /// Closes the connection permanently.
     pub(super) fn end(&self, error: &CallError) {
         let calls = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.ended = Some(error.clone());
             if state.has_task { VecDeque::new() } else { std::mem::take(&mut state.queue) }
         };
@@ -210,12 +202,12 @@ impl PeerConnection {
     /// Returns whether the connection is permanently closed, and registers the task to be woken when that happens.
     pub(super) fn is_ended(&self, cx: &Context<'_>) -> bool {
         self.waker.register(cx.waker());
-        self.state().ended.is_some()
+        self.state.lock().ended.is_some()
     }
 
     fn back_off(&self, last: &CallError) -> VecDeque<QueuedCall> {
         let config = &self.shared.config;
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let half_us = (state.back_off.as_micros() as u64) / 2;
         let jitter_us = self.shared.random.below(half_us + 1);
         state.failed_at = Instant::now();
@@ -247,7 +239,7 @@ impl PeerConnection {
             CallError::NotAdmitted { why, .. } => why.reason(),
             error => error.reason(),
         };
-        if self.state().last_logged.replace(last_logged) == Some(last_logged) {
+        if self.state.lock().last_logged.replace(last_logged) == Some(last_logged) {
             return;
         }
         let (broker, lane, host, port) = (self.to, self.lane.name(), &self.host, self.port);

@@ -4,11 +4,12 @@ use std::{
     collections::{BTreeMap, HashMap},
     io,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicU8, Ordering},
     },
 };
 
+use tidemark_system::Mutex;
 use tokio::{sync::watch, time::Instant};
 use uuid::Uuid;
 
@@ -122,15 +123,12 @@ impl Shared {
 
     /// Records that a broker has connected and is therefore running.
     pub(super) fn note_arrival(&self, broker_id: i32, newest_version: u8) {
-        self.arrivals
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(broker_id, (Instant::now(), newest_version));
+        self.arrivals.lock().insert(broker_id, (Instant::now(), newest_version));
     }
 
     /// Returns the newest protocol version that this broker and all that have connected to it speak.
     pub(super) fn common_version(&self) -> u8 {
-        let arrivals = self.arrivals.lock().unwrap_or_else(PoisonError::into_inner);
+        let arrivals = self.arrivals.lock();
         arrivals.values().map(|(_, newest)| *newest).fold(*VERSIONS.end(), u8::min)
     }
 
@@ -140,6 +138,6 @@ impl Shared {
 
     /// Returns whether a broker has connected after `since`.
     pub(super) fn has_arrived_since(&self, broker_id: i32, since: Instant) -> bool {
-        self.arrivals.lock().unwrap_or_else(PoisonError::into_inner).get(&broker_id).is_some_and(|(at, _)| *at > since)
+        self.arrivals.lock().get(&broker_id).is_some_and(|(at, _)| *at > since)
     }
 }

@@ -5,7 +5,7 @@ use std::{
     io::{self, IoSlice},
     pin::Pin,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     task::{Context, Poll, Waker},
@@ -14,6 +14,7 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use tidemark_system::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf},
     sync::{Notify, watch},
@@ -67,7 +68,7 @@ struct ScriptedService {
 
 impl ScriptedService {
     fn seen(&self) -> Vec<Bytes> {
-        self.seen.lock().unwrap().iter().map(|(_, body)| body.clone()).collect()
+        self.seen.lock().iter().map(|(_, body)| body.clone()).collect()
     }
 }
 
@@ -86,7 +87,7 @@ impl Service for Script {
     fn call(&self, from: Caller, kind: u8, body: Bytes) -> BoxFuture<'static, Result<Vec<Bytes>, Refusal>> {
         let script = self.0.clone();
         Box::pin(async move {
-            script.seen.lock().unwrap().push((from.broker_id, body.clone()));
+            script.seen.lock().push((from.broker_id, body.clone()));
             match kind {
                 ECHO => Ok(vec![body]),
                 SILENCE => {
@@ -216,7 +217,7 @@ struct Control {
 impl Links {
     fn listen(&self, port: u16) -> Listener {
         let (listener, connector) = in_process();
-        self.ports.lock().unwrap().insert(port, connector);
+        self.ports.lock().insert(port, connector);
         listener
     }
 
@@ -237,7 +238,7 @@ impl Links {
 
 impl Control {
     fn wake(&self) {
-        for waker in self.wakers.lock().unwrap().drain(..) {
+        for waker in self.wakers.lock().drain(..) {
             waker.wake();
         }
     }
@@ -246,7 +247,7 @@ impl Control {
 impl Dialer for Links {
     fn dial(&self, _: String, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Wire>>> {
         self.control.dialled.fetch_add(1, Ordering::SeqCst);
-        let connector = self.ports.lock().unwrap().get(&port).cloned();
+        let connector = self.ports.lock().get(&port).cloned();
         let control = self.control.clone();
         Box::pin(async move {
             let connector = connector.ok_or(io::ErrorKind::ConnectionRefused)?;
@@ -266,7 +267,7 @@ struct Link {
 impl Link {
     /// The stream, unless it is cut or held.
     fn pass(&mut self, cx: &Context<'_>) -> Poll<io::Result<Pin<&mut DuplexStream>>> {
-        self.control.wakers.lock().unwrap().push(cx.waker().clone());
+        self.control.wakers.lock().push(cx.waker().clone());
         if self.control.cuts.load(Ordering::SeqCst) != self.created {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }

@@ -1,13 +1,9 @@
 //! The public interface of the module: the addresses of brokers, outbound calls, and the port for inbound ones.
 
-use std::{
-    collections::HashMap,
-    io,
-    sync::{Arc, PoisonError, RwLock},
-    time::Duration,
-};
+use std::{collections::HashMap, io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use tidemark_system::RwLock;
 use tokio::{
     sync::{oneshot, watch},
     task::JoinHandle,
@@ -90,7 +86,7 @@ impl Transport {
 
     /// Sets the address of a broker. If the address has changed, pending calls to the old one fail.
     pub fn set_peer(&self, broker_id: i32, host: &str, port: u16) {
-        let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self.peers.write();
         let known = peers.lines.get(&broker_id).is_some_and(|[peer, _]| peer.host == host && peer.port == port);
         if known || peers.closed || broker_id == self.shared.identity.broker_id {
             return;
@@ -105,7 +101,7 @@ impl Transport {
     /// Sets the cluster id and reconnects, after which other brokers accept all kinds of calls.
     pub fn join_cluster(&self, cluster_id: &str) {
         self.shared.join(cluster_id);
-        let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self.peers.write();
         let former: Vec<[Arc<PeerConnection>; Lane::ALL.len()]> = peers.lines.values().cloned().collect();
         for lines in peers.lines.values_mut() {
             let [peer, _] = lines.clone();
@@ -168,7 +164,7 @@ impl Transport {
     /// # Errors
     /// The broker is unknown or unreachable, or it rejects this broker.
     pub async fn open_tunnel(&self, to: i32) -> io::Result<Box<dyn Wire>> {
-        let lines = self.peers.read().unwrap_or_else(PoisonError::into_inner).lines.get(&to).cloned();
+        let lines = self.peers.read().lines.get(&to).cloned();
         let [peer, _] = lines.ok_or_else(|| io::Error::other(CallError::NoAddress(to)))?;
         let opening = tunnel::open(&self.shared, to, &peer.host, peer.port);
         timeout(self.shared.config.handshake_max, opening).await?.map_err(io::Error::other)
@@ -186,7 +182,7 @@ impl Transport {
         if len > max {
             return Err(CallError::TooLarge { len, max });
         }
-        let peers = self.peers.read().unwrap_or_else(PoisonError::into_inner);
+        let peers = self.peers.read();
         let lines = peers.lines.get(&to);
         let stopped = if peers.closed { CallError::Stopped } else { CallError::NoAddress(to) };
         let peer = lines.and_then(|lines| lines.iter().find(|peer| peer.lane == lane)).ok_or(stopped)?;
@@ -210,7 +206,7 @@ impl Transport {
     /// Fails all pending and future calls.
     pub fn close(&self) {
         let lines = {
-            let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
+            let mut peers = self.peers.write();
             peers.closed = true;
             std::mem::take(&mut peers.lines)
         };

@@ -1,7 +1,8 @@
 //! Work that must run outside a shard's lock, because it waits for other brokers. `coordinator` runs it.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use tidemark_system::Mutex;
 use tokio::sync::Notify;
 
 use super::{message::ProducerIdentity, services::Marker, transaction::TopicPartitions};
@@ -26,14 +27,14 @@ pub(super) struct JobQueue {
 impl JobQueue {
     /// Queues a job.
     pub fn push(&self, job: Job) {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).push(job);
+        self.waiting.lock().push(job);
         self.added.notify_one();
     }
 
     /// Waits for jobs and takes all of them.
     pub async fn take(&self) -> Vec<Job> {
         loop {
-            let taken = std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
+            let taken = std::mem::take(&mut *self.waiting.lock());
             if !taken.is_empty() {
                 return taken;
             }

@@ -4,13 +4,14 @@
 use std::{
     path::Path,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, AtomicI64, Ordering},
     },
     time::Duration,
 };
 
 use futures_util::{FutureExt, future::BoxFuture};
+use tidemark_system::Mutex;
 use tokio::{
     sync::watch,
     time::{Instant, timeout},
@@ -62,7 +63,7 @@ impl TxnServices for World {
         if self.is_unresponsive.load(Ordering::Relaxed) {
             left.unwritten = partitions;
         } else {
-            self.markers.lock().unwrap().push((marker, partitions));
+            self.markers.lock().push((marker, partitions));
         }
         std::future::ready(Ok(left)).boxed()
     }

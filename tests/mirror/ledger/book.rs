@@ -3,10 +3,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
-    sync::{Mutex, MutexGuard},
 };
 
 use serde_json::Value;
+use tidemark_system::{Mutex, MutexGuard};
 
 /// Offsets of one partition.
 pub type Offsets = (i64, Range<i64>);
@@ -63,7 +63,7 @@ pub struct Book(Mutex<Entries>);
 
 impl Book {
     pub fn open(&self) -> MutexGuard<'_, Entries> {
-        self.0.lock().expect("a writer or a reader has failed")
+        self.0.lock()
     }
 
     pub fn receive(&self, reader: &'static str, add: impl FnOnce(&mut Received)) {

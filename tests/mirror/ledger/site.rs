@@ -3,7 +3,7 @@
 use std::{
     fs,
     net::{Ipv4Addr, SocketAddr},
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
 use harness::{
@@ -12,6 +12,7 @@ use harness::{
 };
 use rdkafka::{ClientConfig, config::RDKafkaLogLevel};
 use tempfile::TempDir;
+use tidemark_system::Mutex;
 
 use crate::{brokers::BINARY, pair::cli};
 
@@ -84,7 +85,7 @@ impl Site {
     }
 
     pub fn door(&self, side: usize) -> Door {
-        self.doors[side].lock().unwrap().clone()
+        self.doors[side].lock().clone()
     }
 
     /// Kills a broker, calls `meanwhile`, and starts the broker again.
@@ -93,6 +94,6 @@ impl Site {
         broker.kill();
         meanwhile(&self.clocks[side]);
         let broker = self.brokers[side].insert(broker.restart_in_place());
-        self.doors[side].lock().unwrap().http = broker.http().unwrap();
+        self.doors[side].lock().http = broker.http().unwrap();
     }
 }

@@ -60,7 +60,7 @@ impl Crew {
     {
         let (doors, is_stopped) = (site.doors.clone(), self.is_stopped.clone());
         self.threads.push(thread::spawn(move || {
-            let door = || doors[side].lock().unwrap().clone();
+            let door = || doors[side].lock().clone();
             let mut work = prepare(&door());
             while !is_stopped.load(Ordering::Relaxed) {
                 work(&door()).unwrap_or_else(|| thread::sleep(Duration::from_millis(50)));

@@ -1,12 +1,13 @@
 //! The ways in. Each function writes a few records, and returns those that were answered with success.
 
-use std::{sync::Mutex, time::Duration};
+use std::time::Duration;
 
 use rdkafka::{
     ClientContext,
     producer::{BaseProducer, BaseRecord, DeliveryResult, Producer, ProducerContext},
 };
 use serde_json::{Value, json};
+use tidemark_system::Mutex;
 
 use super::{book::Book, request::request, site::Door};
 use crate::clocks::{DAY_MS, now_ms};
@@ -38,7 +39,7 @@ impl ProducerContext for Delivered {
     type DeliveryOpaque = usize;
 
     fn delivery(&self, result: &DeliveryResult<'_>, id: usize) {
-        self.0.lock().unwrap().extend(result.is_ok().then_some(id as u64));
+        self.0.lock().extend(result.is_ok().then_some(id as u64));
     }
 }
 
@@ -55,7 +56,7 @@ fn produce(book: &Book, door: &Door) -> Option<Vec<u64>> {
     let mut ids = book.open().new_ids(4);
     ids.try_for_each(|id| send(&producer, door, id))?;
     let _ = producer.flush(PATIENCE);
-    Some(producer.context().0.lock().unwrap().clone())
+    Some(producer.context().0.lock().clone())
 }
 
 /// Aborts one transaction and commits the next.

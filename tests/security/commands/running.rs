@@ -50,7 +50,7 @@ fn a_secured_broker_keeps_its_host_names_and_only_written_files_are_named() {
     let node = &created["nodes"][0];
     assert_eq!([&node["config"], &node["sasl_ssl"]], [&Value::Null; 2]);
     assert_eq!(node["ssl"], broker.address("SSL").to_string());
-    assert!(workspace.transcript.lock().unwrap().contains("also known as edge.example, alias.example"));
+    assert!(workspace.transcript.lock().contains("also known as edge.example, alias.example"));
 }
 
 #[test]
@@ -99,8 +99,7 @@ fn the_new_file_has_every_setting_or_the_user_is_told() {
     let expected = "config.providers delegation.token.secret.key inter.broker.listener.name \
                     listener.name.ssl.ssl.truststore.location sasl.enabled.mechanisms ssl.keystore.key";
     assert_eq!(not_copied.join(" "), expected);
-    let (printed, file) =
-        (workspace.transcript.lock().unwrap().clone(), workspace.read("certs/127.0.0.1/server.properties"));
+    let (printed, file) = (workspace.transcript.lock().clone(), workspace.read("certs/127.0.0.1/server.properties"));
     assert!(not_copied.iter().all(|key| printed.contains(&format!("warning: broker 1: not copied: {key}: "))));
     assert!(kept.iter().all(|line| file.lines().any(|found| found == *line)) && !file.contains("hunter2"), "{file}");
 
@@ -127,6 +126,6 @@ fn show_reads_every_format_and_names_defects() {
     workspace.run("cert show files/real.jks").fails_with("keytool -importkeystore");
     assert!(workspace.run("cert show files/sha1.pem --json").success().contains("SHA-1"));
     workspace.run("cert show files").success();
-    let printed = workspace.transcript.lock().unwrap();
+    let printed = workspace.transcript.lock();
     assert!(printed.contains("skipped files/real.jks") && printed.contains("X.509 version 1"), "{printed}");
 }

@@ -3,7 +3,7 @@
 use std::{
     io::{BufRead, BufReader, Write},
     net::TcpListener,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::UNIX_EPOCH,
 };
 
@@ -15,6 +15,7 @@ use ring::{
 };
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
+use tidemark_system::Mutex;
 
 use super::{
     authority::self_signed,
@@ -113,7 +114,7 @@ fn start_provider(keystore: &str, key_id: Option<u8>) -> (String, Arc<Mutex<Prov
         for socket in listener.incoming().flatten() {
             let mut stream = StreamOwned::new(ServerConnection::new(config.clone()).unwrap(), socket);
             if BufReader::new(&mut stream).lines().map_while(Result::ok).any(|line| line.is_empty()) {
-                let mut provider = shared.lock().unwrap();
+                let mut provider = shared.lock();
                 provider.requests += 1;
                 let (status, body) = provider.key_id.map_or((503, String::new()), |id| (200, key_set(id)));
                 let _ = stream.write_all(
@@ -184,11 +185,11 @@ fn a_new_key_is_fetched_at_once_but_invented_key_ids_cause_few_requests() {
     let server = start(&dir, &url, "");
     let accepts = |key_id| login(&server, &token(key_id, &Value::Null)).is_ok();
     assert!(accepts(1));
-    *provider.lock().unwrap() = Provider { key_id: Some(2), requests: 0 };
+    *provider.lock() = Provider { key_id: Some(2), requests: 0 };
     assert!(accepts(2) && !accepts(1));
-    provider.lock().unwrap().key_id = None;
+    provider.lock().key_id = None;
     assert!(!(3..60).any(accepts));
-    assert!(provider.lock().unwrap().requests <= 17);
+    assert!(provider.lock().requests <= 17);
     assert!(accepts(2), "the known keys stay valid while the provider fails");
 }
 
@@ -200,9 +201,9 @@ fn the_broker_starts_without_its_provider_and_refreshes_the_keys_later() {
     let token = token(1, &Value::Null);
     assert!(login(&server, &token).is_err());
     server.await_log(&["cannot load the JWKS", "503"]);
-    provider.lock().unwrap().key_id = Some(1);
+    provider.lock().key_id = Some(1);
     eventually("the key is loaded", TIMEOUT, || login(&server, &token).ok());
-    provider.lock().unwrap().key_id = Some(2);
+    provider.lock().key_id = Some(2);
     eventually("the key is withdrawn", TIMEOUT, || login(&server, &token).err());
 }
 

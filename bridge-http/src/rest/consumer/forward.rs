@@ -4,10 +4,7 @@
 //! therefore tries the coordinator first, and then searches the other nodes. A forwarded request is never forwarded
 //! again.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
 use axum::{
     body::Body,
@@ -21,6 +18,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
+use tidemark_system::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout};
 
 use super::registry::InstanceKey;
@@ -61,7 +59,7 @@ struct PeerConnection {
 impl PeerConnections {
     /// Locks the pool, and drops the connections that the other node could soon close for being idle.
     fn lock(&self) -> MutexGuard<'_, Vec<PeerConnection>> {
-        let mut pool = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pool = self.0.lock();
         pool.retain(|connection| connection.used_at.elapsed() < keep_alive::GRACE);
         pool
     }

@@ -1,11 +1,9 @@
 //! The consumer instances of this node. Each has a task that executes its commands in order and ends when it expires.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::response::Response;
+use tidemark_system::Mutex;
 use tokio::{
     sync::{
         mpsc::{self, error::TrySendError},
@@ -84,12 +82,8 @@ struct Job {
 }
 
 impl Instances {
-    fn lock(&self) -> MutexGuard<'_, Registry> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn get(&self, key: &InstanceKey) -> Option<InstanceHandle> {
-        self.lock().handles.get(key).filter(|handle| !handle.queue.is_closed()).cloned()
+        self.0.lock().handles.get(key).filter(|handle| !handle.queue.is_closed()).cloned()
     }
 
     pub(super) fn create(
@@ -98,7 +92,7 @@ impl Instances {
         key: InstanceKey,
         settings: InstanceSettings,
     ) -> Result<(), RestError> {
-        let mut registry = self.lock();
+        let mut registry = self.0.lock();
         registry.handles.retain(|_, handle| !handle.queue.is_closed());
         while registry.tasks.try_join_next().is_some() {}
         if registry.handles.contains_key(&key) {
@@ -117,7 +111,7 @@ impl Instances {
 
     /// Ends all instances, and waits until they have left their groups.
     pub(crate) async fn close(&self) {
-        let Registry { handles, mut tasks } = std::mem::take(&mut *self.lock());
+        let Registry { handles, mut tasks } = std::mem::take(&mut *self.0.lock());
         drop(handles);
         while tasks.join_next().await.is_some() {}
     }

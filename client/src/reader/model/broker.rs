@@ -1,9 +1,6 @@
 //! Three brokers that serve the model's topic by Kafka's rules, and let it change before every request.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use kafka_protocol::{
@@ -20,6 +17,7 @@ use kafka_protocol::{
     },
     protocol::{Decodable, Request, StrBytes},
 };
+use tidemark_system::Mutex;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, DuplexStream},
     time::{Instant, sleep},
@@ -56,17 +54,17 @@ async fn serve(world: Arc<Mutex<World>>, id: i32, mut stream: DuplexStream) -> O
         let mut frame = Bytes::from(frame);
         let RequestHeader { request_api_key, request_api_version: version, correlation_id, .. } =
             RequestHeader::decode(&mut frame, 2).unwrap();
-        let delay = world.lock().unwrap().random.pick(&[0, 0, 0, 1, 40]);
+        let delay = world.lock().random.pick(&[0, 0, 0, 1, 40]);
         sleep(Duration::from_millis(delay)).await;
-        world.lock().unwrap().stir();
-        if request_api_key != ApiVersionsRequest::KEY && std::mem::take(&mut world.lock().unwrap().is_cut) {
+        world.lock().stir();
+        if request_api_key != ApiVersionsRequest::KEY && std::mem::take(&mut world.lock().is_cut) {
             return None;
         }
         let reaction = if request_api_key == FetchRequest::KEY {
             let response = wait(&world, id, &FetchRequest::decode(&mut frame, version).unwrap()).await;
             encoded::<FetchRequest>(correlation_id, version, &response)
         } else {
-            respond(&world.lock().unwrap(), id, (request_api_key, version, correlation_id), frame)
+            respond(&world.lock(), id, (request_api_key, version, correlation_id), frame)
         };
         let Reaction::Answer(response) = reaction else { return None };
         stream.write_all(&response).await.ok()?;
@@ -150,7 +148,7 @@ async fn wait(world: &Mutex<World>, id: i32, request: &FetchRequest) -> FetchRes
     loop {
         let (topic, mut used) = (&request.topics[0], 0);
         let read = |wanted: &FetchPartition| {
-            let world = world.lock().unwrap();
+            let world = world.lock();
             let data = match world.logs().get(wanted.partition as usize) {
                 Some(log) if topic.topic_id == world.id() => fetch(log, id, (request, wanted), &mut used),
                 _ => PartitionData::default().with_error_code(100),

@@ -20,7 +20,7 @@ impl Trial {
         };
         let value = record.value.unwrap();
         let id = (self.topic, partition as usize, usize::from_be_bytes(*value.first_chunk().unwrap()));
-        let written = self.world.lock().unwrap().topics[id.0][id.1].ledger[id.2].clone();
+        let written = self.world.lock().topics[id.0][id.1].ledger[id.2].clone();
         assert_eq!(
             (record.offset, record.timestamp_ms, value.len() - 8),
             (written.offset, written.timestamp_ms, written.size)
@@ -33,7 +33,7 @@ impl Trial {
 
     fn check_missed(&mut self, missed: &Missed, reader: &TopicReader) {
         self.causes.insert(missed.cause.name());
-        let (world, offsets, partition) = (self.world.lock().unwrap(), &missed.offsets, missed.partition as usize);
+        let (world, offsets, partition) = (self.world.lock(), &missed.offsets, missed.partition as usize);
         if missed.cause == MissCause::Recreated {
             let topic = reader.cursor().topic_id().unwrap().as_u128() as usize - 1;
             assert!(self.topic < topic, "false alarm: {missed}");
@@ -74,7 +74,7 @@ impl Trial {
 
     /// Checks that every record of the range was returned once or reported, and that no other was returned.
     pub fn check_complete(&self) {
-        let (world, read) = (self.world.lock().unwrap(), self.read.iter().copied().collect::<BTreeSet<_>>());
+        let (world, read) = (self.world.lock(), self.read.iter().copied().collect::<BTreeSet<_>>());
         assert_eq!(read.len(), self.read.len(), "a record was returned twice");
         assert!(!self.config.follows || self.topic + 1 == world.topics.len(), "the new topic was not noticed");
         for id @ (topic, partition, index) in read.iter().copied() {
@@ -94,7 +94,7 @@ impl Trial {
 
     /// Merges the records of a topic that does not change.
     pub fn merged(&self, is_backward: bool) -> Vec<RecordId> {
-        let world = self.world.lock().unwrap();
+        let world = self.world.lock();
         let queue = |(partition, log): (usize, &Log)| {
             let stored =
                 log.batches.iter().flat_map(|batch| &batch.records).map(|at| (&log.ledger[*at], (0, partition, *at)));

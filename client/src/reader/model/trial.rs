@@ -3,10 +3,11 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
+use tidemark_system::Mutex;
 use tokio::time::timeout;
 
 use super::{
@@ -109,7 +110,7 @@ impl Trial {
                 _ => end,
             }
         };
-        self.world.lock().unwrap().logs().iter().map(range).collect()
+        self.world.lock().logs().iter().map(range).collect()
     }
 
     async fn open(&mut self, client: &Client) -> TopicReader {
@@ -131,19 +132,16 @@ impl Trial {
             && !matches!(self.config.from, Bound::Offset(_));
         let (interruptions, mut has_begun) = (self.random.pick(&[20, 200, 100_000]), false);
         for _ in 0..200_000 {
-            let is_settled = self.world.lock().unwrap().changes_left == 0;
+            let is_settled = self.world.lock().changes_left == 0;
             if is_settled {
-                self.world.lock().unwrap().settle();
+                self.world.lock().settle();
             }
             let patience = if is_settled { QUIET } else { Duration::from_millis(self.random.pick(&[0, 1, 300, 6000])) };
             let is_idle = reader.peek() == crate::Next::CaughtUp;
             let event = timeout(patience, reader.next()).await.map(Result::unwrap);
             if !has_begun && self.config.from == Bound::Earliest {
                 // Records that are deleted before the first event may be left out.
-                self.certain
-                    .iter_mut()
-                    .zip(&self.world.lock().unwrap().topics[0])
-                    .for_each(|(it, log)| it.start = log.start);
+                self.certain.iter_mut().zip(&self.world.lock().topics[0]).for_each(|(it, log)| it.start = log.start);
                 has_begun = event.is_ok();
             }
             match event {
@@ -152,7 +150,7 @@ impl Trial {
                 Err(_) if is_settled && is_idle && self.config.follows && reader.peek() == crate::Next::CaughtUp => {
                     return;
                 }
-                Err(_) => self.world.lock().unwrap().stir(),
+                Err(_) => self.world.lock().stir(),
             }
             let limit = 2 * self.config.memory_bytes + 3 * (self.config.fetch_bytes + OVERSHOOT_BYTES);
             assert!(reader.memory_bytes() <= limit, "the reader holds {} bytes", reader.memory_bytes());
@@ -192,11 +190,11 @@ fn for_each_seed(count: u64, mut run: impl AsyncFnMut(Trial, Client)) {
 fn every_record_is_returned_or_reported_whatever_happens_to_the_topic() {
     let mut causes = BTreeSet::new();
     for_each_seed(250, async |mut trial, client| {
-        trial.world.lock().unwrap().changes_left = trial.random.below(120);
+        trial.world.lock().changes_left = trial.random.below(120);
         let reader = trial.open(&client).await;
         let late = [Change::Recreate, Change::Restore].into_iter().take(1 + usize::from(trial.config.follows));
         for change in late.filter(|_| trial.random.one_in(2)) {
-            let mut world = trial.world.lock().unwrap();
+            let mut world = trial.world.lock();
             world.topics[0].iter_mut().for_each(|log| log.backed_up = log.end);
             world.changes.push(change);
         }
@@ -210,7 +208,7 @@ fn every_record_is_returned_or_reported_whatever_happens_to_the_topic() {
 #[test]
 fn the_order_does_not_depend_on_the_memory_or_on_interruptions() {
     for_each_seed(150, async |mut trial, client| {
-        trial.world.lock().unwrap().settle();
+        trial.world.lock().settle();
         let is_backward = trial.config.order == Order::NewestFirst;
         trial.config.order = if is_backward { Order::NewestFirst } else { Order::OldestFirst };
         let last = (!is_backward && trial.random.one_in(3)).then(|| trial.random.below(40));

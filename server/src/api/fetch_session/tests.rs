@@ -157,7 +157,7 @@ fn full_fetches_end_the_session_they_name() {
     let id = consumer.full(1);
     let all = [(TopicKey::Name(Arc::from("t")), 0)];
     assert_eq!(consumer.fetch(request(id, 1), vec![], &all, |_| reported(5)), Ok((0, vec![])));
-    assert_eq!(consumer.sessions.cache().partitions, 1, "one session of the first round is left");
+    assert_eq!(consumer.sessions.cache.lock().partitions, 1, "one session of the first round is left");
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn there_is_no_session_beyond_the_bounds_until_one_is_idle() {
     consumer.now += IDLE_BEFORE_EVICTION / 2;
     assert!(consumer.full(1) > 0, "an idle session was evicted");
     assert!(consumer.fetch(request(first, 2), vec![], &[], |_| reported(5)).is_ok(), "the active session is kept");
-    assert_eq!(consumer.sessions.cache().slots.len(), SESSIONS_MAX);
+    assert_eq!(consumer.sessions.cache.lock().slots.len(), SESSIONS_MAX);
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn partitions_are_bounded_over_all_sessions() {
     let more = (0..2).map(|partition| wanted("more", partition, 0)).collect();
     let outgrown = consumer.fetch(request(id, 1), more, &[], |_| reported(5));
     assert_eq!(outgrown, Err(ResponseError::FetchSessionIdNotFound));
-    assert_eq!(consumer.sessions.cache().partitions, 0);
+    assert_eq!(consumer.sessions.cache.lock().partitions, 0);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use kafka_protocol::{
         *,
     },
 };
+use uuid::Uuid;
 
 use super::{super::handle_forwarded, *};
 use crate::{
@@ -20,7 +21,6 @@ use crate::{
     },
     metadata::{Endpoint, first_replicas},
 };
-use uuid::Uuid;
 
 /// Brokers that can be reached, by id.
 #[derive(Debug, Clone, Default)]
@@ -28,7 +28,7 @@ struct Reach(Arc<Mutex<BTreeMap<i32, Arc<BrokerServices>>>>);
 
 impl Forward for Reach {
     fn forward(&self, to: i32, frame: Bytes) -> ForwardFuture {
-        let broker = self.0.lock().unwrap().get(&to).cloned();
+        let broker = self.0.lock().get(&to).cloned();
         Box::pin(async move {
             let broker = broker.ok_or(ForwardError::Unreachable("cut off".into()))?;
             handle_forwarded(&broker, 2, frame).await
@@ -62,7 +62,7 @@ impl Pair {
             });
             Arc::new(BrokerServices { forward: Some(Arc::new(reach.clone())), ..broker })
         });
-        reach.0.lock().unwrap().insert(1, brokers[0].clone());
+        reach.0.lock().insert(1, brokers[0].clone());
         let pair = Self { log, reach, brokers };
         pair.elect(Some(1));
         for id in 1..=3 {
@@ -113,7 +113,7 @@ impl Pair {
 
     /// Applies the records of broker 1 on broker 2.
     fn follow(&self) {
-        let log = self.log.0.lock().unwrap();
+        let log = self.log.0.lock();
         let controller = &self.brokers[1].controller;
         let applied = controller.image_handle().applied();
         assert!(controller.apply_committed(applied, &log[applied as usize..], log.len() as i64));
@@ -209,13 +209,13 @@ async fn an_older_broker_gets_plain_requests_and_no_security_records() {
     assert_eq!(among_older(1, None).ask(7, request()).await.topics[0].error_code, 0);
     let refused = among_older(0, None).ask(0, new_user()).await;
     assert_eq!(refused.results[0].error_code, UnsupportedVersion.code());
-    assert!(!pair.log.0.lock().unwrap().iter().any(|record| matches!(record, MetadataRecord::Security(_))));
+    assert!(!pair.log.0.lock().iter().any(|record| matches!(record, MetadataRecord::Security(_))));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_password_from_another_machine_needs_tls() {
     let pair = Pair::new().await;
-    pair.reach.0.lock().unwrap().insert(2, pair.brokers[1].clone());
+    pair.reach.0.lock().insert(2, pair.brokers[1].clone());
     for (is_encrypted, code) in [(false, PolicyViolation.code()), (true, 0)] {
         let connection = Arc::new(ConnectionInfo { peer: [10, 0, 0, 1].into(), is_encrypted, ..connection_info() });
         let client = Client { connection, ..pair.client(2) };
@@ -264,16 +264,16 @@ async fn a_request_waits_for_a_controller_until_its_timeout() {
 #[tokio::test(start_paused = true)]
 async fn a_request_is_retried_when_the_controller_changes() {
     let pair = Pair::new().await;
-    pair.reach.0.lock().unwrap().clear();
+    pair.reach.0.lock().clear();
     let (other, request) = (pair.client(2), create(vec![assigned("t", &[1])]));
     let back = async {
         tokio::time::sleep(std::time::Duration::from_millis(300)).await;
-        pair.reach.0.lock().unwrap().insert(1, pair.brokers[0].clone());
+        pair.reach.0.lock().insert(1, pair.brokers[0].clone());
     };
     let (created, ()) = tokio::join!(other.ask(7, request.clone()), back);
     assert_eq!(created.topics[0].error_code, 0, "{:?}", created.topics[0].error_message);
     pair.brokers[0].controller.set_role(Role::Observer { leader: Some(3) });
-    pair.reach.0.lock().unwrap().insert(3, pair.brokers[0].clone());
+    pair.reach.0.lock().insert(3, pair.brokers[0].clone());
     let refused = other.ask(7, request).await.topics.remove(0);
     assert_eq!(refused.error_code, NotController.code(), "there is no controller any more");
 }

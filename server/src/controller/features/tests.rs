@@ -74,10 +74,10 @@ async fn no_record_above_the_level_reaches_the_log() {
     let level = |level| MetadataRecord::FeatureLevel { name: TIDEMARK_VERSION.into(), level };
     let capacity = MetadataRecord::BrokerCapacity { broker_id: 1, replicas_max: 5 };
     controller.commit(&[level(0)]).await.unwrap();
-    let written = log.0.lock().unwrap().len();
+    let written = log.0.lock().len();
     let refused = controller.commit(std::slice::from_ref(&capacity)).await.unwrap_err();
     assert!(refused.to_string().contains("`tidemark cluster upgrade`"), "{refused}");
-    assert_eq!(log.0.lock().unwrap().len(), written);
+    assert_eq!(log.0.lock().len(), written);
     controller.commit(&[level(1), capacity]).await.unwrap();
     assert_eq!(check_level(&Image::default(), &controller.image().to_records()), Ok(()), "a snapshot is allowed, too");
 }

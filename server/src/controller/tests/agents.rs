@@ -19,7 +19,7 @@ struct HandOver(RaftGroups);
 impl Peers for HandOver {
     fn call(&self, broker_id: i32, _: MessageKind, message: Vec<u8>) -> PeerCallFuture {
         let LeaderRequest::Transfer { partition, to, .. } = LeaderRequest::decode(&message).unwrap();
-        let (leader, epoch) = &mut self.0.lock().unwrap()[partition as usize];
+        let (leader, epoch) = &mut self.0.lock()[partition as usize];
         let response = if *leader == broker_id { LeaderResponse::Done } else { LeaderResponse::NotLeader };
         if response == LeaderResponse::Done {
             (*leader, *epoch) = (to.broker_id, *epoch + 1);
@@ -41,11 +41,11 @@ struct Sim {
 impl Sim {
     fn new() -> Self {
         let (log, groups) = (Memory::default(), RaftGroups::default());
-        log.0.lock().unwrap().push(MetadataRecord::CreateTopic { topic_id: TOPIC, name: "t".into() });
+        log.0.lock().push(MetadataRecord::CreateTopic { topic_id: TOPIC, name: "t".into() });
         for partition in 0..6 {
             let replicas = first_replicas(&[1, 2, 3]);
-            log.0.lock().unwrap().push(MetadataRecord::CreatePartition { topic_id: TOPIC, partition, replicas });
-            groups.lock().unwrap().push((partition % 3 + 1, 5));
+            log.0.lock().push(MetadataRecord::CreatePartition { topic_id: TOPIC, partition, replicas });
+            groups.lock().push((partition % 3 + 1, 5));
         }
         let controllers = (1..=3).map(|id| {
             let boxed = || Box::new(log.clone());
@@ -71,7 +71,7 @@ impl Sim {
     }
 
     fn led_by(&self, broker_id: i32) -> Vec<Leadership> {
-        let groups = self.groups.lock().unwrap();
+        let groups = self.groups.lock();
         let led = (0..).zip(&*groups).filter(|(_, (leader, _))| *leader == broker_id);
         let leadership = |(partition, (_, leader_epoch)): (i32, &(i32, i32))| Leadership {
             topic_id: TOPIC,
@@ -89,7 +89,7 @@ impl Sim {
         tokio::time::advance(Duration::from_millis(STEP_MS as u64)).await;
         for id in self.agents.keys().copied().collect::<Vec<_>>() {
             let controller = &self.controllers[&id];
-            let records = self.log.0.lock().unwrap().clone();
+            let records = self.log.0.lock().clone();
             let applied = controller.image_handle().applied();
             controller.apply_committed(applied, &records[applied as usize..], records.len() as i64);
             let (image, led) = (controller.image(), self.led_by(id));
@@ -135,7 +135,7 @@ async fn brokers_come_fall_silent_and_come_back() {
     let mut sim = Sim::new();
     sim.run(1000).await;
     assert_eq!(sim.available(), [1, 2, 3]);
-    assert_eq!(sim.leaders(), *sim.groups.lock().unwrap());
+    assert_eq!(sim.leaders(), *sim.groups.lock());
     sim.agents.remove(&3);
     // The broker's last heartbeat was up to two seconds ago.
     sim.run(6800).await;
@@ -158,10 +158,10 @@ async fn a_new_controller_takes_over_and_fences_the_old_one_only_after_its_grace
     sim.active = 0;
     sim.run(3000).await;
     // While there was no controller, the Raft groups that broker 1 led have elected other leaders.
-    sim.groups.lock().unwrap().iter_mut().filter(|group| group.0 == 1).for_each(|group| *group = (2, 9));
+    sim.groups.lock().iter_mut().filter(|group| group.0 == 1).for_each(|group| *group = (2, 9));
     sim.elect(2);
     sim.run(1000).await;
-    assert_eq!(sim.leaders(), *sim.groups.lock().unwrap());
+    assert_eq!(sim.leaders(), *sim.groups.lock());
     sim.run(7500).await;
     assert_eq!(sim.available(), [1, 2, 3]);
     sim.run(1500).await;
@@ -177,10 +177,10 @@ async fn a_broker_drains_before_it_stops_and_gets_its_leaderships_back() {
     sim.run(1500).await;
     assert!(sim.agents[&2].may_stop() && sim.agents[&2].is_fenced());
     assert_eq!(sim.available(), [1, 3]);
-    assert!(sim.groups.lock().unwrap().iter().all(|(leader, _)| *leader != 2), "{:?}", sim.groups);
+    assert!(sim.groups.lock().iter().all(|(leader, _)| *leader != 2), "{:?}", sim.groups);
     sim.agents.insert(2, Agent::new(registration(2, 2)));
     sim.run(BALANCE_INTERVAL_MS + 2000).await;
     // Broker 1 is the preferred leader of all partitions.
-    assert!(sim.groups.lock().unwrap().iter().all(|(leader, _)| *leader == 1), "{:?}", sim.groups);
-    assert_eq!(sim.leaders(), *sim.groups.lock().unwrap());
+    assert!(sim.groups.lock().iter().all(|(leader, _)| *leader == 1), "{:?}", sim.groups);
+    assert_eq!(sim.leaders(), *sim.groups.lock());
 }

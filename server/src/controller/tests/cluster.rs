@@ -15,7 +15,7 @@ type Sent = Vec<(i32, LeaderRequest)>;
 
 impl Peers for Leaders {
     fn call(&self, broker_id: i32, _: MessageKind, message: Vec<u8>) -> PeerCallFuture {
-        let mut state = self.0.lock().unwrap();
+        let mut state = self.0.lock();
         state.0.push((broker_id, LeaderRequest::decode(&message).unwrap()));
         let response = state.1.get(&broker_id).cloned();
         Box::pin(async move { response.map(|response| response.encode()).ok_or_else(|| "unreachable".into()) })
@@ -70,7 +70,7 @@ impl Cluster {
 
     /// Lets a broker's image follow the log.
     fn follow(&self, id: i32) {
-        let (log, controller) = (self.log.0.lock().unwrap(), &self.controllers[&id]);
+        let (log, controller) = (self.log.0.lock(), &self.controllers[&id]);
         let from = controller.image_handle().applied();
         let rest = &log[from as usize..];
         assert!(controller.apply_committed(from, rest, log.len() as i64));
@@ -155,7 +155,7 @@ async fn a_new_controller_waits_until_it_has_seen_what_the_old_one_decided() {
 #[tokio::test]
 async fn batches_are_taken_in_order_and_once() {
     let cluster = Cluster::new().await;
-    let (follower, log) = (&cluster.controllers[&2], cluster.log.0.lock().unwrap().clone());
+    let (follower, log) = (&cluster.controllers[&2], cluster.log.0.lock().clone());
     assert!(!follower.apply_committed(2, &log[2..3], 3), "a gap");
     assert!(follower.apply_committed(0, &log[..2], 2));
     assert!(follower.apply_committed(0, &log[..2], 2), "known");
@@ -392,7 +392,7 @@ async fn a_late_commit_counts_for_the_next_decision() {
     let decide = || tokio::time::timeout(Duration::from_secs(30), controller.alter_reassignments(&moved, false));
     assert_eq!(decide().await, Ok(vec![Err(refused.into())]), "who knows what counts");
     let committed = async {
-        let (from, log) = (controller.image_handle().applied(), log.0.0.lock().unwrap().clone());
+        let (from, log) = (controller.image_handle().applied(), log.0.0.lock().clone());
         assert!(controller.apply_committed(from, &log[from as usize..], log.len() as i64));
     };
     let (responses, ()) = tokio::join!(decide(), committed);
@@ -412,11 +412,11 @@ async fn elections_order_the_leader_to_hand_over() {
     let unknown = || Err(ControllerError::NoSuchPartition("No such partition as t-1".into()));
     let unreachable = elect().await;
     assert_eq!(unreachable, [Err(ControllerError::PreferredLeaderNotAvailable), unknown()]);
-    cluster.leaders.0.lock().unwrap().1.insert(2, LeaderResponse::Done);
+    cluster.leaders.0.lock().1.insert(2, LeaderResponse::Done);
     assert_eq!(elect().await, [Ok(()), unknown()]);
     let topic_id = controller.image().topic("t").unwrap().id;
     let order = LeaderRequest::Transfer { topic_id, partition: 0, to: Replica::new(1, 0) };
-    assert_eq!(cluster.leaders.0.lock().unwrap().0, [(2, order.clone()), (2, order)]);
+    assert_eq!(cluster.leaders.0.lock().0, [(2, order.clone()), (2, order)]);
     let elsewhere = cluster.controllers[&2].elect_leaders(ElectionKind::Preferred, &partitions[..1]).await;
     assert_eq!(elsewhere, [Err(ProposeError::NotController { leader: Some(1) }.into())]);
 }
@@ -427,7 +427,7 @@ async fn preferred_leaders_are_restored_periodically() {
     let controller = &cluster.controllers[&1];
     controller.create_topics(&[replicated("t", &[1, 2, 3])], false).await.remove(0).unwrap();
     cluster.report(2, 3, &[1, 2, 3], first_replicas(&[1, 2, 3])).await;
-    let orders = || cluster.leaders.0.lock().unwrap().0.len();
+    let orders = || cluster.leaders.0.lock().0.len();
     controller.tick().await;
     assert_eq!(orders(), 0, "not at once");
     tokio::time::advance(Duration::from_millis(BALANCE_INTERVAL_MS as u64)).await;
@@ -452,7 +452,7 @@ async fn a_broker_stops_once_its_leaderships_are_transferred() {
     );
     let topic_id = controller.image().topic("t").unwrap().id;
     let order = (2, LeaderRequest::Transfer { topic_id, partition: 0, to: Replica::new(3, 0) });
-    assert_eq!(cluster.leaders.0.lock().unwrap().0, [order]);
+    assert_eq!(cluster.leaders.0.lock().0, [order]);
     let placed = controller.create_topics(&[NewTopic { replication_factor: 2, ..new_topic("u") }], false).await;
     assert!(placed[0].is_ok());
     assert!(
@@ -474,7 +474,7 @@ struct LocalPeers(Arc<Mutex<Option<Arc<Controller>>>>);
 
 impl Peers for LocalPeers {
     fn call(&self, _: i32, _: MessageKind, message: Vec<u8>) -> PeerCallFuture {
-        let controller = self.0.lock().unwrap().clone();
+        let controller = self.0.lock().clone();
         Box::pin(async move {
             let from = Request::decode(&message).unwrap().broker_id();
             Ok(controller.ok_or("unreachable")?.serve(from, &message).await)
@@ -494,9 +494,9 @@ async fn producer_id_blocks_do_not_overlap() {
     assert_eq!(observer.allocate_producer_id().await, Err(refused.into()), "no controller yet");
     observer.set_role(Role::Observer { leader: Some(1) });
     let length = cluster.log.end_offset();
-    assert!(observer.apply_committed(0, &cluster.log.0.lock().unwrap().clone(), length));
+    assert!(observer.apply_committed(0, &cluster.log.0.lock().clone(), length));
     assert!(observer.allocate_producer_id().await.is_err(), "the controller is not reached");
-    *way.lock().unwrap() = Some(cluster.controllers[&1].clone());
+    *way.lock() = Some(cluster.controllers[&1].clone());
     let mine = [observer.allocate_producer_id().await, observer.allocate_producer_id().await];
     assert_eq!(mine, [Ok(0), Ok(1)]);
     assert_eq!(cluster.controllers[&1].allocate_producer_id().await, Ok(1000));

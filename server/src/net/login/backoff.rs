@@ -1,12 +1,8 @@
 //! Counts the recent failed logins of each address, so that repeated guesses get slower responses.
 
-use std::{
-    collections::BTreeMap,
-    net::IpAddr,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 /// An address is forgotten after this time without a failure.
@@ -21,7 +17,7 @@ pub(super) struct Backoff(Mutex<BTreeMap<IpAddr, (u32, Instant)>>);
 impl Backoff {
     /// Records a failure and returns how many preceded it, up to 20.
     pub(super) fn record_failure(&self, address: IpAddr) -> u32 {
-        let (mut addresses, now) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        let (mut addresses, now) = (self.0.lock(), Instant::now());
         let earlier = addresses.remove(&address).filter(|(_, last)| now < *last + MEMORY).map_or(0, |(count, _)| count);
         if addresses.len() >= ADDRESSES_MAX {
             addresses.retain(|_, (_, last)| now < *last + MEMORY);

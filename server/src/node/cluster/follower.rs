@@ -1,9 +1,8 @@
 //! Passes each change of the metadata on to the modules of this broker.
 
-use std::{
-    cell::LazyCell,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{cell::LazyCell, sync::Arc};
+
+use tidemark_system::Mutex;
 
 use super::links::Links;
 use crate::{
@@ -44,7 +43,7 @@ impl Follower {
     /// # Errors
     /// The disk failed.
     pub fn start(&self, controller: &Controller) -> Result<(), StorageError> {
-        let mut started = self.started.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut started = self.started.lock();
         let image = controller.image();
         self.adopt_level(&image)?;
         // Most starts do not need the list.
@@ -78,7 +77,7 @@ impl ImageListener for Arc<Follower> {
             let is_news = |broker: &&Broker| old.broker(broker.id).is_none_or(|known| known.raft != broker.raft);
             new.brokers().filter(is_news).for_each(|broker| links.set_peer(broker));
         }
-        let started = self.started.lock().unwrap_or_else(PoisonError::into_inner);
+        let started = self.started.lock();
         if *started {
             self.partitions.apply(old, new);
             self.consumer_groups.follow(old, new);

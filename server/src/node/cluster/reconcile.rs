@@ -3,11 +3,12 @@
 
 use std::{
     collections::{HashMap, HashSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
+use tidemark_system::Mutex;
 use tokio::{sync::watch, time::Instant};
 use uuid::Uuid;
 
@@ -35,13 +36,12 @@ struct FailureTimes(Mutex<HashMap<Key, Instant>>);
 
 impl FailureTimes {
     fn ended(&self, key: &Key) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
+        self.0.lock().remove(key);
     }
 
     /// Records a failure and returns whether it deserves a warning.
     fn is_persistent(&self, key: Key) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(key).or_insert_with(Instant::now).elapsed()
-            > WARN_AFTER
+        self.0.lock().entry(key).or_insert_with(Instant::now).elapsed() > WARN_AFTER
     }
 }
 
@@ -184,7 +184,7 @@ async fn target_changed(image: &ImageHandle, topic_id: Uuid, index: i32, members
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Mutex;
+    use tidemark_system::Mutex;
 
     use futures_util::FutureExt;
 
@@ -205,12 +205,12 @@ mod tests {
         let keys = || (0..10).map(|partition| ((Uuid::nil(), partition), ()));
         let (changed, tried) = (watch::Sender::new(0), Mutex::new(Vec::new()));
         let carry_out = |(_, partition): Key, ()| {
-            tried.lock().unwrap().push(partition);
+            tried.lock().push(partition);
             tokio::time::sleep(Duration::from_secs(30)).map(|()| false)
         };
         let turns = run_changes(|| keys().collect(), carry_out, changed.subscribe());
         assert!(tokio::time::timeout(Duration::from_secs(150), turns).await.is_err(), "it runs for ever");
-        let tried = tried.into_inner().unwrap();
+        let tried = tried.into_inner();
         let in_turn: Vec<i32> = (0..10).cycle().take(tried.len()).collect();
         assert!(tried.len() >= 20 && tried == in_turn, "{tried:?}");
     }

@@ -3,13 +3,14 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_record::{BatchBuilder, batch};
+use tidemark_system::Mutex;
 use uuid::Uuid;
 
 use super::{
@@ -51,7 +52,7 @@ struct Wire(Arc<Mutex<BTreeMap<i32, RaftGroups>>>, i32);
 
 impl RaftTransport for Wire {
     fn call(&self, to: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
-        let Some(groups) = self.0.lock().unwrap().get(&to.broker()).cloned() else {
+        let Some(groups) = self.0.lock().get(&to.broker()).cloned() else {
             return std::future::ready(Err(RaftTransportError::Unreachable("gone".into()))).boxed();
         };
         let serving = groups.serve(NodeId::new(self.1, 0), Bytes::from(body.concat()));
@@ -114,7 +115,7 @@ async fn cluster(of: i32) -> SimDisk {
             list.push(replica);
         }
         storage.sync().unwrap();
-        wire.0.lock().unwrap().insert(broker, groups.clone());
+        wire.0.lock().insert(broker, groups.clone());
         storages.push((storage, groups));
     }
     for (place, (_, groups)) in storages.iter().enumerate() {

@@ -4,8 +4,10 @@ use std::{
     collections::BTreeMap,
     io::{self, IoSlice},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
+    sync::Arc,
 };
+
+use tidemark_system::{Mutex, RwLock};
 
 use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedFile, SharedFileSystem};
 
@@ -21,15 +23,11 @@ impl MemoryDisk {
     pub fn new() -> Self {
         Self::default()
     }
-
-    fn files(&self) -> MutexGuard<'_, BTreeMap<PathBuf, Arc<MemoryFile>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Disk for MemoryDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
-        let mut files = self.files();
+        let mut files = self.0.lock();
         if mode == OpenMode::Create {
             files.insert(path.to_path_buf(), Arc::default());
         }
@@ -41,7 +39,7 @@ impl Disk for MemoryDisk {
     }
 
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
-        let files = self.files();
+        let files = self.0.lock();
         let below = files.iter().filter(|(name, _)| name.parent() == Some(path));
         let entry = |(name, file): (&PathBuf, &Arc<MemoryFile>)| DirEntry {
             name: name.file_name().unwrap_or_default().to_string_lossy().into_owned(),
@@ -52,7 +50,7 @@ impl Disk for MemoryDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let mut files = self.files();
+        let mut files = self.0.lock();
         let moved: Vec<PathBuf> = files.keys().filter(|name| name.starts_with(from)).cloned().collect();
         for name in moved {
             let target = match name.strip_prefix(from) {
@@ -67,11 +65,11 @@ impl Disk for MemoryDisk {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.files().remove(path).map(drop).ok_or_else(|| io::ErrorKind::NotFound.into())
+        self.0.lock().remove(path).map(drop).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.files().retain(|name, _| !name.starts_with(path));
+        self.0.lock().retain(|name, _| !name.starts_with(path));
         Ok(())
     }
 
@@ -84,7 +82,7 @@ impl Disk for MemoryDisk {
     }
 
     fn exists(&self, path: &Path) -> bool {
-        self.files().contains_key(path)
+        self.0.lock().contains_key(path)
     }
 
     fn free_space(&self, _path: &Path) -> io::Result<u64> {
@@ -113,7 +111,7 @@ impl FileSystem for MemoryDisk {
 
 impl File for MemoryFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        let bytes = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let bytes = self.0.read();
         let rest = usize::try_from(offset).ok().and_then(|offset| bytes.get(offset..)).unwrap_or_default();
         let len = rest.len().min(buf.len());
         buf[..len].copy_from_slice(&rest[..len]);
@@ -121,7 +119,7 @@ impl File for MemoryFile {
     }
 
     fn write_all_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
-        let mut bytes = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut bytes = self.0.write();
         let mut at = offset as usize;
         for part in parts {
             let end = at + part.len();
@@ -139,11 +137,11 @@ impl File for MemoryFile {
     }
 
     fn size(&self) -> io::Result<u64> {
-        Ok(self.0.read().unwrap_or_else(PoisonError::into_inner).len() as u64)
+        Ok(self.0.read().len() as u64)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).resize(len as usize, 0);
+        self.0.write().resize(len as usize, 0);
         Ok(())
     }
 }

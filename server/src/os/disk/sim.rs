@@ -14,8 +14,10 @@ use std::{
     io::{self, IoSlice},
     ops::Range,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
+
+use tidemark_system::Mutex;
 
 use self::content::Content;
 use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedFile, SharedFileSystem};
@@ -86,23 +88,19 @@ impl SimDisk {
         Self::default()
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The number of mutating calls so far: creates, writes, syncs, renames and removals.
     pub fn steps(&self) -> u64 {
-        self.state().steps
+        self.0.lock().steps
     }
 
     /// Power fails in the middle of this step (counted from the first); it and all later calls fail.
     pub fn crash_at(&self, step: u64) {
-        self.state().crash_at = Some(step);
+        self.0.lock().crash_at = Some(step);
     }
 
     /// Plans a failure.
     pub fn fail(&self, fault: Fault) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let fault = match fault {
             Fault::Sync(nth) => Fault::Sync(state.syncs + nth),
             Fault::SyncDir(nth) => Fault::SyncDir(state.dir_syncs + nth),
@@ -114,12 +112,12 @@ impl SimDisk {
 
     /// Forgets every planned failure.
     pub fn clear_faults(&self) {
-        self.state().failing.clear();
+        self.0.lock().failing.clear();
     }
 
     /// Bounds the bytes that can still be written; `None` lifts the bound.
     pub fn limit_free_space(&self, bytes: Option<u64>) {
-        self.state().free_bytes = bytes;
+        self.0.lock().free_bytes = bytes;
     }
 
     #[allow(clippy::panic, reason = "a test tool: a missing file is a mistake in the test")]
@@ -128,7 +126,7 @@ impl SimDisk {
     /// # Panics
     /// Panics if the byte does not exist, because the test would then prove nothing.
     pub fn corrupt(&self, path: &Path, offset: usize, mask: u8) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let Some(Node::File(file)) = state.names.get(path).copied() else { panic!("no file {}", path.display()) };
         state.files[file].corrupt(offset, mask);
     }
@@ -137,7 +135,7 @@ impl SimDisk {
     #[must_use]
     pub fn power_cut(&self, seed: u64) -> Self {
         let random = Random::seeded(seed);
-        let state = self.state();
+        let state = self.0.lock();
         let mut names = state.durable_names.clone();
         let dirs: BTreeSet<PathBuf> =
             state.names.keys().filter_map(|path| path.parent().map(Path::to_path_buf)).collect();
@@ -160,7 +158,7 @@ impl SimDisk {
     /// The disk after kill -9 of the process: the page cache lives on.
     #[must_use]
     pub fn process_killed(&self) -> Self {
-        let state = self.state();
+        let state = self.0.lock();
         let (names, durable_names, files) = (state.names.clone(), state.durable_names.clone(), state.files.clone());
         let (power_cuts, failing) = (state.power_cuts, state.lost_blocks());
         Self(Arc::new(Mutex::new(State { names, durable_names, files, power_cuts, failing, ..State::default() })))
@@ -248,7 +246,7 @@ impl State {
 
 impl FileSystem for SimDisk {
     fn sync(&self) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state.rename_step()?;
         state.syncs += 1;
         let fails = state.failing.contains(&Fault::Sync(state.syncs));
@@ -264,7 +262,7 @@ impl FileSystem for SimDisk {
 
 impl Disk for SimDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state.powered()?;
         state.openable(path)?;
         let file = match (state.names.get(path).copied(), mode) {
@@ -287,7 +285,7 @@ impl Disk for SimDisk {
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state.powered()?;
         nameable(path)?;
         for dir in path.ancestors().filter(|dir| dir.parent().is_some()).map(Path::to_path_buf) {
@@ -299,7 +297,7 @@ impl Disk for SimDisk {
     }
 
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
-        let state = self.state();
+        let state = self.0.lock();
         state.powered()?;
         if state.node(path)? != Node::Dir {
             return Err(io::ErrorKind::NotADirectory.into());
@@ -314,7 +312,7 @@ impl Disk for SimDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state.node(from)?;
         nameable(to)?;
         state.rename_step()?;
@@ -334,7 +332,7 @@ impl Disk for SimDisk {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state.node(path)?;
         state.rename_step()?;
         if let Some(Node::File(file)) = state.names.remove(path) {
@@ -345,7 +343,7 @@ impl Disk for SimDisk {
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state.node(path)?;
         state.openable(path)?;
         state.rename_step()?;
@@ -354,7 +352,7 @@ impl Disk for SimDisk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state.openable(path)?;
         state.rename_step()?;
         state.dir_syncs += 1;
@@ -371,11 +369,11 @@ impl Disk for SimDisk {
     }
 
     fn exists(&self, path: &Path) -> bool {
-        self.state().names.contains_key(path)
+        self.0.lock().names.contains_key(path)
     }
 
     fn free_space(&self, _path: &Path) -> io::Result<u64> {
-        Ok(self.state().free_bytes.unwrap_or(1 << 40))
+        Ok(self.0.lock().free_bytes.unwrap_or(1 << 40))
     }
 
     fn total_space(&self, _path: &Path) -> io::Result<u64> {
@@ -383,11 +381,11 @@ impl Disk for SimDisk {
     }
 
     fn boot_id(&self) -> io::Result<String> {
-        Ok(self.state().power_cuts.to_string())
+        Ok(self.0.lock().power_cuts.to_string())
     }
 
     fn lock(&self, path: &Path) -> io::Result<DiskLock> {
-        if !self.state().locks.insert(path.to_path_buf()) {
+        if !self.0.lock().locks.insert(path.to_path_buf()) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
         Ok(Box::new(SimLock { disk: self.clone(), path: path.to_path_buf() }))
@@ -401,7 +399,7 @@ struct SimLock {
 
 impl Drop for SimLock {
     fn drop(&mut self) {
-        self.disk.state().locks.remove(&self.path);
+        self.disk.0.lock().locks.remove(&self.path);
     }
 }
 
@@ -414,7 +412,7 @@ struct SimFile {
 
 impl File for SimFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        let state = self.disk.state();
+        let state = self.disk.0.lock();
         state.powered()?;
         let read = offset..offset + buf.len() as u64;
         let fails = |fault: &Fault| match fault {
@@ -434,7 +432,7 @@ impl File for SimFile {
     }
 
     fn write_all_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
-        let mut state = self.disk.state();
+        let mut state = self.disk.0.lock();
         let crash = state.step()?;
         state.writes += 1;
         let nth = state.writes;
@@ -459,7 +457,7 @@ impl File for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let mut state = self.disk.state();
+        let mut state = self.disk.0.lock();
         state.rename_step()?;
         state.syncs += 1;
         let nth = state.syncs;
@@ -474,13 +472,13 @@ impl File for SimFile {
     }
 
     fn size(&self) -> io::Result<u64> {
-        let state = self.disk.state();
+        let state = self.disk.0.lock();
         state.powered()?;
         Ok(state.files[self.file].len() as u64)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut state = self.disk.state();
+        let mut state = self.disk.0.lock();
         state.rename_step()?;
         state.files[self.file].set_len(len as usize);
         Ok(())

@@ -1,11 +1,9 @@
 //! Tests a new leader that does not know its high watermark yet. The Raft group has two members, and the test can block
 //! the leader's requests.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, OnceLock},
-};
+use std::{collections::HashMap, sync::OnceLock};
 
+use tidemark_system::Mutex;
 use tokio::sync::watch;
 
 use super::{
@@ -40,7 +38,7 @@ impl RaftTransport for Wire {
         let (own, net) = (self.0, self.1.clone());
         async move {
             let gone = || RaftTransportError::Unreachable("gone".to_owned());
-            let member = |id| net.members.lock().unwrap().get(&id).cloned().ok_or_else(gone);
+            let member = |id| net.members.lock().get(&id).cloned().ok_or_else(gone);
             if member(own)?.1.role().leads() {
                 let _ = net.mute.subscribe().wait_for(|mute| !mute).await;
             }
@@ -84,7 +82,7 @@ async fn start(net: &Arc<Net>, id: i32, disk: SimDisk) -> Member {
         config: &config,
     };
     let partition = Arc::new(Partition::new((ID, 0), replica.clone(), Arc::new(settings), shared));
-    net.members.lock().unwrap().insert(id, (groups.clone(), partition.clone()));
+    net.members.lock().insert(id, (groups.clone(), partition.clone()));
     groups.start(&replica).await.unwrap();
     Member { disk, groups, partition }
 }
@@ -122,7 +120,7 @@ async fn the_end_is_not_reported_before_a_new_leader_knows_what_is_committed() {
     let id = at as i32 + 1;
     let old = members.swap_remove(at);
     let before = old.partition.leader_epoch();
-    net.members.lock().unwrap().remove(&id);
+    net.members.lock().remove(&id);
     let disk = old.disk.process_killed();
     old.groups.stop(&old.partition.replica).await.unwrap();
 

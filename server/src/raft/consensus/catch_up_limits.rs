@@ -3,12 +3,9 @@
 //! Without a limit, many Raft groups that catch up at once would saturate the link. Heartbeats and new records would be
 //! delayed, and no copy would finish. `transfer` and `peer` send the data.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use tidemark_system::Mutex;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, sleep_until},
@@ -63,7 +60,7 @@ impl CatchUpLimits {
     pub async fn pace(&self, to: NodeId, bytes: u64) {
         let until = {
             let way = self.way(to);
-            let mut free_at = way.free_at.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut free_at = way.free_at.lock();
             let now = Instant::now();
             let until =
                 free_at.map_or(now, |free_at| free_at.max(now)) + Duration::from_micros(bytes * 1_000_000 / PACE);
@@ -74,7 +71,7 @@ impl CatchUpLimits {
     }
 
     fn way(&self, to: NodeId) -> Link {
-        let mut brokers = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut brokers = self.links.lock();
         let new = || Link {
             copies: Arc::new(Semaphore::new(AT_ONCE)),
             throttled_copies: Arc::new(Semaphore::new(AT_ONCE)),

@@ -25,7 +25,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -33,6 +33,7 @@ use std::{
 
 use futures_util::future::join_all;
 use openraft::ServerState;
+use tidemark_system::{Mutex, MutexGuard};
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
@@ -115,7 +116,7 @@ impl Confirmation {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 /// The result of one round of queries.

@@ -2,7 +2,7 @@
 
 use std::{
     io::{self, IoSlice},
-    sync::{Arc, PoisonError},
+    sync::Arc,
 };
 
 use tokio::sync::oneshot;
@@ -89,7 +89,7 @@ impl Replica {
         }
         let (completion, durable) = sync_callback();
         // A sync that is already running must not count the new frame as synced.
-        let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _syncing = self.syncing.lock();
         let mut held = self.write();
         let joined = self.join_locked(&mut held, node, epoch, completion);
         if let Err(reason) = joined {

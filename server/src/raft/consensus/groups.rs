@@ -2,11 +2,12 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak, atomic::AtomicBool},
+    sync::{Arc, Weak, atomic::AtomicBool},
     time::Duration,
 };
 
 use openraft::Config;
+use tidemark_system::{Mutex, MutexGuard, RwLock};
 
 use super::{
     catch_up_limits::CatchUpLimits,
@@ -165,7 +166,7 @@ impl RaftGroups {
 
     fn run(&self, key: ReplicaKey, group: &Arc<RaftGroup>, replica: &Arc<Replica>) {
         replica.follow_known_leader();
-        self.running().insert(key, (Arc::clone(group), Arc::clone(replica)));
+        self.0.running.write().insert(key, (Arc::clone(group), Arc::clone(replica)));
         self.missed().remove(&key);
         confirm::begin(key, group, replica);
         group.raft.run();
@@ -202,7 +203,7 @@ impl RaftGroups {
         let Some(group) = replica.group.swap(None) else { return Ok(()) };
         let key = replica_key(replica);
         if let Ok(key) = key {
-            self.running().remove(&key);
+            self.0.running.write().remove(&key);
         }
         // The core may have stopped already.
         let _ = group.raft.shutdown().await;
@@ -220,7 +221,7 @@ impl RaftGroups {
 
     /// All running Raft groups.
     pub(super) fn all_running(&self) -> Vec<(ReplicaKey, RunningGroup)> {
-        let running = self.0.running.read().unwrap_or_else(PoisonError::into_inner);
+        let running = self.0.running.read();
         running.iter().map(|(key, running)| (*key, running.clone())).collect()
     }
 
@@ -231,15 +232,11 @@ impl RaftGroups {
     }
 
     pub(super) fn missed(&self) -> MutexGuard<'_, HashMap<ReplicaKey, NodeId>> {
-        self.0.missed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.missed.lock()
     }
 
     pub(super) fn group(&self, key: &ReplicaKey) -> Option<RunningGroup> {
-        self.0.running.read().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
-    }
-
-    fn running(&self) -> std::sync::RwLockWriteGuard<'_, HashMap<ReplicaKey, RunningGroup>> {
-        self.0.running.write().unwrap_or_else(PoisonError::into_inner)
+        self.0.running.read().get(key).cloned()
     }
 }
 

@@ -3,12 +3,10 @@
 //! openraft would reject them, and a retried batch would end up after its producer's later batches. `pending` limits
 //! the size of the queue.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use openraft::{Instant as _, async_runtime::watch::WatchReceiver, raft::ClientWriteResult};
+use tidemark_system::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::{config::RaftTypes, entry::RaftCommand, groups::RaftGroup, proposal::ProposalResponder};
@@ -29,12 +27,6 @@ type QueuedProposal = (RaftCommand, ProposalResponder<ClientWriteResult<RaftType
 #[derive(Default)]
 pub(super) struct LeaseQueue(Mutex<Vec<QueuedProposal>>);
 
-impl LeaseQueue {
-    fn lock(&self) -> MutexGuard<'_, Vec<QueuedProposal>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl RaftGroup {
     /// Passes a command to openraft as soon as this leader may write, preserving the order of the calls.
     pub(super) fn propose(
@@ -43,7 +35,7 @@ impl RaftGroup {
         response: ProposalResponder<ClientWriteResult<RaftTypes>>,
         epoch: i32,
     ) -> Result<(), ReplicaError> {
-        let mut line = self.line.lock();
+        let mut line = self.line.0.lock();
         if line.is_empty() {
             if self.has_lease() {
                 return self.send(order, response, Some(epoch));
@@ -76,7 +68,7 @@ async fn hand_on(group: Arc<RaftGroup>) {
         }
     }
     // New proposals wait for this lock and so stay behind the queued ones.
-    let mut line = group.line.lock();
+    let mut line = group.line.0.lock();
     for (order, response, epoch) in line.drain(..) {
         // A re-elected leader appends the clients' queued batches in its new term.
         let required = order.is_of_its_epoch().then_some(epoch);

@@ -1,7 +1,5 @@
 //! The replication progress of each member in offsets and time, as seen by the leader. `status` reports Raft indexes.
 
-use std::sync::PoisonError;
-
 use super::groups::{RaftGroupError, RaftGroups};
 use crate::raft::{node_id::NodeId, replica::Replica};
 
@@ -28,7 +26,7 @@ impl RaftGroups {
     pub fn member_progress(&self, replica: &Replica, within_ms: u64) -> Result<Vec<MemberProgress>, RaftGroupError> {
         let (status, in_sync) = self.status_and_in_sync(replica, within_ms)?;
         let group = replica.group.load_full().ok_or(RaftGroupError::NotRunning)?;
-        let caught_up = group.caught_up.lock().unwrap_or_else(PoisonError::into_inner);
+        let caught_up = group.caught_up.lock();
         let ends = |matched: Option<u64>| {
             let offset = |log: &crate::log::Log| match matched {
                 Some(index) if index + 1 >= log.next_index() => Some(log.log_end_offset()),

@@ -7,7 +7,7 @@
 use std::{
     io::{self, IoSlice},
     path::{Path, PathBuf},
-    sync::{Arc, PoisonError, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
 };
 
 use tokio::sync::oneshot;
@@ -187,7 +187,7 @@ impl Replica {
             Snapshot::Withheld(_) => return Err(io::Error::other("the snapshot was withheld")),
         };
         // A running sync of the old log must not count as a sync of the new one.
-        let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _syncing = self.syncing.lock();
         let mut held = self.write();
         let (high_watermark, to_delete) = self.put_in_place(&mut held, &last, &meta.last_membership, received)?;
         drop(held);

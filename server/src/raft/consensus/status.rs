@@ -1,10 +1,6 @@
 //! Reports the status of a Raft group, and changes its members or its leader. The controller decides on the changes.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use openraft::{ChangeMembers, EmptyNode, Instant, Precondition, RaftMetrics, ServerState, errors::ClientWriteError};
 
@@ -204,7 +200,7 @@ impl RaftGroups {
         }
         let group = running(replica)?;
         let now_ms = group.now_ms();
-        let mut caught_up = group.caught_up.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut caught_up = group.caught_up.lock();
         caught_up.note((status.role.epoch(), now_ms), status.commit_index, &status.followers);
         let responds = |node: &NodeId| {
             let known = status.followers.iter().find(|follower| follower.node == *node);

@@ -1,12 +1,9 @@
 //! Applies Kafka's replication throttles to the bytes that this broker sends to replicas that are not in sync.
 //! `partition::throttles` derives the rates from the metadata.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, time::Duration};
 
+use tidemark_system::Mutex;
 use tokio::{
     sync::watch,
     time::{Instant, timeout},
@@ -46,7 +43,7 @@ impl Throttle {
     /// Replaces the throttles. Requests that wait follow the new ones at once.
     pub fn set(&self, new: Throttles) {
         if *self.throttles.borrow() != new {
-            self.ahead.lock().unwrap_or_else(PoisonError::into_inner).retain(|kind, _| new.rates.contains_key(kind));
+            self.ahead.lock().retain(|kind, _| new.rates.contains_key(kind));
             self.throttles.send_replace(new);
         }
     }
@@ -73,7 +70,7 @@ impl Throttle {
     fn try_pass(&self, key: ReplicaKey, to: i32, bytes: u64) -> Option<Duration> {
         let (throttles, now) = (self.throttles.borrow(), Instant::now());
         let kinds = throttles.replicas.get(&(key, to))?;
-        let mut ahead = self.ahead.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ahead = self.ahead.lock();
         let mut seconds: f64 = 0.0;
         for (kind, rate) in kinds.iter().filter_map(|kind| Some((*kind, *throttles.rates.get(kind)?))) {
             let (sent, at) = ahead.entry(kind).or_insert((0.0, now));

@@ -9,7 +9,6 @@ use std::{
     future::Future,
     io::{self, IoSlice},
     pin::pin,
-    sync::{MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -257,19 +256,15 @@ impl RaftGroup {
         if let Some(known) = known.filter(|known| *known > begin.vote) {
             return Ok(BeginResponse::HigherVote(known));
         }
-        let mut incoming = self.incoming();
+        let mut incoming = self.incoming.lock();
         // Delete the files of the previous transfer first.
         drop(incoming.take());
         *incoming = Some(IncomingSnapshot::Chunks(Download::begin(replica, from, begin)?));
         Ok(BeginResponse::GoOn)
     }
 
-    fn incoming(&self) -> MutexGuard<'_, Option<IncomingSnapshot>> {
-        self.incoming.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn receive(&self, replica: &Replica, from: NodeId, piece: &Chunk) -> Result<(), ServeError> {
-        let mut incoming = self.incoming();
+        let mut incoming = self.incoming.lock();
         let taken = match incoming.as_mut() {
             Some(IncomingSnapshot::Chunks(receiving)) if receiving.from == from.broker() => {
                 receiving.take(replica, piece)
@@ -294,7 +289,7 @@ impl RaftGroup {
         if last > applied && last.map(|last| last.index) <= applied.map(|applied| applied.index) {
             return Err(MalformedMessage("the snapshot conflicts with committed entries").into());
         }
-        let mut incoming = self.incoming();
+        let mut incoming = self.incoming.lock();
         let from = vote.leader_id.voted_for.broker();
         // A former leader may still be polling while the new one sends.
         let mut done = match incoming.take_if(|known| known.sender_and_end() == (from, last)) {

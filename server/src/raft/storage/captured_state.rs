@@ -1,7 +1,7 @@
 //! The state of one replica as captured for a checkpoint. `checkpoint` schedules checkpoints, and `journal` encodes
 //! them.
 
-use std::sync::MutexGuard;
+use tidemark_system::MutexGuard;
 
 use crate::{
     journal::Lsn,

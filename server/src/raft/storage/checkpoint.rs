@@ -5,12 +5,13 @@
 
 use std::{
     sync::{
-        Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
 
+use tidemark_system::{Condvar, Mutex};
 use tokio::time::Instant;
 
 use super::{
@@ -51,7 +52,7 @@ struct Work {
 impl CheckpointScheduler {
     pub fn new(checkpoint_bytes: u64) -> Self {
         let (written, scrubbed) = (AtomicU64::new(0), AtomicU64::new(0));
-        Self { checkpoint_bytes, written, scrubbed, work: Mutex::default(), wake: Condvar::new() }
+        Self { checkpoint_bytes, written, scrubbed, work: Mutex::default(), wake: Condvar::default() }
     }
 
     /// Counts appended bytes; asks for a checkpoint once there are enough.
@@ -64,7 +65,7 @@ impl CheckpointScheduler {
 
     /// Asks for a checkpoint.
     pub fn request(&self) {
-        self.lock().checkpoint = true;
+        self.work.lock().checkpoint = true;
         self.wake.notify_one();
     }
 
@@ -76,23 +77,19 @@ impl CheckpointScheduler {
     /// Schedules a sync of one replica's log after `after_ms`.
     pub fn flush_later(&self, replica: &Arc<Replica>, after_ms: u64) {
         let due = Instant::now() + Duration::from_millis(after_ms);
-        self.lock().flushes.push((due, Arc::downgrade(replica)));
+        self.work.lock().flushes.push((due, Arc::downgrade(replica)));
         self.wake.notify_one();
     }
 
     /// Ends the thread.
     pub fn close(&self) {
-        self.lock().closing = true;
+        self.work.lock().closing = true;
         self.wake.notify_one();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Work> {
-        self.work.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until work is due, at the latest until `scrub`. Returns `None` once closed.
     fn next(&self, scrub: Instant) -> Option<DueWork> {
-        let mut work = self.lock();
+        let mut work = self.work.lock();
         loop {
             if work.closing {
                 return None;
@@ -108,7 +105,7 @@ impl CheckpointScheduler {
                 return Some(DueWork::Scrub);
             }
             let first = work.flushes.iter().map(|(due, _)| *due).fold(scrub, Instant::min);
-            work = self.wake.wait_timeout(work, first - now).unwrap_or_else(PoisonError::into_inner).0;
+            work = self.wake.wait_timeout(work, first - now);
         }
     }
 }
@@ -149,7 +146,7 @@ impl Storage {
     /// # Errors
     /// An I/O error stops the broker, unless disk space or file descriptors merely ran out.
     pub fn checkpoint(&self) -> Result<(), StorageError> {
-        let _one = self.checkpointing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one = self.checkpointing.lock();
         // After a failed sync the kernel marks the lost pages as clean, so another sync would wrongly succeed.
         self.shared.check()?;
         self.write_checkpoint().inspect_err(|error| {

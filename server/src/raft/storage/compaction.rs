@@ -9,13 +9,14 @@
 
 use std::{
     sync::{
-        Arc, Condvar, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     thread::JoinHandle,
     time::Duration,
 };
 
+use tidemark_system::{Condvar, Mutex};
 use tokio::{sync::oneshot, time::Instant};
 
 use super::directory::Storage;
@@ -76,9 +77,9 @@ pub(in crate::raft) struct CompactionThread {
 impl CompactionThread {
     /// Ends the thread, at its next step.
     pub fn close(&self) {
-        *self.stopped.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *self.stopped.lock() = true;
         self.stop.notify_all();
-        if let Some(thread) = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(thread) = self.thread.lock().take() {
             // After a panic, the dropped sender has already notified the caller.
             let _ = thread.join();
         }
@@ -86,13 +87,13 @@ impl CompactionThread {
 
     /// Sleeps until `due`. Returns false if compaction was stopped.
     fn pause(&self, due: Instant) -> bool {
-        let mut stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stopped = self.stopped.lock();
         loop {
             let now = Instant::now();
             if *stopped || due <= now {
                 return !*stopped;
             }
-            stopped = self.stop.wait_timeout(stopped, due - now).unwrap_or_else(PoisonError::into_inner).0;
+            stopped = self.stop.wait_timeout(stopped, due - now);
         }
     }
 
@@ -154,7 +155,7 @@ impl Replica {
     /// Swaps in a compacted segment. Returns false if the log was replaced or Raft needs the frames again.
     fn take_cleaned(&self, cleaned: CleanedSegment) -> Result<bool, CompactionError> {
         // The lock keeps another log from taking over the directory.
-        let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _syncing = self.syncing.lock();
         let dir = match &self.read().state {
             State::Open(log) if cleaned.is_of(log) => log.dir().to_path_buf(),
             // The output is in the directory of the replaced log.
@@ -231,12 +232,12 @@ impl Storage {
             let _ = sender.send(done);
         };
         // Do not start a compaction after shutdown has begun.
-        let stopped = self.compacting.stopped.lock().unwrap_or_else(PoisonError::into_inner);
+        let stopped = self.compacting.stopped.lock();
         if *stopped {
             return Ok(receiver);
         }
         let spawned = thread::spawn("cleaner", run)?;
-        *self.compacting.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(spawned);
+        *self.compacting.thread.lock() = Some(spawned);
         Ok(receiver)
     }
 

@@ -5,12 +5,13 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicU64},
+    sync::{Arc, atomic::AtomicU64},
     thread::JoinHandle,
     time::Duration,
 };
 
 use arc_swap::ArcSwap;
+use tidemark_system::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -317,7 +318,7 @@ impl Storage {
                 checkpoint::run(&scheduler, interval);
             };
             let handle = StorageError::at(dir, thread::spawn_vital("checkpoint", run))?;
-            *storage.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(handle);
+            *storage.thread.lock() = Some(handle);
         }
         Ok(storage)
     }
@@ -512,7 +513,7 @@ impl Storage {
     pub fn close(&self) -> Result<(), StorageError> {
         self.compacting.close();
         self.shared.scheduler.close();
-        if let Some(handle) = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(handle) = self.thread.lock().take() {
             // A panic on that thread has already ended the process.
             let _ = handle.join();
         }
@@ -528,6 +529,6 @@ impl Storage {
     }
 
     pub(in crate::raft) fn list(&self) -> MutexGuard<'_, Replicas> {
-        self.replicas.lock().unwrap_or_else(PoisonError::into_inner)
+        self.replicas.lock()
     }
 }

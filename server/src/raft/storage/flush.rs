@@ -2,7 +2,7 @@
 
 use std::{
     io,
-    sync::{Arc, PoisonError, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
 };
 
 use tokio::sync::oneshot;
@@ -78,7 +78,7 @@ impl Replica {
     /// Captures the log's unsynced files and the state to checkpoint once they are synced. Returns `None` if there is
     /// no log.
     pub(in crate::raft) fn capture(&self) -> Result<Option<CaptureGuard<'_>>, LogError> {
-        let syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let syncing = self.syncing.lock();
         let mut held = self.write();
         let LockedState { state, member } = &mut *held;
         let State::Open(log) = state else { return Ok(None) };
@@ -133,7 +133,7 @@ impl Replica {
     /// Routes entries through the journal again. It first syncs the log while appends are blocked, so that replay finds
     /// no gap.
     pub(in crate::raft) fn enter_journal(&self) -> Result<(), ReplicaError> {
-        let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _syncing = self.syncing.lock();
         let mut held = self.write();
         let synced = match &mut held.state {
             State::Open(log) => log.capture().and_then(|capture| {

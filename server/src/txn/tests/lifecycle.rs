@@ -15,7 +15,7 @@ async fn a_transaction_ends_in_every_partition_and_its_producer_continues() {
     let next = fixture.end("a", producer, true).await.unwrap();
     assert_eq!(next, ProducerIdentity { epoch: 1, ..producer });
     fixture.until(|| fixture.state("a") == Some(TransactionState::CompleteCommit)).await;
-    let markers = std::mem::take(&mut *fixture.world.markers.lock().unwrap());
+    let markers = std::mem::take(&mut *fixture.world.markers.lock());
     let (marker, partitions) = &markers[0];
     assert!(marker.commit && marker.producer == next && marker.version == TransactionVersion::EPOCH_BUMP);
     assert_eq!((markers.len(), partitions.len(), partitions["t"].len()), (1, 2, 2));
@@ -39,7 +39,7 @@ async fn a_decided_transaction_completes_after_a_power_cut() {
     assert_eq!(again.state("a"), Some(TransactionState::PrepareCommit));
     again.world.is_unresponsive.store(false, Ordering::Relaxed);
     again.until(|| again.state("a") == Some(TransactionState::CompleteCommit)).await;
-    let marker = again.world.markers.lock().unwrap()[0].0;
+    let marker = again.world.markers.lock()[0].0;
     assert!(marker.commit && marker.producer == next);
     again.add("b", open, "u").await.unwrap();
     assert_eq!(again.coordinator.describe("b").unwrap().partitions.len(), 2);
@@ -53,7 +53,7 @@ async fn a_new_producer_aborts_the_open_transaction_and_fences_the_old_one() {
     assert_eq!(fixture.init("a", None).await, Err(TxnError::ConcurrentTransactions));
     let second = fixture.take("a").await;
     assert_eq!(second, ProducerIdentity { id: first.id, epoch: 2 });
-    assert!(!fixture.world.markers.lock().unwrap()[0].0.commit);
+    assert!(!fixture.world.markers.lock()[0].0.commit);
     assert_eq!(fixture.end("a", first, true).await, Err(TxnError::ProducerFenced));
     assert_eq!(fixture.init("a", Some(first)).await, Err(TxnError::ProducerFenced));
     let after_error = fixture.init("a", Some(second)).await.unwrap();

@@ -3,8 +3,10 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
+
+use tidemark_system::Mutex;
 
 use super::{
     file::CutFile,
@@ -36,15 +38,11 @@ impl CutDisk {
         let names = Arc::new(Mutex::new(Names::load(root, lies.clone())?));
         Ok(Self { names, root: root.to_path_buf(), boot_id: Random::os().uuid().to_string(), lies })
     }
-
-    fn names(&self) -> MutexGuard<'_, Names> {
-        self.names.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Disk for CutDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
-        let mut names = self.names();
+        let mut names = self.names.lock();
         match names.find(path) {
             Ok(Node::Dir(_)) => Err(io::ErrorKind::IsADirectory.into()),
             Ok(Node::File(file)) => {
@@ -59,11 +57,11 @@ impl Disk for CutDisk {
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.names().create_dir_all(path)
+        self.names.lock().create_dir_all(path)
     }
 
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
-        let names = self.names();
+        let names = self.names.lock();
         let entry = |(name, node): (&String, &Node)| {
             let (is_dir, len) = match node {
                 Node::Dir(_) => (true, 0),
@@ -75,15 +73,15 @@ impl Disk for CutDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.names().rename(from, to)
+        self.names.lock().rename(from, to)
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.names().remove(path)
+        self.names.lock().remove(path)
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.names().remove(path)
+        self.names.lock().remove(path)
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
@@ -91,7 +89,7 @@ impl Disk for CutDisk {
         if self.root.starts_with(path) && self.root != path {
             return RealDisk.sync_dir(path);
         }
-        let mut names = self.names();
+        let mut names = self.names.lock();
         let synced = names.dir(path)?;
         if self.lies.skips(SkippedSync::Names) {
             return Ok(());
@@ -104,7 +102,7 @@ impl Disk for CutDisk {
     }
 
     fn exists(&self, path: &Path) -> bool {
-        self.names().find(path).is_ok()
+        self.names.lock().find(path).is_ok()
     }
 
     fn free_space(&self, _path: &Path) -> io::Result<u64> {
@@ -134,7 +132,7 @@ struct CutFileSystem {
 
 impl FileSystem for CutFileSystem {
     fn sync(&self) -> io::Result<()> {
-        let mut names = self.disk.names();
+        let mut names = self.disk.names.lock();
         let mut files = names.files();
         if !self.disk.lies.skips(SkippedSync::Names) {
             names.settle(|_| true)?;

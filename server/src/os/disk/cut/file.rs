@@ -5,10 +5,10 @@ use std::{
     fs,
     io::{self, IoSlice},
     os::unix::fs::FileExt,
-    sync::{Mutex, PoisonError, RwLock},
 };
 
 use rustix::fs::{FallocateFlags, fallocate};
+use tidemark_system::{Mutex, RwLock};
 
 use super::lies::{SkippedSync, SkippedSyncs};
 use crate::os::{disk::File, random::Random};
@@ -53,7 +53,7 @@ impl CutFile {
 
     /// Writes all pages to the real file without syncing it.
     pub(super) fn settle(&self) -> io::Result<()> {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         let State { pages, len, shown, real_len, reserved } = &mut *state;
         if *real_len > *shown {
             self.real.set_len(*shown)?;
@@ -135,12 +135,12 @@ impl CutFile {
 
 impl File for CutFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.read();
         self.read(&state, buf, offset)
     }
 
     fn write_all_at(&self, parts: &[IoSlice<'_>], mut offset: u64) -> io::Result<()> {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         let bytes: u64 = parts.iter().map(|part| part.len() as u64).sum();
         self.reserve(&mut state, offset + bytes)?;
         for part in parts {
@@ -154,17 +154,17 @@ impl File for CutFile {
         if self.lies.skips(SkippedSync::Bytes) {
             return Ok(());
         }
-        let _alone = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = self.syncing.lock();
         self.settle()?;
         self.real.sync_data()
     }
 
     fn size(&self) -> io::Result<u64> {
-        Ok(self.state.read().unwrap_or_else(PoisonError::into_inner).len)
+        Ok(self.state.read().len)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         state.pages.split_off(&len.div_ceil(PAGE));
         if let Some(page) = state.pages.get_mut(&(len / PAGE)) {
             page[(len % PAGE) as usize..].fill(0);

@@ -1,13 +1,10 @@
 //! The certificates of one port, which can be replaced while it serves, and the handshakes that use them.
 
-use std::{
-    io,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use rustls::pki_types::UnixTime;
+use tidemark_system::Mutex;
 use tidemark_tls::{Role, Snapshot, StoreError, validity_problem};
 use tokio::net::TcpStream;
 
@@ -57,7 +54,7 @@ impl TlsContext {
     /// # Errors
     /// The new content is unusable. The previous configuration stays in use.
     pub fn reload(&self, now_ms: i64, check: impl FnOnce(&[u8]) -> Result<(), String>) -> Result<bool, StoreError> {
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = self.latest.lock();
         let stores = latest.0.read_again();
         if stores != latest.0 {
             latest.1 = Configuration::new(&self.settings, &stores).map(Arc::new);

@@ -3,9 +3,11 @@
 use std::{
     io::{self, IoSlice},
     path::Path,
-    sync::{Arc, Condvar, Mutex},
+    sync::Arc,
     time::Duration,
 };
+
+use tidemark_system::{Condvar, Mutex};
 
 use super::cluster::SOON;
 use crate::os::disk::{DirEntry, Disk, DiskLock, File, OpenMode, SharedFile, SharedFileSystem, sim::SimDisk};
@@ -24,11 +26,11 @@ impl Gate {
     }
 
     pub fn close(&self) {
-        *self.closed.lock().unwrap() = true;
+        *self.closed.lock() = true;
     }
 
     pub fn open(&self) {
-        *self.closed.lock().unwrap() = false;
+        *self.closed.lock() = false;
         self.opened.notify_all();
     }
 
@@ -36,7 +38,10 @@ impl Gate {
     fn pass(&self) {
         std::thread::sleep(self.delay);
         // The timeout turns a hang into a test failure.
-        drop(self.opened.wait_timeout_while(self.closed.lock().unwrap(), SOON, |closed| *closed).unwrap());
+        let (mut closed, began) = (self.closed.lock(), tokio::time::Instant::now());
+        while *closed && began.elapsed() < SOON {
+            closed = self.opened.wait_timeout(closed, SOON);
+        }
     }
 }
 

@@ -51,7 +51,7 @@ async fn three_members_elect_a_leader_and_commit_what_it_is_given() {
     cluster.start(follower).await;
     let knows = |role| matches!(role, Role::Follower { leader: Some(known), .. } if known == node(leader));
     assert!(knows(cluster.replica(follower).role()));
-    let roles = cluster.running[&leader].heard.roles.lock().unwrap().clone();
+    let roles = cluster.running[&leader].heard.roles.lock().clone();
     assert!(matches!(roles.last(), Some(Role::Leader { .. })), "{roles:?}");
 }
 

@@ -2,10 +2,7 @@
 
 use std::{
     future::pending,
-    sync::{
-        Mutex,
-        atomic::{AtomicU32, Ordering},
-    },
+    sync::atomic::{AtomicU32, Ordering},
     time::Duration,
 };
 
@@ -14,6 +11,7 @@ use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
 use openraft::{
     EmptyNode, RaftNetworkFactory, RaftNetworkV2, entry::RaftEntry, network::RPCOption, raft::AppendEntriesRequest,
 };
+use tidemark_system::Mutex;
 
 use super::{cluster::*, crash::source, gated_disk::Gate, *};
 use crate::raft::{
@@ -99,7 +97,7 @@ struct SilentTransport(Mutex<Vec<i32>>);
 
 impl RaftTransport for SilentTransport {
     fn call(&self, to: NodeId, _: Lane, _: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
-        self.0.lock().unwrap().push(to.broker());
+        self.0.lock().push(to.broker());
         pending().boxed()
     }
 }
@@ -117,7 +115,7 @@ fn copying(peer: &Peer) -> BoxFuture<'_, ()> {
 async fn concurrent_catch_ups_per_broker_are_limited() {
     let (silent, copies) = (Arc::new(SilentTransport::default()), Arc::default());
     let (one, other) = (peer(silent.clone(), &copies, 1).await, peer(silent.clone(), &copies, 2).await);
-    let begun = || silent.0.lock().unwrap().len();
+    let begun = || silent.0.lock().len();
     let mut all: Vec<_> = (0..AT_ONCE + 2).map(|_| copying(&one)).collect();
     assert!(all.iter_mut().all(|copy| copy.now_or_never().is_none()));
     assert_eq!(begun(), AT_ONCE);
@@ -143,7 +141,7 @@ fn append(index: u64, committed: u64) -> AppendEntriesRequest<super::super::conf
 #[tokio::test]
 async fn old_entries_take_turns_and_new_ones_do_not_wait_for_them() {
     let (silent, copies) = (Arc::new(SilentTransport::default()), Arc::default());
-    let sent = || silent.0.lock().unwrap().len();
+    let sent = || silent.0.lock().len();
     let (mut behind, mut caught_up) = (peer(silent.clone(), &copies, 1).await, peer(silent.clone(), &copies, 1).await);
     let option = || RPCOption::new(Duration::from_secs(1));
     let old = stream::iter((1..).map(|index| append(index, 1000)));

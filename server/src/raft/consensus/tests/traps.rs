@@ -1,12 +1,13 @@
 //! Five pitfalls of running openraft on this store, and the ordering guarantees that the store must provide. Run these
 //! tests after every openraft upgrade.
 
-use std::{sync::Mutex, time::Duration};
+use std::time::Duration;
 
 use openraft::{
     entry::{RaftEntry, RaftPayload},
     storage::RaftLogStorage,
 };
+use tidemark_system::Mutex;
 
 use super::{
     cluster::*,
@@ -63,7 +64,7 @@ async fn a_vote_does_not_overtake_an_entry() {
             let order = order.clone();
             let on_synced = Box::new(move |result: std::io::Result<()>| {
                 result.unwrap();
-                order.lock().unwrap().push(index);
+                order.lock().push(index);
             });
             replica.append_entries([blank(1, index)], on_synced).unwrap();
         }
@@ -72,7 +73,7 @@ async fn a_vote_does_not_overtake_an_entry() {
         let mut saving = Box::pin(async move { store.save_vote(&vote).await });
         let early = tokio::time::timeout(Duration::from_millis(20), &mut saving).await;
         assert!(early.is_err(), "the vote is durable before the entries are");
-        assert!(order.lock().unwrap().is_empty());
+        assert!(order.lock().is_empty());
         // A power cut never leaves the vote without the earlier entries.
         let left = open_storage(Arc::new(disk.power_cut(seed)), 1);
         if let Some((_, replica)) = left.replicas().pop() {
@@ -83,7 +84,7 @@ async fn a_vote_does_not_overtake_an_entry() {
         gate.open();
         saving.await.unwrap();
         // The callbacks ran in order, and all before that of the vote.
-        assert_eq!(*order.lock().unwrap(), (0..20).collect::<Vec<_>>());
+        assert_eq!(*order.lock(), (0..20).collect::<Vec<_>>());
         storage.close().unwrap();
     }
 }

@@ -1,0 +1,7 @@
+//! What all of Tidemark's crates take from the operating system: the wall clock, random numbers and locks.
+//!
+//! Tests and simulations replace the first two. Durations and timeouts come from tokio's clock.
+
+mod lock;
+
+pub use lock::{Condvar, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
