@@ -8,6 +8,7 @@
 use bytes::Bytes;
 
 use crate::{
+    FieldReader,
     batch::{Attributes, BatchHeader, HEADER_LEN},
     builder::{CONTROL, TRANSACTIONAL, sealed},
     compression::Compression,
@@ -72,11 +73,9 @@ impl EndTransactionMarker {
 
     /// Decodes a control record as a marker.
     pub fn of_record(record: &Record<'_>) -> Option<Self> {
-        let mut key = record.key?;
-        let (version, kind) = (i16::from_be_bytes(take(&mut key)?), i16::from_be_bytes(take(&mut key)?));
-        let mut value = record.value?;
-        let value_version = i16::from_be_bytes(take(&mut value)?);
-        let coordinator_epoch = i32::from_be_bytes(take(&mut value)?);
+        let (mut key, mut value) = (FieldReader::new(record.key?), FieldReader::new(record.value?));
+        let (version, kind) = (key.be::<i16>()?, key.be::<i16>()?);
+        let (value_version, coordinator_epoch) = (value.be::<i16>()?, value.be()?);
         let result = match kind {
             0 => TransactionResult::Abort,
             1 => TransactionResult::Commit,
@@ -85,12 +84,6 @@ impl EndTransactionMarker {
         // Later versions may only append fields.
         (version >= 0 && value_version >= 0).then_some(Self { result, coordinator_epoch })
     }
-}
-
-fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
-    let (head, after) = rest.split_first_chunk::<N>()?;
-    *rest = after;
-    Some(*head)
 }
 
 #[cfg(test)]

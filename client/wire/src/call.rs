@@ -26,6 +26,7 @@ use super::{
     response::{cluster, fetch, groups, offsets, produce, quorum, security, topics, transactions},
     shape::{self, Shape, ShapeError},
 };
+use crate::fields::Reader;
 
 /// A request whose response has a known shape.
 pub trait Call: Request {
@@ -175,19 +176,10 @@ pub fn decode_answer<C: Call>(version: i16, mut body: Bytes) -> Result<C::Respon
 
 /// Skips the tagged fields of the header, for which Kafka defines no tags.
 fn skip_header_tags(body: &mut Bytes) -> Result<(), AnswerError> {
-    let mut rest: &[u8] = body;
-    for _ in 0..varint(&mut rest)? {
-        let _tag = varint(&mut rest)?;
-        let size = varint(&mut rest)?;
-        rest = rest.get(size as usize..).ok_or(AnswerError::Header)?;
-    }
-    let header_len = body.len() - rest.len();
-    body.advance(header_len);
+    let mut fields = Reader::inside(body, "the header");
+    fields.tagged(|_, _| {}).map_err(|_| AnswerError::Header)?;
+    body.advance(body.len() - fields.rest().len());
     Ok(())
-}
-
-fn varint(rest: &mut &[u8]) -> Result<u32, AnswerError> {
-    tidemark_record::varint::read_u32(rest).ok_or(AnswerError::Header)
 }
 
 #[cfg(test)]

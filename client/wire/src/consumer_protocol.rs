@@ -1,118 +1,151 @@
 //! The subscriptions and assignments that the members of a consumer group exchange through the coordinator.
 //!
-//! Version 0 is written, because every client reads it. Of later versions, only the fields of version 0 are read. The
-//! bytes come from other clients, so no memory is allocated for counts that exceed the input.
+//! The client library writes version 0, because every client reads it, and reads only the fields of that version. The
+//! coordinator reads and writes all versions for the classic members of a group with the consumer protocol. The bytes
+//! come from other clients, so no memory is allocated for counts that exceed the input.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
+
+use crate::fields::{Reader, RecordError, Writer};
 
 /// The protocol type of consumers; Kafka Connect has another.
 pub const PROTOCOL_TYPE: &str = "consumer";
 /// The version that is written. Later ones append the owned partitions and the rack.
 const VERSION: i16 = 0;
-/// The length of null user data.
-const NULL: i32 = -1;
+/// The newest version whose assignments are written.
+const NEWEST: i16 = 3;
 /// The longest topic name. The name is copied for each partition, so this limit bounds the memory.
 const TOPIC_LEN_MAX: usize = 249;
 
 /// Partitions by topic, in order.
 pub type Partitions = BTreeMap<String, Vec<i32>>;
 
+/// A member's subscription with the fields of all versions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Subscription {
+    /// The version in which the member expects its assignment.
+    pub version: i16,
+    /// The subscribed topics.
+    pub topics: Vec<String>,
+    /// The partitions that the member has, by topic.
+    pub owned: Vec<(String, Vec<i32>)>,
+    /// The member's rack.
+    pub rack_id: Option<String>,
+}
+
+impl Subscription {
+    /// Decodes a subscription, or returns `None` if it is invalid.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut topics = Vec::new();
+        let (mut reader, version) = open_subscription(bytes, &mut topics).ok().filter(|(_, version)| *version >= 0)?;
+        let owned = if version >= 1 { partitions(&mut reader).ok()? } else { Vec::new() };
+        let _generation = if version >= 2 { reader.i32().ok()? } else { -1 };
+        let rack_id = if version >= 3 { reader.nullable_string().ok()? } else { None };
+        Some(Self { version, topics, owned, rack_id })
+    }
+}
+
+/// The assignment of one member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Assignment {
+    /// The assigned partitions, by topic.
+    pub partitions: Vec<(String, Vec<i32>)>,
+    /// Whether the assignor has added data of its own.
+    pub has_user_data: bool,
+}
+
+impl Assignment {
+    /// Decodes an assignment, or returns `None` if it is invalid.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut reader = Reader::new(bytes, "an assignment");
+        reader.i16().ok().filter(|version| *version >= 0)?;
+        let partitions = partitions(&mut reader).ok()?;
+        Some(Self { partitions, has_user_data: !user_data(&mut reader).ok()?.is_empty() })
+    }
+
+    /// Encodes an assignment for a member whose subscription has this version.
+    pub fn encode(version: i16, partitions: &[(&str, Vec<i32>)]) -> Bytes {
+        encode(version.min(NEWEST), partitions, |writer, (topic, partitions)| {
+            writer.string(Some(topic), "a topic")?;
+            writer.i32s(partitions.iter().copied())
+        })
+    }
+}
+
 /// Encodes the subscription with which a member joins.
 pub fn subscription(topics: &[String]) -> Bytes {
-    let mut bytes = BytesMut::new();
-    bytes.put_i16(VERSION);
-    put_count(&mut bytes, topics.len());
-    topics.iter().for_each(|topic| put_text(&mut bytes, topic));
-    bytes.put_i32(NULL);
-    bytes.freeze()
+    encode(VERSION, topics, |writer, topic| writer.string(Some(topic), "a topic"))
 }
 
 /// Decodes the topics of a subscription, or returns `None` if it is invalid.
 pub fn subscribed(bytes: &[u8]) -> Option<Vec<String>> {
-    let mut reader = Reader::open(bytes)?;
-    let mut topics = Vec::new();
-    for _ in 0..reader.int()? {
-        topics.push(reader.topic()?);
-    }
-    reader.user_data()?;
-    Some(topics)
+    let mut topics: Vec<String> = Vec::new();
+    let (_, version) = open_subscription(bytes, &mut topics).ok()?;
+    (version >= 0 && topics.iter().all(|topic| topic.len() <= TOPIC_LEN_MAX)).then_some(topics)
+}
+
+/// Adds the topics of a subscription to a set. Like Kafka's coordinator, it checks neither the version nor the names.
+pub fn add_subscribed(bytes: &[u8], topics: &mut HashSet<String>) -> Option<()> {
+    open_subscription(bytes, topics).ok().map(drop)
 }
 
 /// Encodes the assignment of one member.
 pub fn assignment(partitions: &Partitions) -> Bytes {
-    let mut bytes = BytesMut::new();
-    bytes.put_i16(VERSION);
-    put_count(&mut bytes, partitions.len());
-    for (topic, partitions) in partitions {
-        put_text(&mut bytes, topic);
-        put_count(&mut bytes, partitions.len());
-        partitions.iter().for_each(|partition| bytes.put_i32(*partition));
-    }
-    bytes.put_i32(NULL);
-    bytes.freeze()
+    let named: Vec<_> = partitions.iter().map(|(topic, partitions)| (topic.as_str(), partitions.clone())).collect();
+    Assignment::encode(VERSION, &named)
 }
 
-/// Decodes an assignment into sorted partitions, or returns `None` if it is invalid. Empty input is an empty
-/// assignment.
+/// Decodes an assignment into sorted partitions, or returns `None` if it is invalid.
 pub fn assigned(bytes: &[u8]) -> Option<Vec<(String, i32)>> {
-    let mut reader = Reader::open(bytes)?;
-    let mut partitions = Vec::new();
-    for _ in 0..reader.int()? {
-        let topic = reader.topic()?;
-        for _ in 0..reader.int()? {
-            partitions.push((topic.clone(), reader.int()?));
+    let mut all = Vec::new();
+    for (topic, partitions) in Assignment::decode(bytes)?.partitions {
+        if topic.len() > TOPIC_LEN_MAX {
+            return None;
         }
+        all.extend(partitions.into_iter().map(|partition| (topic.clone(), partition)));
     }
-    reader.user_data()?;
-    partitions.sort_unstable();
-    partitions.dedup();
-    Some(partitions)
+    all.sort_unstable();
+    all.dedup();
+    Some(all)
 }
 
-fn put_count(bytes: &mut BytesMut, count: usize) {
-    bytes.put_i32(i32::try_from(count).unwrap_or(i32::MAX));
+/// Writes a version, a list, and null user data. A name that is too long for the format gives an empty message.
+fn encode<T>(version: i16, list: &[T], write: impl Fn(&mut Writer, &T) -> Result<(), RecordError>) -> Bytes {
+    let mut writer = Writer::new(version, false);
+    let written =
+        writer.count(list.len(), "the topics").and_then(|()| list.iter().try_for_each(|one| write(&mut writer, one)));
+    writer.null_count();
+    written.map(|()| writer.out.into()).unwrap_or_default()
 }
 
-/// The length of a topic name always fits into 16 bits.
-fn put_text(bytes: &mut BytesMut, text: &str) {
-    bytes.put_i16(i16::try_from(text.len()).unwrap_or(i16::MAX));
-    bytes.put_slice(text.as_bytes());
+/// Reads the fields that every version has, and returns a reader of the rest with the version.
+fn open_subscription<'a>(bytes: &'a [u8], topics: &mut impl Extend<String>) -> Result<(Reader<'a>, i16), RecordError> {
+    let mut reader = Reader::new(bytes, "a subscription");
+    let version = reader.i16()?;
+    for _ in 0..reader.count()? {
+        topics.extend([reader.string()?]);
+    }
+    user_data(&mut reader)?;
+    Ok((reader, version))
 }
 
-struct Reader<'a>(&'a [u8]);
+fn partitions(reader: &mut Reader<'_>) -> Result<Vec<(String, Vec<i32>)>, RecordError> {
+    (0..reader.count()?).map(|_| Ok((reader.string()?, reader.i32s()?))).collect()
+}
 
-impl<'a> Reader<'a> {
-    /// Starts reading after the version.
-    fn open(bytes: &'a [u8]) -> Option<Self> {
-        let (version, rest) = bytes.split_first_chunk()?;
-        (i16::from_be_bytes(*version) >= 0).then_some(Self(rest))
-    }
-
-    fn int(&mut self) -> Option<i32> {
-        let (int, rest) = self.0.split_first_chunk()?;
-        self.0 = rest;
-        Some(i32::from_be_bytes(*int))
-    }
-
-    fn topic(&mut self) -> Option<String> {
-        let (len, rest) = self.0.split_first_chunk()?;
-        let len = usize::try_from(i16::from_be_bytes(*len)).ok().filter(|len| *len <= TOPIC_LEN_MAX)?;
-        let (text, rest) = rest.split_at_checked(len)?;
-        self.0 = rest;
-        String::from_utf8(text.to_vec()).ok()
-    }
-
-    fn user_data(&mut self) -> Option<()> {
-        let len = usize::try_from(self.int()?.max(0)).ok()?;
-        self.0 = self.0.get(len..)?;
-        Some(())
-    }
+/// Every negative length means null.
+fn user_data<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], RecordError> {
+    let len = reader.i32()?.max(0);
+    reader.read(|fields| fields.bytes(len as usize))
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::BytesMut;
     use kafka_protocol::{
         messages::{
             ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicName,

@@ -4,6 +4,8 @@
 //! of each follower: broker i32, records i64, milliseconds i64              big endian; -1: not known
 //! ```
 
+use tidemark_record::FieldReader;
+
 /// The tag in a partition of a DescribeLogDirs response. It is far above the tags that Kafka assigns.
 pub const TAG: i32 = 10_001;
 const ENTRY_LEN: usize = 20;
@@ -32,11 +34,10 @@ pub fn encode(lags: &[FollowerLag]) -> Vec<u8> {
 
 /// Decodes the field and ignores an incomplete last entry.
 pub fn decode(bytes: &[u8]) -> Vec<FollowerLag> {
-    let number = |bytes: &[u8]| bytes.first_chunk().map(|bytes| i64::from_be_bytes(*bytes)).filter(|known| *known >= 0);
-    let one = |entry: &[u8]| {
-        let (broker, rest) = entry.split_first_chunk::<4>()?;
-        let (records, caught_up_ms) = (number(rest), number(rest.get(8..)?));
-        Some(FollowerLag { broker: i32::from_be_bytes(*broker), records, caught_up_ms })
+    let known = |number: i64| (number >= 0).then_some(number);
+    let one = |entry| {
+        let mut entry = FieldReader::new(entry);
+        Some(FollowerLag { broker: entry.int()?, records: known(entry.long()?), caught_up_ms: known(entry.long()?) })
     };
     bytes.chunks_exact(ENTRY_LEN).filter_map(one).collect()
 }

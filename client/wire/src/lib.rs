@@ -1,9 +1,9 @@
 //! Kafka's wire format: frames, headers, and the validation of a message's shape before it is decoded.
 //!
 //! `frame` reads and writes length-prefixed frames. `call` lists the requests, `response` has the shapes of their
-//! responses, and `shape` validates bytes against a shape. `consumer_protocol` encodes subscriptions and assignments.
-//! `follower_lag` and `mirror` are Tidemark's extensions, and `own_message` declares such messages. The crate opens no
-//! sockets.
+//! responses, and `shape` validates bytes against a shape. `fields` reads and writes what kafka-protocol does not,
+//! such as the subscriptions and assignments of `consumer_protocol`. `follower_lag` and `mirror` are Tidemark's
+//! extensions, and `own_message` declares such messages. The crate opens no sockets.
 
 pub mod append;
 pub mod batch_digest;
@@ -11,6 +11,7 @@ pub mod broker;
 mod call;
 pub mod consumer_protocol;
 pub mod copy_history;
+pub mod fields;
 pub mod follower_lag;
 pub mod frame;
 pub mod mirror;

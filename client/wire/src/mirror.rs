@@ -15,6 +15,7 @@
 
 use bytes::Bytes;
 use kafka_protocol::protocol::Request;
+use tidemark_record::FieldReader;
 use uuid::Uuid;
 
 use super::own_message::{exchanges, fields};
@@ -212,10 +213,8 @@ pub const PROGRESS_NOTICES_SINCE: i16 = 1;
 
 /// Returns whether the sender of a request expects progress notices. `start` begins with the API key.
 pub fn expects_progress_notices(start: &[u8]) -> bool {
-    start.first_chunk().is_some_and(|&[key_high, key_low, high, low]| {
-        i16::from_be_bytes([key_high, key_low]) == MirrorAppendRequest::KEY
-            && i16::from_be_bytes([high, low]) >= PROGRESS_NOTICES_SINCE
-    })
+    let mut fields = FieldReader::new(start);
+    fields.be() == Some(MirrorAppendRequest::KEY) && fields.be() >= Some(PROGRESS_NOTICES_SINCE)
 }
 
 /// A mirror process claims the topic, which is created if it does not exist.
@@ -254,7 +253,6 @@ pub const VERSIONS: [(i16, i16, i16); 5] = [
     (DigestBatchesRequest::KEY, 0, 0),
     (ReportMirroredRequest::KEY, 0, 0),
 ];
-const ENTRY_LEN: usize = 6;
 
 /// Encodes the tag of a response: the key and the first and last version of each request, two bytes each.
 pub fn encode(versions: &[(i16, i16, i16)]) -> Vec<u8> {
@@ -263,9 +261,8 @@ pub fn encode(versions: &[(i16, i16, i16)]) -> Vec<u8> {
 
 /// Decodes the tag and ignores an incomplete last entry.
 pub fn decode(bytes: &[u8]) -> Vec<(i16, i16, i16)> {
-    let number = |entry: &[u8], at: usize| entry.get(at..at + 2).map(|two| i16::from_be_bytes([two[0], two[1]]));
-    let one = |entry: &[u8]| Some((number(entry, 0)?, number(entry, 2)?, number(entry, 4)?));
-    bytes.chunks_exact(ENTRY_LEN).filter_map(one).collect()
+    let mut fields = FieldReader::new(bytes);
+    std::iter::from_fn(|| Some((fields.be()?, fields.be()?, fields.be()?))).collect()
 }
 
 #[cfg(test)]
@@ -278,7 +275,7 @@ mod tests {
         let bytes = encode(&VERSIONS);
         assert_eq!(decode(&bytes), VERSIONS);
         for len in 0..bytes.len() {
-            assert_eq!(decode(&bytes[..len]), VERSIONS[..len / ENTRY_LEN]);
+            assert_eq!(decode(&bytes[..len]), VERSIONS[..len / 6]);
         }
     }
 

@@ -6,8 +6,9 @@
 //! checkpoint    key: group, copy, partition         value: version 0, upstream offset, downstream offset, metadata
 //! ```
 
-use bytes::{Buf, BufMut};
+use bytes::BufMut;
 use tidemark_client::{ProducerRecord, Record};
+use tidemark_record::FieldReader;
 
 use crate::relay::state::PartitionKey;
 
@@ -53,8 +54,9 @@ impl OffsetSync {
     }
 
     pub fn decode(record: &Record) -> Option<Self> {
-        let (mut key, mut value) = (record.key.as_deref()?, record.value.as_deref()?);
-        let (topic, partition) = (get_string(&mut key)?, key.try_get_i32().ok()?);
+        let (mut key, mut value) =
+            (FieldReader::new(record.key.as_deref()?), FieldReader::new(record.value.as_deref()?));
+        let (topic, partition) = (key.text()?, key.int()?);
         Some(Self { topic, partition, upstream: get_offset(&mut value)?, downstream: get_offset(&mut value)? })
     }
 }
@@ -75,11 +77,12 @@ impl Checkpoint {
     }
 
     pub fn decode(record: &Record) -> Option<Self> {
-        let (mut key, mut value) = (record.key.as_deref()?, record.value.as_deref()?);
-        let (group, partition) = (get_string(&mut key)?, (get_string(&mut key)?, key.try_get_i32().ok()?));
-        value.try_get_i16().ok().filter(|version| *version == VERSION)?;
+        let (mut key, mut value) =
+            (FieldReader::new(record.key.as_deref()?), FieldReader::new(record.value.as_deref()?));
+        let (group, partition) = (key.text()?, (key.text()?, key.int()?));
+        value.be::<i16>().filter(|version| *version == VERSION)?;
         let (upstream, downstream) = (get_offset(&mut value)?, get_offset(&mut value)?);
-        Some(Self { group, partition, upstream, downstream, metadata: get_string(&mut value)? })
+        Some(Self { group, partition, upstream, downstream, metadata: value.text()? })
     }
 }
 
@@ -93,11 +96,6 @@ fn put_string(out: &mut Vec<u8>, text: &str) {
     out.put_slice(text.as_bytes());
 }
 
-fn get_string(bytes: &mut &[u8]) -> Option<String> {
-    let length = usize::try_from(bytes.try_get_i16().ok()?).ok()?;
-    String::from_utf8(bytes.split_off(..length)?.to_vec()).ok()
-}
-
-fn get_offset(bytes: &mut &[u8]) -> Option<i64> {
-    bytes.try_get_i64().ok().filter(|offset| (0..i64::MAX).contains(offset))
+fn get_offset(bytes: &mut FieldReader<'_>) -> Option<i64> {
+    bytes.long().filter(|offset| (0..i64::MAX).contains(offset))
 }

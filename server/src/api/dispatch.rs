@@ -120,17 +120,17 @@ macro_rules! api {
         Api {
             versions: (<$request as Message>::VERSIONS.min, $version),
             handle: |context, body| {
-                let request = if context.version < $version { decoded(body, context.version) } else { $decoded(body) };
+                let request = if context.version < $version { decoded(body, context.version) } else { $decoded(&body) };
                 Ok($file::handle(context, request?))
             },
             decode: |body, version| match version {
                 ..$version => decoded::<$request>(body, version).map(drop),
-                _ => $decoded(body).map(drop),
+                _ => $decoded(&body).map(drop),
             },
             #[cfg(test)]
             round_trip: |body, version| match version {
                 ..$version => tests::round_trip::<$request>(body, version),
-                _ => $decoded(body).map(drop),
+                _ => $decoded(&body).map(drop),
             },
             ..api!($name, $file, $request)
         }

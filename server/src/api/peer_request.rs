@@ -5,7 +5,8 @@
 
 use std::net::IpAddr;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
+use tidemark_record::FieldReader;
 
 use crate::auth::Principal;
 
@@ -47,23 +48,23 @@ impl PeerRequest {
 
     /// Returns `None` if the message is malformed.
     pub(super) fn decode(message: Bytes) -> Option<Self> {
-        let mut rest = &message[..];
-        Some(match rest.try_get_i16().ok()? {
+        let mut rest = FieldReader::new(&message);
+        Some(match rest.be::<i16>()? {
             ENVELOPE => Self::Envelope {
                 principal: Principal::parse(take_text(&mut rest)?)?,
                 address: take_text(&mut rest)?.parse().ok()?,
-                is_encrypted: rest.try_get_u8().ok()? == 1,
-                frame: message.slice_ref(rest),
+                is_encrypted: rest.byte()? == 1,
+                frame: message.slice_ref(rest.rest()),
             },
-            AWAIT_METADATA => Self::AwaitMetadata(rest.try_get_i64().ok()?),
+            AWAIT_METADATA => Self::AwaitMetadata(rest.long()?),
             _ => Self::Plain(message),
         })
     }
 }
 
-fn take_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
-    let len = rest.try_get_u32().ok()? as usize;
-    std::str::from_utf8(rest.split_off(..len)?).ok()
+fn take_text<'a>(rest: &mut FieldReader<'a>) -> Option<&'a str> {
+    let len = rest.uint()?;
+    rest.utf8(len as usize)
 }
 
 #[cfg(test)]

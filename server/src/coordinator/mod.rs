@@ -17,7 +17,6 @@
 //! there is one load buffer.
 
 mod error;
-mod fields;
 mod load;
 mod shard;
 mod shard_log;
@@ -26,8 +25,8 @@ mod shards;
 mod state_machine;
 
 pub use error::CoordinatorError;
-pub use fields::{Reader, RecordError, Writer};
 pub use shard::Shard;
 pub use shard_log::{RecordBytes, ShardLog};
 pub use shards::{Shards, partition_for};
 pub use state_machine::{CurrentTime, Limits, OperationContext, StateMachine};
+pub use tidemark_wire::fields::{Reader, RecordError, Writer};

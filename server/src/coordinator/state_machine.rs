@@ -4,7 +4,7 @@ use std::fmt;
 
 use tidemark_record::{BatchHeader, Record};
 
-use super::{error::CoordinatorError, fields::RecordError, shard_log::ShardLog};
+use super::{RecordError, error::CoordinatorError, shard_log::ShardLog};
 
 /// The state of one partition of an internal topic while this broker leads it. All methods run under the shard's lock
 /// and must not block. The state is dropped when the leadership is lost, which should fail all waiting requests.

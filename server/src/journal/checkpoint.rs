@@ -9,6 +9,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use tidemark_record::FieldReader;
+
 use super::{
     error::JournalError,
     file::{FORMAT_VERSION, at, check_version, unless_full},
@@ -192,12 +194,7 @@ fn encode_replica(body: &mut Vec<u8>, replica: &ReplicaCheckpoint) {
     body.extend_from_slice(&replica.log_start_offset.to_le_bytes());
     body.extend_from_slice(&term.to_le_bytes());
     body.extend_from_slice(&node.to_le_bytes());
-    body.extend_from_slice(&replica.end.segment_base_offset.to_le_bytes());
-    body.extend_from_slice(&replica.end.position.to_le_bytes());
-    body.extend_from_slice(&replica.end.next_offset.to_le_bytes());
-    body.extend_from_slice(&replica.end.next_index.to_le_bytes());
-    body.extend_from_slice(&replica.end.last_leader_epoch.to_le_bytes());
-    body.extend_from_slice(&replica.end.running_crc.to_le_bytes());
+    replica.end.encode(body);
     body.extend_from_slice(&(replica.quarantined.len() as u32).to_le_bytes());
     for (from, to) in &replica.quarantined {
         body.extend_from_slice(&from.to_le_bytes());
@@ -238,71 +235,61 @@ fn decode(bytes: &[u8], path: &Path) -> Result<Option<(u64, Checkpoint)>, Journa
     if !whole || word(20) != checksum::crc32c(body) {
         return Ok(None);
     }
-    Ok(decode_body(&mut Reader(body)))
+    Ok(decode_body(&mut FieldReader::new(body)))
 }
 
-/// Reads integers from the front of a byte slice.
-struct Reader<'a>(&'a [u8]);
+impl LogEnd {
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.segment_base_offset.to_le_bytes());
+        out.extend_from_slice(&self.position.to_le_bytes());
+        out.extend_from_slice(&self.next_offset.to_le_bytes());
+        out.extend_from_slice(&self.next_index.to_le_bytes());
+        out.extend_from_slice(&self.last_leader_epoch.to_le_bytes());
+        out.extend_from_slice(&self.running_crc.to_le_bytes());
+    }
 
-impl<'a> Reader<'a> {
-    fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
-        let (head, rest) = self.0.split_first_chunk::<N>()?;
-        self.0 = rest;
-        Some(*head)
-    }
-    fn u64(&mut self) -> Option<u64> {
-        self.take().map(u64::from_le_bytes)
-    }
-    fn i64(&mut self) -> Option<i64> {
-        self.take().map(i64::from_le_bytes)
-    }
-    fn u32(&mut self) -> Option<u32> {
-        self.take().map(u32::from_le_bytes)
-    }
-    fn bytes(&mut self, len: usize) -> Option<&'a [u8]> {
-        let (head, rest) = self.0.split_at_checked(len)?;
-        self.0 = rest;
-        Some(head)
+    pub(super) fn decode(fields: &mut FieldReader<'_>) -> Option<Self> {
+        Some(Self {
+            segment_base_offset: fields.le()?,
+            position: fields.le()?,
+            next_offset: fields.le()?,
+            next_index: fields.le()?,
+            last_leader_epoch: fields.le()?,
+            running_crc: fields.le()?,
+        })
     }
 }
 
-fn decode_body(body: &mut Reader<'_>) -> Option<(u64, Checkpoint)> {
-    let generation = body.u64()?;
+fn decode_body(body: &mut FieldReader<'_>) -> Option<(u64, Checkpoint)> {
+    let generation = body.le()?;
     let mut checkpoint = Checkpoint {
-        replay_from: Lsn(body.u64()?),
-        previous: body.u32()?,
-        boot_epoch: body.u32()? as i32,
-        next_replica_id: body.u64()?,
+        replay_from: Lsn(body.le()?),
+        previous: body.le()?,
+        boot_epoch: body.le()?,
+        next_replica_id: body.le()?,
         replicas: Vec::new(),
     };
-    for _ in 0..body.u32()? {
+    for _ in 0..body.le::<u32>()? {
         checkpoint.replicas.push(decode_replica(body)?);
     }
-    body.0.is_empty().then_some((generation, checkpoint))
+    body.is_empty().then_some((generation, checkpoint))
 }
 
-fn decode_replica(body: &mut Reader<'_>) -> Option<ReplicaCheckpoint> {
-    let replica = ReplicaId(body.u64()?);
+fn decode_replica(body: &mut FieldReader<'_>) -> Option<ReplicaCheckpoint> {
+    let replica = ReplicaId(body.le()?);
     let topic_id = body.take()?;
-    let partition = body.u32()? as i32;
+    let partition = body.le()?;
     let [flags] = body.take()?;
-    let captured = Lsn(body.u64()?);
-    let log_start_offset = body.i64()?;
-    let vote = (body.u64()?, body.u64()?, flags & 4 != 0);
-    let end = LogEnd {
-        segment_base_offset: body.i64()?,
-        position: body.u64()?,
-        next_offset: body.i64()?,
-        next_index: body.u64()?,
-        last_leader_epoch: body.u32()? as i32,
-        running_crc: body.u32()?,
-    };
+    let captured = Lsn(body.le()?);
+    let log_start_offset = body.le()?;
+    let vote = (body.le()?, body.le()?, flags & 4 != 0);
+    let end = LogEnd::decode(body)?;
     let mut quarantined = Vec::new();
-    for _ in 0..body.u32()? {
-        quarantined.push((body.i64()?, body.i64()?));
+    for _ in 0..body.le::<u32>()? {
+        quarantined.push((body.le()?, body.le()?));
     }
-    let len = body.take().map(u16::from_le_bytes)?;
-    let dir = std::str::from_utf8(body.bytes(usize::from(len))?).ok()?.to_owned();
+    let len: u16 = body.le()?;
+    let dir = body.utf8(len.into())?.to_owned();
     let member = if flags & 8 != 0 { Some(decode_member(body)?) } else { None };
     let vote = (flags & 2 != 0).then_some(vote);
     let unjournaled = flags & 1 != 0;
@@ -321,13 +308,13 @@ fn decode_replica(body: &mut Reader<'_>) -> Option<ReplicaCheckpoint> {
     })
 }
 
-fn decode_member(body: &mut Reader<'_>) -> Option<MemberCheckpoint> {
-    let node = body.u64()?;
+fn decode_member(body: &mut FieldReader<'_>) -> Option<MemberCheckpoint> {
+    let node = body.le()?;
     let [flags] = body.take()?;
-    let committed = (body.u64()?, body.u32()? as i32, body.i64()?);
+    let committed = (body.le()?, body.le()?, body.le()?);
     let mut memberships = Vec::new();
-    for _ in 0..body.u32()? {
-        let (index, epoch, len) = (body.u64()?, body.u32()? as i32, body.u32()?);
+    for _ in 0..body.le::<u32>()? {
+        let (index, epoch, len) = (body.le()?, body.le()?, body.le::<u32>()?);
         memberships.push((index, epoch, body.bytes(len as usize)?.to_vec()));
     }
     let committed = (committed.0 != u64::MAX).then_some(committed);

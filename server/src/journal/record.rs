@@ -12,6 +12,7 @@
 use std::io::IoSlice;
 
 use bytes::Bytes;
+use tidemark_record::FieldReader;
 
 use super::checkpoint::LogEnd;
 use crate::os::checksum;
@@ -176,12 +177,7 @@ impl InstalledSnapshot {
     fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         out.extend_from_slice(&self.log_start_offset.to_le_bytes());
-        out.extend_from_slice(&self.end.segment_base_offset.to_le_bytes());
-        out.extend_from_slice(&self.end.position.to_le_bytes());
-        out.extend_from_slice(&self.end.next_offset.to_le_bytes());
-        out.extend_from_slice(&self.end.next_index.to_le_bytes());
-        out.extend_from_slice(&self.end.last_leader_epoch.to_le_bytes());
-        out.extend_from_slice(&self.end.running_crc.to_le_bytes());
+        self.end.encode(&mut out);
         out.extend_from_slice(&(self.dir.len() as u16).to_le_bytes());
         out.extend_from_slice(self.dir.as_bytes());
         if let Some((index, leader_epoch, words)) = &self.membership {
@@ -192,30 +188,13 @@ impl InstalledSnapshot {
         out
     }
 
-    fn decode(mut bytes: &[u8]) -> Option<Self> {
-        fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
-            let (head, rest) = bytes.split_first_chunk::<N>()?;
-            *bytes = rest;
-            Some(*head)
-        }
-        let bytes = &mut bytes;
-        let log_start_offset = i64::from_le_bytes(take(bytes)?);
-        let end = LogEnd {
-            segment_base_offset: i64::from_le_bytes(take(bytes)?),
-            position: u64::from_le_bytes(take(bytes)?),
-            next_offset: i64::from_le_bytes(take(bytes)?),
-            next_index: u64::from_le_bytes(take(bytes)?),
-            last_leader_epoch: i32::from_le_bytes(take(bytes)?),
-            running_crc: u32::from_le_bytes(take(bytes)?),
-        };
-        let dir_len = usize::from(u16::from_le_bytes(take(bytes)?));
-        let (dir, rest) = bytes.split_at_checked(dir_len)?;
-        *bytes = rest;
-        let membership = match bytes.is_empty() {
-            true => None,
-            false => Some((u64::from_le_bytes(take(bytes)?), i32::from_le_bytes(take(bytes)?), bytes.to_vec())),
-        };
-        Some(Self { dir: std::str::from_utf8(dir).ok()?.to_owned(), log_start_offset, end, membership })
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut fields = FieldReader::new(bytes);
+        let (log_start_offset, end, dir_len) = (fields.le()?, LogEnd::decode(&mut fields)?, fields.le::<u16>()?);
+        let dir = fields.utf8(dir_len.into())?.to_owned();
+        let membership =
+            if fields.is_empty() { None } else { Some((fields.le()?, fields.le()?, fields.rest().to_vec())) };
+        Some(Self { dir, log_start_offset, end, membership })
     }
 }
 
@@ -512,24 +491,20 @@ impl OwnedRecord {
             }
             KIND_DELETE_REPLICA => Self::DeleteReplica { replica },
             KIND_CREATE_MEMBER => {
-                let (topic_id, rest) = payload.split_first_chunk::<16>()?;
-                let (dir_len, rest) = rest.split_first_chunk::<2>()?;
-                let (dir, membership) = rest.split_at_checked(usize::from(u16::from_le_bytes(*dir_len)))?;
+                let mut fields = FieldReader::new(payload);
+                let (topic_id, dir_len) = (fields.take()?, fields.le::<u16>()?);
                 Self::CreateMember {
                     replica,
-                    topic_id: *topic_id,
+                    topic_id,
                     partition: i32::try_from(header.number).ok()?,
                     node: header.index,
-                    dir: std::str::from_utf8(dir).ok()?.to_owned(),
-                    membership: Bytes::copy_from_slice(membership),
+                    dir: fields.utf8(dir_len.into())?.to_owned(),
+                    membership: Bytes::copy_from_slice(fields.rest()),
                 }
             }
             KIND_JOIN => {
-                let number = |at: usize| payload.get(at..)?.first_chunk().map(|bytes| u64::from_le_bytes(*bytes));
-                let epoch =
-                    payload.get(8..).and_then(|rest| rest.first_chunk()).map(|bytes| i32::from_le_bytes(*bytes));
-                let committed = number(0).zip(epoch).zip(number(12));
-                let committed = committed.map(|((index, leader_epoch), offset)| (index, leader_epoch, offset as i64));
+                let mut fields = FieldReader::new(payload);
+                let committed = fields.le().and_then(|index| Some((index, fields.le()?, fields.le()?)));
                 let node = (header.epoch != 0).then_some(header.index);
                 Self::Join { replica, node, term: header.number as u64, committed }
             }

@@ -7,7 +7,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use tidemark_record::{Attributes, BatchHeader, HEADER_LEN, builder};
+use tidemark_record::{Attributes, BatchHeader, FieldReader, HEADER_LEN, builder};
 use uuid::Uuid;
 
 use super::{
@@ -128,18 +128,17 @@ impl SegmentHeader {
 
     /// Parses a complete header frame. Returns `None` for any other frame.
     pub fn parse(frame: &[u8]) -> Option<Self> {
-        let payload = frame.get(HEADER_LEN..)?;
-        let (kind, mut rest) = payload.split_first()?;
-        if InternalKind::from_byte(*kind)? != InternalKind::SegmentHeader {
+        let mut rest = FieldReader::new(frame.get(HEADER_LEN..)?);
+        if InternalKind::from_byte(rest.byte()?)? != InternalKind::SegmentHeader {
             return None;
         }
         Some(Self {
-            format: u16::from_be_bytes(take(&mut rest)?),
-            topic_id: Uuid::from_bytes(take(&mut rest)?),
-            partition: i32::from_be_bytes(take(&mut rest)?),
-            first_index: u64::from_be_bytes(take(&mut rest)?),
-            previous_index: u64::from_be_bytes(take(&mut rest)?),
-            previous_epoch: i32::from_be_bytes(take(&mut rest)?),
+            format: rest.be()?,
+            topic_id: rest.uuid()?,
+            partition: rest.be()?,
+            first_index: rest.be()?,
+            previous_index: rest.be()?,
+            previous_epoch: rest.be()?,
         })
     }
 }
@@ -189,27 +188,20 @@ impl CompactionTrailer {
 
     /// Parses a complete trailer frame. Returns `None` for any other frame.
     pub fn parse(frame: &[u8]) -> Option<Self> {
-        let payload = frame.get(HEADER_LEN..)?;
-        let (kind, mut rest) = payload.split_first()?;
-        if InternalKind::from_byte(*kind)? != InternalKind::Compacted {
+        let mut rest = FieldReader::new(frame.get(HEADER_LEN..)?);
+        if InternalKind::from_byte(rest.byte()?)? != InternalKind::Compacted {
             return None;
         }
         let known = Self {
-            position: u64::from_be_bytes(take(&mut rest)?),
-            next_index: u64::from_be_bytes(take(&mut rest)?),
-            next_offset: i64::from_be_bytes(take(&mut rest)?),
-            last_epoch: i32::from_be_bytes(take(&mut rest)?),
-            clean_offset: i64::from_be_bytes(take(&mut rest)?),
-            horizon_ms: i64::from_be_bytes(take(&mut rest)?),
+            position: rest.be()?,
+            next_index: rest.be()?,
+            next_offset: rest.be()?,
+            last_epoch: rest.be()?,
+            clean_offset: rest.be()?,
+            horizon_ms: rest.be()?,
         };
         rest.is_empty().then_some(known)
     }
-}
-
-fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
-    let (head, after) = rest.split_first_chunk::<N>()?;
-    *rest = after;
-    Some(*head)
 }
 
 /// Bytes of a header frame.

@@ -2,10 +2,7 @@
 
 use uuid::Uuid;
 
-use super::{
-    fields::{FieldReader, FieldWriter},
-    release::Release,
-};
+use super::{FieldReader, FieldWriter, release::Release};
 
 /// The name of the listener of a broker that registers no list of listeners.
 pub const DEFAULT_LISTENER: &str = "PLAINTEXT";

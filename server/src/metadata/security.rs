@@ -8,9 +8,9 @@ use tidemark_wire::{
 };
 
 use super::{
+    FieldReader, FieldWriter,
     acl::{Acl, Operation, PatternType, Permission, ResourceType},
     acl_index::AclIndex,
-    fields::{FieldReader, FieldWriter},
 };
 
 pub(super) const ACL: u8 = 20;

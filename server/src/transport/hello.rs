@@ -10,6 +10,7 @@
 
 use std::{io, ops::RangeInclusive};
 
+use tidemark_record::FieldReader;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use uuid::Uuid;
 
@@ -62,16 +63,11 @@ impl Hello {
 
     /// Decodes an envelope of a supported version.
     pub(super) fn decode(envelope: &Envelope) -> Result<Self, Close> {
-        let mut payload = Fields(&envelope.payload);
-        let lane = Lane::from_code(u8::from_be_bytes(payload.take()?)).ok_or(Close::Hello("no such lane"))?;
-        Ok(Self {
-            lane,
-            from: i32::from_be_bytes(payload.take()?),
-            to: i32::from_be_bytes(payload.take()?),
-            incarnation: Uuid::from_bytes(payload.take()?),
-            process: Uuid::from_bytes(payload.take()?),
-            cluster_id: payload.rest()?,
-        })
+        let ((lane, from, to, incarnation, process), cluster_id) = with_cluster_id(&envelope.payload, |fields| {
+            Some((fields.byte()?, fields.int()?, fields.int()?, fields.uuid()?, fields.uuid()?))
+        })?;
+        let lane = Lane::from_code(lane).ok_or(Close::Hello("no such lane"))?;
+        Ok(Self { lane, from, to, incarnation, process, cluster_id })
     }
 }
 
@@ -89,8 +85,9 @@ impl TunnelHello {
 
     /// Returns `None` if the message is not for a tunnel.
     pub(super) fn decode(envelope: &Envelope) -> Result<Option<Self>, Close> {
-        let Some(mut payload) = envelope.payload.strip_prefix(&[TUNNEL]).map(Fields) else { return Ok(None) };
-        Ok(Some(Self { from: i32::from_be_bytes(payload.take()?), cluster_id: payload.rest()? }))
+        let Some(payload) = envelope.payload.strip_prefix(&[TUNNEL]) else { return Ok(None) };
+        let (from, cluster_id) = with_cluster_id(payload, |fields| fields.int())?;
+        Ok(Some(Self { from, cluster_id }))
     }
 }
 
@@ -129,14 +126,9 @@ impl HelloResponse {
     }
 
     pub(super) fn decode(envelope: &Envelope) -> Result<Self, Close> {
-        let mut payload = Fields(&envelope.payload);
-        Ok(Self {
-            code: u8::from_be_bytes(payload.take()?),
-            broker_id: i32::from_be_bytes(payload.take()?),
-            incarnation: Uuid::from_bytes(payload.take()?),
-            cluster_id: payload.rest()?,
-            oldest: envelope.oldest,
-        })
+        let ((code, broker_id, incarnation), cluster_id) =
+            with_cluster_id(&envelope.payload, |fields| Some((fields.byte()?, fields.int()?, fields.uuid()?)))?;
+        Ok(Self { code, broker_id, incarnation, cluster_id, oldest: envelope.oldest })
     }
 
     /// Checks that the caller was admitted, and that the intended broker of the same cluster responded.
@@ -214,19 +206,15 @@ fn enveloped(oldest: u8, payload: &[u8]) -> Vec<u8> {
     out
 }
 
-/// The unread part of a payload.
-struct Fields<'a>(&'a [u8]);
-
-impl Fields<'_> {
-    fn take<const N: usize>(&mut self) -> Result<[u8; N], Close> {
-        let (head, rest) = self.0.split_first_chunk().ok_or(Close::Hello("too short"))?;
-        self.0 = rest;
-        Ok(*head)
-    }
-
-    fn rest(self) -> Result<String, Close> {
-        String::from_utf8(self.0.to_vec()).map_err(|_| Close::Hello("the cluster id is not UTF-8"))
-    }
+/// Reads the fields of a payload, and the cluster id that follows them.
+fn with_cluster_id<T>(
+    payload: &[u8],
+    read: impl FnOnce(&mut FieldReader<'_>) -> Option<T>,
+) -> Result<(T, String), Close> {
+    let mut fields = FieldReader::new(payload);
+    let read = read(&mut fields).ok_or(Close::Hello("too short"))?;
+    let cluster_id = str::from_utf8(fields.rest()).map_err(|_| Close::Hello("the cluster id is not UTF-8"))?;
+    Ok((read, cluster_id.to_owned()))
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Validates bytes against a shape in one pass, with a limit on the number of elements.
 
+use tidemark_record::FieldReader;
+
 use super::{Field, Kind, Shape};
 
 /// The limit on array elements and tagged fields in one message. An element of one byte decodes into a struct of a
@@ -68,7 +70,7 @@ pub struct ShapeError {
 /// Returns the first violation.
 pub fn check(shape: &Shape, version: i16, bytes: &[u8]) -> Result<(), ShapeError> {
     let walk = walk_message(shape, version, bytes)?;
-    if walk.rest.is_empty() { Ok(()) } else { Err(walk.error(Problem::Trailing)) }
+    if walk.reader.is_empty() { Ok(()) } else { Err(walk.error(Problem::Trailing)) }
 }
 
 /// Returns the length of the message at the start of `bytes`.
@@ -76,7 +78,7 @@ pub fn check(shape: &Shape, version: i16, bytes: &[u8]) -> Result<(), ShapeError
 /// # Errors
 /// Returns the first violation.
 pub fn message_len(shape: &Shape, version: i16, bytes: &[u8]) -> Result<usize, ShapeError> {
-    Ok(bytes.len() - walk_message(shape, version, bytes)?.rest.len())
+    Ok(bytes.len() - walk_message(shape, version, bytes)?.reader.rest().len())
 }
 
 fn walk_message<'a>(shape: &Shape, version: i16, bytes: &'a [u8]) -> Result<Walk<'a>, ShapeError> {
@@ -94,14 +96,14 @@ fn walk_message<'a>(shape: &Shape, version: i16, bytes: &'a [u8]) -> Result<Walk
 pub fn tagged_section_len(bytes: &[u8]) -> Result<usize, ShapeError> {
     let mut walk = Walk::new(bytes, 0, true);
     match walk.tags(&[]) {
-        Ok(()) => Ok(bytes.len() - walk.rest.len()),
+        Ok(()) => Ok(bytes.len() - walk.reader.rest().len()),
         Err(problem) => Err(walk.error(problem)),
     }
 }
 
 struct Walk<'a> {
     /// The unread bytes. Inside a tagged field, they end where the field ends.
-    rest: &'a [u8],
+    reader: FieldReader<'a>,
     message: &'a [u8],
     version: i16,
     flexible: bool,
@@ -112,11 +114,11 @@ struct Walk<'a> {
 
 impl<'a> Walk<'a> {
     fn new(message: &'a [u8], version: i16, flexible: bool) -> Self {
-        Self { rest: message, message, version, flexible, field: "", elements_left: ELEMENTS_MAX }
+        Self { reader: FieldReader::new(message), message, version, flexible, field: "", elements_left: ELEMENTS_MAX }
     }
 
     fn error(&self, problem: Problem) -> ShapeError {
-        let position = self.rest.as_ptr().addr().saturating_sub(self.message.as_ptr().addr());
+        let position = self.reader.rest().as_ptr().addr().saturating_sub(self.message.as_ptr().addr());
         ShapeError { problem, field: self.field, position }
     }
 
@@ -159,12 +161,12 @@ impl<'a> Walk<'a> {
         if self.version < field.since || self.version > field.until {
             return Err(Problem::TagVersion);
         }
-        let after = std::mem::replace(&mut self.rest, value);
+        let after = std::mem::replace(&mut self.reader, FieldReader::new(value));
         self.value(&field.kind, field.nullable_since <= self.version)?;
-        if !self.rest.is_empty() {
+        if !self.reader.is_empty() {
             return Err(Problem::TagSize);
         }
-        self.rest = after;
+        self.reader = after;
         self.field = "tagged fields";
         Ok(())
     }
@@ -220,7 +222,7 @@ impl<'a> Walk<'a> {
 
     /// Counts elements against the limit. Each needs at least one byte, so the count cannot exceed the remaining bytes.
     fn elements(&mut self, count: usize) -> Result<(), Problem> {
-        if count > self.rest.len() {
+        if count > self.reader.rest().len() {
             return Err(Problem::PastEnd);
         }
         self.elements_left = self.elements_left.checked_sub(count).ok_or(Problem::TooMany)?;
@@ -245,35 +247,21 @@ impl<'a> Walk<'a> {
     }
 
     fn short_len(&mut self) -> Result<Option<usize>, Problem> {
-        length(i16::from_be_bytes(self.array()?).into())
+        length(self.reader.be::<i16>().ok_or(Problem::PastEnd)?.into())
     }
 
     fn long_len(&mut self) -> Result<Option<usize>, Problem> {
-        length(i32::from_be_bytes(self.array()?))
+        length(self.reader.int().ok_or(Problem::PastEnd)?)
     }
 
     fn uvarint(&mut self) -> Result<usize, Problem> {
-        let mut value = 0_u64;
-        for shift in [0, 7, 14, 21, 28] {
-            let [byte] = self.array()?;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return u32::try_from(value).map(|value| value as usize).map_err(|_| Problem::Varint);
-            }
-        }
-        Err(Problem::Varint)
-    }
-
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Problem> {
-        let (head, rest) = self.rest.split_first_chunk::<N>().ok_or(Problem::PastEnd)?;
-        self.rest = rest;
-        Ok(*head)
+        // A varint has at most five bytes.
+        let is_cut = self.reader.rest().len() < 5;
+        self.reader.varint().map(|value| value as usize).ok_or(if is_cut { Problem::PastEnd } else { Problem::Varint })
     }
 
     fn take(&mut self, len: usize) -> Result<&'a [u8], Problem> {
-        let (head, rest) = self.rest.split_at_checked(len).ok_or(Problem::PastEnd)?;
-        self.rest = rest;
-        Ok(head)
+        self.reader.bytes(len).ok_or(Problem::PastEnd)
     }
 }
 

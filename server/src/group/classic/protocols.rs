@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
+use tidemark_wire::consumer_protocol::add_subscribed;
 
 use super::member::Member;
 
@@ -70,32 +71,9 @@ pub(super) fn subscribed<'m>(members: impl Iterator<Item = &'m Member>, protocol
         let metadata = member.metadata(protocol);
         // Members of one application usually send identical metadata.
         if last.as_ref() != Some(&metadata) {
-            read_topics(&metadata, &mut topics)?;
+            add_subscribed(&metadata, &mut topics)?;
             last = Some(metadata);
         }
     }
     Some(topics)
-}
-
-/// Parses the topics and user data of a subscription, which are the same in all versions.
-fn read_topics(mut rest: &[u8], topics: &mut HashSet<String>) -> Option<()> {
-    let _version = read::<2>(&mut rest)?;
-    let count = i32::from_be_bytes(read(&mut rest)?);
-    for _ in 0..count {
-        let len = usize::try_from(i16::from_be_bytes(read(&mut rest)?)).ok()?;
-        let (name, after) = rest.split_at_checked(len)?;
-        let name = std::str::from_utf8(name).ok()?;
-        if !topics.contains(name) {
-            topics.insert(name.to_owned());
-        }
-        rest = after;
-    }
-    let user_data = i32::from_be_bytes(read(&mut rest)?);
-    (user_data <= 0 || usize::try_from(user_data).ok()? <= rest.len()).then_some(())
-}
-
-fn read<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
-    let (head, after) = rest.split_first_chunk()?;
-    *rest = after;
-    Some(*head)
 }

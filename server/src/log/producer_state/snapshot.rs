@@ -3,6 +3,8 @@
 
 use std::{collections::VecDeque, io::IoSlice, path::Path};
 
+use tidemark_record::FieldReader;
+
 use super::{
     super::error::{LogError, at},
     Batch, Producer, ProducerStates,
@@ -38,18 +40,17 @@ impl ProducerStates {
         let file = disk.open(path, OpenMode::Read).ok()?;
         let mut bytes = vec![0; usize::try_from(file.size().ok()?).ok()?];
         file.read_exact_at(&mut bytes, 0).ok()?;
-        let body = bytes.strip_prefix(&MAGIC)?;
-        let (crc, mut body) = body.split_first_chunk::<4>()?;
-        if *crc != checksum::crc32c(body).to_le_bytes() {
+        let mut body = FieldReader::new(bytes.strip_prefix(&MAGIC)?);
+        if body.le::<u32>()? != checksum::crc32c(body.rest()) {
             return None;
         }
         let mut states = Self::default();
-        for _ in 0..u64::from_le_bytes(take(&mut body)?) {
-            let first_offset = i64::from_le_bytes(take(&mut body)?);
-            states.transactions.note_end(first_offset, i64::from_le_bytes(take(&mut body)?));
+        for _ in 0..body.le::<u64>()? {
+            let first_offset = body.le()?;
+            states.transactions.note_end(first_offset, body.le()?);
         }
         while !body.is_empty() {
-            let id = i64::from_le_bytes(take(&mut body)?);
+            let id = body.le()?;
             let producer = Producer::decode(&mut body)?;
             states.transactions.change(id, None, producer.txn_start_offset);
             states.producers.insert(id, producer);
@@ -76,13 +77,13 @@ impl Producer {
         }
     }
 
-    fn decode(body: &mut &[u8]) -> Option<Self> {
-        let epoch = i16::from_le_bytes(take(body)?);
-        let last_timestamp = i64::from_le_bytes(take(body)?);
-        let txn_start = i64::from_le_bytes(take(body)?);
-        let coordinator_epoch = i32::from_le_bytes(take(body)?);
-        let last_marker_offset = i64::from_le_bytes(take(body)?);
-        let [count] = take(body)?;
+    fn decode(body: &mut FieldReader<'_>) -> Option<Self> {
+        let epoch = body.le()?;
+        let last_timestamp = body.le()?;
+        let txn_start: i64 = body.le()?;
+        let coordinator_epoch = body.le()?;
+        let last_marker_offset = body.le()?;
+        let count = body.byte()?;
         let batches: Option<VecDeque<Batch>> = (0..count).map(|_| read_batch(body)).collect();
         let txn_start_offset = (txn_start >= 0).then_some(txn_start);
         let batches = batches?;
@@ -90,18 +91,12 @@ impl Producer {
     }
 }
 
-fn read_batch(body: &mut &[u8]) -> Option<Batch> {
+fn read_batch(body: &mut FieldReader<'_>) -> Option<Batch> {
     Some(Batch {
-        base_sequence: i32::from_le_bytes(take(body)?),
-        last_sequence: i32::from_le_bytes(take(body)?),
-        base_offset: i64::from_le_bytes(take(body)?),
-        last_offset: i64::from_le_bytes(take(body)?),
-        timestamp: i64::from_le_bytes(take(body)?),
+        base_sequence: body.le()?,
+        last_sequence: body.le()?,
+        base_offset: body.le()?,
+        last_offset: body.le()?,
+        timestamp: body.le()?,
     })
-}
-
-fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
-    let (head, after) = rest.split_first_chunk::<N>()?;
-    *rest = after;
-    Some(*head)
 }

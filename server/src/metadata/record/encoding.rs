@@ -5,10 +5,10 @@ use uuid::Uuid;
 
 use super::MetadataRecord;
 use crate::metadata::{
+    FieldReader, FieldWriter,
     broker::{Endpoint, ListenerEndpoint},
     client_quota::{EntityType, QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
-    fields::{FieldReader, FieldWriter},
     format::Format,
     security::{ACL, LOGIN_SECRET, SecurityRecord},
     topic::{Replica, first_replicas},

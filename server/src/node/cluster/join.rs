@@ -6,6 +6,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
+use tidemark_record::FieldReader;
 use tokio::time::Instant;
 
 use super::{kind::Kind, links::Links, member::NO_MAJORITY, peer_service::Modules};
@@ -52,14 +53,10 @@ impl JoinRequest {
     }
 
     fn decode(body: &[u8]) -> Option<Self> {
-        let (node, rest) = body.split_first_chunk::<8>()?;
-        let (was_in, rest) = rest.split_first()?;
-        let (port, host) = rest.split_first_chunk::<2>()?;
-        if *was_in > 1 || host.is_empty() || host.len() > HOST_BYTES_MAX {
-            return None;
-        }
-        let raft = Endpoint { host: String::from_utf8(host.to_vec()).ok()?, port: u16::from_be_bytes(*port) };
-        Some(Self { node: NodeId::from(u64::from_be_bytes(*node)), was_in: *was_in == 1, raft })
+        let mut fields = FieldReader::new(body);
+        let (node, was_in, port) = (NodeId::from(fields.be::<u64>()?), fields.flag()?, fields.short()?);
+        let host = str::from_utf8(fields.rest()).ok().filter(|host| (1..=HOST_BYTES_MAX).contains(&host.len()))?;
+        Some(Self { node, was_in, raft: Endpoint { host: host.to_owned(), port } })
     }
 }
 

@@ -203,7 +203,7 @@ impl RaftGroups {
         let ask = |to: NodeId| {
             let body = message::ask(Head { key, kind: Kind::LogEndReport, to });
             let response = timeout(self.timing().lease(), self.transport().call(to, Lane::Append, body));
-            async move { Some((to, message::read_account(response.await.ok()?.ok()?).ok()?)) }
+            async move { Some((to, message::read_account(&response.await.ok()?.ok()?).ok()?)) }
         };
         join_all(members.into_iter().map(ask)).await.into_iter().flatten().collect()
     }

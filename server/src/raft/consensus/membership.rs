@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::EmptyNode;
+use tidemark_record::FieldReader;
 
 use super::config::RaftMembership;
 use crate::raft::node_id::NodeId;
@@ -29,21 +30,16 @@ pub fn encode(membership: &RaftMembership) -> Vec<u8> {
 
 /// Decodes the payload of a membership frame. Returns `None` for other payloads, such as that of a solo log.
 pub fn decode(words: &[u8]) -> Option<RaftMembership> {
-    let ([version, configs], mut rest) = words.split_first_chunk::<2>()?;
-    if *version != VERSION {
-        return None;
-    }
-    let configs: Option<Vec<BTreeSet<NodeId>>> = (0..*configs).map(|_| ids(&mut rest)).collect();
+    let mut rest = FieldReader::new(words);
+    rest.byte().filter(|version| *version == VERSION)?;
+    let configs: Option<Vec<BTreeSet<NodeId>>> = (0..rest.byte()?).map(|_| ids(&mut rest)).collect();
     let nodes: BTreeMap<NodeId, EmptyNode> = ids(&mut rest)?.into_iter().map(|id| (id, EmptyNode {})).collect();
     rest.is_empty().then_some(())?;
     RaftMembership::new(configs?, nodes).ok()
 }
 
-fn ids(rest: &mut &[u8]) -> Option<BTreeSet<NodeId>> {
-    let (count, after) = rest.split_first_chunk::<2>()?;
-    let (ids, after) = after.split_at_checked(usize::from(u16::from_be_bytes(*count)) * 8)?;
-    *rest = after;
-    ids.chunks_exact(8).map(|id| Some(NodeId::from(u64::from_be_bytes(id.try_into().ok()?)))).collect()
+fn ids(rest: &mut FieldReader<'_>) -> Option<BTreeSet<NodeId>> {
+    (0..rest.short()?).map(|_| rest.be::<u64>().map(NodeId::from)).collect()
 }
 
 /// A membership of voters only.

@@ -25,8 +25,7 @@ use openraft::{
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
-use tidemark_record::BatchHeader;
-use uuid::Uuid;
+use tidemark_record::{BatchHeader, FieldReader, fields::Number};
 
 use super::{
     config::{LogId, RaftTypes, StoredMembership, Vote},
@@ -84,55 +83,45 @@ pub(super) struct Head {
 #[error("malformed Raft message: {0}")]
 pub struct MalformedMessage(pub(super) &'static str);
 
-/// Reads fields from the front of a buffer.
-pub(super) struct Fields(pub Bytes);
+const TOO_SHORT: MalformedMessage = MalformedMessage("it is too short");
 
-impl Fields {
-    fn take<const N: usize>(&mut self) -> Result<[u8; N], MalformedMessage> {
-        let head = self.0.first_chunk::<N>().copied().ok_or(MalformedMessage("it is too short"))?;
-        let _ = self.0.split_to(N);
-        Ok(head)
+/// Reads Raft's values from the front of a message. Frames and chunks stay slices of it.
+pub(super) struct Fields<'a> {
+    message: &'a Bytes,
+    reader: FieldReader<'a>,
+}
+
+impl<'a> Fields<'a> {
+    pub fn new(message: &'a Bytes) -> Self {
+        Self { message, reader: FieldReader::new(message) }
     }
-    pub fn u8(&mut self) -> Result<u8, MalformedMessage> {
-        self.take::<1>().map(|[byte]| byte)
-    }
-    fn u32(&mut self) -> Result<u32, MalformedMessage> {
-        self.take().map(u32::from_be_bytes)
-    }
-    pub fn u64(&mut self) -> Result<u64, MalformedMessage> {
-        self.take().map(u64::from_be_bytes)
+    pub fn number<N: Number>(&mut self) -> Result<N, MalformedMessage> {
+        self.reader.be().ok_or(TOO_SHORT)
     }
     fn flag(&mut self) -> Result<bool, MalformedMessage> {
-        match self.u8()? {
-            0 => Ok(false),
-            1 => Ok(true),
-            _ => Err(MalformedMessage("a flag is neither 0 nor 1")),
-        }
+        self.reader.flag().ok_or(MalformedMessage("a flag is missing, or is neither 0 nor 1"))
     }
     /// Reads a term that fits into a leader epoch. A larger one would stop the Raft group.
     fn term(&mut self) -> Result<u64, MalformedMessage> {
-        let term = self.u64()?;
+        let term = self.number::<u64>()?;
         i32::try_from(term).map(|_| term).map_err(|_| MalformedMessage("a term exceeds the maximum leader epoch"))
     }
     fn vote(&mut self) -> Result<Vote, MalformedMessage> {
-        let leader_id = LeaderId { term: self.term()?, voted_for: NodeId::from(self.u64()?) };
+        let leader_id = LeaderId { term: self.term()?, voted_for: NodeId::from(self.number::<u64>()?) };
         Ok(Vote { leader_id, committed: self.flag()? })
     }
     fn log_id(&mut self) -> Result<Option<LogId>, MalformedMessage> {
-        let (is_present, term, index) = (self.flag()?, self.term()?, self.u64()?);
+        let (is_present, term, index) = (self.flag()?, self.term()?, self.number::<u64>()?);
         if index == u64::MAX {
             return Err(MalformedMessage("an index is too large"));
         }
         Ok(is_present.then(|| LogId::new_term_index(term, index)))
     }
     fn bytes(&mut self, len: usize) -> Result<Bytes, MalformedMessage> {
-        if len > self.0.len() {
-            return Err(MalformedMessage("it is too short"));
-        }
-        Ok(self.0.split_to(len))
+        Ok(self.message.slice_ref(self.reader.bytes(len).ok_or(TOO_SHORT)?))
     }
     pub fn end(&self) -> Result<(), MalformedMessage> {
-        if self.0.is_empty() { Ok(()) } else { Err(MalformedMessage("it has trailing bytes")) }
+        if self.reader.is_empty() { Ok(()) } else { Err(MalformedMessage("it has trailing bytes")) }
     }
 }
 
@@ -158,11 +147,11 @@ impl Head {
         out
     }
 
-    pub fn decode(fields: &mut Fields) -> Result<Self, MalformedMessage> {
-        let topic_id = Uuid::from_bytes(fields.take()?);
-        let partition = i32::from_be_bytes(fields.take()?);
-        let kind = Kind::from_byte(fields.u8()?).ok_or(MalformedMessage("its kind is unknown"))?;
-        Ok(Self { key: (topic_id, partition), kind, to: NodeId::from(fields.u64()?) })
+    pub fn decode(fields: &mut Fields<'_>) -> Result<Self, MalformedMessage> {
+        let topic_id = fields.reader.uuid().ok_or(TOO_SHORT)?;
+        let partition = fields.number()?;
+        let kind = Kind::from_byte(fields.number::<u8>()?).ok_or(MalformedMessage("its kind is unknown"))?;
+        Ok(Self { key: (topic_id, partition), kind, to: NodeId::from(fields.number::<u64>()?) })
     }
 }
 
@@ -184,21 +173,19 @@ pub(super) fn append(head: Head, request: AppendEntriesRequest<RaftTypes>) -> Ve
 }
 
 /// Decodes an append request and verifies the length and checksum of every frame.
-pub(super) fn read_append(fields: &mut Fields) -> Result<AppendEntriesRequest<RaftTypes>, ServeError> {
+pub(super) fn read_append(fields: &mut Fields<'_>) -> Result<AppendEntriesRequest<RaftTypes>, ServeError> {
     let (vote, prev_log_id, leader_commit) = (fields.vote()?, fields.log_id()?, fields.log_id()?);
-    let count = fields.u32()?;
-    if count > ENTRIES_MAX || count as usize > fields.0.len() / tidemark_record::HEADER_LEN {
+    let count = fields.number::<u32>()?;
+    if count > ENTRIES_MAX || count as usize > fields.reader.rest().len() / tidemark_record::HEADER_LEN {
         return Err(MalformedMessage("the entry count exceeds the message size").into());
     }
     let mut entries = Vec::with_capacity(count as usize);
     let mut index = prev_log_id.map_or(0, |id| id.index + 1);
     let mut last_term = prev_log_id.map_or(0, |id| id.leader_id.term);
     for _ in 0..count {
-        let header = BatchHeader::parse(&fields.0).map_err(|_| MalformedMessage("an entry is not a valid frame"))?;
-        if header.size_in_bytes() > fields.0.len() {
-            return Err(MalformedMessage("a frame is truncated").into());
-        }
-        let frame = fields.0.split_to(header.size_in_bytes());
+        let header =
+            BatchHeader::parse(fields.reader.rest()).map_err(|_| MalformedMessage("an entry is not a valid frame"))?;
+        let frame = fields.bytes(header.size_in_bytes()).map_err(|_| MalformedMessage("a frame is truncated"))?;
         tidemark_record::batch::verify(&frame).map_err(|_| ServeError::DamagedFrame { index })?;
         let term =
             u64::try_from(header.partition_leader_epoch).map_err(|_| MalformedMessage("a frame has no epoch"))?;
@@ -234,9 +221,9 @@ pub(super) fn append_response(response: &AppendEntriesResponse<RaftTypes>) -> Re
     Ok(out.freeze())
 }
 
-pub(super) fn read_append_response(bytes: Bytes) -> Result<AppendEntriesResponse<RaftTypes>, MalformedMessage> {
-    let mut fields = Fields(bytes);
-    let response = match fields.u8()? {
+pub(super) fn read_append_response(bytes: &Bytes) -> Result<AppendEntriesResponse<RaftTypes>, MalformedMessage> {
+    let mut fields = Fields::new(bytes);
+    let response = match fields.number::<u8>()? {
         0 => AppendEntriesResponse::Success,
         1 => AppendEntriesResponse::Conflict,
         2 => AppendEntriesResponse::HigherVote(fields.vote()?),
@@ -254,7 +241,7 @@ pub(super) fn vote(head: Head, request: &VoteRequest<RaftTypes>) -> Vec<Bytes> {
     vec![out.freeze()]
 }
 
-pub(super) fn read_vote(fields: &mut Fields) -> Result<VoteRequest<RaftTypes>, MalformedMessage> {
+pub(super) fn read_vote(fields: &mut Fields<'_>) -> Result<VoteRequest<RaftTypes>, MalformedMessage> {
     let mut request = VoteRequest::new(fields.vote()?, fields.log_id()?);
     request.leadership_transfer = fields.flag()?;
     fields.end()?;
@@ -269,8 +256,8 @@ pub(super) fn vote_response(response: &VoteResponse<RaftTypes>) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn read_vote_response(bytes: Bytes) -> Result<VoteResponse<RaftTypes>, MalformedMessage> {
-    let mut fields = Fields(bytes);
+pub(super) fn read_vote_response(bytes: &Bytes) -> Result<VoteResponse<RaftTypes>, MalformedMessage> {
+    let mut fields = Fields::new(bytes);
     let (vote, granted, last) = (fields.vote()?, fields.flag()?, fields.log_id()?);
     fields.end()?;
     Ok(VoteResponse::new(vote, last, granted))
@@ -284,8 +271,8 @@ pub(super) fn transfer(head: Head, request: &TransferLeaderRequest<RaftTypes>) -
     vec![out.freeze()]
 }
 
-pub(super) fn read_transfer(fields: &mut Fields) -> Result<TransferLeaderRequest<RaftTypes>, MalformedMessage> {
-    let request = TransferLeaderRequest::new(fields.vote()?, NodeId::from(fields.u64()?), fields.log_id()?);
+pub(super) fn read_transfer(fields: &mut Fields<'_>) -> Result<TransferLeaderRequest<RaftTypes>, MalformedMessage> {
+    let request = TransferLeaderRequest::new(fields.vote()?, NodeId::from(fields.number::<u64>()?), fields.log_id()?);
     fields.end()?;
     Ok(request)
 }
@@ -308,9 +295,9 @@ pub(super) fn transfer_response(response: &TransferLeaderResponse<RaftTypes>) ->
     out.freeze()
 }
 
-pub(super) fn read_transfer_response(bytes: Bytes) -> Result<TransferLeaderResponse<RaftTypes>, MalformedMessage> {
-    let mut fields = Fields(bytes);
-    let response = match fields.u8()? {
+pub(super) fn read_transfer_response(bytes: &Bytes) -> Result<TransferLeaderResponse<RaftTypes>, MalformedMessage> {
+    let mut fields = Fields::new(bytes);
+    let response = match fields.number::<u8>()? {
         0 => Ok(()),
         1 => Err(TransferLeaderError::VoteChanged { expected: fields.vote()?, actual: fields.vote()? }),
         2 => Err(TransferLeaderError::LogNotFlushed { expected: fields.log_id()?, actual: fields.log_id()? }),
@@ -345,8 +332,8 @@ pub(super) fn account(account: &LogEndReport) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn read_account(bytes: Bytes) -> Result<LogEndReport, MalformedMessage> {
-    let mut fields = Fields(bytes);
+pub(super) fn read_account(bytes: &Bytes) -> Result<LogEndReport, MalformedMessage> {
+    let mut fields = Fields::new(bytes);
     let (leads, whole) = (fields.flag()?, fields.flag()?);
     let account = LogEndReport { leads, whole, term: fields.term()?, last: fields.log_id()? };
     fields.end()?;
@@ -398,20 +385,20 @@ pub(super) fn begin(head: Head, begin: &SnapshotStart) -> Vec<Bytes> {
     vec![out.freeze()]
 }
 
-pub(super) fn read_begin(fields: &mut Fields) -> Result<SnapshotStart, MalformedMessage> {
+pub(super) fn read_begin(fields: &mut Fields<'_>) -> Result<SnapshotStart, MalformedMessage> {
     let (vote, last_log_id, members_id) = (fields.vote()?, fields.log_id()?, fields.log_id()?);
-    let len = fields.u32()? as usize;
+    let len = fields.number::<u32>()? as usize;
     let words = fields.bytes(len)?;
     let members = membership::decode(&words).ok_or(MalformedMessage("the membership cannot be decoded"))?;
-    let log_start_offset = fields.u64()? as i64;
-    let count = u16::from_be_bytes(fields.take()?);
+    let log_start_offset = fields.number()?;
+    let count = fields.number::<u16>()?;
     let mut files = Vec::new();
     for _ in 0..count {
-        let len = usize::from(fields.u8()?);
+        let len = usize::from(fields.number::<u8>()?);
         let name = fields.bytes(len)?;
         let name =
             std::str::from_utf8(&name).map_err(|_| MalformedMessage("a file name is not valid UTF-8"))?.to_owned();
-        files.push((name, fields.u64()?));
+        files.push((name, fields.number::<u64>()?));
     }
     fields.end()?;
     if last_log_id.is_none_or(|last| last.leader_id.term > vote.leader_id.term || members_id > Some(last)) {
@@ -433,8 +420,8 @@ pub(super) fn begin_response(response: BeginResponse) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn read_begin_response(bytes: Bytes) -> Result<BeginResponse, MalformedMessage> {
-    let mut fields = Fields(bytes);
+pub(super) fn read_begin_response(bytes: &Bytes) -> Result<BeginResponse, MalformedMessage> {
+    let mut fields = Fields::new(bytes);
     let response = if fields.flag()? { BeginResponse::HigherVote(fields.vote()?) } else { BeginResponse::GoOn };
     fields.end()?;
     Ok(response)
@@ -448,9 +435,9 @@ pub(super) fn piece(head: Head, piece: Chunk) -> Vec<Bytes> {
     vec![out.freeze(), piece.bytes]
 }
 
-pub(super) fn read_piece(fields: &mut Fields) -> Result<Chunk, MalformedMessage> {
-    let (last, file, offset) = (fields.log_id()?, u16::from_be_bytes(fields.take()?), fields.u64()?);
-    let bytes = fields.bytes(fields.0.len())?;
+pub(super) fn read_piece(fields: &mut Fields<'_>) -> Result<Chunk, MalformedMessage> {
+    let (last, file, offset) = (fields.log_id()?, fields.number::<u16>()?, fields.number::<u64>()?);
+    let bytes = fields.bytes(fields.reader.rest().len())?;
     Ok(Chunk { last, file, offset, bytes })
 }
 
@@ -461,7 +448,7 @@ pub(super) fn end(head: Head, vote: &Vote, last: Option<&LogId>) -> Vec<Bytes> {
     vec![out.freeze()]
 }
 
-pub(super) fn read_end(fields: &mut Fields) -> Result<(Vote, Option<LogId>), MalformedMessage> {
+pub(super) fn read_end(fields: &mut Fields<'_>) -> Result<(Vote, Option<LogId>), MalformedMessage> {
     let end = (fields.vote()?, fields.log_id()?);
     fields.end()?;
     Ok(end)
@@ -476,9 +463,9 @@ pub(super) fn end_response(vote: Option<&Vote>) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn read_end_response(bytes: Bytes) -> Result<Option<Vote>, MalformedMessage> {
-    let mut fields = Fields(bytes);
-    let vote = if fields.0.is_empty() { None } else { Some(fields.vote()?) };
+pub(super) fn read_end_response(bytes: &Bytes) -> Result<Option<Vote>, MalformedMessage> {
+    let mut fields = Fields::new(bytes);
+    let vote = if fields.reader.is_empty() { None } else { Some(fields.vote()?) };
     fields.end()?;
     Ok(vote)
 }

@@ -132,7 +132,7 @@ impl Peer {
         let response =
             self.transport.call(self.target, Lane::Append, message::append(self.head(Kind::Append), request));
         response.map(move |response| {
-            let response = message::read_append_response(response.map_err(failed)?).map_err(malformed)?;
+            let response = message::read_append_response(&response.map_err(failed)?).map_err(malformed)?;
             if response.is_conflict() && before.is_none() {
                 return Err(malformed(MalformedMessage(
                     "the peer reported a conflict for an append at the start of the log",
@@ -193,7 +193,7 @@ impl RaftNetworkV2<RaftTypes> for Peer {
     async fn vote(&mut self, request: VoteRequest<RaftTypes>, option: RPCOption) -> RpcResult<VoteResponse<RaftTypes>> {
         let body = message::vote(self.head(Kind::Vote), &request);
         let response = self.call(RPCTypes::Vote, body, option.hard_ttl()).await?;
-        message::read_vote_response(response).map_err(malformed)
+        message::read_vote_response(&response).map_err(malformed)
     }
 
     async fn pre_vote(
@@ -203,7 +203,7 @@ impl RaftNetworkV2<RaftTypes> for Peer {
     ) -> RpcResult<VoteResponse<RaftTypes>> {
         let body = message::vote(self.head(Kind::PreVote), &request);
         let response = self.call(RPCTypes::Vote, body, option.hard_ttl()).await?;
-        message::read_vote_response(response).map_err(malformed)
+        message::read_vote_response(&response).map_err(malformed)
     }
 
     async fn transfer_leader(
@@ -213,7 +213,7 @@ impl RaftNetworkV2<RaftTypes> for Peer {
     ) -> RpcResult<TransferLeaderResponse<RaftTypes>> {
         let body = message::transfer(self.head(Kind::Transfer), &request);
         let response = self.call(RPCTypes::TransferLeader, body, option.hard_ttl()).await?;
-        message::read_transfer_response(response).map_err(malformed)
+        message::read_transfer_response(&response).map_err(malformed)
     }
 
     async fn full_snapshot(
@@ -231,7 +231,7 @@ impl RaftNetworkV2<RaftTypes> for Peer {
 impl Peer {
     pub(super) async fn begin_snapshot(&self, begin: &SnapshotStart, within: Duration) -> StreamResult<BeginResponse> {
         let response = self.call_bulk(message::begin(self.head(Kind::SnapshotBegin), begin), within).await?;
-        message::read_begin_response(response).map_err(malformed_stream)
+        message::read_begin_response(&response).map_err(malformed_stream)
     }
 
     pub(super) async fn send_piece(&self, piece: Chunk, within: Duration) -> StreamResult<()> {
@@ -246,7 +246,7 @@ impl Peer {
         within: Duration,
     ) -> StreamResult<Option<Vote>> {
         let body = message::end(self.head(Kind::SnapshotEnd), &vote, last.as_ref());
-        message::read_end_response(self.call_bulk(body, within).await?).map_err(malformed_stream)
+        message::read_end_response(&self.call_bulk(body, within).await?).map_err(malformed_stream)
     }
 
     async fn call_bulk(&self, body: Vec<Bytes>, within: Duration) -> StreamResult<Bytes> {

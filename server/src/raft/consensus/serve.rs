@@ -52,14 +52,14 @@ impl RaftGroups {
     /// Serves a request from a member on the broker of `from`. The request is queued in openraft before this returns,
     /// so each Raft group processes requests in the order of the calls.
     pub fn serve(&self, from: NodeId, body: Bytes) -> ResponseFuture {
-        match self.begin(from, body) {
+        match self.begin(from, &body) {
             Ok(serving) => poll_once(serving),
             Err(error) => std::future::ready(Err(error)).boxed(),
         }
     }
 
-    fn begin(&self, from: NodeId, body: Bytes) -> Result<ResponseFuture, ServeError> {
-        let mut fields = Fields(body);
+    fn begin(&self, from: NodeId, body: &Bytes) -> Result<ResponseFuture, ServeError> {
+        let mut fields = Fields::new(body);
         let head = Head::decode(&mut fields)?;
         // A member that was given up counts as missing. An append shows that a leader exists that can fill a
         // replacement.

@@ -96,8 +96,7 @@ async fn hostile_requests_change_nothing() {
         // Most of these are rejected. openraft handles any that happen to be well-formed.
         drop(broker.groups.serve(other, Bytes::from(body)).await);
     }
-    let mut fields = Fields(Bytes::from_static(&[0; 3]));
-    assert!(fields.u64().is_err());
+    assert!(Fields::new(&Bytes::from_static(&[0; 3])).number::<u64>().is_err());
     assert!(broker.replica.role().leads() && broker.replica.role().epoch() >= term);
     cluster.write_somewhere(1).await;
     assert_eq!(rounds(cluster.replica(1)), [0, 1]);

@@ -1,7 +1,11 @@
-//! The field encoding of metadata records and of messages between brokers. Numbers are big-endian. Strings and lists
-//! start with a 16-bit length.
+//! The one reader of binary fields, for everything on disk and between brokers that is not a record batch.
+//!
+//! The named methods have the encoding of metadata records and of messages between brokers: numbers are big-endian, and
+//! strings and lists start with a 16-bit length. `tidemark_wire::fields` adds Kafka's encodings.
 
 use uuid::Uuid;
+
+use crate::varint;
 
 /// The length that stands for a null string.
 const NO_TEXT: u16 = u16::MAX;
@@ -74,12 +78,32 @@ impl FieldWriter {
     }
 }
 
+/// An integer with a fixed size.
+pub trait Number: Sized {
+    /// Reads the number, with the most significant byte first or last.
+    fn read(fields: &mut FieldReader<'_>, is_big_endian: bool) -> Option<Self>;
+}
+
+macro_rules! numbers {
+    ($($type:ty)*) => {
+        $(impl Number for $type {
+            #[inline]
+            fn read(fields: &mut FieldReader<'_>, is_big_endian: bool) -> Option<Self> {
+                fields.take().map(if is_big_endian { Self::from_be_bytes } else { Self::from_le_bytes })
+            }
+        })*
+    };
+}
+
+numbers!(u8 i8 u16 i16 u32 i32 u64 i64);
+
 /// Reads fields one after another. Each method returns `None` if the input is truncated or invalid.
 #[derive(Debug, Clone, Copy)]
 pub struct FieldReader<'a>(&'a [u8]);
 
 impl<'a> FieldReader<'a> {
     /// Creates a reader of these bytes.
+    #[inline]
     pub fn new(bytes: &'a [u8]) -> Self {
         Self(bytes)
     }
@@ -89,15 +113,48 @@ impl<'a> FieldReader<'a> {
         self.0.is_empty()
     }
 
-    fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
-        let (head, rest) = self.0.split_first_chunk::<N>()?;
-        self.0 = rest;
-        Some(*head)
+    /// Returns the bytes that have not been read.
+    #[inline]
+    pub fn rest(&self) -> &'a [u8] {
+        self.0
+    }
+
+    /// Reads a fixed number of bytes.
+    #[inline]
+    pub fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
+        self.bytes(N)?.first_chunk().copied()
+    }
+
+    /// Reads `len` bytes without copying them.
+    #[inline]
+    pub fn bytes(&mut self, len: usize) -> Option<&'a [u8]> {
+        self.0.split_off(..len)
+    }
+
+    /// Reads `len` bytes that must be UTF-8.
+    pub fn utf8(&mut self, len: usize) -> Option<&'a str> {
+        str::from_utf8(self.bytes(len)?).ok()
+    }
+
+    /// Reads a big-endian number.
+    pub fn be<N: Number>(&mut self) -> Option<N> {
+        N::read(self, true)
+    }
+
+    /// Reads a little-endian number.
+    pub fn le<N: Number>(&mut self) -> Option<N> {
+        N::read(self, false)
+    }
+
+    /// Reads an unsigned variable-length integer of at most 32 bits.
+    #[inline]
+    pub fn varint(&mut self) -> Option<u32> {
+        varint::read_u32(&mut self.0)
     }
 
     /// Reads one byte.
     pub fn byte(&mut self) -> Option<u8> {
-        self.take().map(u8::from_be_bytes)
+        self.be()
     }
 
     /// Reads a boolean, which must be 0 or 1.
@@ -111,22 +168,22 @@ impl<'a> FieldReader<'a> {
 
     /// Reads a 16-bit number.
     pub fn short(&mut self) -> Option<u16> {
-        self.take().map(u16::from_be_bytes)
+        self.be()
     }
 
     /// Reads a signed 32-bit number.
     pub fn int(&mut self) -> Option<i32> {
-        self.take().map(i32::from_be_bytes)
+        self.be()
     }
 
     /// Reads an unsigned 32-bit number.
     pub fn uint(&mut self) -> Option<u32> {
-        self.take().map(u32::from_be_bytes)
+        self.be()
     }
 
     /// Reads a 64-bit number.
     pub fn long(&mut self) -> Option<i64> {
-        self.take().map(i64::from_be_bytes)
+        self.be()
     }
 
     /// Reads a UUID.
@@ -145,9 +202,7 @@ impl<'a> FieldReader<'a> {
         if len == NO_TEXT {
             return Some(None);
         }
-        let (text, rest) = self.0.split_at_checked(usize::from(len))?;
-        self.0 = rest;
-        Some(Some(std::str::from_utf8(text).ok()?.to_owned()))
+        Some(Some(self.utf8(len.into())?.to_owned()))
     }
 
     /// Reads a list whose elements have at least `element_len_min` bytes each. A count that exceeds the remaining input

@@ -1,8 +1,8 @@
-//! Reads and writes the fields of records in internal topics, in Kafka's classic and flexible encodings. The input is
-//! untrusted.
+//! Reads and writes fields in Kafka's classic and flexible encodings: those of records in internal topics, and of the
+//! messages that kafka-protocol lacks. The input is untrusted.
 
 use bytes::Bytes;
-use tidemark_record::varint;
+use tidemark_record::{FieldReader, fields::Number, varint};
 use uuid::Uuid;
 
 /// Why a record of an internal topic cannot be decoded or encoded.
@@ -30,7 +30,7 @@ pub enum RecordError {
 /// Reads fields off the front of a record. `what` names the record in errors.
 #[derive(Debug)]
 pub struct Reader<'a> {
-    rest: &'a [u8],
+    fields: FieldReader<'a>,
     what: &'static str,
     /// Lengths are varints, and each structure ends with tagged fields.
     flexible: bool,
@@ -39,7 +39,7 @@ pub struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Creates a reader for the classic encoding.
     pub fn new(bytes: &'a [u8], what: &'static str) -> Self {
-        Self { rest: bytes, what, flexible: false }
+        Self { fields: FieldReader::new(bytes), what, flexible: false }
     }
 
     /// Reads the version at the start of a value, and returns it with a reader for the rest. Versions from
@@ -67,10 +67,17 @@ impl<'a> Reader<'a> {
         RecordError::Malformed(self.what)
     }
 
-    fn take<const N: usize>(&mut self) -> Result<[u8; N], RecordError> {
-        let (head, rest) = self.rest.split_first_chunk().ok_or_else(|| self.malformed())?;
-        self.rest = rest;
-        Ok(*head)
+    /// Returns the bytes that have not been read.
+    pub fn rest(&self) -> &'a [u8] {
+        self.fields.rest()
+    }
+
+    /// Reads with [`FieldReader`], and names the record if that fails.
+    ///
+    /// # Errors
+    /// `read` returned `None`.
+    pub fn read<T>(&mut self, read: impl FnOnce(&mut FieldReader<'a>) -> Option<T>) -> Result<T, RecordError> {
+        read(&mut self.fields).ok_or(RecordError::Malformed(self.what))
     }
 
     /// Reads an `INT8`.
@@ -78,7 +85,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// The record is truncated.
     pub fn i8(&mut self) -> Result<i8, RecordError> {
-        self.take().map(i8::from_be_bytes)
+        self.read(FieldReader::be)
     }
 
     /// Reads an `INT16`.
@@ -86,7 +93,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// The record is truncated.
     pub fn i16(&mut self) -> Result<i16, RecordError> {
-        self.take().map(i16::from_be_bytes)
+        self.read(FieldReader::be)
     }
 
     /// Reads an `INT32`.
@@ -94,7 +101,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// The record is truncated.
     pub fn i32(&mut self) -> Result<i32, RecordError> {
-        self.take().map(i32::from_be_bytes)
+        self.read(FieldReader::be)
     }
 
     /// Reads an `INT64`.
@@ -102,30 +109,18 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// The record is truncated.
     pub fn i64(&mut self) -> Result<i64, RecordError> {
-        self.take().map(i64::from_be_bytes)
+        self.read(FieldReader::be)
     }
 
-    fn varint(&mut self) -> Result<u32, RecordError> {
-        varint::read_u32(&mut self.rest).ok_or_else(|| self.malformed())
-    }
-
-    /// Reads a compact length, which is stored plus one. `None` means null.
-    fn compact_len(&mut self) -> Result<Option<usize>, RecordError> {
-        Ok(self.varint()?.checked_sub(1).map(|len| len as usize))
-    }
-
-    fn classic_len(&self, len: i32) -> Result<Option<usize>, RecordError> {
-        match usize::try_from(len) {
-            Ok(len) => Ok(Some(len)),
-            Err(_) if len == -1 => Ok(None),
-            Err(_) => Err(self.malformed()),
+    /// Reads a length that has the type `N` in the classic encoding. A compact one is stored plus one. `None` is null.
+    fn length<N: Number + Into<i32>>(&mut self) -> Result<Option<usize>, RecordError> {
+        if self.flexible {
+            return Ok(self.read(FieldReader::varint)?.checked_sub(1).map(|len| len as usize));
         }
-    }
-
-    fn bytes_of(&mut self, len: usize) -> Result<&'a [u8], RecordError> {
-        let (bytes, rest) = self.rest.split_at_checked(len).ok_or_else(|| self.malformed())?;
-        self.rest = rest;
-        Ok(bytes)
+        self.read(|fields| match fields.be::<N>()?.into() {
+            -1 => Some(None),
+            len => usize::try_from(len).ok().map(Some),
+        })
     }
 
     /// Reads a nullable string.
@@ -133,15 +128,8 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// The record is truncated or malformed.
     pub fn nullable_string(&mut self) -> Result<Option<String>, RecordError> {
-        let len = if self.flexible {
-            self.compact_len()?
-        } else {
-            let len = self.i16()?;
-            self.classic_len(len.into())?
-        };
-        let Some(len) = len else { return Ok(None) };
-        let text = std::str::from_utf8(self.bytes_of(len)?).map_err(|_| self.malformed())?;
-        Ok(Some(text.to_owned()))
+        let Some(len) = self.length::<i16>()? else { return Ok(None) };
+        Ok(Some(self.read(|fields| fields.utf8(len))?.to_owned()))
     }
 
     /// Reads a string.
@@ -157,14 +145,8 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// The record is truncated or malformed.
     pub fn bytes(&mut self) -> Result<Bytes, RecordError> {
-        let len = if self.flexible {
-            self.compact_len()?
-        } else {
-            let len = self.i32()?;
-            self.classic_len(len)?
-        };
-        let len = len.ok_or_else(|| self.malformed())?;
-        self.bytes_of(len).map(Bytes::copy_from_slice)
+        let len = self.length::<i32>()?;
+        self.read(|fields| fields.bytes(len?)).map(Bytes::copy_from_slice)
     }
 
     /// Reads an array length, which may not exceed the number of remaining bytes.
@@ -180,13 +162,19 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// The record is truncated or malformed.
     pub fn nullable_count(&mut self) -> Result<Option<usize>, RecordError> {
-        let len = if self.flexible {
-            self.compact_len()?
-        } else {
-            let len = self.i32()?;
-            self.classic_len(len)?
-        };
-        if len.is_some_and(|len| len > self.rest.len()) { Err(self.malformed()) } else { Ok(len) }
+        let len = self.length::<i32>()?;
+        if len.is_some_and(|len| len > self.rest().len()) { Err(self.malformed()) } else { Ok(len) }
+    }
+
+    /// Reads a nullable array. Memory grows only as elements are read.
+    ///
+    /// # Errors
+    /// The record is truncated or malformed.
+    pub fn array<T>(
+        &mut self,
+        mut element: impl FnMut(&mut Self) -> Result<T, RecordError>,
+    ) -> Result<Option<Vec<T>>, RecordError> {
+        self.nullable_count()?.map(|count| (0..count).map(|_| element(self)).collect()).transpose()
     }
 
     /// Passes each tagged field at the end of a structure to `each`.
@@ -197,10 +185,9 @@ impl<'a> Reader<'a> {
         if !self.flexible {
             return Ok(());
         }
-        for _ in 0..self.varint()? {
-            let tag = self.varint()?;
-            let len = self.varint()? as usize;
-            each(tag, self.bytes_of(len)?);
+        for _ in 0..self.read(FieldReader::varint)? {
+            let (tag, len) = self.read(|fields| fields.varint().zip(fields.varint()))?;
+            each(tag, self.read(|fields| fields.bytes(len as usize))?);
         }
         Ok(())
     }
@@ -310,7 +297,7 @@ impl Writer {
 impl<'a> Reader<'a> {
     /// Creates a reader for the contents of a tagged field.
     pub fn inside(bytes: &'a [u8], what: &'static str) -> Self {
-        Self { rest: bytes, what, flexible: true }
+        Self { fields: FieldReader::new(bytes), what, flexible: true }
     }
 
     /// Reads a UUID.
@@ -318,7 +305,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// The record is truncated.
     pub fn uuid(&mut self) -> Result<Uuid, RecordError> {
-        self.take().map(Uuid::from_bytes)
+        self.read(FieldReader::uuid)
     }
 
     /// Reads an array of `INT32`.
