@@ -2,24 +2,22 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemark_system::States;
 use tokio::time::Instant;
 
 use crate::{
-    admin::{Admin, ListedOffset, OffsetSpec, list_offset},
     cluster::{Cluster, Creation, TopicMetadata},
     config::ClientConfig,
-    connection::Traffic,
-    error::{ClientError, ReadError},
-    reader::{FetchLimits, Fetched, Isolation, SharedReads, fetch_once, fetch_partitions},
+    connection::{Traffic, mismatch},
+    error::ClientError,
     retry::Backoff,
-    security::mismatch,
 };
 
 /// A client of one cluster: metadata cache and connections. Clones share both and are cheap.
 #[derive(Debug, Clone)]
 pub struct Client {
     cluster: Arc<Cluster>,
-    reads: Arc<SharedReads>,
+    states: Arc<States>,
 }
 
 impl Client {
@@ -49,7 +47,7 @@ impl Client {
 
     async fn over(cluster: &Arc<Cluster>) -> Result<Self, ClientError> {
         match cluster.describe(Some(&[])).await {
-            Ok(_) => Ok(Self { cluster: Arc::clone(cluster), reads: Arc::default() }),
+            Ok(_) => Ok(Self { cluster: Arc::clone(cluster), states: Arc::default() }),
             Err(error) => Err(mismatch::explain(error, &cluster.config).await),
         }
     }
@@ -72,58 +70,12 @@ impl Client {
         self.cluster.other_connections_lost()
     }
 
-    /// Returns a handle for administrative operations.
-    pub fn admin(&self) -> Admin {
-        Admin::new(self.clone())
-    }
-
     /// Returns a topic's partitions and leaders, from the cache if it is fresh. It never creates the topic.
     ///
     /// # Errors
     /// The topic is still unknown after `unknown_topic_wait`, or no broker responds.
     pub async fn topic(&self, name: &str) -> Result<Arc<TopicMetadata>, ClientError> {
         self.cluster.topic(name, Creation::Never).await
-    }
-
-    /// Fetches one partition from its leader, waiting up to `limits.wait_max` for `limits.bytes_min`. Leader changes
-    /// and lost connections are retried, and records below `offset` are left out.
-    ///
-    /// # Errors
-    /// See [`ReadError`].
-    pub async fn fetch_once(
-        &self,
-        topic: &str,
-        partition: i32,
-        offset: i64,
-        limits: &FetchLimits,
-    ) -> Result<Fetched, ReadError> {
-        fetch_once(&self.cluster, topic, partition, offset, limits).await
-    }
-
-    /// Fetches distinct partitions of a topic at their offsets, and returns one result for each, in order.
-    /// `limits.bytes_max` applies to each broker and is divided evenly among its partitions.
-    ///
-    /// The call waits for all leaders. To return at the first record, pass only partitions of one leader.
-    pub async fn fetch_partitions(
-        &self,
-        topic: &str,
-        places: &[(i32, i64)],
-        limits: &FetchLimits,
-    ) -> Vec<Result<Fetched, ReadError>> {
-        fetch_partitions(&self.cluster, topic, places, limits).await
-    }
-
-    /// Looks up an offset of a partition.
-    ///
-    /// # Errors
-    /// The topic or partition is unknown, or the request failed.
-    pub async fn list_offset(
-        &self,
-        topic: &str,
-        partition: i32,
-        spec: OffsetSpec,
-    ) -> Result<ListedOffset, ClientError> {
-        list_offset(&self.cluster, topic, partition, spec, Isolation::ReadUncommitted).await
     }
 
     pub(crate) fn into_cluster(self) -> Arc<Cluster> {
@@ -134,7 +86,8 @@ impl Client {
         &self.cluster
     }
 
-    pub(crate) fn reads(&self) -> &Arc<SharedReads> {
-        &self.reads
+    /// Returns what the clones of this client share for one purpose.
+    pub(crate) fn shared<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        self.states.get()
     }
 }

@@ -3,8 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::{
-    connection::HiddenBytes,
     connector::Connector,
+    hidden_bytes::HiddenBytes,
     retry::RetryConfig,
     security::{Login, Properties, Security, SettingError},
 };

@@ -5,7 +5,7 @@
 //! the stream ends, when it makes no progress for the timeout of a call, when a response is invalid, or when the last
 //! handle is dropped.
 
-mod hidden_bytes;
+pub(crate) mod mismatch;
 mod progress;
 mod sasl;
 mod task;
@@ -21,7 +21,6 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
-pub(crate) use hidden_bytes::HiddenBytes;
 use kafka_protocol::{
     messages::{ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest},
     protocol::{Message, StrBytes},
@@ -38,10 +37,10 @@ use tokio::{
 
 use crate::{
     config::ClientConfig,
-    connector::Stream,
     error::{ClientError, Subject},
     kafka_error::KafkaError,
     security::Login,
+    stream::Stream,
     tasks,
     wire::{Call, decode_answer, encode_request},
 };

@@ -2,21 +2,11 @@
 
 use std::{fmt, future::Future, io, pin::Pin, sync::Arc};
 
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
+use crate::{
+    Security,
+    hidden_bytes::HiddenBytes,
+    stream::{self, Stream},
 };
-
-use crate::{Security, connection::HiddenBytes};
-
-/// The kernel takes no more bytes while it has this many that it has not sent. It would otherwise take megabytes, and a
-/// slow link would look like a dead one until they are sent.
-#[cfg(target_os = "linux")]
-const UNSENT_BYTES_MAX: u32 = 32 << 10;
-
-/// The byte stream of a connection.
-pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 type ConnectFuture = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send>>;
 
@@ -32,16 +22,8 @@ pub struct Connector {
 
 impl Connector {
     /// Plain TCP with TCP_NODELAY.
-    #[allow(clippy::disallowed_methods, reason = "this is the only place where the client makes this call")]
     pub fn tcp() -> Self {
-        Self::new(|address| async move {
-            let stream = TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
-            // Some sandboxes lack the option, and the connection works without it.
-            #[cfg(target_os = "linux")]
-            let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
-            Ok(stream)
-        })
+        Self::new(stream::tcp)
     }
 
     /// Opens streams with a closure that receives the broker's `host:port`. For a single broker in the same process,
@@ -87,6 +69,18 @@ impl Connector {
     /// Opens a stream.
     pub(crate) async fn connect(&self, address: &str) -> io::Result<Box<dyn Stream>> {
         (self.open)(address.to_owned()).await
+    }
+}
+
+impl Security {
+    /// Connects to `address` (`host:port`), and returns the server's verified certificate in DER. Returns `None`
+    /// without TLS. The caller limits the duration.
+    ///
+    /// # Errors
+    /// The connection or the handshake fails.
+    pub async fn server_certificate(&self, connector: &Connector, address: &str) -> io::Result<Option<Vec<u8>>> {
+        let Some(tls) = &self.tls else { return Ok(None) };
+        tls.certificate_of(address, connector.connect(address).await?).await
     }
 }
 

@@ -68,6 +68,8 @@ mod coordinator;
 pub mod error;
 #[cfg(test)]
 mod fake_broker;
+mod hidden_bytes;
+mod isolation;
 mod kafka_error;
 mod mirror_link;
 mod producer;
@@ -75,6 +77,7 @@ mod reader;
 mod record;
 mod retry;
 mod security;
+mod stream;
 mod tasks;
 pub mod timestamp;
 
@@ -86,6 +89,7 @@ pub use connection::Traffic;
 pub use connector::Connector;
 pub use consumer::{Consumer, ConsumerConfig, ConsumerEvent, OffsetReset};
 pub use error::{ClientError, ConsumeError, ProduceError, ReadError};
+pub use isolation::Isolation;
 pub use kafka_error::KafkaError;
 pub use mirror_link::{MirrorAppendPartition, MirrorAppendedPartition, MirrorLink};
 pub use producer::{
@@ -93,9 +97,9 @@ pub use producer::{
     RecordPosition,
 };
 pub use reader::{
-    Batch, BatchEvent, BatchReader, Bound, Cursor, Event, FetchLimits, Fetched, InvalidCursor, Isolation, LogBounds,
-    MissCause, Missed, Next, Order, Position, Reader, ReaderConfig, STREAMED_BATCH_BYTES_MAX, Start, Stored,
-    StoredLimits, StoredPlace, TopicReader, TopicReaderConfig,
+    Batch, BatchEvent, BatchReader, Bound, Cursor, Event, FetchLimits, Fetched, InvalidCursor, LogBounds, MissCause,
+    Missed, Next, Order, Position, Reader, ReaderConfig, STREAMED_BATCH_BYTES_MAX, Start, Stored, StoredLimits,
+    StoredPlace, TopicReader, TopicReaderConfig,
 };
 pub use record::{Header, Record};
 pub use retry::RetryConfig;

@@ -20,6 +20,13 @@ pub struct Admin {
     client: Client,
 }
 
+impl Client {
+    /// Returns a handle for administrative operations.
+    pub fn admin(&self) -> Admin {
+        Admin::new(self.clone())
+    }
+}
+
 impl Admin {
     /// Admin calls over a client's connections.
     pub fn new(client: Client) -> Self {

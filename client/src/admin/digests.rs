@@ -1,21 +1,15 @@
 //! Digests of the batches in a range of offsets, for comparing partitions across clusters.
 
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::ops::Range;
 
 use bytes::Bytes;
 
 use super::{Admin, admin::outcome, mirrors::call};
 use crate::{
-    Client, ClientError, ReadError, StoredLimits, StoredPlace,
-    cluster::TopicMetadata,
+    ClientError,
     error::Subject,
-    wire::{
-        batch_digest::BatchDigester,
-        mirror::{DigestBatchesRequest, DigestBatchesResponse},
-    },
+    wire::mirror::{DigestBatchesRequest, DigestBatchesResponse},
 };
-
-const FETCH: StoredLimits = StoredLimits { bytes_max: 1 << 20, partition_bytes_max: 1 << 20, wait_max: Duration::ZERO };
 
 /// The digest of the batches whose last offset lies in a range.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,50 +23,8 @@ pub struct BatchDigest {
     pub sha256: Bytes,
 }
 
-impl Client {
-    /// Returns the digest of committed offsets of a partition. A Tidemark broker computes it itself; from any other
-    /// broker the batches are fetched.
-    ///
-    /// # Errors
-    /// The offsets are out of range, the leader has changed, or the request failed. Nothing is retried.
-    pub async fn digest_batches(
-        &self,
-        topic: &Arc<TopicMetadata>,
-        partition: i32,
-        offsets: Range<i64>,
-    ) -> Result<BatchDigest, ReadError> {
-        let leader = topic.partition(partition).and_then(|known| known.leader).unwrap_or(-1);
-        let response = match self.admin().digest_in_broker(leader, &topic.name, partition, &offsets).await {
-            Err(ClientError::UnsupportedVersion { .. }) => {
-                self.digest_by_fetch(leader, topic, partition, offsets).await?
-            }
-            response => response?,
-        };
-        let base_offset = Some(response.base_offset).filter(|offset| *offset >= 0);
-        Ok(BatchDigest { base_offset, next_offset: response.next_offset, sha256: response.digest })
-    }
-
-    async fn digest_by_fetch(
-        &self,
-        leader: i32,
-        topic: &Arc<TopicMetadata>,
-        partition: i32,
-        offsets: Range<i64>,
-    ) -> Result<DigestBatchesResponse, ReadError> {
-        let mut digester = BatchDigester::new(offsets);
-        while let Some(offset) = digester.next_read() {
-            let position = StoredPlace { topic: topic.clone(), partition, offset };
-            match self.fetch_stored(leader, &[position], &FETCH).await?.pop() {
-                None | Some(Err(ReadError::Damaged { .. })) => digester.stop_at_damage(),
-                Some(stored) => digester.update(&stored?.records),
-            }
-        }
-        Ok(digester.finish())
-    }
-}
-
 impl Admin {
-    async fn digest_in_broker(
+    pub(crate) async fn digest_in_broker(
         &self,
         leader: i32,
         topic: &str,

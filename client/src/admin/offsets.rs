@@ -15,10 +15,9 @@ use super::{
     admin::{left_out, outcome, topic_name},
 };
 use crate::{
-    ClientError, KafkaError,
+    Client, ClientError, Isolation, KafkaError,
     cluster::{Cluster, Creation},
     error::Subject,
-    reader::Isolation,
     retry::Backoff,
     wire::Call,
 };
@@ -59,6 +58,21 @@ impl OffsetSpec {
             Self::MaxTimestamp => -3,
             Self::Timestamp(timestamp_ms) => timestamp_ms,
         }
+    }
+}
+
+impl Client {
+    /// Looks up an offset of a partition.
+    ///
+    /// # Errors
+    /// The topic or partition is unknown, or the request failed.
+    pub async fn list_offset(
+        &self,
+        topic: &str,
+        partition: i32,
+        spec: OffsetSpec,
+    ) -> Result<ListedOffset, ClientError> {
+        list_offset(self.cluster(), topic, partition, spec, Isolation::ReadUncommitted).await
     }
 }
 

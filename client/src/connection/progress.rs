@@ -19,8 +19,8 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{hidden_bytes::HiddenBytes, throttle::Throttle};
-use crate::{connector::Stream, retry::later};
+use super::throttle::Throttle;
+use crate::{hidden_bytes::HiddenBytes, retry::later, stream::Stream};
 
 /// The shortest time between two checks of a deadline.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);

@@ -25,8 +25,8 @@ use super::{
 };
 use crate::{
     ClientError,
-    connector::Stream,
     security::tls,
+    stream::Stream,
     wire::frame::{FrameError, FrameReader, other_protocol, set_correlation, take_correlation},
 };
 

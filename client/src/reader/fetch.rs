@@ -12,9 +12,9 @@ use kafka_protocol::{
 };
 use uuid::Uuid;
 
-use super::{FetchLimits, Fetched, Isolation, fetched::AbortedTransaction};
+use super::{FetchLimits, Fetched, fetched::AbortedTransaction};
 use crate::{
-    ClientError, KafkaError, ReadError,
+    ClientError, Isolation, KafkaError, ReadError,
     admin::{OffsetSpec, list_offset},
     cluster::{Cluster, Creation, Purpose, TopicMetadata},
     error::Subject,

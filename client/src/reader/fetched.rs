@@ -5,8 +5,8 @@ use std::{collections::HashSet, ops::Range};
 use bytes::Bytes;
 use tidemark_record::{BatchHeader, HEADER_LEN, Records, batch};
 
-use super::{FetchLimits, Isolation, decode::BatchRecords};
-use crate::{ReadError, record::Record};
+use super::{FetchLimits, decode::BatchRecords};
+use crate::{Isolation, ReadError, record::Record};
 
 /// The type of the control record that ends a transaction without committing it.
 const ABORT: i16 = 0;

@@ -2,15 +2,7 @@
 
 use std::time::Duration;
 
-/// Which transactional records a fetch returns.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub enum Isolation {
-    /// All records up to the high watermark.
-    #[default]
-    ReadUncommitted,
-    /// Returns records up to the last stable offset, without those of aborted transactions.
-    ReadCommitted,
-}
+use crate::Isolation;
 
 /// Bounds of one fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]

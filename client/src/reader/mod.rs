@@ -11,6 +11,7 @@
 mod batches;
 mod cursor;
 mod decode;
+mod digests;
 mod fetch;
 mod fetched;
 mod history;
@@ -23,6 +24,7 @@ mod partitions;
 #[allow(clippy::module_inception)]
 mod reader;
 mod shared;
+mod single;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -35,7 +37,7 @@ pub use decode::STREAMED_BATCH_BYTES_MAX;
 pub(crate) use fetch::fetch_once;
 use fetch::{FetchPosition, fetch_from};
 pub use fetched::{Batch, Fetched};
-pub use limits::{FetchLimits, Isolation};
+pub use limits::FetchLimits;
 pub use missed::{MissCause, Missed};
 pub(crate) use partitions::fetch_partitions;
 pub use reader::{Reader, ReaderConfig, Start};

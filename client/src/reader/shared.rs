@@ -9,7 +9,8 @@ use futures_util::{
 use tidemark_system::Mutex;
 use tokio::time::Instant;
 
-use super::{Isolation, Position, batches::Outcome, history::Histories};
+use super::{Position, batches::Outcome, history::Histories};
+use crate::Isolation;
 
 type Fetching = BoxFuture<'static, Vec<Outcome>>;
 

@@ -13,7 +13,7 @@ use rustls::{
 use tidemark_tls::Refusal;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::connector::Stream;
+use crate::stream::Stream;
 
 const REJECTED: &str = "the server rejected the client certificate";
 

@@ -1,12 +1,11 @@
 //! TLS and SASL settings of a client.
 //!
 //! `properties` reads Kafka's client keys, `stores` finds the certificates, `tls` encrypts a stream, `login` holds the
-//! credentials and `token` obtains OAuth tokens. `advice` explains why TLS fails, and `mismatch` why a broker closes
-//! connections. `connection::sasl` sends the login requests.
+//! credentials and `token` obtains OAuth tokens. `advice` explains why TLS fails. `connection::sasl` sends
+//! the login requests.
 
 mod advice;
 mod login;
-pub(crate) mod mismatch;
 mod properties;
 #[allow(clippy::module_inception)]
 mod security;

@@ -1,9 +1,8 @@
 //! The combination of TLS and a login that `security.protocol` selects.
 
-use std::{io, sync::Arc};
+use std::sync::Arc;
 
 use super::{Login, Properties, SettingError, tls::Tls};
-use crate::Connector;
 
 const PROTOCOL: &str = "security.protocol";
 
@@ -46,16 +45,6 @@ impl Security {
     /// Returns whether the client presents a certificate of its own.
     pub fn has_certificate(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.has_certificate())
-    }
-
-    /// Connects to `address` (`host:port`), and returns the server's verified certificate in DER. Returns `None`
-    /// without TLS. The caller limits the duration.
-    ///
-    /// # Errors
-    /// The connection or the handshake fails.
-    pub async fn server_certificate(&self, connector: &Connector, address: &str) -> io::Result<Option<Vec<u8>>> {
-        let Some(tls) = &self.tls else { return Ok(None) };
-        tls.certificate_of(address, connector.connect(address).await?).await
     }
 
     /// Returns the SASL login, if there is one.

@@ -20,7 +20,7 @@ use super::{
     advice::{StreamWithDefects, tls_error, with_defects},
     stores::{self, TRUST_KEYS, setting_error},
 };
-use crate::connector::Stream;
+use crate::stream::Stream;
 
 const VERSIONS_KEY: &str = "ssl.enabled.protocols";
 const SUITES_KEY: &str = "ssl.cipher.suites";
@@ -93,7 +93,7 @@ impl Tls {
     }
 
     /// Runs the handshake only to get the server's verified certificate.
-    pub(super) async fn certificate_of(&self, address: &str, stream: Box<dyn Stream>) -> io::Result<Option<Vec<u8>>> {
+    pub(crate) async fn certificate_of(&self, address: &str, stream: Box<dyn Stream>) -> io::Result<Option<Vec<u8>>> {
         let stream = handshake(self.current().config.clone(), address, stream).await?;
         Ok(stream.get_ref().1.peer_certificates().and_then(<[_]>::first).map(|own| own.to_vec()))
     }
@@ -184,7 +184,7 @@ async fn handshake(
 }
 
 /// Returns whether the server presents a certificate. No CA is trusted, so the handshake never completes.
-pub(super) async fn is_offered(address: &str, stream: Box<dyn Stream>) -> bool {
+pub(crate) async fn is_offered(address: &str, stream: Box<dyn Stream>) -> bool {
     let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
     let Ok(builder) = builder.with_safe_default_protocol_versions() else { return false };
     let config = builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth();

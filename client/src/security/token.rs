@@ -15,7 +15,12 @@ use tokio::{
 };
 
 use super::{Properties, SettingError, advice::explain, tls::Tls};
-use crate::{ClientError, Connector, retry::after, wire::Secret};
+use crate::{
+    ClientError,
+    retry::after,
+    stream::{self, Stream},
+    wire::Secret,
+};
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
@@ -124,7 +129,7 @@ impl Endpoint {
     }
 
     async fn post(&self) -> Result<(StatusCode, Bytes), Box<dyn Error + Send + Sync>> {
-        let mut stream = Connector::tcp().connect(&self.address).await?;
+        let mut stream: Box<dyn Stream> = Box::new(stream::tcp(self.address.clone()).await?);
         if let Some(tls) = &self.tls {
             stream = tls.encrypt(&self.address, stream).await?;
         }

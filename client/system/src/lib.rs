@@ -3,5 +3,7 @@
 //! Tests and simulations replace the first two. Durations and timeouts come from tokio's clock.
 
 mod lock;
+mod states;
 
 pub use lock::{Condvar, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
+pub use states::States;

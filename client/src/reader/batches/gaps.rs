@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     Client, ClientError, FetchLimits, Fetched, KafkaError, MissCause, ReadError,
-    reader::{FetchPosition, fetch::fetch_data, history::History},
+    reader::{FetchPosition, SharedReads, fetch::fetch_data, history::History},
 };
 
 const OFFSET_NOT_AVAILABLE: i16 = 78;
@@ -34,7 +34,10 @@ pub(super) async fn resolve(
     }
     let mut histories = BTreeMap::new();
     for (name, (place, needed, seen)) in doubts.into_iter().filter(|(_, (_, needed, _))| !needed.is_empty()) {
-        histories.insert(name, client.reads().histories.covering(client, (leader, &place.topic), &needed, seen).await);
+        histories.insert(
+            name,
+            client.shared::<SharedReads>().histories.covering(client, (leader, &place.topic), &needed, seen).await,
+        );
     }
     let mut outcomes = Vec::with_capacity(answers.len());
     for (place, answer) in places.iter().zip(answers) {

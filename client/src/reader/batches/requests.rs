@@ -13,7 +13,7 @@ use super::{
 use crate::{
     FetchLimits,
     cluster::{Creation, TopicMetadata},
-    reader::{FetchPosition, shared::WaitKey},
+    reader::{FetchPosition, SharedReads, shared::WaitKey},
 };
 
 /// How a fetch relates to others.
@@ -108,7 +108,7 @@ impl BatchReader {
                 let slots = slots.iter().map(|(at, _)| &self.slots[*at]);
                 let positions = slots.map(|slot| (Arc::clone(&slot.key.0), slot.key.1, slot.position)).collect();
                 let isolation = self.limits.isolation;
-                self.client.reads().join(WaitKey { leader, positions, isolation, wait_max }, fetch)
+                self.client.shared::<SharedReads>().join(WaitKey { leader, positions, isolation, wait_max }, fetch)
             }
         };
         self.push(Some((leader, kind)), slots.into_iter().map(|(at, _)| at), outcomes);

@@ -13,7 +13,10 @@ use super::{
     lane::{Lane, State},
     scan::Step,
 };
-use crate::{FetchLimits, ReadError, reader::batches::FetchKind};
+use crate::{
+    FetchLimits, ReadError,
+    reader::{SharedReads, batches::FetchKind},
+};
 
 /// How often a reader that follows a whole topic looks for new partitions.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
@@ -194,7 +197,7 @@ impl TopicReader {
         let is_growing = self.config.follows && self.config.partitions.is_none();
         if is_growing && self.progress.refreshed.elapsed() >= REFRESH_INTERVAL {
             self.progress.refreshed = Instant::now();
-            if self.client.reads().claim_refresh(&self.topic, REFRESH_INTERVAL) {
+            if self.client.shared::<SharedReads>().claim_refresh(&self.topic, REFRESH_INTERVAL) {
                 self.batches.start_refresh(&self.topic);
             }
         }

@@ -9,8 +9,12 @@ use std::time::Duration;
 use kafka_protocol::messages::SaslHandshakeRequest;
 use tokio::time::timeout;
 
-use super::{Security, tls};
-use crate::{ClientConfig, ClientError, connection::Connection, wire::scram::Mechanism};
+use super::Connection;
+use crate::{
+    ClientConfig, ClientError,
+    security::{Security, tls},
+    wire::scram::Mechanism,
+};
 
 const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 

@@ -1,0 +1,55 @@
+//! Computes the digest of a range of batches from fetches, for brokers that cannot do it themselves.
+
+use std::{ops::Range, sync::Arc, time::Duration};
+
+use super::{StoredLimits, StoredPlace};
+use crate::{
+    Client, ClientError, ReadError,
+    admin::BatchDigest,
+    cluster::TopicMetadata,
+    wire::{batch_digest::BatchDigester, mirror::DigestBatchesResponse},
+};
+
+const FETCH: StoredLimits = StoredLimits { bytes_max: 1 << 20, partition_bytes_max: 1 << 20, wait_max: Duration::ZERO };
+
+impl Client {
+    /// Returns the digest of committed offsets of a partition. A Tidemark broker computes it itself; from any other
+    /// broker the batches are fetched.
+    ///
+    /// # Errors
+    /// The offsets are out of range, the leader has changed, or the request failed. Nothing is retried.
+    pub async fn digest_batches(
+        &self,
+        topic: &Arc<TopicMetadata>,
+        partition: i32,
+        offsets: Range<i64>,
+    ) -> Result<BatchDigest, ReadError> {
+        let leader = topic.partition(partition).and_then(|known| known.leader).unwrap_or(-1);
+        let response = match self.admin().digest_in_broker(leader, &topic.name, partition, &offsets).await {
+            Err(ClientError::UnsupportedVersion { .. }) => {
+                self.digest_by_fetch(leader, topic, partition, offsets).await?
+            }
+            response => response?,
+        };
+        let base_offset = Some(response.base_offset).filter(|offset| *offset >= 0);
+        Ok(BatchDigest { base_offset, next_offset: response.next_offset, sha256: response.digest })
+    }
+
+    async fn digest_by_fetch(
+        &self,
+        leader: i32,
+        topic: &Arc<TopicMetadata>,
+        partition: i32,
+        offsets: Range<i64>,
+    ) -> Result<DigestBatchesResponse, ReadError> {
+        let mut digester = BatchDigester::new(offsets);
+        while let Some(offset) = digester.next_read() {
+            let position = StoredPlace { topic: topic.clone(), partition, offset };
+            match self.fetch_stored(leader, &[position], &FETCH).await?.pop() {
+                None | Some(Err(ReadError::Damaged { .. })) => digester.stop_at_damage(),
+                Some(stored) => digester.update(&stored?.records),
+            }
+        }
+        Ok(digester.finish())
+    }
+}
