@@ -1,4 +1,4 @@
-//! The settings of a mirror in exact mode.
+//! The settings of a mirror that needs no properties file.
 
 use std::time::Duration;
 
@@ -40,4 +40,16 @@ impl MirrorConfig {
             aliases: None,
         }
     }
+}
+
+/// How topics are copied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Mode {
+    /// Exact mode where it is possible, and relay mode otherwise.
+    #[default]
+    Auto,
+    /// Only exact mode: records keep their offsets, and the copy is read-only.
+    Exact,
+    /// Only relay mode: the target assigns new offsets, and the copy is an ordinary topic.
+    Relay,
 }

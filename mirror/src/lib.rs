@@ -17,15 +17,12 @@
 
 mod bandwidth;
 mod config;
-mod copy_names;
 mod exact;
 mod failover;
 mod fetch_size;
 mod fingerprint;
 mod flow;
-mod group_offsets;
 mod history;
-mod limit;
 mod lookup;
 mod metrics;
 mod mm2;
@@ -38,37 +35,40 @@ mod selection;
 mod settings;
 mod status;
 mod store;
-mod store_reader;
 mod system;
 mod verify;
 
 pub use bandwidth::Bandwidth;
-pub use config::MirrorConfig;
+pub use config::{MirrorConfig, Mode};
 pub use exact::{MirrorError, run};
 pub use failover::{
     FailoverError, GroupOutcome, Promotion, PromotionReport, PromotionRules, Resumption, Reversal, promote,
     promote_with, resume, reverse,
 };
 pub use flow::{
-    config::FlowConfig,
-    error::FlowError,
-    mode::{Mode, run_with_mode},
+    mode::run_with_mode,
     plan::{Plan, TopicAction, TopicPlan, plan},
-    run::run_file,
 };
 pub use history::Gap;
-pub use limit::{Limit, set_limit};
 pub use metrics::{FlowMetrics, Metrics, PartitionMetrics};
 pub use mm2::{
     adopt::{Adoption, adopt},
     file::MirrorMakerFile,
     properties::{KeyReport, KeyUse},
+    run::run_file,
 };
-pub use relay::seek::{SeekOffset, seek};
+pub use relay::{
+    config::FlowConfig,
+    error::FlowError,
+    seek::{SeekOffset, seek},
+};
 pub use report::{Condition, Report};
 pub use selection::{PatternError, Selection, TopicRule};
 pub use status::{CopyDetails, CopyStatus, status, status_details};
-pub use store::StoreError;
+pub use store::{
+    StoreError,
+    limit::{Limit, set_limit},
+};
 pub use verify::{
     Cause, Difference, OneSided, Verification, VerifyError, VerifyOptions, VerifyReport, verify, verify_with,
 };

@@ -17,7 +17,12 @@ use super::{
     refusal::{Refusal, Refused},
     topic::{Clusters, Topic},
 };
-use crate::{MirrorConfig, copy_names::CopyNames, lookup::exact_copies, report::StoredReport, store::Values};
+use crate::{
+    MirrorConfig,
+    lookup::exact_copies,
+    report::StoredReport,
+    store::{Values, copy_names::CopyNames},
+};
 
 /// What the mirror knows before a discovery. All maps are keyed by the source topic's name.
 #[derive(Debug)]

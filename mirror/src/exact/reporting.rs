@@ -20,12 +20,14 @@ use super::{
     topic::{Clusters, Topic},
 };
 use crate::{
-    group_offsets::{self, GroupOffsets},
     metrics::FlowMetrics,
     pace::POLL_PAUSE_MAX,
     report::{Condition, StoredReport},
     settings::TopicSettings,
-    store::Values,
+    store::{
+        Values,
+        group_offsets::{self, GroupOffsets},
+    },
     system,
 };
 

@@ -7,8 +7,7 @@ use tidemark_client::{Client, ClientConfig, ClientError};
 use super::{links::Links, mirror::Mirror, topic::Clusters};
 use crate::{
     config::MirrorConfig,
-    limit::follow_limit,
-    store::{Store, StoreError, TOPIC},
+    store::{Store, StoreError, TOPIC, limit::follow_limit},
     system,
 };
 

@@ -16,12 +16,12 @@ use super::{
     topic::Topic,
 };
 use crate::{
-    group_offsets::{self, GroupOffsets},
     pace::{POLL_PAUSE_MAX, poll_pause},
     permission::Side,
     report::{Condition, Report, StoredReport},
     selection::Selection,
     settings::TopicSettings,
+    store::group_offsets::{self, GroupOffsets},
     system,
 };
 

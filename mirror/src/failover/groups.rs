@@ -10,12 +10,14 @@ use serde::Deserialize;
 use serde_json::json;
 use tidemark_client::{Client, ClientError, KafkaError, admin::MirroredTopic};
 
-use super::{error::FailoverError, promote::ForkPoint};
+use super::error::FailoverError;
 use crate::{
-    group_offsets::{self, GroupOffsets},
     lookup::has_code,
     permission::{Side, denied, is_denied},
-    store::{Keys, Store, Values},
+    store::{
+        ForkPoint, Keys, Store, Values,
+        group_offsets::{self, GroupOffsets},
+    },
 };
 
 /// What a promotion did with the offsets of one consumer group of the source.

@@ -10,7 +10,6 @@ mod reverse;
 
 pub use error::FailoverError;
 pub use groups::GroupOutcome;
-pub(crate) use promote::ForkPoint;
 pub use promote::{Promotion, PromotionReport, PromotionRules, promote, promote_with};
 pub use resume::{Resumption, resume};
 pub use reverse::{Reversal, reverse};

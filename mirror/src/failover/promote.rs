@@ -6,12 +6,8 @@
 //! abort marker with epoch -1. The marker ends an open transaction and clears the producer's sequence numbers. It is
 //! part of the log, so it has the same effect on every replica and after every restart.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tidemark_client::{
     Client,
@@ -26,9 +22,11 @@ use super::{
 use crate::{
     Progress,
     exact::{CopyError, CopyHandle, Links, abort_marker},
-    group_offsets::{self, GroupOffsets},
     permission::{PermissionContext, Side},
-    store::{Keys, Store, Values},
+    store::{
+        ForkPoint, Keys, Store,
+        group_offsets::{self, GroupOffsets},
+    },
 };
 
 /// The producer epoch that makes a log forget a producer.
@@ -65,28 +63,6 @@ pub struct PromotionReport {
     pub own_offsets: BTreeMap<String, Vec<(i32, i64)>>,
     /// Sentences that name the records of the source that the topic lacks.
     pub warnings: Vec<String>,
-}
-
-/// The point from which a failback continues. It is stored until the failback is prepared.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct ForkPoint {
-    /// The offset after the last record that both clusters have, by partition.
-    pub ends: Vec<i64>,
-    /// Whether `reverse` has compared the records before these offsets with the former source.
-    pub is_verified: bool,
-    /// The groups that continue at the source's offsets. An earlier release has moved all groups, and stored none.
-    #[serde(default)]
-    pub groups: Option<BTreeSet<String>>,
-}
-
-impl ForkPoint {
-    pub fn stored(values: &Values, keys: &Keys) -> Option<Self> {
-        Self::deserialize(values.get(&keys.promotion())?).ok()
-    }
-
-    pub fn end_of(&self, partition: i32) -> i64 {
-        usize::try_from(partition).ok().and_then(|index| self.ends.get(index)).copied().unwrap_or(0)
-    }
 }
 
 /// Makes a copy writable by the default [`PromotionRules`], and returns the consumer groups of its source.

@@ -17,13 +17,14 @@ use tidemark_client::{
 
 use super::{
     error::{FailoverError, for_each_partition},
-    promote::{ForkPoint, Promotion, promote},
+    promote::{Promotion, promote},
 };
 use crate::{
     Progress,
     exact::{CopyError, CopyHandle, Links, leader_of},
     lookup::{describe_topic, readable_offsets},
     permission::{PermissionContext, Side},
+    store::ForkPoint,
 };
 
 const FETCH: StoredLimits = StoredLimits { bytes_max: 4 << 20, partition_bytes_max: 4 << 20, wait_max: Duration::ZERO };

@@ -10,12 +10,11 @@ use tidemark_client::{
 
 use super::error::{FailoverError, describe_copy};
 use crate::{
-    copy_names::CopyNames,
     lookup::find_topic,
     permission::{PermissionContext, Side},
     settings::TopicSettings,
     status::new_source,
-    store::{self, Store},
+    store::{self, Store, copy_names::CopyNames},
 };
 
 /// What happens to the stopped copy.

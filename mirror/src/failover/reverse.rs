@@ -14,7 +14,6 @@ use tidemark_client::{
 use super::{
     error::{FailoverError, describe_copy, for_each_partition},
     groups::store_inherited,
-    promote::ForkPoint,
     rebuild::Rebuild,
 };
 use crate::{
@@ -24,7 +23,7 @@ use crate::{
     permission::{PermissionContext, Side},
     selection::{Selection, TopicRule},
     settings::TopicSettings,
-    store::{Keys, Store},
+    store::{ForkPoint, Keys, Store},
     verify::PartitionPair,
 };
 

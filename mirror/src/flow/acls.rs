@@ -9,8 +9,8 @@ use tidemark_client::{
 };
 use tokio::time::sleep;
 
-use super::{schedule::Schedule, session::Session};
-use crate::{Selection, lookup::has_code};
+use super::schedule::Schedule;
+use crate::{Selection, lookup::has_code, relay::session::Session};
 
 /// The cluster has no authorizer.
 const SECURITY_DISABLED: i16 = 54;

@@ -6,11 +6,13 @@ use std::{collections::HashMap, convert::Infallible, future::pending, time::Dura
 use tidemark_client::{ClientError, KafkaError, Producer};
 use tokio::time::{Instant, sleep};
 
-use super::{clients::send_all, config::GroupConfig, error::FlowError, schedule::Schedule, session::Session};
+use super::{mm2_offsets::read_offset_syncs, mm2_records::Checkpoint, schedule::Schedule};
 use crate::{
     lookup::has_code,
-    mm2::{offsets::read_offset_syncs, records::Checkpoint},
-    relay::{offset_map::OffsetMap, records::RecordRange, state::PartitionKey},
+    relay::{
+        clients::send_all, config::GroupConfig, error::FlowError, offset_map::OffsetMap, records::RecordRange,
+        session::Session, state::PartitionKey,
+    },
 };
 
 struct Translator<'a> {

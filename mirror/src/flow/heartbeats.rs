@@ -5,13 +5,15 @@ use std::{convert::Infallible, time::Duration};
 use tidemark_client::Producer;
 use tokio::time::sleep;
 
-use super::{
-    clients::Clients,
-    config::{Endpoint, InternalTopic},
-    error::FlowError,
-    schedule::Schedule,
+use super::{mm2_records, schedule::Schedule};
+use crate::{
+    relay::{
+        clients::Clients,
+        config::{Endpoint, InternalTopic},
+        error::FlowError,
+    },
+    system,
 };
-use crate::{mm2::records, system};
 
 /// The heartbeats of one ordered pair of clusters, whether or not its flow is enabled.
 #[derive(Debug, Clone)]
@@ -22,7 +24,7 @@ pub(crate) struct HeartbeatConfig {
     pub interval: Duration,
 }
 
-pub(super) async fn run(config: &HeartbeatConfig) -> Infallible {
+pub(crate) async fn run(config: &HeartbeatConfig) -> Infallible {
     let mut schedule = Schedule::new("write heartbeats (emit.heartbeats.enabled)", config.interval);
     let mut producer = None;
     loop {
@@ -41,7 +43,7 @@ async fn send(config: &HeartbeatConfig, producer: Option<Producer>) -> Result<Pr
         }
     };
     producer
-        .send(records::heartbeat(&config.topic.name, &config.source_alias, &config.target.alias, system::wall_ms()))
+        .send(mm2_records::heartbeat(&config.topic.name, &config.source_alias, &config.target.alias, system::wall_ms()))
         .await?;
     Ok(producer)
 }

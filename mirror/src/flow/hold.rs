@@ -6,7 +6,8 @@ use tidemark_client::ClientError;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use super::{schedule::Schedule, session::Session, settings};
+use super::{schedule::Schedule, settings};
+use crate::relay::session::Session;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// A topic's setting is read again after this many rounds.

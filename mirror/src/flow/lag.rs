@@ -6,9 +6,9 @@ use std::{convert::Infallible, time::Duration};
 use tidemark_client::admin::OffsetSpec;
 use tokio::time::{Instant, sleep};
 
-use super::session::Session;
 use crate::{
     pace::{POLL_PAUSE_MAX, poll_pause},
+    relay::session::Session,
     report::SOURCE_MISSING,
 };
 

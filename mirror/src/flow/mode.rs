@@ -15,31 +15,20 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{
-    clients::{connect, describe, is_same_cluster, selected_names},
-    config::{Endpoint, FlowConfig},
-    error::FlowError,
-    run::{self, Stop, follow_stored_limit, stopped, until_shutdown},
-};
+use super::run::{self, follow_stored_limit, until_shutdown};
 use crate::{
-    MirrorConfig, MirrorError, Selection, TopicRule,
+    MirrorConfig, MirrorError, Mode, Selection, TopicRule,
     lookup::{exact_copies, was_written},
     pace::{POLL_PAUSE_MAX, poll_pause},
-    relay::state::State,
+    relay::{
+        clients::{connect, describe, is_same_cluster, selected_names},
+        config::{Endpoint, FlowConfig},
+        error::FlowError,
+        session::{Stop, stopped},
+        state::State,
+    },
     system,
 };
-
-/// How topics are copied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Mode {
-    /// Exact mode where it is possible, and relay mode otherwise.
-    #[default]
-    Auto,
-    /// Only exact mode: records keep their offsets, and the copy is read-only.
-    Exact,
-    /// Only relay mode: the target assigns new offsets, and the copy is an ordinary topic.
-    Relay,
-}
 
 /// The topics of relay mode, and the ids of source and target. The ids are `None` until both have been reached.
 #[derive(Debug, Default)]

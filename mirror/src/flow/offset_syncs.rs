@@ -6,8 +6,8 @@ use std::{collections::HashMap, convert::Infallible, future::pending, time::Dura
 use tidemark_client::Producer;
 use tokio::time::sleep;
 
-use super::{clients::send_all, error::FlowError, schedule::Schedule, session::Session};
-use crate::{mm2::records::OffsetSync, relay::state::PartitionKey};
+use super::{mm2_records::OffsetSync, schedule::Schedule};
+use crate::relay::{clients::send_all, error::FlowError, session::Session, state::PartitionKey};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 

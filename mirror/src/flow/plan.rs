@@ -5,14 +5,13 @@ use tidemark_client::{
     admin::{Acl, ConfigOp},
 };
 
-use super::{
-    acls,
+use super::{acls, mm2_offsets::read_connect_offsets, settings};
+use crate::relay::{
     clients::{Clients, describe},
     config::FlowConfig,
     error::FlowError,
-    settings,
+    state::State,
 };
-use crate::{mm2::offsets::read_connect_offsets, relay::state::State};
 
 /// The changes of one flow.
 #[derive(Debug)]

@@ -3,39 +3,36 @@
 
 use std::{future::pending, pin::pin, sync::Arc, time::Duration};
 
-use futures_util::future::{join, join_all, try_join_all};
 use tidemark_client::{BatchProducer, ClientConfig, ProducerConfig, admin::OffsetSpec};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
-use tracing::Instrument;
 
 use super::{
-    clients::{Clients, connect, is_same_cluster},
-    config::{FlowConfig, InternalTopic},
-    error::{FlowError, is_fenced},
-    heartbeats, lag,
-    schedule::Schedule,
-    session::{Memory, Session},
+    acls, checkpoints, hold, lag, offset_syncs::OffsetSyncWriter, schedule::Schedule, settings, topics::Discovery,
 };
-use crate::{Bandwidth, Metrics, MirrorMakerFile, limit::follow_limit, system};
+use crate::{
+    Bandwidth,
+    relay::{
+        clients::{Clients, connect, is_same_cluster},
+        config::{FlowConfig, InternalTopic},
+        error::{FlowError, is_fenced},
+        fetcher,
+        session::{Memory, Session, Stop, stopped},
+        writer,
+    },
+    store::limit::follow_limit,
+    system,
+};
 
 /// How long a shutdown waits for open transactions to commit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a session of this length, the pauses between attempts start from the shortest again.
 const HEALTHY_AFTER: Duration = Duration::from_secs(30);
 
-/// Becomes true at shutdown.
-pub(crate) type Stop = watch::Receiver<bool>;
-
-pub(crate) async fn stopped(stop: &Stop) {
-    let mut stop = stop.clone();
-    _ = stop.wait_for(|stop| *stop).await;
-}
-
 /// Runs `work`. Once `shutdown` resolves, it signals the stop and gives the work a short time to finish.
-pub(super) async fn until_shutdown(
+pub(crate) async fn until_shutdown(
     work: impl Future<Output = Result<(), FlowError>>,
     shutdown: impl Future<Output = ()>,
     stop: watch::Sender<bool>,
@@ -48,40 +45,8 @@ pub(super) async fn until_shutdown(
     timeout(SHUTDOWN_TIMEOUT, work).await.unwrap_or(Ok(()))
 }
 
-/// Runs the flows and the heartbeats of a properties file until `shutdown` resolves. Each flow sends at most
-/// `bytes_per_second`.
-///
-/// # Errors
-/// A flow cannot start for a reason that retries do not remove, such as a failed login or a missing permission.
-pub async fn run_file(
-    mut file: MirrorMakerFile,
-    bytes_per_second: Option<u64>,
-    metrics: Metrics,
-    shutdown: impl Future<Output = ()>,
-) -> Result<(), FlowError> {
-    for flow in &mut file.flows {
-        flow.bandwidth.set(bytes_per_second);
-        flow.metrics = metrics.clone();
-    }
-    let (sender, stop) = watch::channel(false);
-    let flows = file
-        .flows
-        .iter()
-        .map(|flow| run(flow, &stop, true).instrument(tracing::warn_span!("flow", name = flow.name())));
-    let heartbeats = join_all(file.heartbeats.iter().map(heartbeats::run));
-    let limits =
-        file.flows.iter().map(|flow| follow_stored_limit(&flow.source.admin, &flow.target.consumer, &flow.bandwidth));
-    let work = async {
-        tokio::select! {
-            result = try_join_all(flows) => result.map(drop),
-            _ = join(heartbeats, join_all(limits)) => Ok(()),
-        }
-    };
-    until_shutdown(work, shutdown, sender).await
-}
-
 /// Applies the limit that `mirror limit` stores at the target. It never returns, and the flow logs connection errors.
-pub(super) async fn follow_stored_limit(source: &ClientConfig, target: &ClientConfig, bandwidth: &Bandwidth) {
+pub(crate) async fn follow_stored_limit(source: &ClientConfig, target: &ClientConfig, bandwidth: &Bandwidth) {
     for failures in 1.. {
         let connected = async {
             let cluster = connect("source", source).await?.admin().describe_cluster().await?;
@@ -95,7 +60,7 @@ pub(super) async fn follow_stored_limit(source: &ClientConfig, target: &ClientCo
 }
 
 /// Runs one flow until `stop`. With `may_fail`, a permanent error before the first session ends the flow.
-pub(super) async fn run(config: &FlowConfig, stop: &Stop, mut may_fail: bool) -> Result<(), FlowError> {
+pub(crate) async fn run(config: &FlowConfig, stop: &Stop, mut may_fail: bool) -> Result<(), FlowError> {
     let new_schedule = || Schedule::new("copy records", Duration::ZERO);
     let (mut previous, mut schedule, memory) = (None, new_schedule(), Arc::new(Memory::new(config)));
     let (mut failed, mut pause): (Option<Session<'_>>, _) = (None, Duration::ZERO);
@@ -124,7 +89,7 @@ pub(super) async fn run(config: &FlowConfig, stop: &Stop, mut may_fail: bool) ->
                     "the flow is running in relay mode"
                 );
                 let (began, session) = (Instant::now(), failed.insert(session));
-                let Err(error) = session.run(producer, stop).await else { return Ok(()) };
+                let Err(error) = run_jobs(session, producer, stop).await else { return Ok(()) };
                 if began.elapsed() > HEALTHY_AFTER {
                     schedule = new_schedule();
                 }
@@ -137,6 +102,32 @@ pub(super) async fn run(config: &FlowConfig, stop: &Stop, mut may_fail: bool) ->
         };
         pause = schedule.pause_after(Err(error));
     }
+}
+
+/// Runs the data path and the jobs of a session. Returns `Ok` after `stop`, once the last transaction is committed.
+async fn run_jobs(session: &Session<'_>, producer: &mut BatchProducer, stop: &Stop) -> Result<(), FlowError> {
+    let mut syncs = OffsetSyncWriter::new(session);
+    let jobs = async {
+        // The first discovery fills the table, on which the other jobs work.
+        let mut discovery = Discovery::new(session);
+        discovery.refresh().await?;
+        tokio::select! {
+            error = discovery.run() => Err(error),
+            never = settings::run(session) => match never {},
+            never = acls::run(session) => match never {},
+            never = checkpoints::run(session) => match never {},
+            never = hold::run(session) => match never {},
+            never = lag::run(session) => match never {},
+            never = syncs.run() => match never {},
+        }
+    };
+    let result: Result<(), FlowError> = tokio::select! {
+        result = writer::run(session, producer, stop) => result.map_err(FlowError::from),
+        never = fetcher::run(session) => match never {},
+        result = jobs => result,
+    };
+    result?;
+    syncs.write().await
 }
 
 /// Connects and becomes the only writer of the flow. The positions are read after that, so they are final.

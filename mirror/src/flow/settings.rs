@@ -8,13 +8,18 @@ use tidemark_client::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::{
-    clients::Clients,
-    config::{Defaults, FlowConfig, Replicas},
-    schedule::Schedule,
-    session::Session,
+use super::schedule::Schedule;
+use crate::{
+    lookup::has_code,
+    pace::poll_pause,
+    relay::{
+        clients::Clients,
+        config::{Defaults, FlowConfig, Replicas},
+        session::Session,
+    },
+    retention::Retention,
+    settings::is_target_setting,
 };
-use crate::{lookup::has_code, pace::poll_pause, retention::Retention, settings::is_target_setting};
 
 /// Kafka's default for `max.message.bytes`.
 const BATCH_BYTES_DEFAULT: usize = 1_048_588;

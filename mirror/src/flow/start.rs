@@ -2,8 +2,10 @@
 
 use tidemark_client::{Isolation, admin::OffsetSpec, cluster::TopicMetadata};
 
-use super::{error::FlowError, session::Session};
-use crate::{lookup::offsets_of, relay::position::Position};
+use crate::{
+    lookup::offsets_of,
+    relay::{error::FlowError, position::Position, session::Session},
+};
 
 /// Returns the position of each partition that is not in the table yet, and whether it is a stored one.
 pub(super) async fn positions(

@@ -14,17 +14,19 @@ use tidemark_client::{
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    clients::{Topics, describe},
-    error::FlowError,
+    mm2_offsets::{ConnectOffsets, read_connect_offsets},
     schedule::Schedule,
-    session::Session,
     settings, start,
 };
 use crate::{
     lookup::{has_code, offsets_of},
-    mm2::offsets::{ConnectOffsets, read_connect_offsets},
     pace::{POLL_PAUSE_MAX, poll_pause},
-    relay::table::Partition,
+    relay::{
+        clients::{Topics, describe},
+        error::FlowError,
+        session::Session,
+        table::Partition,
+    },
     report::SOURCE_MISSING,
 };
 

@@ -7,12 +7,16 @@ use std::ops::Range;
 
 use tidemark_client::{Client, Isolation, ReadError};
 
-use super::offsets::{read_connect_offsets, read_offset_syncs};
 use crate::{
     FlowConfig, FlowError,
-    flow::{clients::Clients, run::take_over, settings},
+    flow::{
+        mm2_offsets::{read_connect_offsets, read_offset_syncs},
+        run::take_over,
+        settings,
+    },
     lookup::{has_code, readable_offsets},
     relay::{
+        clients::Clients,
         offset_map::Span,
         position::Position,
         records::{RecordRange, digest},

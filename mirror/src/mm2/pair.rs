@@ -8,17 +8,17 @@ use tidemark_properties::Property;
 
 use super::{
     keys,
-    pattern::Patterns,
     policy::{HEARTBEATS, Policy},
     properties::{KeyUse, Properties, class_name, list},
 };
 use crate::{
     FlowConfig, Selection,
-    flow::{
+    flow::heartbeats::HeartbeatConfig,
+    relay::{
         config::{
             Defaults, Endpoint, FetchConfig, GroupConfig, InternalTopic, OffsetSyncConfig, Predecessor, Replicas,
         },
-        heartbeats::HeartbeatConfig,
+        pattern::Patterns,
     },
 };
 

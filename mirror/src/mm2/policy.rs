@@ -1,7 +1,6 @@
 //! MirrorMaker 2's replication policies: which topics a flow copies, and what the copies are called.
 
-use super::pattern::Patterns;
-use crate::TopicRule;
+use crate::{TopicRule, relay::pattern::Patterns};
 
 pub(super) const HEARTBEATS: &str = "heartbeats";
 

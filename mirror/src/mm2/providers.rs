@@ -3,10 +3,8 @@
 pub(super) use tidemark_properties::placeholders::read_file;
 use tidemark_properties::placeholders::{Providers, UnusableProvider};
 
-use super::{
-    pattern::Patterns,
-    properties::{KeyUse, Properties},
-};
+use super::properties::{KeyUse, Properties};
+use crate::relay::pattern::Patterns;
 
 /// Resolves all references. A reference to a provider that the file does not declare stays as it is, as in Kafka.
 pub(super) fn resolve(properties: &mut Properties) {

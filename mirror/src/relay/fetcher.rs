@@ -6,8 +6,8 @@ use std::{convert::Infallible, time::Duration};
 use tidemark_client::{BatchEvent, BatchReader, FetchLimits, Fetched, Isolation, Position};
 use tokio::time::{Instant, sleep};
 
-use super::{intake, table::Partition};
-use crate::{fetch_size::FetchSize, flow::session::Session, pace::fetch_wait};
+use super::{intake, session::Session, table::Partition};
+use crate::{fetch_size::FetchSize, pace::fetch_wait};
 
 /// A bandwidth limit does not make a fetch smaller than this.
 const LIMITED_BYTES_MIN: u64 = 64 << 10;

@@ -5,8 +5,8 @@ use std::{ops::Range, time::Duration};
 use tidemark_client::{BatchEvent, Fetched, MissCause, Missed, ReadError};
 use tokio::time::Instant;
 
-use super::{batches::prepare, position::RECREATED, state::PartitionKey, table::Partition};
-use crate::{fingerprint::Fingerprint, flow::session::Session};
+use super::{batches::prepare, position::RECREATED, session::Session, state::PartitionKey, table::Partition};
+use crate::fingerprint::Fingerprint;
 
 /// The pause after a failed fetch.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

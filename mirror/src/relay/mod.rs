@@ -8,22 +8,25 @@
 //!                                                                              └─► offset_map (translates group offsets)
 //! ```
 //! `continuity` recognises a source that has lost records. The writer sizes each `write` by `pacing`, and stores
-//! `reports`. `status`, `verify` and `seek` work from the `state` topic. `records` reads a range of a partition.
+//! `reports`. `seek` works from the `state` topic, and `records` reads a range of a partition. A `session` is one
+//! connected period of a flow, with its `config` and its `clients`.
 
 pub(crate) mod batches;
-mod comparison;
+pub(crate) mod clients;
+pub(crate) mod config;
 mod continuity;
+pub(crate) mod error;
 pub(crate) mod fetcher;
 mod intake;
 pub(crate) mod offset_map;
 pub(crate) mod pacing;
+pub(crate) mod pattern;
 pub(crate) mod position;
 pub(crate) mod records;
 mod reports;
 pub(crate) mod seek;
+pub(crate) mod session;
 pub(crate) mod state;
-pub(crate) mod status;
 pub(crate) mod table;
-pub(crate) mod verify;
 mod write;
 pub(crate) mod writer;

@@ -4,9 +4,8 @@ use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
 use tokio::time::{Instant, sleep_until};
 
-use super::{state::State, table::Partition};
+use super::{clients::send_all, session::Session, state::State, table::Partition};
 use crate::{
-    flow::{clients::send_all, session::Session},
     report::{Condition, Report, SOURCE_MISSING, StoredReport},
     system,
 };

@@ -8,13 +8,11 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{
     reports::{self, Reporter, Reports},
+    session::{Session, Stop},
     state::State,
     write::{self, Uncommitted},
 };
-use crate::{
-    flow::{run::Stop, session::Session},
-    report::Condition,
-};
+use crate::report::Condition;
 
 /// The longest time that a record waits for a commit because commits are slow.
 const COMMIT_DELAY_MAX: Duration = Duration::from_secs(1);

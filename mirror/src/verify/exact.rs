@@ -11,12 +11,11 @@ use super::{
 };
 use crate::{
     CopyDetails, Progress,
-    failover::ForkPoint,
     history::Gap,
     lookup::{describe_topic, find_topic, first_record_in, is_out_of_range, readable_offsets},
     permission::{PermissionContext, Side},
     settings::TopicSettings,
-    store::{Keys, Store},
+    store::{ForkPoint, Keys, Store},
     system,
 };
 

@@ -2,15 +2,16 @@
 
 use tidemark_client::{Client, ClientError, Isolation, ReadError, admin::TopicListing};
 
-use super::result::{Cause, Verification, VerifyOptions, VerifyReport};
+use super::{
+    relay::RelayedCopies,
+    result::{Cause, Verification, VerifyOptions, VerifyReport},
+};
 use crate::{
     CopyStatus, Mode, Progress,
-    copy_names::CopyNames,
     lookup::{find_topic, first_record_in, readable_offsets},
-    relay::verify::RelayedCopies,
     selection::Selection,
     status::reported,
-    store::StoreError,
+    store::{StoreError, copy_names::CopyNames},
 };
 
 /// Why the two sides could not be compared.

@@ -3,10 +3,8 @@
 use serde_json::Value;
 use tidemark_client::Client;
 
-use crate::{
-    selection::Selection,
-    store::{self, OPERATOR_PARTITION, Store, StoreError, Values},
-};
+use super::{OPERATOR_PARTITION, Store, StoreError, Values, read_operator_values};
+use crate::selection::Selection;
 
 /// Maps the name of a stopped copy to the name of its replacement.
 #[derive(Debug)]
@@ -18,7 +16,7 @@ fn key(copy: &str) -> String {
 
 impl CopyNames {
     pub async fn read(target: &Client) -> Result<Self, StoreError> {
-        store::read_operator_values(target).await.map(Self)
+        read_operator_values(target).await.map(Self)
     }
 
     /// Makes mirrors write to `new` instead of `old`.

@@ -8,15 +8,15 @@ use std::{
 
 use tidemark_client::{Client, Isolation, ReadError};
 
-use super::{
-    offset_map::Span,
-    position::Position,
-    records::{RecordRange, digest},
-    state::State,
-};
 use crate::{
     Cause, Gap, Verification,
     lookup::{first_record_in, readable_offsets},
+    relay::{
+        offset_map::Span,
+        position::Position,
+        records::{RecordRange, digest},
+        state::State,
+    },
     system,
 };
 

@@ -11,8 +11,9 @@ use tokio::time::Instant;
 use super::{
     config::{Endpoint, InternalTopic, Replicas},
     error::FlowError,
+    state::is_state_topic,
 };
-use crate::{Selection, lookup::has_code, relay::state::is_state_topic, store::STATE_SETTINGS};
+use crate::{Selection, lookup::has_code, store::STATE_SETTINGS};
 
 /// Topics by name.
 pub(crate) type Topics = BTreeMap<String, Arc<TopicMetadata>>;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashMap};
 
 use serde_json::Value;
 
-use super::records::OffsetSync;
+use super::mm2_records::OffsetSync;
 use crate::{
     FlowConfig, FlowError,
-    flow::clients::Clients,
     relay::{
+        clients::Clients,
         offset_map::{OffsetMap, Span},
         records::RecordRange,
         state::PartitionKey,

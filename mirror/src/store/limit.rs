@@ -6,10 +6,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidemark_client::{Client, admin::OffsetSpec};
 
-use crate::{
-    bandwidth::Bandwidth,
-    store::{self, OPERATOR_PARTITION, Store, StoreError, TOPIC},
-};
+use super::{OPERATOR_PARTITION, Store, StoreError, TOPIC, read_operator_values};
+use crate::bandwidth::Bandwidth;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -48,7 +46,7 @@ pub(crate) async fn follow_limit(target: &Client, source_cluster: &str, bandwidt
         let polled = async {
             let end = target.list_offset(TOPIC, OPERATOR_PARTITION, OffsetSpec::Latest).await?.offset;
             if end != applied_end {
-                let stored = store::read_operator_values(target).await?.remove(&key(source_cluster));
+                let stored = read_operator_values(target).await?.remove(&key(source_cluster));
                 let bytes_per_second = stored.map_or(default, |value| value["bytes_per_second"].as_u64());
                 if bytes_per_second != bandwidth.get() {
                     tracing::info!(bytes_per_second, "the bandwidth limit has changed");

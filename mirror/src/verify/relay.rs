@@ -3,8 +3,8 @@
 
 use tidemark_client::{Client, ReadError, admin::ConfigEntry};
 
-use super::{comparison::Comparison, state::State};
-use crate::{Progress, Verification, flow::settings};
+use super::comparison::Comparison;
+use crate::{Progress, Verification, flow::settings, relay::state::State};
 
 /// Retention may delete what is being read. The comparison then begins again.
 const ATTEMPTS_MAX: u32 = 5;

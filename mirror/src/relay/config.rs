@@ -4,11 +4,8 @@ use std::time::Duration;
 
 use tidemark_client::{ClientConfig, FetchLimits, admin::OffsetSpec};
 
-use crate::{
-    Bandwidth, Metrics, Selection,
-    mm2::pattern::Patterns,
-    relay::{pacing::FAR_REQUESTS, state},
-};
+use super::{pacing::FAR_REQUESTS, pattern::Patterns, state};
+use crate::{Bandwidth, Metrics, Selection};
 
 /// A cluster with the client settings of each role. The roles may log in as different users.
 #[derive(Debug, Clone)]

@@ -7,10 +7,10 @@ use tidemark_client::{Client, Isolation, Reader, ReaderConfig, Start};
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use super::{StoreError, TOPIC, Values};
 use crate::{
     lookup::{describe_topic, readable_offsets},
     report::STORED_MS,
-    store::{StoreError, TOPIC, Values},
 };
 
 /// Older values are read again in full, because compaction may have removed the tombstones that they lack.

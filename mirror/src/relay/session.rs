@@ -5,18 +5,20 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use tidemark_client::{BatchProducer, Isolation, Producer};
+use tidemark_client::{Isolation, Producer};
 use tidemark_system::{Mutex, MutexGuard};
+use tokio::sync::watch;
 
-use super::{
-    acls, checkpoints, clients::Clients, config::FlowConfig, error::FlowError, hold, lag,
-    offset_syncs::OffsetSyncWriter, run::Stop, settings, topics::Discovery,
-};
-use crate::{
-    FlowMetrics,
-    relay::{fetcher, pacing::Pacing, state::State, table::Table, writer},
-    retention::RetentionWarnings,
-};
+use super::{clients::Clients, config::FlowConfig, error::FlowError, pacing::Pacing, state::State, table::Table};
+use crate::{FlowMetrics, flow::settings, retention::RetentionWarnings};
+
+/// Becomes true at shutdown.
+pub(crate) type Stop = watch::Receiver<bool>;
+
+pub(crate) async fn stopped(stop: &Stop) {
+    let mut stop = stop.clone();
+    _ = stop.wait_for(|stop| *stop).await;
+}
 
 /// What the sessions of a flow pass on to each other.
 pub(crate) struct Memory {
@@ -82,32 +84,6 @@ impl<'a> Session<'a> {
             orphans: OnceLock::new(),
             lease_producer: OnceLock::new(),
         })
-    }
-
-    /// Returns `Ok` after `stop`, once the last transaction is committed.
-    pub async fn run(&self, producer: &mut BatchProducer, stop: &Stop) -> Result<(), FlowError> {
-        let mut syncs = OffsetSyncWriter::new(self);
-        let jobs = async {
-            // The first discovery fills the table, on which the other jobs work.
-            let mut discovery = Discovery::new(self);
-            discovery.refresh().await?;
-            tokio::select! {
-                error = discovery.run() => Err(error),
-                never = settings::run(self) => match never {},
-                never = acls::run(self) => match never {},
-                never = checkpoints::run(self) => match never {},
-                never = hold::run(self) => match never {},
-                never = lag::run(self) => match never {},
-                never = syncs.run() => match never {},
-            }
-        };
-        let result: Result<(), FlowError> = tokio::select! {
-            result = writer::run(self, producer, stop) => result.map_err(FlowError::from),
-            never = fetcher::run(self) => match never {},
-            result = jobs => result,
-        };
-        result?;
-        syncs.write().await
     }
 
     /// Returns the name at the source and at the target of every topic that is being copied.

@@ -8,8 +8,7 @@ use tidemark_client::{
 };
 use uuid::Uuid;
 
-use super::state::State;
-use crate::{Condition, CopyDetails, CopyStatus, Mode};
+use crate::{Condition, CopyDetails, CopyStatus, Mode, relay::state::State};
 
 /// Returns the status of the named copies, or of all if `topics` is empty. A copy has one entry per flow.
 pub(crate) async fn statuses(target: &Client, topics: &[&str]) -> Result<Vec<CopyDetails>, ReadError> {

@@ -5,11 +5,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use tidemark_client::{Client, ClientError};
 
-use crate::{
-    permission::is_denied,
-    selection::Selection,
-    store::{Keys, Values, with_prefix},
-};
+use super::{Keys, Values, with_prefix};
+use crate::{permission::is_denied, selection::Selection};
 
 /// The committed offsets in one topic: for each group, pairs of partition and offset.
 pub(crate) type GroupOffsets = BTreeMap<String, Vec<(i32, i64)>>;

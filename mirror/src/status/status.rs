@@ -8,11 +8,11 @@ use tidemark_client::{
     admin::{MirrorState, MirroredTopic, OffsetSpec},
 };
 
+use super::relay;
 use crate::{
     Mode,
     history::{Gap, History},
     lookup::exact_copies,
-    relay,
     report::{Condition, Report, SOURCE_MISSING, StoredReport},
     store::{self, Keys, StoreError, Values, with_prefix},
 };
@@ -91,7 +91,7 @@ pub(crate) async fn reported(target: &Client, topics: &[&str]) -> Result<Vec<Cop
     let values = if copies.is_empty() { Values::new() } else { store::read_all(target).await? };
     let mut all: Vec<_> = copies.into_iter().map(|copy| exact_details(copy, &values)).collect();
     if topics.is_empty() || all.len() < topics.len() {
-        let mut relayed = relay::status::statuses(target, topics).await?;
+        let mut relayed = relay::statuses(target, topics).await?;
         // Exact mode takes over a relayed copy that has never had a record.
         relayed.retain(|one| all.iter().all(|exact| exact.status.copy.topic != one.status.copy.topic));
         all.append(&mut relayed);

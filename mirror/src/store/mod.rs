@@ -1,0 +1,28 @@
+//! The compacted topic `__mirror_state` at the target, which has all state of a mirror besides the copied records.
+//!
+//! ```text
+//! COPY ID/SOURCE CLUSTER/report             the last report about the topic (`report`)
+//! COPY ID/SOURCE CLUSTER/starts             the log start offsets of the source, by partition (`status`)
+//! COPY ID/SOURCE CLUSTER/exit               the epoch of the last mirror process that has exited
+//! COPY ID/SOURCE CLUSTER/history/PARTITION  leader epochs and gaps (`history`)
+//! COPY ID/SOURCE CLUSTER/group/GROUP        a consumer group's offsets (`group_offsets`)
+//! COPY ID/SOURCE CLUSTER/promotion          where the copied records end (`failover`)
+//! COPY ID/SOURCE CLUSTER/inherited          the group offsets from before a failback (`failover`)
+//! limit/SOURCE CLUSTER                      an operator's bandwidth limit (`limit`)
+//! name/COPY                                 the copy that replaces this one (`copy_names`)
+//! ```
+//! Values are JSON. Partition 0 has the last two kinds, which change rarely and are therefore cheap to watch. The other
+//! keys of a source cluster share one of the remaining partitions, so that an edge reads only a part of the topic.
+
+pub(crate) mod copy_names;
+mod fork_point;
+pub(crate) mod group_offsets;
+pub(crate) mod limit;
+mod reader;
+#[allow(clippy::module_inception)]
+mod store;
+
+pub(crate) use fork_point::ForkPoint;
+pub use store::StoreError;
+pub(crate) use store::{Keys, STATE_SETTINGS, Store, TOPIC, Values, read_all, with_prefix};
+use store::{OPERATOR_PARTITION, read_operator_values};
