@@ -8,7 +8,7 @@ use tidemark_record::dedup::{Verdict, WINDOW_MS};
 use tidemark_system::Mutex;
 use tokio::time::Instant;
 
-use crate::{bridge::Bridge, error::Problem, producers::Progress};
+use crate::{bridge::Bridge, http::error::Problem, streams::producers::Progress};
 
 /// Each of these requests may hold a copy of all records.
 const CONCURRENT_COMPARISONS: usize = 8;

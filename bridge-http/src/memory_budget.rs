@@ -9,7 +9,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::error::{Kind, Problem};
+use crate::http::error::{Kind, Problem};
 
 /// The default size up to which no reservation is needed.
 pub(crate) const FREE_BYTES: usize = 64 * 1024;

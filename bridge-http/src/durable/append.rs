@@ -15,11 +15,12 @@ use super::{
     stream::Stream,
 };
 use crate::{
-    bridge::Bridge,
-    error::{Kind, Problem},
-    headers::PRODUCER_EPOCH,
-    metrics::add,
-    timestamp::now_ms,
+    bridge::{Bridge, metrics::add},
+    http::{
+        error::{Kind, Problem},
+        headers::PRODUCER_EPOCH,
+        timestamp::now_ms,
+    },
 };
 
 pub(super) async fn append(

@@ -12,12 +12,14 @@ use super::{
     stream::{Snapshot, not_found},
 };
 use crate::{
-    bridge::Bridge,
-    error::{Kind, Problem},
+    bridge::{
+        Bridge,
+        metrics::add,
+        missed,
+        reading::{Reading, exactly},
+    },
+    http::error::{Kind, Problem},
     memory_budget::Reservation,
-    metrics::add,
-    missed,
-    reading::{Reading, exactly},
 };
 
 #[derive(Debug, Default)]

@@ -5,9 +5,11 @@ use serde_json::value::RawValue;
 
 use super::protocol::conflict;
 use crate::{
-    error::{Kind, Problem},
-    json_body,
-    media_type::Charset,
+    http::{
+        error::{Kind, Problem},
+        media_type::Charset,
+    },
+    records::json_body,
 };
 
 /// The most messages in one request or response.

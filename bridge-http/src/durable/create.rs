@@ -19,7 +19,10 @@ use super::{
     state::{Expiry, STATE_BYTES_MAX, Settings, Status},
     stream::{Stream, contended, has_code},
 };
-use crate::{bridge::Bridge, error::Problem, proxy::BaseUrl, timestamp::now_ms};
+use crate::{
+    bridge::Bridge,
+    http::{error::Problem, proxy::BaseUrl, timestamp::now_ms},
+};
 
 /// The broker's upper limit for `max.message.bytes`.
 const BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;

@@ -27,7 +27,10 @@ use super::{
     read::wait_for_change,
     stream::Snapshot,
 };
-use crate::{bridge::Bridge, error::Problem, headers::X_ACCEL_BUFFERING, missed};
+use crate::{
+    bridge::{Bridge, missed},
+    http::{error::Problem, headers::X_ACCEL_BUFFERING},
+};
 
 /// The protocol asks servers to end a response after about a minute. Clients reconnect by themselves.
 const RESPONSE_DURATION: Duration = Duration::from_secs(60);

@@ -12,8 +12,10 @@ use super::{
 };
 use crate::{
     bridge::Bridge,
-    error::{Kind, Problem},
-    timestamp::now_ms,
+    http::{
+        error::{Kind, Problem},
+        timestamp::now_ms,
+    },
 };
 
 const FORK_OFFSET: &str = "Stream-Fork-Offset";

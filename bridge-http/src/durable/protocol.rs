@@ -5,9 +5,9 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
 use uuid::Uuid;
 
 use super::state::{Expiry, Status};
-use crate::{
+use crate::http::{
     error::{Kind, Problem},
-    identity::NUMBER_MAX,
+    headers::NUMBER_MAX,
     path,
     timestamp::now_ms,
 };

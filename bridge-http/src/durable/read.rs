@@ -21,14 +21,14 @@ use super::{
     stream::{Snapshot, Stream, fetch, not_found},
 };
 use crate::{
-    bridge::Bridge,
-    coding,
-    error::Problem,
-    etag, missed,
-    poll_deadline::PollDeadline,
-    preferences,
-    query::{Query, invalid},
-    timestamp::now_ms,
+    bridge::{Bridge, missed, poll_deadline::PollDeadline},
+    http::{
+        coding,
+        error::Problem,
+        etag, preferences,
+        query::{Query, invalid},
+        timestamp::now_ms,
+    },
 };
 
 const PARAMETERS: [&str; 3] = ["offset", "live", "cursor"];

@@ -15,8 +15,10 @@ use super::{
 };
 use crate::{
     bridge::Bridge,
-    error::{Kind, Problem},
-    timestamp::now_ms,
+    http::{
+        error::{Kind, Problem},
+        timestamp::now_ms,
+    },
 };
 
 const SWEEP_INTERVAL_MS: i64 = 5 * 60 * 1000;

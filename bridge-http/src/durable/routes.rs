@@ -13,8 +13,8 @@ use futures_util::FutureExt;
 
 use super::{append, create, read, remove};
 use crate::{
-    route::Route,
-    schema::{any, bytes, one_of, string, unsigned},
+    bridge::route::Route,
+    http::schema::{any, bytes, one_of, string, unsigned},
 };
 
 const PATH: &str = "/v1/ds/{stream}";

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use serde::{Deserialize, Serialize};
 use tidemark_client::{Header, Record};
 
-use crate::error::{Kind, Problem};
+use crate::http::error::{Kind, Problem};
 
 const STATE_HEADER: &str = "durable-stream";
 const FORMAT_VERSION: u32 = 1;

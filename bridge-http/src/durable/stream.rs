@@ -21,8 +21,10 @@ use uuid::Uuid;
 use super::state::{Status, StoredState, StreamState, Tables};
 use crate::{
     bridge::Bridge,
-    error::{Kind, Problem},
-    timestamp::now_ms,
+    http::{
+        error::{Kind, Problem},
+        timestamp::now_ms,
+    },
 };
 
 /// The cache drops the streams that no request is using when it reaches this size.

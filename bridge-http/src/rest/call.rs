@@ -12,11 +12,13 @@ use serde::Deserialize;
 use serde_json::Value;
 use tidemark_client::admin::Outcomes;
 
-use super::{
-    Dialect,
-    error::{RestError, code},
+use super::error::{RestError, code};
+use crate::{
+    bridge::Bridge,
+    config::Dialect,
+    http::{body::RequestBody, media_type::Charset, path, proxy::BaseUrl, query::Query},
+    records::json_body,
 };
-use crate::{body::RequestBody, bridge::Bridge, json_body, media_type::Charset, path, proxy::BaseUrl, query::Query};
 
 /// The media type of all version 2 bodies that contain no records.
 pub(super) const V2_JSON: &str = "application/vnd.kafka.v2+json";

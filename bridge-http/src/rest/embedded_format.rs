@@ -12,10 +12,10 @@ use bytes::Bytes;
 use serde_json::{Value, value::RawValue};
 
 use super::{
-    Dialect,
     call::{JSON, V2_JSON},
     error::{RestError, code},
 };
+use crate::config::Dialect;
 
 /// Standard Base64. Like Java's decoder, it does not require padding.
 const BASE64: GeneralPurpose = GeneralPurpose::new(

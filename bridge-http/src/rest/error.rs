@@ -1,6 +1,6 @@
 //! Errors of the REST APIs: `{"error_code":…,"message":…}`.
 //!
-//! `crate::error` decides the status for an error of the cluster. This file adds the errors of consumer groups and of
+//! `crate::http::error` decides the status for an error of the cluster. This file adds the errors of consumer groups and of
 //! topic creation, and Confluent's codes.
 
 use axum::{
@@ -10,12 +10,10 @@ use axum::{
 use serde_json::{Map, Value, json};
 use tidemark_client::{ClientError, ConsumeError, KafkaError, ProduceError, ReadError};
 
-use super::{
-    Dialect,
-    call::{JSON, V2_JSON, json_response},
-};
+use super::call::{JSON, V2_JSON, json_response};
 use crate::{
-    error::{Kind, Problem},
+    config::Dialect,
+    http::error::{Kind, Problem},
     upload::Tally,
 };
 

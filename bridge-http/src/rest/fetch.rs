@@ -14,12 +14,13 @@ use super::{
     routes::route,
 };
 use crate::{
-    coding,
-    metrics::GaugeGuard,
-    missed,
-    reading::{Reading, exactly},
-    route::Route,
-    schema::unsigned,
+    bridge::{
+        metrics::GaugeGuard,
+        missed,
+        reading::{Reading, exactly},
+        route::Route,
+    },
+    http::{coding, schema::unsigned},
 };
 
 pub(super) fn routes() -> Vec<Route> {

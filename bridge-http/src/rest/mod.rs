@@ -3,7 +3,6 @@
 
 mod call;
 mod consumer;
-mod dialect;
 mod embedded_format;
 mod error;
 mod fetch;
@@ -15,5 +14,4 @@ mod topics;
 mod v3;
 
 pub(crate) use consumer::{Instances, PeerConnections};
-pub use dialect::Dialect;
 pub(crate) use routes::routes;

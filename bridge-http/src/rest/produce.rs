@@ -6,7 +6,6 @@ use serde_json::{Value, json, value::RawValue};
 use tidemark_client::{Header, ProducerRecord};
 
 use super::{
-    Dialect,
     call::{Call, V2_JSON, json_response, no_content, parse},
     embedded_format::EmbeddedFormat,
     error::{RestError, code},
@@ -14,9 +13,12 @@ use super::{
     routes::route,
 };
 use crate::{
-    route::Route,
-    schema::{any, array, boolean, integer, nullable, object, string, unsigned},
-    timestamp,
+    bridge::route::Route,
+    config::Dialect,
+    http::{
+        schema::{any, array, boolean, integer, nullable, object, string, unsigned},
+        timestamp,
+    },
     upload::Tally,
 };
 

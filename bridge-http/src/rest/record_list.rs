@@ -11,17 +11,17 @@ use serde_json::Value;
 use tidemark_client::{Compression, Fetched, Header, Record};
 
 use super::{
-    Dialect,
     embedded_format::EmbeddedFormat,
     error::{RestError, code},
 };
 use crate::{
-    bridge::Bridge,
-    coding,
+    bridge::{Bridge, metrics::add, route::Route},
+    config::Dialect,
+    http::{
+        coding,
+        schema::{any, array, integer, object, string, unsigned},
+    },
     memory_budget::Reservation,
-    metrics::add,
-    route::Route,
-    schema::{any, array, integer, object, string, unsigned},
 };
 
 /// The size of a response if the request has no `max_bytes`.

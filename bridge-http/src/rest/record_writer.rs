@@ -5,7 +5,11 @@ use tidemark_client::{Delivery, ProduceError, ProducerRecord, RecordPosition};
 use tokio::time::Instant;
 
 use super::{call::Call, error::RestError};
-use crate::{access::Denials, bridge::Bridge, error::Problem, retention::Expired, upload::Tally};
+use crate::{
+    bridge::{Bridge, admission::Denials, retention::Expired},
+    http::error::Problem,
+    upload::Tally,
+};
 
 /// A stored record with its warning, or the reason why it is not stored.
 pub(super) type Outcome = Result<(RecordPosition, Option<Expired>), RestError>;

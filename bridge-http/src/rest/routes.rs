@@ -12,8 +12,8 @@ use super::{
     fetch, produce, topics, v3,
 };
 use crate::{
-    route::{BoxedHandler, Route},
-    schema::{integer, object, string},
+    bridge::route::{BoxedHandler, Route},
+    http::schema::{integer, object, string},
 };
 
 type Handler = Arc<dyn Fn(Call) -> BoxFuture<'static, Result<Response, RestError>> + Send + Sync>;

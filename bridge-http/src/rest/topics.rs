@@ -18,9 +18,11 @@ use super::{
     routes::route,
 };
 use crate::{
-    path,
-    route::Route,
-    schema::{any, array, boolean, integer, nullable, object, string, unsigned},
+    bridge::route::Route,
+    http::{
+        path,
+        schema::{any, array, boolean, integer, nullable, object, string, unsigned},
+    },
 };
 
 pub(super) fn routes() -> Vec<Route> {

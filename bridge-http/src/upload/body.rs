@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use tokio::time::Instant;
 
-use crate::{body, error::Problem};
+use crate::http::{body, error::Problem};
 
 pub(crate) struct UploadBody {
     /// `None` after the end or an error.

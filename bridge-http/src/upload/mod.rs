@@ -8,13 +8,11 @@
 mod body;
 mod results;
 mod source;
-mod spool;
 mod tally;
 mod task;
 
 pub(crate) use body::UploadBody;
 pub(crate) use results::Results;
 pub(crate) use source::Source;
-pub(crate) use spool::SpoolSpace;
 pub(crate) use tally::{Tally, fails_request};
 pub(crate) use task::run;

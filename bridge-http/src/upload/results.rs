@@ -18,11 +18,11 @@ use tokio::{
     time::sleep,
 };
 
-use super::{
-    Tally,
-    spool::{Spool, SpoolSpace},
+use super::Tally;
+use crate::{
+    bridge::spool::{Spool, SpoolSpace},
+    http::{error::Problem, headers::X_ACCEL_BUFFERING},
 };
-use crate::{error::Problem, headers::X_ACCEL_BUFFERING};
 
 /// How long a client has to read the last line of an aborted upload before the connection is closed.
 const ABORT_DELAY: Duration = Duration::from_millis(500);

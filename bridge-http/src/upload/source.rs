@@ -3,7 +3,7 @@
 use axum::response::Response;
 
 use super::{Results, UploadBody};
-use crate::error::Problem;
+use crate::http::error::Problem;
 
 /// Reads the records of one request, writes them, and formats their results.
 pub(crate) trait Source: Send + 'static {

@@ -3,8 +3,8 @@
 use axum::http::HeaderMap;
 
 use crate::{
-    headers::{RECORDS_FAILED, RECORDS_REPEATED, RECORDS_WRITTEN},
-    retention::Expired,
+    bridge::retention::Expired,
+    http::headers::{RECORDS_FAILED, RECORDS_REPEATED, RECORDS_WRITTEN},
 };
 
 #[derive(Debug, Default)]

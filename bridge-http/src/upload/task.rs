@@ -12,11 +12,15 @@ use tokio::{sync::oneshot, time::sleep};
 
 use super::{Results, Source};
 use crate::{
-    access::{Expiry, throttled},
-    bridge::Bridge,
-    error::{Kind, Problem},
-    guard::Exchange,
-    preferences,
+    bridge::{
+        Bridge,
+        admission::{Expiry, throttled},
+    },
+    http::{
+        error::{Kind, Problem},
+        guard::Exchange,
+        preferences,
+    },
 };
 
 /// A client that sends nothing for this long after a whole record may be waiting for its results.

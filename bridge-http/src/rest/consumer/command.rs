@@ -7,13 +7,12 @@ use tidemark_client::admin::{CommittedOffset, OffsetSpec};
 
 use super::poll::Poll;
 use crate::{
-    path,
+    config::Dialect,
+    http::{path, timestamp},
     rest::{
-        Dialect,
         call::{Call, parse},
         error::{RestError, code},
     },
-    timestamp,
 };
 
 const PATTERN_BYTES_MAX: usize = 4096;

@@ -24,8 +24,7 @@ use tokio::time::{Instant, timeout};
 use super::registry::InstanceKey;
 use crate::{
     Peers,
-    access::Source,
-    keep_alive, percent,
+    http::{credential::Source, keep_alive, percent},
     rest::{
         call::{Call, no_content},
         error::{RestError, code},

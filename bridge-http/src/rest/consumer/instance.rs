@@ -17,8 +17,8 @@ use super::{
 };
 use crate::{
     bridge::Bridge,
+    config::Dialect,
     rest::{
-        Dialect,
         call::{V2_JSON, json_response, no_content},
         error::{RestError, code},
         topics,

@@ -12,12 +12,10 @@ use super::{
     instance::{ASSIGNMENT_WAIT, Instance},
 };
 use crate::{
-    coding,
-    guard::Exchange,
-    metrics::GaugeGuard,
-    missed,
+    bridge::{metrics::GaugeGuard, missed},
+    config::Dialect,
+    http::{coding, guard::Exchange},
     rest::{
-        Dialect,
         call::Call,
         embedded_format::EmbeddedFormat,
         error::{RestError, code},

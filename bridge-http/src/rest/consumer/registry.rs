@@ -16,7 +16,7 @@ use tokio::{
 use super::{command::Command, instance::Instance, settings::InstanceSettings};
 use crate::{
     bridge::Bridge,
-    percent,
+    http::percent,
     rest::{
         call::Call,
         error::{RestError, code},

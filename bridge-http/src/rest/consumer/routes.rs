@@ -15,14 +15,14 @@ use super::{
     settings::InstanceSettings,
 };
 use crate::{
+    bridge::route::Route,
+    http::schema::{any, array, object, string, unsigned},
     rest::{
         call::{Call, V2_JSON, json_response},
         error::{RestError, code},
         record_list::RecordList,
         routes::route,
     },
-    route::Route,
-    schema::{any, array, object, string, unsigned},
 };
 
 const INSTANCE: &str = "/consumers/{group}/instances/{instance}";

@@ -6,13 +6,13 @@ use serde_json::{Map, Value};
 use tidemark_client::{ConsumerConfig, Isolation, OffsetReset};
 
 use crate::{
+    config::Dialect,
+    http::schema::{boolean, object, one_of, string, unsigned},
     rest::{
-        Dialect,
         call::parse,
         embedded_format::EmbeddedFormat,
         error::{RestError, code},
     },
-    schema::{boolean, object, one_of, string, unsigned},
 };
 
 /// After a node has died, its instances keep their partitions for this long. Kafka's default would be 45 s.

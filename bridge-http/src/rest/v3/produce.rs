@@ -19,15 +19,15 @@ use super::{
     stream::RecordStream,
 };
 use crate::{
+    bridge::route::Route,
+    config::Dialect,
+    http::schema::{any, array, integer, object, string},
     rest::{
-        Dialect,
         call::{Call, JSON, json_response, parse},
         error::{RestError, code},
         record_writer::count,
         routes::route,
     },
-    route::Route,
-    schema::{any, array, integer, object, string},
     upload::{self, Tally},
 };
 

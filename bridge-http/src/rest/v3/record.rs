@@ -7,6 +7,8 @@ use tidemark_client::ProducerRecord;
 
 use super::cluster::Cluster;
 use crate::{
+    bridge::retention::Expired,
+    http::schema::{any, array, nullable, object, one_of, string, unsigned},
     rest::{
         call::{Call, parse},
         embedded_format::{EmbeddedFormat, needs_schema_registry},
@@ -14,8 +16,6 @@ use crate::{
         produce::{HeaderRequest, decode_timestamp},
         record_writer::{Outcome, RecordWriter},
     },
-    retention::Expired,
-    schema::{any, array, nullable, object, one_of, string, unsigned},
 };
 
 #[derive(Deserialize)]

@@ -13,10 +13,10 @@ use super::{
     record::{Destination, Report},
 };
 use crate::{
-    body,
+    config::Dialect,
+    http::body,
     memory_budget::Reservation,
     rest::{
-        Dialect,
         call::JSON,
         error::{RestError, code},
         record_writer::count,

@@ -9,14 +9,14 @@ use tidemark_client::cluster::TopicMetadata;
 
 use super::cluster::{Cluster, list_response};
 use crate::{
+    bridge::route::Route,
+    http::schema::{any, array, integer, object, string},
     rest::{
         call::{Call, JSON, json_response, no_content, only, parse},
         error::{RestError, code},
         routes::route,
         topics::{self, TopicRequest},
     },
-    route::Route,
-    schema::{any, array, integer, object, string},
 };
 
 const TOPICS: &str = "/v3/clusters/{cluster}/topics";

@@ -1,0 +1,180 @@
+//! Runs before every handler that reaches the cluster: finds the caller's session, or responds with 401 or 429.
+
+use std::{io, time::Duration};
+
+use axum::{
+    body::{Body, HttpBody},
+    extract::Request,
+    http::{
+        Extensions, HeaderValue, Method, StatusCode,
+        header::{AUTHORIZATION, CONTENT_LENGTH, RETRY_AFTER},
+        request::Parts,
+    },
+    response::Response,
+};
+use futures_util::{StreamExt, stream};
+use tidemark_client::Traffic;
+use tokio::time::{sleep, timeout};
+
+use super::{ANONYMOUS, Bridge, route::BoxedHandler};
+use crate::{
+    LoginFailure,
+    http::{
+        credential::{self, unauthorized},
+        error::{Kind, Problem},
+        headers::PRODUCER_EPOCH,
+        timestamp::now_ms,
+    },
+};
+
+/// `Retry-After` counts whole seconds, so a request waits out a shorter throttle instead of failing.
+const THROTTLE_WAIT_MAX: Duration = Duration::from_millis(100);
+const QUOTA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs `handler` in the session of the caller. `path` is that of the route.
+pub(crate) async fn admit(
+    bridge: &Bridge,
+    request: Request,
+    path: &str,
+    handler: &BoxedHandler,
+) -> Result<Response, Problem> {
+    let (mut head, body) = request.into_parts();
+    let (session, expires_ms) = authenticate(bridge, &head).await?;
+    if let Some(expires_ms) = expires_ms {
+        head.extensions.insert(Expiry(expires_ms));
+    }
+    let traffic = traffic(&head.method, path);
+    check_quota(&session, traffic)?;
+    let may_log_in = !head.headers.contains_key(AUTHORIZATION)
+        && &*session.principal == ANONYMOUS
+        && bridge.host.logins.as_ref().is_some_and(|logins| logins.checks_credentials());
+    head.extensions.insert(Denials { may_log_in });
+    // A stale epoch is the only other cause of a 403.
+    let finish = |response: Response| match response.status() {
+        StatusCode::FORBIDDEN if may_log_in && !response.headers().contains_key(PRODUCER_EPOCH) => Err(unauthorized()),
+        _ => Ok(end_at_expiry(response, expires_ms)),
+    };
+    let mut handling = handler(Request::from_parts(head, body), session.clone());
+    // A broker can throttle a read halfway, for minutes. Unlike a write or a poll, a read can be abandoned then.
+    while traffic == Traffic::Fetch && !path.starts_with("/consumers/") {
+        match timeout(QUOTA_CHECK_INTERVAL, &mut handling).await {
+            Ok(response) => return finish(response),
+            Err(_) => check_quota(&session, traffic)?,
+        }
+    }
+    finish(handling.await)
+}
+
+fn check_quota(session: &Bridge, traffic: Traffic) -> Result<(), Problem> {
+    let Some(wait) = session.client.throttled_for(traffic).filter(|wait| *wait > THROTTLE_WAIT_MAX) else {
+        return Ok(());
+    };
+    Err(throttled(session, wait))
+}
+
+/// The problem for a caller that must wait for its quota.
+pub(crate) fn throttled(session: &Bridge, wait: Duration) -> Problem {
+    let seconds = wait.as_secs() + 1;
+    let detail = format!("{} has exceeded a quota; retry in {seconds} s", session.principal);
+    Problem::new(Kind::Throttled, detail).header(RETRY_AFTER, HeaderValue::from(seconds))
+}
+
+/// Returns the session of the caller, and the time at which its credential expires.
+async fn authenticate(bridge: &Bridge, head: &Parts) -> Result<(Bridge, Option<i64>), Problem> {
+    let Some(logins) = &bridge.host.logins else { return Ok((bridge.clone(), None)) };
+    let logins = credential::connection_logins(head, &bridge.config.trusted_proxies).unwrap_or(logins);
+    let (credential, address) = credential::read(head, &bridge.config.trusted_proxies, logins.checks_credentials())?;
+    let caller = match logins.log_in(credential, address).await {
+        Ok(Some(caller)) => caller,
+        Ok(None) => return Ok((bridge.clone(), None)),
+        Err(LoginFailure::Rejected) => return Err(unauthorized()),
+        Err(LoginFailure::Unavailable(error)) => return Err(error.into()),
+    };
+    let expires_ms = caller.identity.expires_ms;
+    if expires_ms.is_some_and(|expires_ms| time_until(expires_ms).is_zero()) {
+        // A renewed certificate needs a new connection.
+        return Err(unauthorized().closing());
+    }
+    // The future is boxed because it is large, and a bridge without logins never needs it.
+    Ok((Box::pin(bridge.sessions.get(bridge, caller, address)).await?, expires_ms))
+}
+
+/// Returns the quota that a route uses. A caller that has written too much can still read and commit.
+fn traffic(method: &Method, path: &str) -> Traffic {
+    let has_records = path.contains("/records") || path.starts_with("/v1/ds/") || path.contains("/keys/");
+    match *method {
+        Method::GET if path.contains("/report/") => Traffic::Produce,
+        Method::GET if has_records => Traffic::Fetch,
+        Method::POST if path.ends_with("/records:read") => Traffic::Fetch,
+        Method::POST | Method::PUT if has_records || path.starts_with("/topics/") => Traffic::Produce,
+        _ => Traffic::Other,
+    }
+}
+
+/// Cuts off a streamed response when the caller's credential expires. The client can resume with a new one.
+fn end_at_expiry(response: Response, expires_ms: Option<i64>) -> Response {
+    let is_stream =
+        || response.body().size_hint().exact().is_none() && !response.headers().contains_key(CONTENT_LENGTH);
+    let Some(expires_ms) = expires_ms.filter(|_| is_stream()) else {
+        return response;
+    };
+    let expiry = Box::pin(sleep(time_until(expires_ms)));
+    response.map(|body| {
+        Body::from_stream(stream::try_unfold((body.into_data_stream(), expiry), |(mut body, mut expiry)| async {
+            // An error, unlike a regular end, shows the client that the response is incomplete.
+            let next = tokio::select! {
+                biased;
+                () = &mut expiry => return Err(io::Error::other("the credential has expired")),
+                next = body.next() => next.transpose().map_err(io::Error::other)?,
+            };
+            Ok(next.map(|bytes| (bytes, (body, expiry))))
+        }))
+    })
+}
+
+/// A request extension with the time at which the caller's credential expires, for requests that can run for long.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Expiry(pub(crate) i64);
+
+impl Expiry {
+    /// Fails with 401 once the credential has expired.
+    pub(crate) fn check(self) -> Result<(), Problem> {
+        if time_until(self.0).is_zero() { Err(unauthorized()) } else { Ok(()) }
+    }
+}
+
+/// A request extension for handlers that report a denial inside a response with the results of other records.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Denials {
+    may_log_in: bool,
+}
+
+impl Denials {
+    pub(crate) fn of(extensions: &Extensions) -> Self {
+        extensions.get().copied().unwrap_or_default()
+    }
+
+    /// Turns a denial into 401 for an anonymous caller. Clients such as wget send their password only after that.
+    pub(crate) fn challenge(self, problem: Problem) -> Problem {
+        if self.may_log_in && problem.kind() == Kind::Forbidden { unauthorized() } else { problem }
+    }
+}
+
+fn time_until(time_ms: i64) -> Duration {
+    Duration::from_millis(time_ms.saturating_sub(now_ms()).try_into().unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_endless_response_fails_when_the_credential_expires() {
+        let events = stream::iter([io::Result::Ok("event")]).chain(stream::pending());
+        let in_an_hour = now_ms() + 3_600_000;
+        let mut body =
+            end_at_expiry(Response::new(Body::from_stream(events)), Some(in_an_hour)).into_body().into_data_stream();
+        assert_eq!(body.next().await.unwrap().unwrap(), "event");
+        assert!(body.next().await.unwrap().is_err());
+    }
+}

@@ -1,0 +1,16 @@
+//! What the handlers of all APIs work with.
+//!
+//! A `route` declares a handler, `admission` finds its caller, and `bridge` is the state that it gets.
+
+pub(crate) mod admission;
+#[allow(clippy::module_inception)]
+mod bridge;
+pub(crate) mod metrics;
+pub(crate) mod missed;
+pub(crate) mod poll_deadline;
+pub(crate) mod reading;
+pub(crate) mod retention;
+pub(crate) mod route;
+pub(crate) mod spool;
+
+pub(crate) use bridge::{ANONYMOUS, Bridge};

@@ -1,0 +1,76 @@
+//! Warns the sender of a record that is so old that its topic's retention may delete it at once.
+
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
+
+use axum::http::{HeaderMap, HeaderValue};
+use tidemark_client::RecordPosition;
+use tidemark_system::Mutex;
+use tokio::{
+    sync::OnceCell,
+    time::{Instant, timeout},
+};
+
+use super::Bridge;
+use crate::http::{headers::RECORD_WARNING, timestamp::now_ms};
+
+/// A younger record causes no lookup, so that ordinary writes cost nothing.
+const AGE_MS_MIN: i64 = 60_000;
+/// How long the result of a lookup is used.
+const CACHE_TIME: Duration = Duration::from_secs(5);
+/// The record is stored by then, so the response goes without a warning rather than wait longer.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// `retention.ms`, or `None` if it is unlimited or unknown.
+type Lookup = Arc<OnceCell<Option<i64>>>;
+
+/// The retention of the topics to which a session has recently written old records.
+#[derive(Default)]
+pub(crate) struct Retentions(Mutex<BTreeMap<String, (Instant, Lookup)>>);
+
+impl Retentions {
+    fn lookup(&self, topic: &str) -> Lookup {
+        let mut topics = self.0.lock();
+        if let Some((_, lookup)) = topics.get(topic).filter(|(at, _)| at.elapsed() < CACHE_TIME) {
+            return Arc::clone(lookup);
+        }
+        topics.retain(|_, (at, _)| at.elapsed() < CACHE_TIME);
+        Arc::clone(&topics.entry(topic.to_owned()).or_insert((Instant::now(), Lookup::default())).1)
+    }
+}
+
+/// The warning for a stored record.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Expired {
+    retention_ms: i64,
+}
+
+impl Expired {
+    /// Checks the timestamp with which a record was stored.
+    pub(crate) async fn of(bridge: &Bridge, topic: &str, position: RecordPosition) -> Option<Self> {
+        let age_ms = now_ms().saturating_sub(position.timestamp_ms);
+        if age_ms < AGE_MS_MIN || position.timestamp_ms < 0 {
+            return None;
+        }
+        let ask = || async {
+            let asked = timeout(LOOKUP_TIMEOUT, Box::pin(bridge.client.retention_ms(topic, position.partition)));
+            asked.await.ok()?.ok()?
+        };
+        let retention_ms = (*bridge.retentions.lookup(topic).get_or_init(ask).await)?;
+        (age_ms > retention_ms).then_some(Self { retention_ms })
+    }
+
+    pub(crate) fn add_header(self, headers: &mut HeaderMap) {
+        headers.extend(HeaderValue::try_from(self.to_string()).map(|text| (RECORD_WARNING, text)));
+    }
+}
+
+/// The text needs no escaping in JSON.
+impl fmt::Display for Expired {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let retention_ms = self.retention_ms;
+        write!(
+            f,
+            "the timestamp is older than the topic's retention.ms={retention_ms}, so the record may be deleted at once; check the sender's clock"
+        )
+    }
+}

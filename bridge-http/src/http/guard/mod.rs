@@ -1,0 +1,27 @@
+//! Validates the bytes of a connection before hyper parses them. The guard is strict where HTTP parsers differ, and
+//! enforces size limits and timeouts.
+//!
+//! A request head is passed on only when it is complete and unambiguous and the previous response has been sent. A
+//! proxy and the bridge therefore cannot disagree about where a request ends. A rejected head is replaced by a
+//! placeholder, and [`Exchange`] makes the service respond to it with the error, so that the error is an ordinary
+//! response in the right order.
+//!
+//! A client that has closed its sending side still gets its response, because hyper sees the end of the stream only
+//! afterwards.
+//!
+//! Bodies pass through as they arrive. The guard tracks their length or chunks, and reports a malformed body as a read
+//! error.
+
+mod chunked;
+mod exchange;
+mod head;
+mod response_body;
+mod stream;
+
+pub(crate) use exchange::Exchange;
+pub(crate) use head::{CURSOR_BYTES_MAX, Refusal};
+pub(crate) use response_body::ResponseBody;
+pub(crate) use stream::GuardedStream;
+
+#[cfg(test)]
+mod tests;

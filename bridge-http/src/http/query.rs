@@ -1,0 +1,112 @@
+//! Parses query parameters strictly: each must be known, occur once and have a valid value.
+
+use std::str::FromStr;
+
+use super::{
+    error::{Kind, Problem},
+    percent, timestamp,
+};
+
+/// The parameters of one request.
+#[derive(Debug)]
+pub(crate) struct Query(Vec<(String, String)>);
+
+impl Query {
+    /// Parses a query that may only contain the `known` names.
+    ///
+    /// # Errors
+    /// A name is unknown or repeated, or the query cannot be decoded.
+    pub(crate) fn parse(query: Option<&str>, known: &[&str]) -> Result<Self, Problem> {
+        Self::parse_or_advise(query, known, None)
+    }
+
+    /// Like [`Self::parse`], with advice for the sender of an unknown name.
+    pub(crate) fn parse_or_advise(query: Option<&str>, known: &[&str], advice: Option<&str>) -> Result<Self, Problem> {
+        let mut parameters: Vec<(String, String)> = Vec::new();
+        for part in query.unwrap_or_default().split('&').filter(|part| !part.is_empty()) {
+            let (name, value) = part.split_once('=').unwrap_or((part, ""));
+            let (name, value) = (decode(name)?, decode(value)?);
+            if !known.contains(&name.as_str()) {
+                let list = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+                let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
+                return Err(invalid(format!("parameter {name:?} is not known here; known: {list}{advice}")));
+            }
+            if parameters.iter().any(|(other, _)| *other == name) {
+                return Err(invalid(format!("parameter {name:?} occurs more than once")));
+            }
+            parameters.push((name, value));
+        }
+        Ok(Self(parameters))
+    }
+
+    /// A parameter's text.
+    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+        self.0.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Returns a non-negative integer parameter, capped at `max`.
+    ///
+    /// # Errors
+    /// The value is not a non-negative integer.
+    pub(crate) fn number<N>(&self, name: &str, max: N) -> Result<Option<N>, Problem>
+    where
+        N: FromStr + Ord,
+    {
+        let Some(text) = self.text(name) else { return Ok(None) };
+        if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
+            return Err(invalid(format!("parameter {name:?} must be a non-negative integer")));
+        }
+        // A number that overflows the type is capped as well.
+        Ok(Some(match text.parse::<N>() {
+            Ok(number) if number <= max => number,
+            _ => max,
+        }))
+    }
+
+    /// Returns a time parameter in milliseconds since 1970.
+    ///
+    /// # Errors
+    /// The value is not a time.
+    pub(crate) fn timestamp_ms(&self, name: &str) -> Result<Option<i64>, Problem> {
+        let Some(text) = self.text(name) else { return Ok(None) };
+        timestamp::for_search(text).map(Some).map_err(|cause| invalid(format!("parameter {name:?}: {cause}")))
+    }
+}
+
+/// The problem for an invalid parameter.
+pub(crate) fn invalid(detail: String) -> Problem {
+    Problem::new(Kind::InvalidParameter, detail)
+}
+
+fn decode(text: &str) -> Result<String, Problem> {
+    let decoded = percent::decode(text.as_bytes()).and_then(|bytes| String::from_utf8(bytes.into_owned()).ok());
+    decoded.ok_or_else(|| invalid("the query must be percent-encoded UTF-8".to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_and_repeated_parameters_are_rejected() {
+        let query = Query::parse(Some("offset=7&format=a%20b&"), &["offset", "format"]).unwrap();
+        assert_eq!((query.text("offset"), query.text("format"), query.text("limit")), (Some("7"), Some("a b"), None));
+        for text in ["x=1", "offset=1&offset=1", "offset=%zz", "offset=%ff", "Offset=1"] {
+            assert!(Query::parse(Some(text), &["offset"]).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn numbers_and_times_are_read_and_bounded() {
+        let parse = |text: &str| Query::parse(Some(text), &["n"]).unwrap();
+        assert_eq!(parse("n=12").number("n", 100).ok(), Some(Some(12)));
+        assert_eq!(parse("n=1200").number("n", 100).ok(), Some(Some(100)));
+        assert_eq!(parse("n=99999999999999999999").number("n", i64::MAX).ok(), Some(Some(i64::MAX)));
+        assert_eq!(parse("").number("n", 100).ok(), Some(None));
+        for text in ["n=", "n=-1", "n=1.5", "n=0x1", "n"] {
+            assert!(parse(text).number("n", 100).is_err(), "{text}");
+        }
+        assert_eq!(parse("n=2026-11-28T10:00:00%2B00:00").timestamp_ms("n").ok(), Some(Some(1_795_860_000_000)));
+        assert!(parse("n=yesterday").timestamp_ms("n").is_err());
+    }
+}

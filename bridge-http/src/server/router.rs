@@ -1,0 +1,71 @@
+//! Collects the route table from the modules and builds the router from it. `server` handles connections.
+
+use axum::{
+    Router,
+    extract::{Request, State},
+    http::{Method, Uri},
+    routing::{MethodFilter, on},
+};
+
+use super::{health, openapi};
+use crate::{
+    bridge::{Bridge, admission::admit, route::Route},
+    console, durable,
+    http::error::{Kind, Problem},
+    rest, streams,
+};
+
+/// Returns the rows of all modules.
+pub(crate) fn table() -> Vec<Route> {
+    let modules = [
+        health::routes(),
+        openapi::routes(),
+        streams::routes(),
+        streams::replay::routes(),
+        streams::produce::routes(),
+        streams::bulk::routes(),
+        streams::report::routes(),
+        streams::producers::routes(),
+        streams::group_offsets::routes(),
+        durable::routes(),
+        rest::routes(),
+        console::routes(),
+    ];
+    modules.into_iter().flatten().collect()
+}
+
+/// Builds the router. The server validates each path before it calls the router.
+pub(crate) fn router(bridge: Bridge) -> Router {
+    let mut router = Router::new();
+    for Route { method, path, handler, is_public, render_problem, .. } in table() {
+        // Only methods that HTTP does not define lack a filter.
+        let Ok(filter) = MethodFilter::try_from(method) else { continue };
+        let serve = move |State(bridge), request: Request| async move {
+            if is_public {
+                return handler(request, bridge).await;
+            }
+            let response = admit(&bridge, request, path, &handler).await;
+            response.unwrap_or_else(|problem| render_problem(problem, &bridge.config))
+        };
+        router = router.route(path, on(filter, serve));
+    }
+    router.fallback(unknown_path).method_not_allowed_fallback(method_not_allowed).with_state(bridge)
+}
+
+/// Completes a problem that no route renders. Outside `/v1/`, it gets the members that Kafka REST clients read.
+pub(crate) fn before_handler(problem: Problem, uri: &Uri) -> Problem {
+    if uri.path().starts_with("/v1/") {
+        return problem;
+    }
+    let (status, message) = (problem.status(), problem.to_json()["detail"].take());
+    problem.member("error_code", status).member("message", message)
+}
+
+async fn unknown_path(uri: Uri) -> Problem {
+    before_handler(Problem::new(Kind::UnknownPath, "/v1/openapi.json lists all paths"), &uri)
+}
+
+async fn method_not_allowed(method: Method, uri: Uri) -> Problem {
+    let detail = format!("this path does not support {method}; the Allow header lists its methods");
+    before_handler(Problem::new(Kind::MethodNotAllowed, detail), &uri)
+}

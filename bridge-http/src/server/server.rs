@@ -1,0 +1,252 @@
+//! Accepts connections and serves their requests until shutdown.
+//!
+//! Each connection has a task, which ends with [`serve`]. Requests run in the task of their connection, except for bulk
+//! uploads.
+
+use std::{future::Future, io, io::Write, net::IpAddr, sync::Arc, time::Duration};
+
+use axum::{Router, body::Body, response::IntoResponse};
+use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
+use tidemark_client::Client;
+use tokio::{
+    net::{TcpListener, TcpStream},
+    sync::watch,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+use tower::Service;
+
+use super::router;
+use crate::{
+    AcceptedConnection, BridgeConfig, ByteStream, Host, MetricsPage,
+    bridge::{
+        Bridge,
+        metrics::{GaugeGuard, add},
+    },
+    http::{
+        credential::Source,
+        error::Problem,
+        guard::{CURSOR_BYTES_MAX, Exchange, GuardedStream, ResponseBody},
+        keep_alive,
+        occupancy::Occupancy,
+        origin::RequestOrigin,
+        path,
+        proxy::BaseUrl,
+    },
+};
+
+/// The size limit of hyper's buffers for a connection.
+const HTTP_BUFFER_BYTES: usize = 32 * 1024;
+/// The pause after a failed accept, which usually means that no file descriptors are left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// Serves HTTP on `listener` for the cluster of `client` until `shutdown` resolves. It then accepts no more
+/// connections, ends long polls, and gives running requests [`BridgeConfig::shutdown_timeout`].
+///
+/// `/metrics` returns `metrics_page()` followed by the bridge's own metrics. The function needs a tokio runtime.
+///
+/// # Errors
+/// None at present: a failed accept is logged and retried.
+pub async fn serve(
+    listener: TcpListener,
+    client: Client,
+    config: BridgeConfig,
+    metrics_page: MetricsPage,
+    shutdown: impl Future<Output = ()>,
+) -> io::Result<()> {
+    serve_in(Host::default(), listener, client, config, metrics_page, shutdown).await
+}
+
+/// Like [`serve`], with the TLS, logins and peers of `host`.
+///
+/// # Errors
+/// The same as [`serve`].
+pub async fn serve_in(
+    host: Host,
+    listener: TcpListener,
+    client: Client,
+    config: BridgeConfig,
+    metrics_page: MetricsPage,
+    shutdown: impl Future<Output = ()>,
+) -> io::Result<()> {
+    let (stop, stopping) = watch::channel(false);
+    let bridge = Bridge::new(client, config, host, metrics_page, stopping);
+    let routes = router::router(bridge.clone());
+    let (mut connections, mut occupancy) = (JoinSet::new(), Occupancy::default());
+    let mut shutdown = std::pin::pin!(shutdown);
+    let mut session_expiry = std::pin::pin!(bridge.sessions.expire());
+    loop {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            // The other node has counted the client's connection against its own limit.
+            Some(AcceptedConnection { stream, address, identity }) = accept_peer(&bridge) => {
+                let source = Source { address, identity, logins: None, is_encrypted: false, is_peer: true };
+                connections.spawn(connection(bridge.clone(), routes.clone(), stream, source, Arc::default()));
+                continue;
+            }
+            () = &mut session_expiry => continue,
+            Some(_) = connections.join_next() => continue,
+            () = &mut shutdown => break,
+        };
+        match accepted {
+            Ok((stream, peer)) => {
+                while connections.try_join_next().is_some() {}
+                let Some(exchange) = occupancy.admit(connections.len(), bridge.config.connections_max) else {
+                    refuse(&bridge, stream);
+                    continue;
+                };
+                let address = peer.ip().to_canonical();
+                connections.spawn(client_connection(bridge.clone(), routes.clone(), stream, address, exchange));
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept an HTTP connection; retrying");
+                sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+    drop(listener);
+    stop.send_replace(true);
+    let all = async { while connections.join_next().await.is_some() {} };
+    if timeout(bridge.config.shutdown_timeout, all).await.is_err() {
+        tracing::warn!(open = connections.len(), "closing connections that did not finish before the shutdown timeout");
+        connections.shutdown().await;
+    }
+    // If no coordinator responds, the instances leave their groups by the session timeout.
+    let instances = timeout(bridge.config.shutdown_timeout, bridge.instances.close());
+    let _ = tokio::join!(instances, bridge.sessions.close(), bridge.producer.close());
+    Ok(())
+}
+
+async fn accept_peer(bridge: &Bridge) -> Option<AcceptedConnection> {
+    bridge.host.peers.as_ref()?.accept().await
+}
+
+/// Sends a 503 to a connection above the limit, if that is possible without blocking.
+fn refuse(bridge: &Bridge, stream: TcpStream) {
+    add(&bridge.counters.connections_refused, 1);
+    const RESPONSE: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\
+        Content-Type: application/problem+json\r\n\r\n\
+        {\"type\":\"/problems/overloaded\",\"title\":\"the bridge is overloaded\",\"status\":503,\
+        \"detail\":\"too many connections; tidemark.http.connections.max sets the limit\",\"retryable\":true,\"kafka_error\":null}";
+    // A response over TLS would need a handshake.
+    if let (None, Ok(mut stream)) = (&bridge.host.tls, stream.into_std()) {
+        let _ = stream.write(RESPONSE);
+        let _ = stream.shutdown(std::net::Shutdown::Write);
+    }
+}
+
+/// Performs the TLS handshake if the bridge serves HTTPS, and then serves the connection.
+async fn client_connection(
+    bridge: Bridge,
+    routes: Router,
+    stream: TcpStream,
+    address: IpAddr,
+    exchange: Arc<Exchange>,
+) {
+    if let Err(error) = stream.set_nodelay(true) {
+        tracing::debug!(%error, "a connection closed before it was set up");
+        return;
+    }
+    let (AcceptedConnection { stream, address, identity }, logins) = match &bridge.host.tls {
+        None => (AcceptedConnection { stream: Box::new(stream), address, identity: None }, None),
+        Some(tls) => match timeout(bridge.config.head_timeout, tls.accept_with_logins(stream, address)).await {
+            Ok(Ok(accepted)) => accepted,
+            // The acceptor logs failed handshakes.
+            Ok(Err(_)) | Err(_) => return,
+        },
+    };
+    let source = Source { address, identity, logins, is_encrypted: bridge.host.tls.is_some(), is_peer: false };
+    connection(bridge, routes, stream, source, exchange).await;
+}
+
+/// Serves one connection to its end.
+async fn connection(
+    bridge: Bridge,
+    routes: Router,
+    stream: Box<dyn ByteStream>,
+    source: Source,
+    exchange: Arc<Exchange>,
+) {
+    let _open = GaugeGuard::new(&bridge.counters.connections);
+    let source = Arc::new(source);
+    let guarded = GuardedStream::new(stream, Arc::clone(&exchange), &bridge.config);
+    let service = service_fn(|request| response(&bridge, &routes, &exchange, &source, request));
+    let mut serving = std::pin::pin!(
+        http1::Builder::new()
+            // Arduino's HTTP client knows only Content-Length and Transfer-Encoding, not their lower case.
+            .title_case_headers(true)
+            .max_headers(bridge.config.headers_max)
+            .max_buf_size(HTTP_BUFFER_BYTES.max(bridge.config.head_bytes_max + 2 * CURSOR_BYTES_MAX))
+            .serve_connection(TokioIo::new(guarded), service)
+    );
+    let ended = tokio::select! {
+        ended = serving.as_mut() => ended,
+        () = bridge.stopped() => {
+            serving.as_mut().graceful_shutdown();
+            serving.await
+        }
+    };
+    if let Err(error) = ended {
+        tracing::debug!(%error, "a connection ended early");
+    }
+}
+
+async fn response(
+    bridge: &Bridge,
+    routes: &Router,
+    exchange: &Arc<Exchange>,
+    source: &Arc<Source>,
+    request: Request<Incoming>,
+) -> Result<Response<ResponseBody>, std::convert::Infallible> {
+    let method = request.method().clone();
+    let kept = keep_alive::is_wanted(&request);
+    let mut response = match exchange.refusal() {
+        Some(refusal) => Problem::from(refusal).into_response(),
+        None => route(bridge, routes, exchange, source, request).await,
+    };
+    if kept && !*bridge.stopping.borrow() {
+        keep_alive::announce(response.headers_mut(), bridge.config.idle_timeout);
+    }
+    let method = if exchange.refusal().is_some() { "other" } else { method.as_str() };
+    bridge.counters.request(method, response.status().as_u16());
+    Ok(response.map(|body| ResponseBody::new(body, Arc::clone(exchange))))
+}
+
+/// Checks the origin and the path of a well-formed request, and routes it.
+async fn route(
+    bridge: &Bridge,
+    routes: &Router,
+    exchange: &Arc<Exchange>,
+    source: &Arc<Source>,
+    mut request: Request<Incoming>,
+) -> Response<Body> {
+    let mut base_url = BaseUrl::of(request.headers(), source.address, &bridge.config.trusted_proxies);
+    base_url.derive_prefix(request.uri().path());
+    if source.is_encrypted {
+        base_url.scheme.get_or_insert_with(|| "https".to_owned());
+    }
+    let origin = match RequestOrigin::validate(request.headers(), &base_url, &bridge.config.allowed_origins) {
+        Ok(origin) => origin,
+        Err(problem) => return router::before_handler(problem, request.uri()).into_response(),
+    };
+    let mut response = if let Some(response) = origin.preflight(request.method(), request.headers()) {
+        response
+    } else if let Err(problem) = path::validate(request.uri().path()) {
+        router::before_handler(problem, request.uri()).into_response()
+    } else {
+        if let Some(path) = path::normalized(request.uri().path()) {
+            let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
+            *request.uri_mut() = (path + &query).parse().unwrap_or_default();
+        }
+        request.extensions_mut().insert(Arc::clone(exchange));
+        request.extensions_mut().insert(Arc::new(base_url));
+        request.extensions_mut().insert(Arc::clone(source));
+        match routes.clone().call(request).await {
+            Ok(response) => response,
+            Err(never) => match never {},
+        }
+    };
+    origin.permit(response.headers_mut());
+    response
+}

@@ -1,0 +1,20 @@
+//! Tidemark's own API under `/v1/`. `docs/http.md` is the reference.
+//!
+//! `produce`, `bulk` and `report` write records, and `identity` makes their retries safe. `replay` reads them as a
+//! `page` or as `events`. `streams`, `producers` and `group_offsets` describe topics, producers and groups.
+
+pub(crate) mod bulk;
+mod events;
+pub(crate) mod group_offsets;
+mod identity;
+mod page;
+pub(crate) mod produce;
+pub(crate) mod producers;
+mod read_params;
+pub(crate) mod replay;
+pub(crate) mod report;
+mod start;
+#[allow(clippy::module_inception)]
+mod streams;
+
+pub(crate) use streams::routes;

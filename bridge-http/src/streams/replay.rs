@@ -1,0 +1,190 @@
+//! The routes that replay a topic or one partition, page by page. The bridge keeps no state between requests; each
+//! response says where to continue. `events` serves the same routes as event streams.
+
+use std::pin::pin;
+
+use axum::{
+    body::Body,
+    extract::{Path, Request, State},
+    http::{HeaderMap, HeaderValue, Method},
+    response::Response,
+};
+use serde::Deserialize;
+use tidemark_client::{Event, Missed, Next};
+
+use super::{events, page::Page, read_params::ReadParams, start};
+use crate::{
+    bridge::{Bridge, metrics::GaugeGuard, missed, poll_deadline::PollDeadline, reading::Reading, route::Route},
+    http::{
+        error::{Kind, Problem},
+        headers::{HIGH_WATERMARK, LOG_START_OFFSET, NEXT_CURSOR, NEXT_OFFSET},
+        media_type::Charset,
+        path,
+        preferences::Format,
+        schema::{any, array, bytes, nullable, object, one_of, string, unsigned},
+    },
+    records::json_body,
+};
+
+pub(crate) fn routes() -> Vec<Route> {
+    let chosen =
+        |route: Route| route.query("partitions", string(), "Reads only these partitions, such as `0-499,700`.");
+    let topic = Route::new(Method::GET, "/v1/streams/{topic}/records", "replayStream", replay_topic)
+        .summary("Returns records of all partitions, oldest first.");
+    let posted = Route::new(Method::POST, "/v1/streams/{topic}/records:read", "readStream", replay_posted)
+        .summary("Returns records of all partitions. The cursors travel in the bodies, so they may have any length.")
+        .body("application/json", object(&[("cursor?", nullable(string()))]));
+    let partition = Route::new(
+        Method::GET,
+        "/v1/streams/{topic}/partitions/{partition}/records",
+        "replayPartition",
+        replay_partition,
+    )
+    .summary("Returns records of one partition.");
+    [chosen(topic), chosen(posted), partition].map(describe_replay).into()
+}
+
+/// Adds the parameters and responses that all replay routes have.
+fn describe_replay(route: Route) -> Route {
+    route
+        .query("offset", string(), "Begins at an offset, at `earliest` or at `latest`.")
+        .query("timestamp", string(), "Begins at a time: milliseconds since 1970, or RFC 3339.")
+        .query("tail", unsigned(), "Begins this many offsets before the end.")
+        .query("cursor", string(), "Continues after an earlier response.")
+        .query("limit", unsigned(), "The largest number of records.")
+        .query("max_bytes", unsigned(), "The largest response. The first record is always complete.")
+        .query("max_wait", unsigned(), "Milliseconds to wait for new records.")
+        .query("isolation", one_of(&["read_uncommitted", "read_committed"]), "The isolation level.")
+        .query("format", one_of(&["json", "text", "base64"]), "The encoding of keys and values in JSON.")
+        .query("key", string(), "Restricts an event stream to the records with this key.")
+        .query("missed", one_of(&["fail", "continue"]), "Whether records that cannot be read are an error or a report.")
+        .header("If-None-Match", string(), "The `ETag` of an earlier response.")
+        .header("Last-Event-ID", string(), "Continues an event stream after this event.")
+        .response(200, "application/json", object(&[("records", array(any()))]))
+        .response(200, "application/x-ndjson", string())
+        .response(200, "application/octet-stream", bytes())
+        .response(200, "text/event-stream", string())
+        .response(200, "application/cbor", bytes())
+        .response(200, "application/cbor-seq", bytes())
+        .status(304, "The records have not changed.")
+        .status(204, "No record arrived in time.")
+}
+
+async fn replay_topic(
+    State(bridge): State<Bridge>,
+    Path(topic): Path<String>,
+    request: Request,
+) -> Result<Response, Problem> {
+    replay(ReadParams::parse(&bridge.config, (topic, None), &request, None)?, bridge, request).await
+}
+
+async fn replay_partition(
+    State(bridge): State<Bridge>,
+    Path((topic, partition)): Path<(String, String)>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let partition = Some(path::partition(&partition)?);
+    replay(ReadParams::parse(&bridge.config, (topic, partition), &request, None)?, bridge, request).await
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Posted {
+    cursor: Option<String>,
+}
+
+async fn replay_posted(
+    State(bridge): State<Bridge>,
+    Path(topic): Path<String>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let (head, body) = request.into_parts();
+    let body = bridge.bodies.take(&head.headers, body).await?;
+    let posted = match body.bytes.trim_ascii() {
+        [] => Posted::default(),
+        _ => serde_json::from_slice(&json_body::text(&body.bytes, Charset::Utf8)?).map_err(|_| {
+            Problem::new(
+                Kind::InvalidBody,
+                r#"the body must be {"cursor":"…"} or {}; other parameters go into the URL"#,
+            )
+        })?,
+    };
+    let request = Request::from_parts(head, Body::empty());
+    let params = ReadParams::parse(&bridge.config, (topic, None), &request, posted.cursor.as_deref())?;
+    drop((body, posted));
+    replay(params, bridge, request).await
+}
+
+async fn replay(params: ReadParams, bridge: Bridge, request: Request) -> Result<Response, Problem> {
+    let deadline = PollDeadline::new(&bridge, &request, params.wait);
+    drop(request);
+    let mut reading = start::open(&bridge, &params).await?;
+    if params.format == Format::Events {
+        return events::follow(bridge, params, reading).await;
+    }
+    let (mut ended, mut is_last, mut missed) = (pin!(deadline.ended()), false, Vec::new());
+    loop {
+        missed.extend(start::pass(&mut reading, &params).await?);
+        let page = fill(&params, &mut reading).await?;
+        let left = deadline.left();
+        if page.records > 0 || is_last || left.is_zero() {
+            return respond(&bridge, &params, reading, page, &missed).await;
+        }
+        let _waiting = GaugeGuard::new(&bridge.counters.readers_waiting);
+        tokio::select! {
+            waited = reading.wait(left) => waited?,
+            () = &mut ended => is_last = true,
+        }
+    }
+}
+
+/// Adds records up to the limits. The page ends before missed records and before an error, which the next read reports.
+async fn fill<'a>(params: &'a ReadParams, reading: &mut Reading) -> Result<Page<'a>, Problem> {
+    let mut page = Page::open(params);
+    while !page.is_full() {
+        match reading.peek((page.records > 0).then(|| page.bytes())).await {
+            Ok(Next::Record) => {}
+            Err(problem) if page.records == 0 => return Err(problem),
+            _ => break,
+        }
+        if let Some(Event::Record(partition, record)) = reading.reader.take() {
+            page.add(partition, &record)?;
+        }
+    }
+    Ok(page)
+}
+
+async fn respond(
+    bridge: &Bridge,
+    params: &ReadParams,
+    reading: Reading,
+    page: Page<'_>,
+    missed: &[Missed],
+) -> Result<Response, Problem> {
+    let (reader, reservation) = reading.into_parts();
+    let (cursor, is_up_to_date) = (reader.cursor(), reader.peek() == Next::CaughtUp);
+    let (mut headers, mut members) = (HeaderMap::new(), Vec::new());
+    if let Some(partition) = params.partition {
+        let bounds = reader.log_bounds(partition);
+        for (header, member, value) in [
+            (NEXT_OFFSET, "next_offset", cursor.position(partition).map(|position| position.offset)),
+            (HIGH_WATERMARK, "high_watermark", bounds.map(|bounds| bounds.high_watermark)),
+            (LOG_START_OFFSET, "log_start_offset", bounds.map(|bounds| bounds.log_start_offset)),
+        ] {
+            headers.insert(header, value.unwrap_or(-1).into());
+            members.push((member, value.unwrap_or(-1).into()));
+        }
+    }
+    drop(reader);
+    let cursor = params.cursor_text(&cursor)?;
+    // Proxies have little room for the headers of a response.
+    if !(params.is_posted && page.has_members()) {
+        headers.extend(HeaderValue::try_from(&cursor).map(|cursor| (NEXT_CURSOR, cursor)));
+    }
+    members.push(("next_cursor", cursor.into()));
+    if !missed.is_empty() {
+        missed::add_header(&mut headers, missed);
+        members.push(("missed", missed.iter().map(missed::to_json).collect()));
+    }
+    page.response(bridge, reservation, headers, &members, is_up_to_date).await
+}

@@ -1,0 +1,79 @@
+//! Opens the reader of a replay route, and moves it past the records that it cannot get.
+
+use serde_json::Value;
+use tidemark_client::{
+    Bound, ClientError, Event, KafkaError, Missed, Next, Position, ReadError, TopicReaderConfig, error::Subject,
+};
+
+use super::read_params::ReadParams;
+use crate::{
+    bridge::{
+        Bridge,
+        missed::{problem, to_json},
+        reading::{Reading, exactly},
+    },
+    http::{error::Problem, preferences::Format, query::invalid},
+};
+
+/// Opens the reader of a replay route.
+///
+/// # Errors
+/// The topic or a partition is unknown, or the start position does not fit them.
+pub(super) async fn open(bridge: &Bridge, params: &ReadParams) -> Result<Reading, Problem> {
+    let from = match (&params.start, params.partition) {
+        (Bound::Offset(offset), Some(partition)) => exactly(partition, Position::at(*offset)),
+        (Bound::Offset(_), None) => {
+            let detail = "a numeric offset applies to one partition: use \
+                          /v1/streams/{topic}/partitions/{partition}/records, or give a cursor, a timestamp, \
+                          earliest or latest";
+            return Err(invalid(detail.to_owned()));
+        }
+        (Bound::Cursor(cursor), Some(partition)) if cursor.position(partition).is_none() => {
+            return Err(invalid(format!("the cursor does not include partition {partition}")));
+        }
+        (start, _) => start.clone(),
+    };
+    let (partitions, isolation) = (params.partitions.clone(), params.isolation);
+    let config = TopicReaderConfig { partitions, from, follows: true, isolation, ..TopicReaderConfig::default() };
+    let response_bytes = if params.format == Format::Events { 0 } else { params.bytes_max };
+    let is_chosen = |partition| params.partitions.as_ref().is_some_and(|chosen| chosen.contains(&partition));
+    Reading::with(bridge, &params.topic, config, response_bytes).await.map_err(|error| match error {
+        ReadError::Client(ClientError::Kafka { subject: Subject::Partition(_, partition), error })
+            if error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION
+                && matches!(params.start, Bound::Cursor(_))
+                && !is_chosen(partition) =>
+        {
+            invalid(format!("the cursor has partition {partition}, but {}", error.message))
+        }
+        error => error.into(),
+    })
+}
+
+/// Takes the reports that precede the next record. An error after the first of them is left for the next read.
+async fn take(reading: &mut Reading) -> Result<Vec<Missed>, Problem> {
+    let mut all = Vec::new();
+    loop {
+        match reading.peek(None).await {
+            Ok(Next::Missed) => {}
+            Err(problem) if all.is_empty() => return Err(problem),
+            _ => return Ok(all),
+        }
+        if let Some(Event::Missed(missed)) = reading.reader.take() {
+            all.push(missed);
+        }
+    }
+}
+
+/// Moves the reader of a replay route past all reports that precede its next record, and returns them.
+///
+/// # Errors
+/// Records were missed, and the request does not allow that. The problem has the cursor after them.
+pub(super) async fn pass(reading: &mut Reading, params: &ReadParams) -> Result<Vec<Missed>, Problem> {
+    let all = take(reading).await?;
+    let Some(first) = all.iter().find(|missed| !params.passes_missed && !missed.precedes_first_record()) else {
+        return Ok(all);
+    };
+    let problem = problem(first, &reading.reader).member("partition", first.partition);
+    let problem = problem.member("missed", all.iter().map(to_json).collect::<Value>());
+    Err(problem.member("next_cursor", params.cursor_text(&reading.reader.cursor())?))
+}
