@@ -17,7 +17,7 @@ use crate::{
     logging::{self, LogFormat},
     output,
     runtime::block_on,
-    server::stop_signal,
+    signals,
 };
 
 const EXAMPLES: &str = "\
@@ -85,7 +85,7 @@ impl Reverse {
         }
         let config = MirrorConfig::new(reversal.selection());
         self.tuning.apply(&config.bandwidth, &config.metrics).await?;
-        let mut stopped = stop_signal()?;
+        let mut stopped = signals::watch()?;
         let shutdown = async {
             tokio::select! {
                 _ = stopped.wait_for(|stopped| *stopped) => {}

@@ -15,7 +15,7 @@ use crate::{
     failure::Failure,
     logging::{self, LogFormat},
     runtime::block_on,
-    server::stop_signal,
+    signals,
 };
 
 const EXAMPLES: &str = "\
@@ -92,7 +92,7 @@ impl Run {
     }
 
     async fn mirror(self) -> Result<(), Failure> {
-        let mut stopped = stop_signal()?;
+        let mut stopped = signals::watch()?;
         let shutdown = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
         let (bandwidth, metrics) = (Bandwidth::default(), Metrics::default());
         self.tuning.apply(&bandwidth, &metrics).await?;

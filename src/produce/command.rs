@@ -18,10 +18,10 @@ use super::{
 use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
+    key_value::key_value,
     output,
     progress::{self, Unit},
     separator::{self, Separator},
-    server::key_value,
     time::{self, Moment},
 };
 

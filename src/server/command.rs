@@ -18,14 +18,15 @@ use super::{
     http::{self, StartingPort},
     http_host,
     mirror::{self, EmbeddedMirror},
-    settings::{self, Settings, key_value},
-    signals,
+    settings::{self, Settings},
 };
 use crate::{
     clock,
     failure::{EXIT_DISK, Failure},
+    key_value::key_value,
     logging::{self, LogFormat},
     runtime::block_on,
+    signals,
 };
 
 const EXAMPLES: &str = "\

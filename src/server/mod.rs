@@ -3,7 +3,7 @@
 //!
 //! `command` orders startup and shutdown, `settings` merges the file and the flags, and `bound` opens the ports.
 //! `bridge` reads the bridge's settings, `http` connects it to the broker, and `http_host` gives it TLS and logins.
-//! `mirror` runs the embedded mirror, `signals` waits for a stop, and `banner` prints the addresses.
+//! `mirror` runs the embedded mirror, and `banner` prints the addresses.
 //! `standalone_bridge` is `tidemark bridge`, which runs without a broker.
 
 mod banner;
@@ -15,10 +15,7 @@ mod http;
 mod http_host;
 mod mirror;
 mod settings;
-mod signals;
 mod standalone_bridge;
 
 pub(crate) use command::Server;
-pub(crate) use settings::key_value;
-pub(crate) use signals::watch as stop_signal;
 pub(crate) use standalone_bridge::StandaloneBridge;

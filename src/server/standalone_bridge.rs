@@ -18,20 +18,15 @@ use tidemark_server::{
     tasks::{self, TaskKind},
 };
 
-use super::{
-    bound,
-    command::runtime,
-    http::CLIENT_ID,
-    http_host,
-    settings::{Settings, key_value},
-    signals,
-};
+use super::{bound, command::runtime, http::CLIENT_ID, http_host, settings::Settings};
 use crate::{
     client_file::ClientFile,
     connect::{self, Bootstrap},
     failure::Failure,
+    key_value::key_value,
     logging::{self, LogFormat},
     runtime::block_on,
+    signals,
 };
 
 /// Kafka's default for `socket.request.max.bytes`. It bounds `tidemark.http.body.bytes.max`.

@@ -9,8 +9,8 @@ use tidemark_client::admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource
 use crate::{
     connect::Bootstrap,
     failure::Failure,
+    key_value::key_value,
     output::{self, table},
-    server::key_value,
 };
 
 #[derive(Debug, Subcommand)]

@@ -7,7 +7,7 @@ use tidemark_client::{
     admin::{CreatedTopic, NewTopic},
 };
 
-use crate::{connect::Bootstrap, failure::Failure, output, report::report, server::key_value};
+use crate::{connect::Bootstrap, failure::Failure, key_value::key_value, output, report::report};
 
 const EXAMPLES: &str = "\
 Examples:
