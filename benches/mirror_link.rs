@@ -171,7 +171,7 @@ impl<'a> Site<'a> {
 
     /// Writes lz4 batches of random records of 1 kB, then a record that names the log's end. Returns their bytes.
     fn write(&self, topic: &str, batches: usize, records: usize) -> Result<f64, Failure> {
-        let (mut random, mut edge) = (Random::new(1), self.edge.connect());
+        let (random, mut edge) = (Random::seeded(1), self.edge.connect());
         let mut batch = BatchBuilder::new().compression(Compression::Lz4, None);
         for _ in 0..records {
             let value: Vec<u8> = (0..1000).map(|_| random.below(256) as u8).collect();

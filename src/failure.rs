@@ -12,9 +12,9 @@ const EXIT_FAILURE: u8 = 1;
 /// A write or a sync failed while the broker ran (EX_IOERR of sysexits).
 pub(crate) const EXIT_DISK: u8 = 74;
 
-/// The error of a command.
+/// The error of a command. Its text names the cause and, if it is known, the next step.
 #[derive(Debug)]
-pub(crate) struct Failure {
+pub struct Failure {
     code: u8,
     message: String,
     next: Option<String>,
@@ -61,6 +61,8 @@ impl fmt::Display for Failure {
         self.next.as_ref().map_or(Ok(()), |next| write!(f, "\n  next: {next}"))
     }
 }
+
+impl std::error::Error for Failure {}
 
 /// Returns the next step for an error code of the broker.
 fn advice(error: &KafkaError) -> Option<&'static str> {

@@ -1,10 +1,11 @@
 //! The commands of the `tidemark` program, with one file or folder for each.
 //!
-//! Most commands are Kafka clients and work with any compatible broker. `server` assembles the broker, and `log` and
+//! Most commands are Kafka clients and work with any compatible broker. `server` runs an [`assembly`], and `log` and
 //! `cert` work on files. All of them use only the public APIs of the other crates.
 
 mod acl;
 mod address;
+pub mod assembly;
 mod cert;
 mod client_file;
 mod clock;
@@ -40,6 +41,7 @@ mod user;
 use std::process::ExitCode;
 
 use clap::Parser;
+pub use failure::Failure;
 
 /// Parses the arguments of the process, runs the command and returns its exit code.
 pub fn run() -> ExitCode {

@@ -39,7 +39,7 @@ pub use host::{
 };
 pub use http::{origin::AllowedOrigin, proxy::TrustedProxy};
 pub use passthrough::PassthroughLogins;
-pub use server::{serve, serve_in, serve_metrics, serve_while_starting};
+pub use server::{Port, serve, serve_in, serve_metrics, serve_on, serve_while_starting};
 
 /// Writes the process's counters in Prometheus' text format, each line ended.
 pub type MetricsPage = Arc<dyn Fn() -> String + Send + Sync>;

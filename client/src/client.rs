@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemark_system::States;
+use tidemark_system::{Environment, States};
 use tokio::time::Instant;
 
 use crate::{
@@ -10,7 +10,6 @@ use crate::{
     config::ClientConfig,
     connection::{Traffic, mismatch},
     error::ClientError,
-    retry::Backoff,
 };
 
 /// A client of one cluster: metadata cache and connections. Clones share both and are cheap.
@@ -26,9 +25,8 @@ impl Client {
     /// # Errors
     /// Returns the last error if no broker responded within the retry timeout.
     pub async fn connect(config: ClientConfig) -> Result<Self, ClientError> {
-        let retry = config.retry;
-        let mut backoff = Backoff::new(&retry);
         let cluster = Arc::new(Cluster::new(config));
+        let mut backoff = cluster.backoff();
         loop {
             match Self::over(&cluster).await {
                 Err(error) if error.retryable() => backoff.pause(error).await?,
@@ -50,6 +48,11 @@ impl Client {
             Ok(_) => Ok(Self { cluster: Arc::clone(cluster), states: Arc::default() }),
             Err(error) => Err(mismatch::explain(error, &cluster.config).await),
         }
+    }
+
+    /// Returns the clock and the source of random numbers that the client was given.
+    pub fn environment(&self) -> &Environment {
+        self.cluster.environment()
     }
 
     /// Returns how much longer a broker throttles this kind of request because the client exceeded a quota.

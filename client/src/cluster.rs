@@ -9,13 +9,14 @@ mod pool;
 use std::{
     collections::{BTreeMap, HashMap},
     sync::{Arc, atomic::Ordering},
+    time::Duration,
 };
 
 use futures_util::future::BoxFuture;
 pub use metadata::{Broker, PartitionMetadata, TopicMetadata};
 use pool::Pool;
 pub(crate) use pool::Purpose;
-use tidemark_system::RwLock;
+use tidemark_system::{Environment, RwLock};
 use tokio::time::Instant;
 
 use crate::{
@@ -90,7 +91,7 @@ impl Cluster {
         creation: Creation,
     ) -> BoxFuture<'a, Result<Arc<TopicMetadata>, ClientError>> {
         Box::pin(async move {
-            let mut backoff = Backoff::new(&self.config.retry);
+            let mut backoff = self.backoff();
             let unknown_deadline = after(self.config.unknown_topic_wait);
             // An automatically created topic appears in the next response, so one retry is allowed after any delay.
             let mut may_be_created = creation == Creation::Allowed;
@@ -258,6 +259,20 @@ impl Cluster {
 
     pub(crate) fn retry(&self) -> &RetryConfig {
         &self.config.retry
+    }
+
+    pub(crate) fn environment(&self) -> &Environment {
+        self.config.environment()
+    }
+
+    /// Starts the retries of one operation.
+    pub(crate) fn backoff(&self) -> Backoff<'_> {
+        Backoff::new(self.retry(), self.environment().random())
+    }
+
+    /// Returns the backoff after `failures` consecutive failures.
+    pub(crate) fn pause(&self, failures: u32) -> Duration {
+        self.retry().pause(failures, self.environment().random())
     }
 }
 

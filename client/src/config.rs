@@ -2,6 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemark_system::Environment;
+
 use crate::{
     connector::Connector,
     hidden_bytes::HiddenBytes,
@@ -111,6 +113,19 @@ impl ClientConfig {
     pub fn for_slow_link(mut self) -> Self {
         self.connector.hidden_bytes.get_or_insert_with(|| Arc::new(HiddenBytes::new(self.request_timeout)));
         self
+    }
+
+    /// Replaces the clock that stamps records, and the source of jitter. Both belong to the connector, so assign
+    /// `connector` first.
+    #[must_use]
+    pub fn with_environment(mut self, environment: Environment) -> Self {
+        self.connector.environment = environment;
+        self
+    }
+
+    /// Returns the clock and the source of jitter.
+    pub fn environment(&self) -> &Environment {
+        &self.connector.environment
     }
 
     /// Returns the TLS settings and the login.

@@ -2,6 +2,8 @@
 
 use std::{fmt, future::Future, io, pin::Pin, sync::Arc};
 
+use tidemark_system::Environment;
+
 use crate::{
     Security,
     hidden_bytes::HiddenBytes,
@@ -18,6 +20,8 @@ pub struct Connector {
     pub(crate) security: Security,
     /// Set by [`ClientConfig::for_slow_link`](crate::ClientConfig::for_slow_link).
     pub(crate) hidden_bytes: Option<Arc<HiddenBytes>>,
+    /// Set by [`ClientConfig::with_environment`](crate::ClientConfig::with_environment).
+    pub(crate) environment: Environment,
 }
 
 impl Connector {
@@ -51,19 +55,24 @@ impl Connector {
             let opening = open(address);
             Box::pin(async move { Ok(Box::new(opening.await?) as Box<dyn Stream>) })
         };
-        Self { open: Arc::new(open), security: Security::default(), hidden_bytes: None }
+        Self {
+            open: Arc::new(open),
+            security: Security::default(),
+            hidden_bytes: None,
+            environment: Environment::default(),
+        }
     }
 
     /// Uses this connector for the given addresses, and plain TCP for all others.
     #[must_use]
     pub fn only_for(self, addresses: impl IntoIterator<Item = String>) -> Self {
         let (tcp, addresses) = (Self::tcp(), addresses.into_iter().collect::<Vec<_>>());
-        let (security, hidden_bytes) = (self.security.clone(), self.hidden_bytes.clone());
+        let settings = self.clone();
         let open = move |address| {
             let connector = if addresses.contains(&address) { &self } else { &tcp };
             (connector.open)(address)
         };
-        Self { open: Arc::new(open), security, hidden_bytes }
+        Self { open: Arc::new(open), ..settings }
     }
 
     /// Opens a stream.

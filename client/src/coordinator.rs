@@ -16,7 +16,6 @@ use crate::{
     cluster::{Cluster, Purpose},
     connection::Connection,
     error::Subject,
-    retry::Backoff,
     wire::Call,
 };
 
@@ -65,7 +64,7 @@ impl Coordinator {
         build: impl Fn(i16) -> C,
         read: impl Fn(i32, C::Response) -> Result<T, KafkaError>,
     ) -> Result<T, ClientError> {
-        let mut backoff = Backoff::new(self.cluster.retry());
+        let mut backoff = self.cluster.backoff();
         loop {
             let (searching, result) = match self.connect().await {
                 Err(error) => (true, Err(error)),

@@ -57,8 +57,6 @@
 pub mod admin;
 mod append;
 mod client;
-#[doc(hidden)]
-pub mod clock;
 pub mod cluster;
 mod config;
 pub mod connection;
@@ -105,4 +103,5 @@ pub use record::{Header, Record};
 pub use retry::RetryConfig;
 pub use security::{Login, Security, SettingError};
 pub use tidemark_record::Compression;
+pub use tidemark_system::{Environment, Random};
 pub use tidemark_wire as wire;

@@ -1,11 +1,9 @@
 //! Backoff and timeouts for retries. The error types decide what is retriable.
 
-use std::{
-    hash::{BuildHasher, Hasher, RandomState},
-    time::Duration,
-};
+use std::time::Duration;
 
-use ring::rand::{Random, SystemRandom, generate};
+use ring::rand::{SystemRandom, generate};
+use tidemark_system::Random;
 use tokio::time::{Instant, sleep};
 
 use crate::ClientError;
@@ -34,9 +32,9 @@ impl Default for RetryConfig {
 impl RetryConfig {
     /// Returns the backoff after `failures` consecutive failures, at least 1. Jitter keeps clients from retrying
     /// together.
-    pub(crate) fn pause(&self, failures: u32) -> Duration {
+    pub(crate) fn pause(&self, failures: u32, random: &Random) -> Duration {
         let doubled = self.pause_min.saturating_mul(1_u32.checked_shl(failures.saturating_sub(1)).unwrap_or(u32::MAX));
-        let spread = random() % 401;
+        let spread = random.below(401);
         doubled.min(self.pause_max).mul_f64(0.8 + spread as f64 / 1000.0)
     }
 }
@@ -45,14 +43,15 @@ impl RetryConfig {
 #[derive(Debug)]
 pub(crate) struct Backoff<'a> {
     config: &'a RetryConfig,
+    random: &'a Random,
     deadline: Instant,
     failures: u32,
 }
 
 impl<'a> Backoff<'a> {
     /// Starts the timeout. Call it before the first attempt.
-    pub(crate) fn new(config: &'a RetryConfig) -> Self {
-        Self { config, deadline: after(config.timeout), failures: 0 }
+    pub(crate) fn new(config: &'a RetryConfig, random: &'a Random) -> Self {
+        Self { config, random, deadline: after(config.timeout), failures: 0 }
     }
 
     /// Waits before the next attempt.
@@ -61,7 +60,7 @@ impl<'a> Backoff<'a> {
     /// Returns `error` if the next attempt would start after the timeout.
     pub(crate) async fn pause<E>(&mut self, error: E) -> Result<(), E> {
         self.failures += 1;
-        let pause = self.config.pause(self.failures);
+        let pause = self.config.pause(self.failures, self.random);
         if Instant::now() + pause > self.deadline {
             return Err(error);
         }
@@ -70,15 +69,9 @@ impl<'a> Backoff<'a> {
     }
 }
 
-/// Returns a random number from the standard library's hash seed.
-#[allow(clippy::disallowed_methods, reason = "this is the only place where the client makes this call")]
-pub(crate) fn random() -> u64 {
-    RandomState::new().build_hasher().finish()
-}
-
 /// Returns random bytes that are suitable for a nonce or a salt.
 pub(crate) fn secure_random() -> Result<[u8; 32], ClientError> {
-    let random = generate(&SystemRandom::new()).map(Random::expose);
+    let random = generate(&SystemRandom::new()).map(|random| random.expose());
     random.map_err(|_| ClientError::Invalid("the operating system provides no random numbers".to_owned()))
 }
 
@@ -103,7 +96,7 @@ mod tests {
     fn pauses_double_up_to_the_longest() {
         let config = RetryConfig::default();
         for (failures, expected_ms) in [(1, 50), (2, 100), (3, 200), (6, 1000), (40, 1000), (u32::MAX, 1000)] {
-            let pause = config.pause(failures).as_secs_f64() * 1000.0;
+            let pause = config.pause(failures, &Random::seeded(failures.into())).as_secs_f64() * 1000.0;
             assert!((0.79..=1.21).contains(&(pause / f64::from(expected_ms))), "{failures}: {pause} ms");
         }
     }
@@ -111,12 +104,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn attempts_end_with_the_timeout_and_the_last_error() {
         let config = RetryConfig { timeout: Duration::from_secs(3), ..RetryConfig::default() };
-        let (mut backoff, mut attempts) = (Backoff::new(&config), 1);
+        let random = Random::seeded(1);
+        let (mut backoff, mut attempts) = (Backoff::new(&config, &random), 1);
         while backoff.pause(attempts).await.is_ok() {
             attempts += 1;
         }
         assert!((5..=8).contains(&attempts), "{attempts}");
         let once = RetryConfig { timeout: Duration::ZERO, ..config };
-        assert_eq!(Backoff::new(&once).pause("why").await, Err("why"));
+        assert_eq!(Backoff::new(&once, &random).pause("why").await, Err("why"));
     }
 }

@@ -15,6 +15,7 @@
 //! | `fingerprint`, `retention` | recognise a restored source, and records that the target will not keep |
 //! | `bandwidth`, `metrics` | the bandwidth limit and the metrics |
 
+mod backoff;
 mod bandwidth;
 mod config;
 mod exact;
@@ -35,7 +36,6 @@ mod selection;
 mod settings;
 mod status;
 mod store;
-mod system;
 mod verify;
 
 pub use bandwidth::Bandwidth;

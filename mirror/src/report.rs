@@ -5,8 +5,6 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::system;
-
 /// A mirror reports at least every two minutes, so after this time it is not running or cannot reach the target.
 pub(crate) const SILENCE: Duration = Duration::from_secs(180);
 /// The field to which a reader of reports copies the timestamp of the record.
@@ -105,8 +103,8 @@ impl StoredReport {
     }
 
     /// The report about a copy whose source topic no longer exists.
-    pub fn of_missing_source(last: &Report) -> Self {
-        let report = Report { at_ms: system::wall_ms(), trouble: Some(SOURCE_MISSING.to_owned()), ..*last };
+    pub fn of_missing_source(last: &Report, at_ms: i64) -> Self {
+        let report = Report { at_ms, trouble: Some(SOURCE_MISSING.to_owned()), ..*last };
         Self::new(report, Condition::SourceMissing, None)
     }
 
@@ -118,8 +116,8 @@ impl StoredReport {
     }
 
     /// Returns the condition in view of the report's age.
-    pub fn current_condition(&self) -> Condition {
-        let is_old = system::wall_ms().saturating_sub(self.stored_ms) > SILENCE.as_millis() as i64;
+    pub fn condition_at(&self, now_ms: i64) -> Condition {
+        let is_old = now_ms.saturating_sub(self.stored_ms) > SILENCE.as_millis() as i64;
         match self.condition {
             Condition::Following | Condition::Stalled if is_old => Condition::Silent,
             condition => condition,
@@ -158,6 +156,8 @@ impl StoredReport {
 mod tests {
     use super::*;
 
+    const NOW_MS: i64 = 1_800_000_000_000;
+
     #[test]
     fn reports_read_back() {
         let trouble = Some("no leader".to_owned());
@@ -173,9 +173,9 @@ mod tests {
         let from_1970 = StoredReport::new(Report::default(), Condition::Stalled, Some("careful"));
         let mut value = from_1970.to_json();
         assert_eq!(Report::from_json(&value), Some(Report::default()));
-        assert_eq!(StoredReport::from_json(&value).unwrap().current_condition(), Condition::Silent);
-        value[STORED_MS] = system::wall_ms().into();
+        assert_eq!(StoredReport::from_json(&value).unwrap().condition_at(NOW_MS), Condition::Silent);
+        value[STORED_MS] = NOW_MS.into();
         let read = StoredReport::from_json(&value).unwrap();
-        assert_eq!((read.current_condition(), read.warning), (Condition::Stalled, from_1970.warning));
+        assert_eq!((read.condition_at(NOW_MS), read.warning), (Condition::Stalled, from_1970.warning));
     }
 }

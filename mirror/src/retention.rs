@@ -5,7 +5,7 @@ use std::{collections::HashMap, time::Duration};
 use tidemark_client::{Admin, admin::ConfigEntry};
 use tokio::time::Instant;
 
-use crate::{flow::settings::value, system};
+use crate::flow::settings::value;
 
 const SETTINGS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
 /// How long a warning appears in the reports, and is not logged again.
@@ -31,8 +31,8 @@ impl Retention {
     }
 
     /// Explains why the copy will not keep a batch with this timestamp that has `backlog_bytes` after it.
-    fn objection(&self, timestamp_ms: i64, backlog_bytes: i64) -> Option<(String, &'static str)> {
-        let age_ms = if timestamp_ms >= 0 { system::wall_ms() - timestamp_ms } else { 0 };
+    fn objection(&self, (timestamp_ms, now_ms): (i64, i64), backlog_bytes: i64) -> Option<(String, &'static str)> {
+        let age_ms = if timestamp_ms >= 0 { now_ms - timestamp_ms } else { 0 };
         match (self.ms.filter(|ms| age_ms > *ms), self.bytes.filter(|bytes| backlog_bytes > *bytes)) {
             (Some(ms), _) => Some((format!("they are {age_ms} ms old, and its retention.ms is {ms}"), "retention.ms")),
             (_, Some(bytes)) => Some((
@@ -49,9 +49,10 @@ impl Retention {
 pub(crate) struct RetentionWarnings(HashMap<String, (Instant, String)>);
 
 impl RetentionWarnings {
-    /// Warns if the copy will not keep a batch, and returns whether that is so.
-    pub fn check(&mut self, copy: &str, retention: Retention, timestamp_ms: i64, backlog_bytes: i64) -> bool {
-        let Some((cause, setting)) = retention.objection(timestamp_ms, backlog_bytes) else { return false };
+    /// Warns if the copy will not keep a batch, and returns whether that is so. `times_ms` are its timestamp and
+    /// the present.
+    pub fn check(&mut self, copy: &str, retention: Retention, times_ms: (i64, i64), backlog_bytes: i64) -> bool {
+        let Some((cause, setting)) = retention.objection(times_ms, backlog_bytes) else { return false };
         if self.of(copy).is_none() {
             let warning = format!(
                 "the target will delete records of the copy as soon as they arrive: {cause}; to keep them, run \

@@ -92,7 +92,6 @@ pub(crate) struct Produce {
 impl Produce {
     /// Writes until the input ends.
     pub(crate) fn run(mut self) -> Result<(), Failure> {
-        crate::clock::from_build_date();
         let source = match self.message.take().filter(|message| message != "-") {
             Some(message) => Source::message(message),
             None => Source::open(self.file.as_deref())?,
@@ -102,7 +101,8 @@ impl Produce {
 
     async fn produce(self, source: Source) -> Result<(), Failure> {
         let begun = Instant::now();
-        let client = self.bootstrap.client().await?;
+        let config = self.bootstrap.config().with_environment(crate::clock::from_build_date().environment());
+        let client = connect::reach(config, || None).await?;
         self.note_missing_topic(&client).await?;
         let mut retention = Retention::new(client.clone(), &self.topic);
         let producer = Producer::new(client, self.config());

@@ -1,28 +1,15 @@
-//! The arguments of `tidemark server`, and the order of startup and shutdown.
+//! The arguments of `tidemark server`, and what it prints.
 
-use std::{io::Write, net::Ipv4Addr, path::PathBuf, sync::Arc};
+use std::{io::Write, path::PathBuf, sync::Arc};
 
 use clap::Args;
-use tidemark_server::{
-    api::Loggers,
-    auth::Principal,
-    node::{Node, RunError, StartError},
-    os::{disk, random::Random},
-};
+use tidemark_server::api::Loggers;
 use tokio::time::Instant;
 
-use super::{
-    banner::Banner,
-    bound::{self, BoundPorts},
-    connector::connector,
-    http::{self, StartingPort},
-    http_host,
-    mirror::{self, EmbeddedMirror},
-    settings::{self, Settings},
-};
+use super::{banner::Banner, flags};
 use crate::{
-    clock,
-    failure::{EXIT_DISK, Failure},
+    assembly::{Machine, assemble},
+    failure::Failure,
     key_value::key_value,
     logging::{self, LogFormat},
     runtime::block_on,
@@ -123,47 +110,16 @@ impl Server {
 
     async fn serve(self, loggers: Loggers) -> Result<(), Failure> {
         let begun = Instant::now();
-        let settings = settings::gather(&self)?;
-        let stopped = signals::watch()?;
-        let Some(mut config) = settings.resolve_patiently(&stopped).await? else { return Ok(()) };
-        config.api.loggers = Arc::new(loggers);
-        let (mut bridge, login_required) = settings.bridge(config.net.request_bytes_max)?;
-        // The temporary directory may be in memory, or missing in a container.
-        bridge.spool_directory = Some(config.storage.dir.clone());
-        settings.report(&config);
-        let mirroring = EmbeddedMirror::resolve(config.mirror.as_ref())?;
-        let BoundPorts { kafka, http, raft } = bound::bind(&config)?;
-        let (kafka, addresses): (Vec<_>, Vec<_>) = kafka.into_iter().unzip();
-        let disk = disk::for_broker(&config.storage.dir).map_err(Failure::new)?;
-        let (registry, (http, http_address)) = (Node::new_registry(), http.unzip());
-        let http = http.map(|port| StartingPort::open(port, config.security.http.tls.clone(), registry.clone()));
-        let started = Node::start_with(disk, &config, (kafka, raft), clock::shared(), Random::os(), registry);
-        let mut given_up = stopped.clone();
-        let node = tokio::select! {
-            started = started => started.map_err(|error| not_started(&error, &settings))?,
-            // A broker that is waiting for its cluster can stop at once, because it has acknowledged nothing yet.
-            _ = given_up.wait_for(|stop| *stop) => return Ok(()),
-        };
-        let http = match http {
-            Some(starting) => starting.close().await,
-            None => None,
-        };
-        let banner = Banner::new(&config, &addresses, http_address, begun.elapsed());
+        let mut settings = flags::gather(&self)?;
+        settings.loggers = Arc::new(loggers);
+        let Some(assembly) = assemble(settings, Machine::real(), signals::watch()?).await? else { return Ok(()) };
+        let banner = Banner::new(&assembly.config, assembly.kafka(), assembly.http(), begun.elapsed());
         // The broker keeps running if stdout is closed.
         let mut out = std::io::stdout().lock();
         let printed = if self.json { writeln!(out, "{}", banner.object()) } else { write!(out, "{banner}") };
         let _ = printed.and_then(|()| out.flush());
         drop(out);
-        let brokers = |principal| connector(&node.local_connector(), principal, Ipv4Addr::LOCALHOST.into());
-        let metrics_page = mirror::metrics_page(mirroring.as_ref(), node.metrics_page());
-        if let Some(mirroring) = mirroring {
-            mirroring.begin(brokers(Principal::broker()), stopped.clone());
-        }
-        // Without HTTP the host is dropped, which closes the connections that other bridges open to this one.
-        let host = http_host::host(&node, &config, login_required);
-        let http = http.map(|listener| (listener, host));
-        let http = http::run(http, node.local_connector(), bridge, metrics_page, stopped);
-        node.run(http).await.map_err(ended)
+        assembly.run().await
     }
 }
 
@@ -174,20 +130,4 @@ pub(super) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
         .enable_all()
         .build()
         .map_err(|cause| Failure::new(format!("cannot start threads: {cause}")))
-}
-
-fn not_started(error: &StartError, settings: &Settings) -> Failure {
-    match error {
-        StartError::UnsafeSettings(errors) => settings.refused_all(errors),
-        _ => Failure::new(format!("the broker did not start: {error}")),
-    }
-}
-
-fn ended(error: RunError) -> Failure {
-    match error {
-        RunError::Disk(_) => Failure::new(error).code(EXIT_DISK).next(
-            "look at the disk (dmesg, SMART, free space); then start again: everything acknowledged is recovered from the journal",
-        ),
-        other => Failure::new(other),
-    }
 }

@@ -18,8 +18,9 @@ use tidemark_server::{
     tasks::{self, TaskKind},
 };
 
-use super::{bound, command::runtime, http::CLIENT_ID, http_host, settings::Settings};
+use super::command::runtime;
 use crate::{
+    assembly::{Settings, bound, http::CLIENT_ID, http_host},
     client_file::ClientFile,
     connect::{self, Bootstrap},
     failure::Failure,
@@ -87,7 +88,8 @@ impl StandaloneBridge {
         let (bridge, login_required) = settings.bridge(REQUEST_BYTES_MAX)?;
         let security = settings.standalone_bridge_security()?;
         let (address, has_tls) = self.address(&settings, security.http.tls.is_some())?;
-        let mut client = self.cluster.config();
+        let machine = crate::clock::from_build_date();
+        let mut client = self.cluster.config().with_environment(machine.environment());
         if client.client_id == ClientFile::default().config().client_id {
             CLIENT_ID.clone_into(&mut client.client_id);
         }
@@ -102,9 +104,9 @@ impl StandaloneBridge {
             return Err(Failure::new(format!("{address} is not a TCP address")));
         };
         let client = connect::reach(client, || None).await?;
-        let (registry, clock) = (Registry::new(), crate::clock::from_build_date());
+        let registry = Registry::new();
         for watch in CertificateWatch::all(&security, &registry) {
-            tasks::spawn(TaskKind::KeyReload, watch.start(clock.clone()));
+            tasks::spawn(TaskKind::KeyReload, watch.start(machine.clock.clone()));
         }
         let mut stopped = signals::watch()?;
         let banner = if self.json {

@@ -6,6 +6,7 @@ use tidemark_client::{
     Client, ClientConfig, Compression, Producer, ProducerConfig, ProducerRecord, Reader, ReaderConfig, Start,
     admin::NewTopic,
 };
+use tidemark_system::Random;
 
 /// Records of one [`KeyedTopic::write`], about a quarter of a megabyte.
 pub const ROUND: usize = 250;
@@ -39,14 +40,8 @@ pub fn create(address: SocketAddr, topic: &str, replicas: i16, configs: &[(&str,
 
 /// Generates text that compresses poorly.
 fn noise(seed: u64) -> String {
-    let mut state = seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    let letters = (0..1300).map(|_| {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        char::from(b'0' + (state >> 40) as u8 % 64)
-    });
-    letters.collect()
+    let random = Random::seeded(seed);
+    (0..1300).map(|_| char::from(b'0' + random.below(64) as u8)).collect()
 }
 
 impl KeyedTopic {

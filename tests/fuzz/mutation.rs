@@ -19,25 +19,17 @@ const EDGES: &[&[u8]] = &[
 /// Longest input.
 const LEN_MAX: usize = 64 * 1024;
 
-/// A xorshift generator, which gives the same numbers on every platform.
-pub struct Random(u64);
+/// Seeded choices, which are the same on every platform.
+pub struct Random(tidemark_system::Random);
 
 impl Random {
-    /// Creates a generator from any seed, including 0.
     pub fn new(seed: u64) -> Self {
-        Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
-    }
-
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0
+        Self(tidemark_system::Random::seeded(seed))
     }
 
     /// Returns a number below `end`, or 0 if `end` is 0.
     fn below(&mut self, end: usize) -> usize {
-        self.next() as usize % end.max(1)
+        self.0.below(end as u64) as usize
     }
 
     /// A random input with one to eight mutations.
@@ -54,7 +46,7 @@ impl Random {
         let at = self.below(out.len() + 1);
         match self.below(7) {
             0 if at < out.len() => out[at] ^= 1 << self.below(8),
-            1 if at < out.len() => out[at] = self.next() as u8,
+            1 if at < out.len() => out[at] = self.0.u64() as u8,
             2 => {
                 let edge = EDGES[self.below(EDGES.len())];
                 let end = (at + edge.len()).min(out.len());

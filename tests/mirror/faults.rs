@@ -52,7 +52,7 @@ pub fn core_behind(network: &Network) -> (harness::Broker, ProxyAddress) {
 fn after_cuts_delays_and_kills_the_copy_is_equal_except_for_the_declared_gaps() {
     let variable = |name| std::env::var(name).ok().map(|value| value.parse::<u64>().expect(name));
     let (count, seed) = (variable("MIRROR_FAULTS").unwrap_or(7) as usize, variable("MIRROR_SEED").unwrap_or(1));
-    let (network, mut random) = (Network::start(), Random::new(seed));
+    let (network, random) = (Network::start(), Random::seeded(seed));
     let (core, front) = core_behind(&network);
     let mut settings = tempfile::NamedTempFile::new().unwrap();
     writeln!(settings, "request.timeout.ms=1500").unwrap();

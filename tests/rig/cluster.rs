@@ -15,13 +15,13 @@ use tidemark_client::{Client, ClientConfig, ClientError, RetryConfig};
 use tokio::runtime::Runtime;
 
 use super::{
+    Random,
     client::Key,
     fleet::Fleet,
     keys::LiveKeys,
     membership::Change,
     network::{Condition, Network, OUTSIDE},
     queries::{equal, quorum, settled},
-    random::Random,
     schedule::{Fault, Faults, Step},
     slow_disk::SlowDisk,
     volume::Volume,
@@ -282,7 +282,7 @@ impl Cluster {
                 step.pick(&with_volume).map(Action::Fill)
             }
             Fault::SlowDisk if SlowDisk::is_possible() => {
-                let sync_ms = Random::new(step.pick).between(SYNC_MS.0, SYNC_MS.1);
+                let sync_ms = Random::seeded(step.pick).between(SYNC_MS.0, SYNC_MS.1);
                 Some(Action::SlowDisk(any, sync_ms))
             }
             Fault::ClockJump if any < self.clocks.len() => Some(Action::Jump(any, jump_ms(step.pick))),
@@ -308,15 +308,15 @@ impl Cluster {
 
     /// Chooses the broker to kill: the leader of a key, or any broker.
     fn victim(&self, step: &Step) -> Option<usize> {
-        let (mut random, alive) = (Random::new(step.pick), self.fleet.alive());
+        let (random, alive) = (Random::seeded(step.pick), self.fleet.alive());
         let any = alive.get(random.below(alive.len() as u64) as usize).copied();
-        let leader = if random.one_in(2) { self.leader(&self.keys.any_live(&mut random)) } else { None };
+        let leader = if random.one_in(2) { self.leader(&self.keys.any_live(&random)) } else { None };
         leader.or(any)
     }
 
     /// A restart order derived from `pick`.
     fn any_order(&self, pick: u64) -> Vec<usize> {
-        let mut random = Random::new(pick);
+        let random = Random::seeded(pick);
         let (mut left, mut order): (Vec<_>, Vec<_>) = ((0..self.fleet.len()).collect(), Vec::new());
         while !left.is_empty() {
             order.push(left.swap_remove(random.below(left.len() as u64) as usize));

@@ -1,6 +1,6 @@
 //! Derives a whole record from its value, so that a consumer can verify that it is unchanged.
 
-use super::random::Random;
+use super::Random;
 
 /// The maximum padding after a value.
 const FILLER_BYTES_MAX: u64 = 200;
@@ -19,12 +19,12 @@ pub struct Content {
 impl Content {
     /// The record of a value.
     pub fn of(value: u64) -> Self {
-        let mut random = Random::new(value);
+        let random = Random::seeded(value);
         let key = (!random.one_in(4)).then(|| random.below(1000).to_string().into_bytes());
         let filler = random.below(FILLER_BYTES_MAX);
-        let filler = (0..filler).map(|_| random.draw() as u8);
+        let filler = (0..filler).map(|_| random.u64() as u8);
         let bytes = value.to_be_bytes().into_iter().chain(filler).collect();
-        let headers = (0..random.below(3)).map(|n| (format!("h{n}"), random.draw().to_be_bytes().to_vec()));
+        let headers = (0..random.below(3)).map(|n| (format!("h{n}"), random.u64().to_be_bytes().to_vec()));
         let headers = headers.collect();
         Self { key, value: bytes, headers }
     }

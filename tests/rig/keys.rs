@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::{client::Key, random::Random};
+use super::{Random, client::Key};
 
 /// The number of active topics.
 const LIVE_TOPICS: usize = 3;
@@ -34,7 +34,7 @@ impl LiveKeys {
     }
 
     /// A random active key.
-    pub fn any_live(&self, random: &mut Random) -> Key {
+    pub fn any_live(&self, random: &Random) -> Key {
         let mut live = self.live();
         live.swap_remove(random.below(live.len() as u64) as usize)
     }

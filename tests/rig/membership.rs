@@ -12,9 +12,9 @@ use std::{
 use tidemark_client::admin::PartitionMove;
 
 use super::{
+    Random,
     client::Key,
     cluster::{Cluster, WHOLE_WITHIN},
-    random::Random,
     schedule::{Fault, Step},
 };
 
@@ -56,7 +56,7 @@ impl std::fmt::Display for Change {
 }
 
 /// Picks `count` random brokers.
-fn some_of(random: &mut Random, from: &[i32], count: usize) -> Vec<i32> {
+fn some_of(random: &Random, from: &[i32], count: usize) -> Vec<i32> {
     let (mut left, mut out) = (from.to_vec(), Vec::new());
     while out.len() < count.min(from.len()) {
         out.push(left.swap_remove(random.below(left.len() as u64) as usize));
@@ -66,7 +66,7 @@ fn some_of(random: &mut Random, from: &[i32], count: usize) -> Vec<i32> {
 
 impl Cluster {
     pub(super) fn decide_change(&self, step: &Step) -> Option<Change> {
-        let (mut random, ids) = (Random::new(step.pick), self.node_ids());
+        let (random, ids) = (Random::seeded(step.pick), self.node_ids());
         let (keys, grown) = (self.keys().all(), ids.len() > REPLICAS);
         if ids.len() < REPLICAS {
             return None;
@@ -78,7 +78,7 @@ impl Cluster {
                 let moved = 1 + random.below(MOVES_MAX) as usize;
                 let first = random.below(keys.len() as u64) as usize;
                 let chosen = keys.iter().cycle().skip(first).take(moved.min(keys.len()));
-                Change::Move(chosen.map(|key| (key.clone(), some_of(&mut random, ids, count))).collect())
+                Change::Move(chosen.map(|key| (key.clone(), some_of(&random, ids, count))).collect())
             }
             Fault::Factor => {
                 let topics: Vec<_> = self.keys().topics().iter().collect();
@@ -90,8 +90,8 @@ impl Cluster {
             Fault::Newcomer => {
                 let id = self.extra_broker.as_ref()?.0;
                 let given = keys.into_iter().filter(|_| random.one_in(2)).collect::<Vec<_>>();
-                let beside = |random: &mut Random| [vec![id], some_of(random, ids, REPLICAS - 1)].concat();
-                Change::Add(given.into_iter().map(|key| (key, beside(&mut random))).collect())
+                let beside = |random: &Random| [vec![id], some_of(random, ids, REPLICAS - 1)].concat();
+                Change::Add(given.into_iter().map(|key| (key, beside(&random))).collect())
             }
             Fault::Drain if grown => Change::Drain(step.pick(ids)?),
             _ => return None,
@@ -111,7 +111,7 @@ impl Cluster {
             }
         }
         if let Some(victim) = victim {
-            std::thread::sleep(Duration::from_millis(Random::new(pick).below(FAULT_AFTER_MS)));
+            std::thread::sleep(Duration::from_millis(Random::seeded(pick).below(FAULT_AFTER_MS)));
             self.fleet.kill(victim);
         }
     }

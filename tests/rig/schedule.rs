@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{random::Random, recorder::Recorder};
+use super::{Random, recorder::Recorder};
 use crate::checker::State;
 
 /// A kind of fault.
@@ -168,7 +168,7 @@ pub struct Schedule {
 impl Schedule {
     /// Generates a random schedule in which each fault occurs according to its weight.
     pub fn draw(seed: u64, pace: Pace, mix: &[(Fault, u64)]) -> Self {
-        let mut random = Random::new(seed);
+        let random = Random::seeded(seed);
         let weights: u64 = mix.iter().map(|(_, weight)| weight).sum();
         let (mut steps, mut now_ms) = (Vec::new(), 0);
         loop {
@@ -184,7 +184,7 @@ impl Schedule {
             let (shortest, longest) = fault.lasts_ms();
             let longest = longest.min(pace.lasts_ms_max);
             let lasts_ms = random.between(shortest.min(longest), longest);
-            let pick = random.draw();
+            let pick = random.u64();
             // Time must pass, whatever the pace says.
             now_ms = at_ms + lasts_ms.max(1);
             if now_ms > pace.total_ms {

@@ -13,10 +13,10 @@ use std::{
 use rdkafka::{Offset, TopicPartitionList, consumer::Consumer, util::Timeout};
 
 use super::{
+    Random,
     client::{Factory, Key, PolledKey},
     keys::LiveKeys,
     librdkafka::Librdkafka,
-    random::Random,
     recorder::Recorder,
     transactional::{TransactionOutcome, Transactional, member},
 };
@@ -56,11 +56,11 @@ impl Transactions {
         let (recorder, keys) = (Arc::clone(recorder), Arc::clone(keys));
         let (stop, committed) = (AtomicBool::new(false), AtomicU64::new(0));
         let shared = Arc::new(Shared { recorder, keys, client, stop, committed });
-        let mut random = Random::new(seed);
+        let random = Random::seeded(seed);
         let mut threads: Vec<_> = (0..places)
             .map(|place| {
-                let (shared, random) = (Arc::clone(&shared), Random::new(random.draw()));
-                std::thread::spawn(move || processes(&shared, place, random))
+                let (shared, random) = (Arc::clone(&shared), Random::seeded(random.u64()));
+                std::thread::spawn(move || processes(&shared, place, &random))
             })
             .collect();
         let asking = Arc::clone(&shared);
@@ -102,7 +102,7 @@ fn group_of(place: u64) -> String {
 }
 
 /// Runs successive processes with the same transactional id.
-fn processes(shared: &Shared, place: u64, mut random: Random) {
+fn processes(shared: &Shared, place: u64, random: &Random) {
     let (id, group) = (format!("place-{place}"), group_of(place));
     let connect = || Transactional::connect(&shared.client, &id, &group, shared.keys.topics());
     while !shared.is_stopped() {
@@ -111,7 +111,7 @@ fn processes(shared: &Shared, place: u64, mut random: Random) {
             continue;
         };
         let process = Process { shared, id: shared.recorder.new_process(), group: group.clone(), session };
-        while !shared.is_stopped() && process.transact(&mut random) {}
+        while !shared.is_stopped() && process.transact(random) {}
     }
     // Ends what the last one left open.
     while connect().is_err() {
@@ -149,7 +149,7 @@ impl CompletedWork {
 
 impl Process<'_> {
     /// Runs one transaction. Returns false if the process must stop.
-    fn transact(&self, random: &mut Random) -> bool {
+    fn transact(&self, random: &Random) -> bool {
         let recorder = &self.shared.recorder;
         let steps = random.between(1, STEPS_MAX);
         // Include a send, because otherwise nothing would show whether the transaction committed.

@@ -37,7 +37,7 @@ impl WallClock {
 
 /// A forward or backward jump derived from `pick`.
 pub(super) fn jump_ms(pick: u64) -> i64 {
-    let mut random = super::random::Random::new(pick);
+    let random = super::Random::seeded(pick);
     let jump_ms = JUMPS_MS[random.below(JUMPS_MS.len() as u64) as usize] * random.between(1, 9) as i64;
     if random.one_in(2) { -jump_ms } else { jump_ms }
 }

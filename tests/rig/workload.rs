@@ -11,10 +11,10 @@ use std::{
 };
 
 use super::{
+    Random,
     client::{Factory, Key, Reader, SendOutcome, Session, Start, Writer},
     content::Content,
     keys::LiveKeys,
-    random::Random,
     recorder::Recorder,
 };
 use crate::checker::{Function, Kind, MicroOp};
@@ -73,12 +73,13 @@ impl Workload {
             load,
             stop: AtomicBool::new(false),
         });
-        let mut random = Random::new(load.seed);
+        let random = Random::seeded(load.seed);
         let mut threads = Vec::new();
         for factory in factories {
             for _ in 0..load.processes {
-                let (shared, factory, random) = (Arc::clone(&shared), Arc::clone(factory), Random::new(random.draw()));
-                threads.push(std::thread::spawn(move || processes(&shared, &*factory, random)));
+                let (shared, factory, random) =
+                    (Arc::clone(&shared), Arc::clone(factory), Random::seeded(random.u64()));
+                threads.push(std::thread::spawn(move || processes(&shared, &*factory, &random)));
             }
         }
         let rotating = Arc::clone(&shared);
@@ -122,7 +123,7 @@ fn rotate(shared: &Shared) {
 }
 
 /// Runs one process after another.
-fn processes(shared: &Arc<Shared>, factory: &dyn Factory, mut random: Random) {
+fn processes(shared: &Arc<Shared>, factory: &dyn Factory, random: &Random) {
     let mut halves: Vec<JoinHandle<()>> = Vec::new();
     while !shared.is_stopped() {
         let Ok(Session { writer, reader }) = factory.connect() else {
@@ -140,10 +141,10 @@ fn processes(shared: &Arc<Shared>, factory: &dyn Factory, mut random: Random) {
             in_flight: AtomicUsize::new(0),
         });
         let consumer = {
-            let (process, random) = (Arc::clone(&process), Random::new(random.draw()));
-            std::thread::spawn(move || process.consume(reader, random))
+            let (process, random) = (Arc::clone(&process), Random::seeded(random.u64()));
+            std::thread::spawn(move || process.consume(reader, &random))
         };
-        let writer = process.produce(writer, Random::new(random.draw()));
+        let writer = process.produce(writer, &Random::seeded(random.u64()));
         // Finish this process in the background, so that the next one starts at once.
         halves.extend([consumer, std::thread::spawn(move || process.end(writer))]);
         let (finished, running) = halves.into_iter().partition(JoinHandle::is_finished);
@@ -176,7 +177,7 @@ impl Process {
     }
 
     /// Sends at an even rate as long as the process lives.
-    fn produce(self: &Arc<Self>, mut writer: Box<dyn Writer>, mut random: Random) -> Box<dyn Writer> {
+    fn produce(self: &Arc<Self>, mut writer: Box<dyn Writer>, random: &Random) -> Box<dyn Writer> {
         let load = self.shared.load;
         let began = Instant::now();
         let mut sent = 0;
@@ -184,7 +185,7 @@ impl Process {
             let due = began.elapsed().as_millis() as u64 * load.sends_per_s / 1000;
             sent = u64::max(sent, due.saturating_sub(BURST_MAX));
             while sent < due && self.in_flight.load(Ordering::Relaxed) < load.in_flight_max && self.continues() {
-                let key = self.shared.keys.any_live(&mut random);
+                let key = self.shared.keys.any_live(random);
                 self.send(&mut *writer, &key);
                 sent += 1;
             }
@@ -224,7 +225,7 @@ impl Process {
     }
 
     /// Polls as long as the process lives.
-    fn consume(&self, mut reader: Box<dyn Reader>, mut random: Random) {
+    fn consume(&self, mut reader: Box<dyn Reader>, random: &Random) {
         let mut assigned = Vec::new();
         while self.continues() {
             if assigned.is_empty() || random.one_in(ASSIGN_ONE_IN) {
@@ -238,7 +239,7 @@ impl Process {
                 assigned.clear();
             }
             if random.one_in(LATEST_ONE_IN) {
-                let key = self.shared.keys.any_live(&mut random);
+                let key = self.shared.keys.any_live(random);
                 latest(&self.shared.recorder, (self.id, &self.client), &mut *reader, &key);
             }
         }

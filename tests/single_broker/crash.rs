@@ -22,26 +22,19 @@ fn number_from(variable: &str, otherwise: u64) -> u64 {
     std::env::var(variable).map_or(otherwise, |text| text.parse().expect("a number"))
 }
 
-/// Draws the next seeded random number (splitmix64).
-fn draw(state: &mut u64) -> u64 {
-    *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let mixed = (*state ^ (*state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed ^ (mixed >> 31)
-}
-
 /// librdkafka is the first of the clients, our own the second. The seed decides when the broker ends, and how.
 fn ended_while_writing(client: usize) {
     let (seed, endings) = (number_from("CRASH_SEED", 1), number_from("CRASH_ENDINGS", 4));
     println!("CRASH_SEED={seed} CRASH_ENDINGS={endings}");
-    let mut random = seed;
+    let random = harness::rig::Random::seeded(seed);
     let mut broker = broker().start();
     let client = &clients(broker.kafka())[client];
     requests::create(&mut broker.connect(), "kills", 1, &[("segment.bytes", "1048576")]);
     let mut stream = client.stream("kills");
     let mut sent = 0;
     for ending in 0..endings {
-        let enough = stream.settled() + 1 + (draw(&mut random) % 400) as usize;
-        let at_once = 1 + draw(&mut random) % 100;
+        let enough = stream.settled() + 1 + random.below(400) as usize;
+        let at_once = 1 + random.below(100);
         // In the middle of the stream: some acknowledged, more on their way.
         harness::eventually("some are acknowledged", Duration::from_secs(60), || {
             // A stalled broker must not fill the producer's queue.

@@ -7,23 +7,12 @@ use kafka_protocol::messages::{
     produce_request::{PartitionProduceData, TopicProduceData},
 };
 use tidemark_record::{BatchBuilder, BatchHeader, HEADER_LEN, builder::sealed};
+use tidemark_system::Random;
 
 use crate::{
     bystander::{TargetBroker, text},
     frames::request,
 };
-
-/// A seeded generator, so that a failure can be reproduced.
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0
-    }
-}
 
 /// Every API and version that the broker says it serves.
 fn served(connection: &mut Connection) -> Vec<(i16, i16)> {
@@ -61,12 +50,12 @@ fn hostile_counts_cost_nothing_at_any_place() {
 fn random_requests_never_harm() {
     let mut attacked = TargetBroker::start(&[]);
     let served = served(&mut attacked.broker.connect());
-    let mut random = Random(0x5eed);
+    let random = Random::seeded(0x5eed);
     for round in 0..3_000 {
-        let (key, version) = served[random.next() as usize % served.len()];
-        let length = random.next() as usize % 96;
+        let (key, version) = served[random.u64() as usize % served.len()];
+        let length = random.u64() as usize % 96;
         let body: Vec<u8> =
-            (0..length).map(|_| if random.next().is_multiple_of(3) { 0 } else { random.next() as u8 }).collect();
+            (0..length).map(|_| if random.u64().is_multiple_of(3) { 0 } else { random.u64() as u8 }).collect();
         let mut connection = attacked.broker.connect();
         let _ = connection.send(&request(key, version, &body));
         connection.finish_sending();

@@ -13,7 +13,7 @@ use axum::{
     response::Response,
 };
 use futures_util::{StreamExt, stream};
-use tidemark_client::Traffic;
+use tidemark_client::{Environment, Traffic};
 use tokio::time::{sleep, timeout};
 
 use super::{ANONYMOUS, Bridge, route::BoxedHandler};
@@ -23,7 +23,6 @@ use crate::{
         credential::{self, unauthorized},
         error::{Kind, Problem},
         headers::PRODUCER_EPOCH,
-        timestamp::now_ms,
     },
 };
 
@@ -40,8 +39,9 @@ pub(crate) async fn admit(
 ) -> Result<Response, Problem> {
     let (mut head, body) = request.into_parts();
     let (session, expires_ms) = authenticate(bridge, &head).await?;
-    if let Some(expires_ms) = expires_ms {
-        head.extensions.insert(Expiry(expires_ms));
+    let expiry = expires_ms.map(|at_ms| Expiry { at_ms, clock: session.client.environment().clone() });
+    if let Some(expiry) = expiry.clone() {
+        head.extensions.insert(expiry);
     }
     let traffic = traffic(&head.method, path);
     check_quota(&session, traffic)?;
@@ -52,7 +52,7 @@ pub(crate) async fn admit(
     // A stale epoch is the only other cause of a 403.
     let finish = |response: Response| match response.status() {
         StatusCode::FORBIDDEN if may_log_in && !response.headers().contains_key(PRODUCER_EPOCH) => Err(unauthorized()),
-        _ => Ok(end_at_expiry(response, expires_ms)),
+        _ => Ok(end_at_expiry(response, expiry.as_ref())),
     };
     let mut handling = handler(Request::from_parts(head, body), session.clone());
     // A broker can throttle a read halfway, for minutes. Unlike a write or a poll, a read can be abandoned then.
@@ -91,7 +91,7 @@ async fn authenticate(bridge: &Bridge, head: &Parts) -> Result<(Bridge, Option<i
         Err(LoginFailure::Unavailable(error)) => return Err(error.into()),
     };
     let expires_ms = caller.identity.expires_ms;
-    if expires_ms.is_some_and(|expires_ms| time_until(expires_ms).is_zero()) {
+    if expires_ms.is_some_and(|expires_ms| expires_ms <= bridge.now_ms()) {
         // A renewed certificate needs a new connection.
         return Err(unauthorized().closing());
     }
@@ -112,13 +112,13 @@ fn traffic(method: &Method, path: &str) -> Traffic {
 }
 
 /// Cuts off a streamed response when the caller's credential expires. The client can resume with a new one.
-fn end_at_expiry(response: Response, expires_ms: Option<i64>) -> Response {
+fn end_at_expiry(response: Response, expiry: Option<&Expiry>) -> Response {
     let is_stream =
         || response.body().size_hint().exact().is_none() && !response.headers().contains_key(CONTENT_LENGTH);
-    let Some(expires_ms) = expires_ms.filter(|_| is_stream()) else {
+    let Some(expiry) = expiry.filter(|_| is_stream()) else {
         return response;
     };
-    let expiry = Box::pin(sleep(time_until(expires_ms)));
+    let expiry = Box::pin(sleep(expiry.time_left()));
     response.map(|body| {
         Body::from_stream(stream::try_unfold((body.into_data_stream(), expiry), |(mut body, mut expiry)| async {
             // An error, unlike a regular end, shows the client that the response is incomplete.
@@ -133,13 +133,20 @@ fn end_at_expiry(response: Response, expires_ms: Option<i64>) -> Response {
 }
 
 /// A request extension with the time at which the caller's credential expires, for requests that can run for long.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Expiry(pub(crate) i64);
+#[derive(Debug, Clone)]
+pub(crate) struct Expiry {
+    at_ms: i64,
+    clock: Environment,
+}
 
 impl Expiry {
     /// Fails with 401 once the credential has expired.
-    pub(crate) fn check(self) -> Result<(), Problem> {
-        if time_until(self.0).is_zero() { Err(unauthorized()) } else { Ok(()) }
+    pub(crate) fn check(&self) -> Result<(), Problem> {
+        if self.time_left().is_zero() { Err(unauthorized()) } else { Ok(()) }
+    }
+
+    fn time_left(&self) -> Duration {
+        Duration::from_millis(self.at_ms.saturating_sub(self.clock.now_ms()).try_into().unwrap_or(0))
     }
 }
 
@@ -160,10 +167,6 @@ impl Denials {
     }
 }
 
-fn time_until(time_ms: i64) -> Duration {
-    Duration::from_millis(time_ms.saturating_sub(now_ms()).try_into().unwrap_or(0))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -171,9 +174,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_endless_response_fails_when_the_credential_expires() {
         let events = stream::iter([io::Result::Ok("event")]).chain(stream::pending());
-        let in_an_hour = now_ms() + 3_600_000;
+        let clock = Environment::default();
+        let in_an_hour = Expiry { at_ms: clock.now_ms() + 3_600_000, clock };
         let mut body =
-            end_at_expiry(Response::new(Body::from_stream(events)), Some(in_an_hour)).into_body().into_data_stream();
+            end_at_expiry(Response::new(Body::from_stream(events)), Some(&in_an_hour)).into_body().into_data_stream();
         assert_eq!(body.next().await.unwrap().unwrap(), "event");
         assert!(body.next().await.unwrap().is_err());
     }

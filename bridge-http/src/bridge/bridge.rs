@@ -96,6 +96,11 @@ impl Bridge {
         Self::with_client(Arc::clone(&self.shared), client, principal, address)
     }
 
+    /// Returns the milliseconds since 1970.
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.client.environment().now_ms()
+    }
+
     pub(crate) fn is_same_session(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }

@@ -11,7 +11,7 @@ use tokio::{
 };
 
 use super::Bridge;
-use crate::http::{headers::RECORD_WARNING, timestamp::now_ms};
+use crate::http::headers::RECORD_WARNING;
 
 /// A younger record causes no lookup, so that ordinary writes cost nothing.
 const AGE_MS_MIN: i64 = 60_000;
@@ -47,7 +47,7 @@ pub(crate) struct Expired {
 impl Expired {
     /// Checks the timestamp with which a record was stored.
     pub(crate) async fn of(bridge: &Bridge, topic: &str, position: RecordPosition) -> Option<Self> {
-        let age_ms = now_ms().saturating_sub(position.timestamp_ms);
+        let age_ms = bridge.now_ms().saturating_sub(position.timestamp_ms);
         if age_ms < AGE_MS_MIN || position.timestamp_ms < 0 {
             return None;
         }

@@ -19,7 +19,6 @@ use crate::{
     http::{
         error::{Kind, Problem},
         headers::PRODUCER_EPOCH,
-        timestamp::now_ms,
     },
 };
 
@@ -60,7 +59,7 @@ pub(super) async fn append(
             return Err(conflict(format!("Stream-Seq must sort after {last:?}")));
         }
         let writer_sequence = writer_sequence.map(str::to_owned).or(status.writer_sequence);
-        let status = Status { used_ms: now_ms(), closed, writer_sequence, producer: producer.clone(), ..status };
+        let status = Status { used_ms: bridge.now_ms(), closed, writer_sequence, producer: producer.clone(), ..status };
         if let Some(status) = stream.write(&messages, status, None).await? {
             add(&bridge.counters.records_written, messages.len() as u64);
             add(&bridge.counters.bytes_written, body.bytes.len() as u64);

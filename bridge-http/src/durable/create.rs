@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     bridge::Bridge,
-    http::{error::Problem, proxy::BaseUrl, timestamp::now_ms},
+    http::{error::Problem, proxy::BaseUrl},
 };
 
 /// The broker's upper limit for `max.message.bytes`.
@@ -91,7 +91,7 @@ async fn create_if_missing(
             drop(stream);
             fork::register(bridge, source, topic).await?;
         } else if let Some(status) =
-            stream.write(messages, Status { used_ms: now_ms(), ..wanted.clone() }, None).await?
+            stream.write(messages, Status { used_ms: bridge.now_ms(), ..wanted.clone() }, None).await?
         {
             return Ok((StatusCode::CREATED, stream.id, status));
         }

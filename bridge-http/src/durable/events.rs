@@ -46,7 +46,8 @@ pub(super) async fn follow(
 ) -> Result<Response, Problem> {
     let is_text = content::is_text(&stream.status.settings.content_type);
     let deadline = Instant::now() + RESPONSE_DURATION;
-    let mut reader = Reader { bridge, stream, offset, cursor: next_cursor(cursor), is_up_to_date: false, missed: None };
+    let cursor = next_cursor(cursor, bridge.now_ms());
+    let mut reader = Reader { bridge, stream, offset, cursor, is_up_to_date: false, missed: None };
     let (first, missed) = (reader.next_events().await?, reader.missed.take());
     let events = unfold(reader, move |mut reader| async move {
         if reader.is_up_to_date && reader.stream.status.closed || Instant::now() >= deadline {

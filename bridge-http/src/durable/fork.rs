@@ -12,10 +12,7 @@ use super::{
 };
 use crate::{
     bridge::Bridge,
-    http::{
-        error::{Kind, Problem},
-        timestamp::now_ms,
-    },
+    http::error::{Kind, Problem},
 };
 
 const FORK_OFFSET: &str = "Stream-Fork-Offset";
@@ -95,7 +92,7 @@ pub(super) fn has_same_source(headers: &HeaderMap, existing: &Settings, wanted: 
 pub(super) async fn register(bridge: &Bridge, point: &ForkPoint, fork_topic: &str) -> Result<(), Problem> {
     let mut source = open_source(bridge, point).await?;
     loop {
-        let status = Status { used_ms: now_ms(), ..source.live_status()? };
+        let status = Status { used_ms: bridge.now_ms(), ..source.live_status()? };
         let mut tables = source.state.tables.clone();
         tables.forks.insert(fork_topic.to_owned());
         if tables.forks.len() > FORKS_MAX {

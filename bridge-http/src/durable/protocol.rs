@@ -9,7 +9,6 @@ use crate::http::{
     error::{Kind, Problem},
     headers::NUMBER_MAX,
     path,
-    timestamp::now_ms,
 };
 
 pub(super) const CLOSED: HeaderName = HeaderName::from_static("stream-closed");
@@ -61,8 +60,7 @@ pub(super) fn parse_offset(text: &str) -> Result<(i64, &str), Problem> {
 }
 
 /// Returns a cursor above the client's, so that a cache cannot answer the next poll with this response.
-pub(super) fn next_cursor(previous: Option<i64>) -> i64 {
-    let now_ms = now_ms();
+pub(super) fn next_cursor(previous: Option<i64>, now_ms: i64) -> i64 {
     let current = (now_ms - CURSOR_EPOCH_MS) / CURSOR_INTERVAL_MS;
     let ahead = previous.filter(|previous| *previous >= current);
     ahead.map_or(current, |previous| previous.saturating_add(1 + now_ms % CURSOR_JITTER_INTERVALS))

@@ -27,7 +27,6 @@ use crate::{
         error::Problem,
         etag, preferences,
         query::{Query, invalid},
-        timestamp::now_ms,
     },
 };
 
@@ -77,7 +76,7 @@ pub(super) async fn read(
         headers.insert("stream-up-to-date", TRUE);
     }
     if live.is_some() {
-        headers.insert("stream-cursor", next_cursor(cursor).into());
+        headers.insert("stream-cursor", next_cursor(cursor, bridge.now_ms()).into());
         if chunk.messages.is_empty() {
             return Ok((StatusCode::NO_CONTENT, headers).into_response());
         }
@@ -129,7 +128,7 @@ async fn start_offset(bridge: &Bridge, stream: &Snapshot, query: &Query) -> Resu
 /// Opens a stream for reading, and restarts its time to live.
 async fn open_and_renew(bridge: &Bridge, topic: &str) -> Result<Snapshot, Problem> {
     let mut stream = Stream::open(bridge, topic).await?;
-    let (status, used_ms) = (stream.live_status()?, now_ms());
+    let (status, used_ms) = (stream.live_status()?, bridge.now_ms());
     // The read continues if the write fails, for example because the principal may only read.
     if status.needs_renewal(used_ms)
         && let Err(problem) = stream.write(&[], Status { used_ms, ..status }, None).await

@@ -15,10 +15,7 @@ use super::{
 };
 use crate::{
     bridge::Bridge,
-    http::{
-        error::{Kind, Problem},
-        timestamp::now_ms,
-    },
+    http::error::{Kind, Problem},
 };
 
 const SWEEP_INTERVAL_MS: i64 = 5 * 60 * 1000;
@@ -52,7 +49,7 @@ pub(super) async fn collect(bridge: &Bridge, topic: &str) -> Result<(), Problem>
 async fn delete_topic_if_unused(bridge: &Bridge, topic: &str) -> Result<Option<Status>, Problem> {
     let Some(mut stream) = Stream::find(bridge, topic).await? else { return Ok(None) };
     while let Some(status) = stream.state.status.clone()
-        && !status.is_live(now_ms())
+        && !status.is_live(bridge.now_ms())
         && stream.state.tables.forks.is_empty()
     {
         if status.deleted {
@@ -67,7 +64,7 @@ async fn delete_topic_if_unused(bridge: &Bridge, topic: &str) -> Result<Option<S
 /// Starts a search for expired streams. Requests trigger it, because the bridge has no permissions of its own.
 #[allow(clippy::disallowed_methods, reason = "the task ends with the bridge")]
 pub(super) fn sweep_if_due(bridge: &Bridge) {
-    let now_ms = now_ms();
+    let now_ms = bridge.now_ms();
     let due = |swept_ms: i64| ((now_ms - swept_ms).abs() >= SWEEP_INTERVAL_MS).then_some(now_ms);
     if bridge.durable_streams.swept_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, due).is_ok() {
         let bridge = bridge.clone();
@@ -96,7 +93,7 @@ async fn sweep_stream(bridge: &Bridge, topic: &str) -> Result<(), Problem> {
     let Some((used_ms, forks)) = ended else { return Ok(()) };
     // A bridge that crashed can leave a fork in the list. A recent entry may belong to a creation that is still
     // running.
-    if now_ms().saturating_sub(used_ms) >= SWEEP_INTERVAL_MS {
+    if bridge.now_ms().saturating_sub(used_ms) >= SWEEP_INTERVAL_MS {
         for fork in &forks {
             let source = Stream::find(bridge, fork).await?.and_then(|fork| fork.state.status.clone()?.settings.source);
             if source.is_none_or(|source| source.topic != topic) {

@@ -21,10 +21,7 @@ use uuid::Uuid;
 use super::state::{Status, StoredState, StreamState, Tables};
 use crate::{
     bridge::Bridge,
-    http::{
-        error::{Kind, Problem},
-        timestamp::now_ms,
-    },
+    http::error::{Kind, Problem},
 };
 
 /// The cache drops the streams that no request is using when it reaches this size.
@@ -106,7 +103,7 @@ impl<'a> Stream<'a> {
     /// Returns the status of a stream that clients may use.
     pub(super) fn live_status(&self) -> Result<Status, Problem> {
         match &self.state.status {
-            Some(status) if status.is_live(now_ms()) => Ok(status.clone()),
+            Some(status) if status.is_live(self.bridge.now_ms()) => Ok(status.clone()),
             _ if self.state.tables.forks.is_empty() => Err(not_found()),
             _ => Err(Problem::new(Kind::StreamGone, "only the forks of this stream can still read its messages")),
         }

@@ -3,11 +3,6 @@
 
 use tidemark_client::timestamp;
 
-/// Returns the wall clock time in milliseconds since 1970.
-pub(crate) fn now_ms() -> i64 {
-    tidemark_client::clock::wall_ms()
-}
-
 /// The timestamp of a record that is to be stored, in milliseconds since 1970.
 ///
 /// # Errors

@@ -5,12 +5,14 @@
 mod health;
 mod metrics_server;
 mod openapi;
+mod port;
 mod router;
 #[allow(clippy::module_inception)]
 mod server;
 
 pub use metrics_server::{serve_metrics, serve_while_starting};
-pub use server::{serve, serve_in};
+pub use port::Port;
+pub use server::{serve, serve_in, serve_on};
 
 #[cfg(test)]
 mod tests;

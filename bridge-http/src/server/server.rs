@@ -10,14 +10,17 @@ use hyper::{Request, Response, body::Incoming, server::conn::http1, service::ser
 use hyper_util::rt::TokioIo;
 use tidemark_client::Client;
 use tokio::{
-    net::{TcpListener, TcpStream},
+    net::TcpListener,
     sync::watch,
     task::JoinSet,
     time::{sleep, timeout},
 };
 use tower::Service;
 
-use super::router;
+use super::{
+    port::{Port, Socket},
+    router,
+};
 use crate::{
     AcceptedConnection, BridgeConfig, ByteStream, Host, MetricsPage,
     bridge::{
@@ -70,6 +73,21 @@ pub async fn serve_in(
     metrics_page: MetricsPage,
     shutdown: impl Future<Output = ()>,
 ) -> io::Result<()> {
+    serve_on(host, Port::Tcp(listener), client, config, metrics_page, shutdown).await
+}
+
+/// Like [`serve_in`], for any source of connections.
+///
+/// # Errors
+/// The same as [`serve`].
+pub async fn serve_on(
+    host: Host,
+    mut listener: Port,
+    client: Client,
+    config: BridgeConfig,
+    metrics_page: MetricsPage,
+    shutdown: impl Future<Output = ()>,
+) -> io::Result<()> {
     let (stop, stopping) = watch::channel(false);
     let bridge = Bridge::new(client, config, host, metrics_page, stopping);
     let routes = router::router(bridge.clone());
@@ -96,7 +114,7 @@ pub async fn serve_in(
                     refuse(&bridge, stream);
                     continue;
                 };
-                let address = peer.ip().to_canonical();
+                let address = peer.to_canonical();
                 connections.spawn(client_connection(bridge.clone(), routes.clone(), stream, address, exchange));
             }
             Err(error) => {
@@ -123,40 +141,43 @@ async fn accept_peer(bridge: &Bridge) -> Option<AcceptedConnection> {
 }
 
 /// Sends a 503 to a connection above the limit, if that is possible without blocking.
-fn refuse(bridge: &Bridge, stream: TcpStream) {
+fn refuse(bridge: &Bridge, stream: Socket) {
     add(&bridge.counters.connections_refused, 1);
     const RESPONSE: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\
         Content-Type: application/problem+json\r\n\r\n\
         {\"type\":\"/problems/overloaded\",\"title\":\"the bridge is overloaded\",\"status\":503,\
         \"detail\":\"too many connections; tidemark.http.connections.max sets the limit\",\"retryable\":true,\"kafka_error\":null}";
     // A response over TLS would need a handshake.
-    if let (None, Ok(mut stream)) = (&bridge.host.tls, stream.into_std()) {
+    if let (None, Socket::Tcp(stream)) = (&bridge.host.tls, stream)
+        && let Ok(mut stream) = stream.into_std()
+    {
         let _ = stream.write(RESPONSE);
         let _ = stream.shutdown(std::net::Shutdown::Write);
     }
 }
 
 /// Performs the TLS handshake if the bridge serves HTTPS, and then serves the connection.
-async fn client_connection(
-    bridge: Bridge,
-    routes: Router,
-    stream: TcpStream,
-    address: IpAddr,
-    exchange: Arc<Exchange>,
-) {
-    if let Err(error) = stream.set_nodelay(true) {
+async fn client_connection(bridge: Bridge, routes: Router, stream: Socket, address: IpAddr, exchange: Arc<Exchange>) {
+    if let Socket::Tcp(stream) = &stream
+        && let Err(error) = stream.set_nodelay(true)
+    {
         tracing::debug!(%error, "a connection closed before it was set up");
         return;
     }
-    let (AcceptedConnection { stream, address, identity }, logins) = match &bridge.host.tls {
-        None => (AcceptedConnection { stream: Box::new(stream), address, identity: None }, None),
-        Some(tls) => match timeout(bridge.config.head_timeout, tls.accept_with_logins(stream, address)).await {
-            Ok(Ok(accepted)) => accepted,
-            // The acceptor logs failed handshakes.
-            Ok(Err(_)) | Err(_) => return,
-        },
+    let is_encrypted = bridge.host.tls.is_some() && matches!(stream, Socket::Tcp(_));
+    let plain = |stream: Box<dyn ByteStream>| (AcceptedConnection { stream, address, identity: None }, None);
+    let (AcceptedConnection { stream, address, identity }, logins) = match (stream, &bridge.host.tls) {
+        (Socket::InProcess(stream), _) => plain(Box::new(stream)),
+        (Socket::Tcp(stream), None) => plain(Box::new(stream)),
+        (Socket::Tcp(stream), Some(tls)) => {
+            match timeout(bridge.config.head_timeout, tls.accept_with_logins(stream, address)).await {
+                Ok(Ok(accepted)) => accepted,
+                // The acceptor logs failed handshakes.
+                Ok(Err(_)) | Err(_) => return,
+            }
+        }
     };
-    let source = Source { address, identity, logins, is_encrypted: bridge.host.tls.is_some(), is_peer: false };
+    let source = Source { address, identity, logins, is_encrypted, is_peer: false };
     connection(bridge, routes, stream, source, exchange).await;
 }
 

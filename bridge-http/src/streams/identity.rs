@@ -11,7 +11,6 @@ use crate::{
         error::{Kind, Problem},
         headers::{IDEMPOTENCY_KEY, NUMBER_MAX, PRODUCER_EPOCH, PRODUCER_ID, PRODUCER_SEQ, single},
         schema::{string, unsigned},
-        timestamp::now_ms,
     },
     records::input::Input,
 };
@@ -99,9 +98,8 @@ impl Name<'_> {
     }
 }
 
-/// Stamps a record that is sent now.
-pub(crate) fn stamp(input: Input, id: u128, sequence: Option<Sequence>) -> StampedRecord {
-    let sent_ms = now_ms();
+/// Stamps a record that is sent at `sent_ms`.
+pub(crate) fn stamp(input: Input, id: u128, sequence: Option<Sequence>, sent_ms: i64) -> StampedRecord {
     StampedRecord { stamp: Stamp { id, fingerprint: input.fingerprint(), sent_ms, sequence }, record: input.record }
 }
 

@@ -203,7 +203,7 @@ async fn write_once(
         check_partition(&input.record, partition_count)?;
     }
     let id = name.id(bridge, topic);
-    let records = &[identity::stamp(input, id, sequence)];
+    let records = &[identity::stamp(input, id, sequence, bridge.now_ms())];
     let partition = IdempotentWriter::partition_of(&records[0], partition_count);
     let append = |gaps| async move {
         let verdicts = writer.append(topic, partition, records, gaps).await;

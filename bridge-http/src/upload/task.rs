@@ -40,7 +40,7 @@ pub(crate) async fn run<S: Source>(bridge: Bridge, head: &Parts, source: S) -> R
     let (handler, response) = oneshot::channel();
     let task = Task {
         may_begin_early: head.headers.contains_key(TRANSFER_ENCODING) && !preferences::results_at_end(&head.headers),
-        expiry: head.extensions.get().copied(),
+        expiry: head.extensions.get().cloned(),
         results: Results::new(bridge.spool_space.clone(), S::MEDIA_TYPE, handler),
         bridge,
         source,
@@ -79,7 +79,7 @@ impl<S: Source> Task<S> {
             // A lack of room matters only if more results follow.
             compacted?;
             self.wait_for_quota().await?;
-            self.expiry.map_or(Ok(()), Expiry::check)?;
+            self.expiry.as_ref().map_or(Ok(()), Expiry::check)?;
             tokio::select! {
                 biased;
                 written = self.source.write(chunk, &mut self.results) => written?,

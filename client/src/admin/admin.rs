@@ -4,10 +4,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use kafka_protocol::{messages::TopicName, protocol::StrBytes};
 
-use crate::{
-    Client, ClientError, KafkaError, cluster::Cluster, connection::Connection, error::Subject, retry::Backoff,
-    wire::Call,
-};
+use crate::{Client, ClientError, KafkaError, cluster::Cluster, connection::Connection, error::Subject, wire::Call};
 
 /// One result per requested item, with its name, in request order.
 pub type Outcomes<T> = Vec<(String, Result<T, ClientError>)>;
@@ -53,7 +50,7 @@ impl Admin {
     where
         F: Future<Output = Result<Answers<T>, ClientError>>,
     {
-        let mut backoff = Backoff::new(self.cluster().retry());
+        let mut backoff = self.cluster().backoff();
         let mut responses = ask(owned(names)).await?;
         loop {
             let refused: Vec<&String> =
@@ -74,7 +71,7 @@ impl Admin {
     where
         F: Future<Output = Result<T, ClientError>>,
     {
-        let mut backoff = Backoff::new(self.cluster().retry());
+        let mut backoff = self.cluster().backoff();
         loop {
             match ask().await {
                 Err(error) if error.retryable() => backoff.pause(error).await?,
@@ -117,7 +114,7 @@ pub(super) async fn unless_done<C: Call, F>(
 where
     F: Future<Output = Result<Connection, ClientError>>,
 {
-    let mut backoff = Backoff::new(cluster.retry());
+    let mut backoff = cluster.backoff();
     loop {
         match connect().await {
             Ok(connection) => return connection.call(&build).await,

@@ -12,7 +12,6 @@ use crate::{
     connection::Connection,
     error::Subject,
     mirror_link::version_served,
-    retry::Backoff,
     wire::{
         Call,
         mirror::{
@@ -194,7 +193,7 @@ impl Admin {
     /// Retries only if no connection could be opened, because nothing was sent then.
     async fn alter_mirrors(&self, topics: Vec<AlterMirror>) -> Result<Outcomes<MirroredTopic>, ClientError> {
         let request = AlterMirrorsRequest { topics, timeout_ms: self.timeout_ms() };
-        let mut backoff = Backoff::new(self.cluster().retry());
+        let mut backoff = self.cluster().backoff();
         let connection = loop {
             match self.cluster().controller().await {
                 Err(error) if error.retryable() => backoff.pause(error).await?,

@@ -18,7 +18,6 @@ use crate::{
     Client, ClientError, Isolation, KafkaError,
     cluster::{Cluster, Creation},
     error::Subject,
-    retry::Backoff,
     wire::Call,
 };
 
@@ -181,7 +180,7 @@ pub(super) async fn from_leaders<'a, Q: Copy, T, C: Call>(
     read: impl Fn(C::Response) -> Answers<T>,
 ) -> PartitionOutcomes<T> {
     let mut results: Vec<_> = questions.iter().map(|(topic, partition, _)| Err(missing(topic, *partition))).collect();
-    let mut backoff = Backoff::new(cluster.retry());
+    let mut backoff = cluster.backoff();
     let mut open: Vec<usize> = (0..questions.len()).collect();
     while !open.is_empty() {
         for ((leader, _), places) in rounds(cluster, questions, &open, &mut results).await {

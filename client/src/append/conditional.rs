@@ -3,12 +3,11 @@
 use tidemark_record::BatchBuilder;
 
 use crate::{
-    Client, ClientError, KafkaError, ProducerRecord, clock,
+    Client, ClientError, KafkaError, ProducerRecord,
     cluster::{Creation, Purpose},
     connection::Connection,
     error::Subject,
     mirror_link::version_served,
-    retry::Backoff,
     wire::append::ConditionalAppendRequest,
 };
 
@@ -41,7 +40,7 @@ impl Client {
         expected_end: i64,
         records: &[ProducerRecord],
     ) -> Result<ConditionalAppend, ClientError> {
-        let (mut batch, now_ms) = (BatchBuilder::new(), clock::wall_ms());
+        let (mut batch, now_ms) = (BatchBuilder::new(), self.environment().now_ms());
         for record in records {
             let headers = record.headers.iter().map(|header| (&*header.name, header.value.as_deref()));
             batch.append(
@@ -54,7 +53,7 @@ impl Client {
         let records = batch.build().map_err(|error| ClientError::Invalid(error.to_string()))?;
         let request = ConditionalAppendRequest { topic: topic.to_owned(), partition, expected_end, records };
         let cluster = self.cluster();
-        let mut backoff = Backoff::new(cluster.retry());
+        let mut backoff = cluster.backoff();
         loop {
             let error = match self.connect_to_leader(topic, partition).await {
                 Ok((connection, version)) => {

@@ -17,7 +17,7 @@ use uuid::Uuid;
 use super::idempotent::{StampedRecord, timed_out};
 use crate::{
     Client, ClientError, FetchLimits, ProduceError, Producer, ProducerConfig, ProducerRecord, ReadError,
-    admin::OffsetSpec, clock, cluster::Creation, error::Subject, tasks,
+    admin::OffsetSpec, cluster::Creation, error::Subject, tasks,
 };
 
 /// The number of partitions whose tables are kept. The least recently used one is dropped and read again if needed.
@@ -93,7 +93,7 @@ impl Fallback {
     ) -> Result<Option<Sequence>, ClientError> {
         let state = self.state(topic, partition).await?;
         let guard = self.lock_table(&state, topic, partition).await?;
-        Ok(guard.table.last_sequence(id, clock::wall_ms()))
+        Ok(guard.table.last_sequence(id, self.client.environment().now_ms()))
     }
 
     pub(super) async fn compare(
@@ -104,7 +104,8 @@ impl Fallback {
     ) -> Result<Vec<Option<Verdict>>, ClientError> {
         let state = self.state(topic, partition).await?;
         let table = &self.lock_table(&state, topic, partition).await?.table;
-        let (search, now_ms) = (self.search(table, topic, partition, records).await?, clock::wall_ms());
+        let (search, now_ms) =
+            (self.search(table, topic, partition, records).await?, self.client.environment().now_ms());
         Ok(records.iter().map(|stamped| table.compare(&search, &stamped.stamp, now_ms)).collect())
     }
 
@@ -130,7 +131,7 @@ impl Fallback {
         records: &[StampedRecord],
     ) -> Result<Search, ClientError> {
         let stamps: Vec<_> = records.iter().map(|stamped| stamped.stamp).collect();
-        let mut search = table.search(&stamps, clock::wall_ms());
+        let mut search = table.search(&stamps, self.client.environment().now_ms());
         while let Some(offset) = search.next_offset() {
             let read = read_batches(&self.client, (topic, partition), offset..offset + 1, |header, batch| {
                 search.read(header, batch)
@@ -192,7 +193,7 @@ async fn write(
     gaps: Gaps,
 ) -> Result<Vec<Verdict>, ProduceError> {
     let stamps: Vec<_> = records.iter().map(|stamped| stamped.stamp).collect();
-    let mut verdicts = table.begin_after(search, &stamps, gaps, clock::wall_ms());
+    let mut verdicts = table.begin_after(search, &stamps, gaps, producer.now_ms());
     // The table's lock already excludes other requests.
     stamps.iter().for_each(|stamp| table.finish(stamp));
     let (mut deliveries, mut failure) = (Vec::new(), None);
@@ -225,7 +226,7 @@ async fn write(
 /// The first call reads the records of the last 24 hours. Kafka can only search by the records' own timestamps, which
 /// may be older than the write, so [`RECORDS_MAX`] records before them are read as well.
 async fn catch_up(log: &mut LogTable, client: &Client, topic: &str, partition: i32) -> Result<(), ClientError> {
-    let now_ms = clock::wall_ms();
+    let now_ms = client.environment().now_ms();
     let end = client.list_offset(topic, partition, OffsetSpec::Latest).await?.offset.unwrap_or(0);
     let mut offset = match log.next_offset.filter(|offset| *offset <= end) {
         Some(offset) => offset,

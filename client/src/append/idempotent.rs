@@ -135,7 +135,8 @@ impl IdempotentWriter {
     where
         F: Future<Output = Result<T, ClientError>>,
     {
-        let (mut backoff, deadline) = (Backoff::new(&self.retry), after(self.retry.timeout));
+        let (mut backoff, deadline) =
+            (Backoff::new(&self.retry, self.client.environment().random()), after(self.retry.timeout));
         let mut is_retry = false;
         loop {
             match timeout_at(deadline, attempt(is_retry)).await.unwrap_or_else(|_| Err(timed_out(topic))) {

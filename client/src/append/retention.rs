@@ -2,8 +2,7 @@
 
 use super::conditional::check;
 use crate::{
-    Client, ClientError, admin::ConfigResource, cluster::Creation, mirror_link::version_served,
-    wire::retries::DescribeRetentionRequest,
+    Client, ClientError, cluster::Creation, mirror_link::version_served, wire::retries::DescribeRetentionRequest,
 };
 
 impl Client {
@@ -26,8 +25,7 @@ impl Client {
     }
 
     async fn configured_retention_ms(&self, topic: &str) -> Result<Option<i64>, ClientError> {
-        let described = self.admin().describe_configs(&[ConfigResource::Topic(topic.to_owned())]).await?.pop();
-        let entries = described.map_or(Ok(Vec::new()), |(_, entries)| entries)?;
+        let entries = self.admin().describe_topic_configs(topic, &["cleanup.policy", "retention.ms"]).await?;
         let value = |name| entries.iter().find(|entry| entry.name == name)?.value.as_deref();
         let deletes = value("cleanup.policy").is_none_or(|policy| policy.contains("delete"));
         Ok(value("retention.ms")

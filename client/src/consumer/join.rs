@@ -85,7 +85,7 @@ impl Member {
                 JoinAction::GiveUp => return Err(error),
             }
             failures += 1;
-            sleep(self.client.cluster().retry().pause(failures)).await;
+            sleep(self.client.cluster().pause(failures)).await;
         }
     }
 

@@ -9,6 +9,7 @@ use std::{
 
 use futures_util::future::join_all;
 use tidemark_record::{BatchHeader, HEADER_LEN, batch::increment_sequence, builder::sealed};
+use tidemark_system::Environment;
 
 use super::{
     ProducerConfig,
@@ -20,7 +21,6 @@ use super::{
 use crate::{
     Batch, Client, ClientError,
     cluster::{Cluster, Creation},
-    retry::Backoff,
 };
 
 /// The attribute bit of a batch that belongs to a transaction.
@@ -65,6 +65,11 @@ pub struct BatchProducer {
 }
 
 impl BatchProducer {
+    /// Returns the clock and the source of random numbers of the producer's client.
+    pub fn environment(&self) -> &Environment {
+        self.cluster.environment()
+    }
+
     /// Gets a producer id. Only `transactional_id` and `transaction_timeout` of `config` are used. With a transactional
     /// id, the previous producer with that id is fenced and its transaction has ended when this returns.
     ///
@@ -133,12 +138,12 @@ impl BatchProducer {
     pub async fn write(&mut self, partitions: Vec<PartitionBatches>) -> Result<Vec<BatchOutcome>, ClientError> {
         let mut writes: Vec<PartitionWrite> = partitions.into_iter().map(|batches| self.stamp(batches)).collect();
         self.add_partitions(&mut writes).await?;
-        let (mut backoff, mut written) = (Backoff::new(self.cluster.retry()), 0);
+        let (mut backoff, mut written) = (self.cluster.backoff(), 0);
         while let Err(error) = self.attempt(&mut writes).await {
             let before = std::mem::replace(&mut written, writes.iter().map(|one| one.outcome.base_offsets.len()).sum());
             if written > before {
                 // The time for retries counts from the last progress.
-                backoff = Backoff::new(self.cluster.retry());
+                backoff = self.cluster.backoff();
             }
             writes.iter().filter(|write| !write.is_done()).for_each(|write| self.cluster.invalidate(&write.key.0));
             if !error.retryable() {

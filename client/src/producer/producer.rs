@@ -18,9 +18,9 @@ use super::{
     transaction::{self, Transactional},
 };
 use crate::{
-    Client, ProduceError, clock,
+    Client, ProduceError,
     cluster::{Cluster, Creation},
-    retry, tasks,
+    tasks,
 };
 
 /// Writes records. Clones share the queues. The background task ends when the last clone is dropped and all queued
@@ -55,6 +55,10 @@ impl Shared {
 }
 
 impl Producer {
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.0.0.cluster.environment().now_ms()
+    }
+
     /// Creates a producer. It must be called inside a tokio runtime, and sends nothing before the first record.
     #[allow(
         clippy::needless_pass_by_value,
@@ -65,7 +69,8 @@ impl Producer {
         let buffer_bytes = config.buffer_bytes.clamp(1, u32::MAX as usize / 2);
         let buffer = Arc::new(Semaphore::new(buffer_bytes));
         let config = Arc::new(config);
-        let accumulator = Accumulator::new(Arc::clone(&config), Arc::clone(&buffer), retry::random());
+        let accumulator =
+            Accumulator::new(Arc::clone(&config), Arc::clone(&buffer), client.environment().random().u64());
         let cluster = client.into_cluster();
         let shared = Arc::new(Shared {
             transactional: Transactional::new(&cluster, &config),
@@ -120,7 +125,7 @@ impl Producer {
         tokio::task::coop::consume_budget().await;
         // The permit is released if the call fails or is cancelled before the record is queued.
         let reserve = shared.reserve(bytes).await?;
-        let timestamp_ms = record.timestamp_ms.unwrap_or_else(clock::wall_ms);
+        let timestamp_ms = record.timestamp_ms.unwrap_or_else(|| self.now_ms());
         let mut requested = false;
         loop {
             let queued = shared.accumulator().append(&record, timestamp_ms, bytes);

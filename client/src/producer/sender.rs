@@ -146,7 +146,7 @@ impl Sender {
 
     /// Starts the lookups and connections that batches are waiting for, after a backoff if the last one failed.
     fn prepare(&mut self, plan: &SendPlan) {
-        let not_before = (self.failures > 0).then(|| after(self.shared.cluster.retry().pause(self.failures)));
+        let not_before = (self.failures > 0).then(|| after(self.shared.cluster.pause(self.failures)));
         for &broker in &plan.unconnected {
             if let Entry::Vacant(vacant) = self.connecting.entry(broker) {
                 vacant.insert(Instant::now());
@@ -325,7 +325,7 @@ impl Sender {
         responses.without_offsets = self.shared.config.acks == Acks::None;
         let mut accumulator = self.shared.accumulator();
         for ReadyBatch { place, topic, batch, .. } in batches {
-            let pause = self.shared.cluster.retry().pause(batch.attempts);
+            let pause = self.shared.cluster.pause(batch.attempts);
             let response = responses.take(&topic.name, topic.id.unwrap_or_default(), place.1);
             if accumulator.on_response(place, batch, &response, pause) {
                 self.shared.cluster.invalidate(&topic.name);

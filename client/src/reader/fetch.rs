@@ -18,7 +18,6 @@ use crate::{
     admin::{OffsetSpec, list_offset},
     cluster::{Cluster, Creation, Purpose, TopicMetadata},
     error::Subject,
-    retry::Backoff,
 };
 
 /// The first versions of Fetch with the current and with the last fetched leader epoch.
@@ -43,7 +42,7 @@ pub(crate) async fn fetch_once(
     offset: i64,
     limits: &FetchLimits,
 ) -> Result<Fetched, ReadError> {
-    let mut backoff = Backoff::new(cluster.retry());
+    let mut backoff = cluster.backoff();
     loop {
         match from_leader(cluster, topic, partition, offset, limits).await {
             Err(ReadError::Client(error)) if error.retryable() => {

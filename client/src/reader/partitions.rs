@@ -8,7 +8,6 @@ use super::{FetchLimits, FetchPosition, Fetched, fetch_from};
 use crate::{
     ReadError,
     cluster::{Cluster, Creation},
-    retry::Backoff,
 };
 
 type Outcome = Result<Fetched, ReadError>;
@@ -21,7 +20,7 @@ pub(crate) async fn fetch_partitions(
     limits: &FetchLimits,
 ) -> Vec<Outcome> {
     let mut outcomes: Vec<Option<Outcome>> = places.iter().map(|_| None).collect();
-    let mut backoff = Backoff::new(cluster.retry());
+    let mut backoff = cluster.backoff();
     loop {
         let mut by_leader = BTreeMap::<i32, (Vec<usize>, Vec<FetchPosition>)>::new();
         for (at, (&(partition, offset), outcome)) in places.iter().zip(&mut outcomes).enumerate() {

@@ -2,8 +2,12 @@
 //!
 //! Tests and simulations replace the first two. Durations and timeouts come from tokio's clock.
 
+mod environment;
 mod lock;
+mod random;
 mod states;
 
+pub use environment::{Environment, machine_ms};
 pub use lock::{Condvar, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
+pub use random::Random;
 pub use states::States;

@@ -17,7 +17,6 @@ use crate::{
     permission::{PermissionContext, Side},
     report::Report,
     settings::TopicSettings,
-    system,
 };
 
 pub(super) type Claim = Result<Topic, Refusal>;
@@ -66,7 +65,7 @@ async fn refuse_foreign_copy(
     );
     let refusal = Refusal::Stopped(reason, copy.topic.clone());
     if previous != Some(&refusal) {
-        let report = Report { at_ms: system::wall_ms(), ..Report::default() };
+        let report = Report { at_ms: clusters.environment().now_ms(), ..Report::default() };
         clusters.store.write(clusters.store.keys(copy.topic_id).report(), report.to_json()).await?;
     }
     Ok(refusal)

@@ -73,7 +73,7 @@ pub(super) async fn discover(clusters: &Clusters, mut known: KnownTopics) -> Res
     known.refused.retain(|name, _| names.contains(name));
     if known.is_first {
         let is_missing = |name: &String| known.config.selection.contains(name) && !names.contains(name);
-        found.farewells = farewells(&clusters.store.read().await?, is_missing);
+        found.farewells = farewells(&clusters.store.read().await?, is_missing, clusters.environment().now_ms());
     }
     known.watch_source(clusters, &selected).await;
     selected.retain(|topic| known.needs_target(topic));
@@ -93,12 +93,12 @@ pub(super) async fn discover(clusters: &Clusters, mut known: KnownTopics) -> Res
 }
 
 /// Replaces the stored reports whose source topic is missing.
-fn farewells(stored: &Values, is_missing: impl Fn(&String) -> bool) -> Values {
+fn farewells(stored: &Values, is_missing: impl Fn(&String) -> bool, now_ms: i64) -> Values {
     let reports = stored.iter().filter_map(|(key, value)| Some((key, StoredReport::from_json(value)?)));
     let orphans = reports.filter(|(_, last)| last.source_topic.as_ref().is_some_and(&is_missing));
     let farewell = |(key, last): (&String, StoredReport)| {
         tracing::warn!(topic = last.source_topic, "the topic is gone from the source; its copy is kept");
-        (key.clone(), StoredReport::of_missing_source(&last.report).to_json())
+        (key.clone(), StoredReport::of_missing_source(&last.report, now_ms).to_json())
     };
     orphans.map(farewell).collect()
 }

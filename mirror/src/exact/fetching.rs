@@ -108,7 +108,8 @@ impl Mirror {
     fn check_retention(&mut self, key: &Key, batches: &Batches) {
         let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get_mut(key)) else { return };
         let (copy, timestamp_ms) = (&topic.copy.name, batches.first_timestamp_ms);
-        if self.retention_warnings.check(copy, partition.retention, timestamp_ms, partition.lag_bytes()) {
+        let times_ms = (timestamp_ms, self.clusters.environment().now_ms());
+        if self.retention_warnings.check(copy, partition.retention, times_ms, partition.lag_bytes()) {
             partition.retention = Default::default();
         }
     }

@@ -25,8 +25,8 @@ use super::{
     window::Window,
 };
 use crate::{
-    config::MirrorConfig, fetch_size::FetchSize, metrics::FlowMetrics, retention::RetentionWarnings, store::Values,
-    system,
+    backoff, config::MirrorConfig, fetch_size::FetchSize, metrics::FlowMetrics, retention::RetentionWarnings,
+    store::Values,
 };
 
 /// The number of topics that are aligned concurrently.
@@ -107,6 +107,7 @@ impl Mirror {
             Some((source, target)) => config.metrics.flow(source, target),
             None => config.metrics.flow(&clusters.source_id, &clusters.target_id),
         };
+        let metrics = metrics.with_clock(clusters.environment());
         Self {
             clusters,
             metrics,
@@ -246,7 +247,7 @@ impl Mirror {
             tracing::warn!(error, "a cluster is unreachable; the mirror keeps retrying");
         }
         self.connection_failures = self.connection_failures.saturating_add(1);
-        self.backoff_until = now + system::pause(self.connection_failures);
+        self.backoff_until = now + backoff::pause(self.connection_failures, self.clusters.environment());
     }
 
     /// Ends the backoff after both clusters have responded.

@@ -19,7 +19,6 @@ use crate::{
     pace::{POLL_PAUSE_MAX, poll_pause},
     report::StoredReport,
     store::Values,
-    system,
 };
 
 impl Mirror {
@@ -108,7 +107,8 @@ impl Mirror {
     fn report_missing(&mut self, name: &str) {
         let Some(topic) = self.topics.get(name) else { return };
         tracing::warn!(topic = name, "the topic is gone from the source; its copy is kept");
-        let report = StoredReport::of_missing_source(&self.report_of(name, system::wall_ms()));
+        let now_ms = self.clusters.environment().now_ms();
+        let report = StoredReport::of_missing_source(&self.report_of(name, now_ms), now_ms);
         let keys = self.clusters.store.keys(topic.copy.id);
         self.farewells.insert(keys.report(), report.to_json());
         self.farewells.insert(keys.starts(), serde_json::Value::Null);
@@ -127,7 +127,12 @@ impl Mirror {
         for index in 0..topic.source.partitions.len() as i32 {
             self.partitions.entry((name.clone(), index)).or_insert_with(|| {
                 let history = stored.get(&keys.history(index)).and_then(History::from_json).unwrap_or_default();
-                Partition::new(history, self.metrics.partition(&topic.copy.name, index), now)
+                Partition::new(
+                    history,
+                    self.metrics.partition(&topic.copy.name, index),
+                    self.clusters.environment().clone(),
+                    now,
+                )
             });
         }
         self.topics.insert(name, topic);

@@ -6,15 +6,15 @@ use std::sync::{
 };
 
 use bytes::Bytes;
-use tidemark_client::{Stored, cluster::TopicMetadata};
+use tidemark_client::{Environment, Stored, cluster::TopicMetadata};
 use tokio::time::Instant;
 
 use super::{align::Start, error::CopyError, lost_markers::is_emptied_marker};
 use crate::{
+    backoff,
     history::{Gap, History, SourceDivergence},
     metrics::PartitionMetrics,
     retention::Retention,
-    system,
 };
 
 /// A source that ends before the copy this many times in a row (about two minutes) has lost the end of its log.
@@ -80,6 +80,7 @@ pub(super) struct Partition {
     /// How many alignments in a row found the source behind the copy.
     behind: u32,
     metrics: PartitionMetrics,
+    environment: Environment,
 }
 
 /// Whole batches that are ready to be sent.
@@ -106,7 +107,7 @@ pub(super) struct Progress {
 }
 
 impl Partition {
-    pub fn new(history: History, metrics: PartitionMetrics, now: Instant) -> Self {
+    pub fn new(history: History, metrics: PartitionMetrics, environment: Environment, now: Instant) -> Self {
         Self {
             stage: Stage::Due(now),
             generation: Generation::next(),
@@ -129,6 +130,7 @@ impl Partition {
             was_unreachable: false,
             behind: 0,
             metrics,
+            environment,
         }
     }
 
@@ -147,7 +149,7 @@ impl Partition {
         if start.source_start <= start.copied {
             return None;
         }
-        let gap = Gap { from: start.copied, to: start.source_start, found_ms: system::wall_ms() };
+        let gap = Gap { from: start.copied, to: start.source_start, found_ms: self.environment.now_ms() };
         let counted_until = self.history.gaps().last().map_or(0, |last| last.to);
         self.metrics.add_gap(gap.to - gap.from.max(counted_until));
         let is_new = self.history.note_gap(gap);
@@ -268,7 +270,7 @@ impl Partition {
             _ => {}
         }
         self.failures = self.failures.saturating_add(1);
-        self.stage = Stage::Due(now + system::pause(self.failures));
+        self.stage = Stage::Due(now + backoff::pause(self.failures, &self.environment));
         (self.error, self.was_unreachable) = (Some(error.to_string()), matches!(error, CopyError::Unreachable(_)));
         Ok(())
     }
@@ -315,7 +317,8 @@ mod tests {
     }
 
     fn started(copied: i64, source_start: i64) -> (Partition, Option<(Gap, bool)>) {
-        let mut partition = Partition::new(History::default(), PartitionMetrics::default(), Instant::now());
+        let mut partition =
+            Partition::new(History::default(), PartitionMetrics::default(), Environment::default(), Instant::now());
         let start = Start { copied, source_start, source_end: 100, ..Start::default() };
         let gap = partition.start(&start);
         (partition, gap)

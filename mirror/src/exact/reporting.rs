@@ -28,7 +28,6 @@ use crate::{
         Values,
         group_offsets::{self, GroupOffsets},
     },
-    system,
 };
 
 /// An unchanged report is repeated after this time, to show that the mirror is alive.
@@ -168,7 +167,7 @@ impl Reporter {
         // A promotion that waits for a fresh report relies on the offsets being stored before it.
         clusters.store.write_all(offsets).await?;
         for (copy, groups, read_ms) in checkpoints {
-            let latency_ms = system::wall_ms() - read_ms;
+            let latency_ms = clusters.environment().now_ms() - read_ms;
             for (group, offsets) in groups {
                 offsets.iter().for_each(|(partition, _)| metrics.checkpoint(&group, &copy, *partition, latency_ms));
             }

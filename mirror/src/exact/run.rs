@@ -6,9 +6,9 @@ use tidemark_client::{Client, ClientConfig, ClientError};
 
 use super::{links::Links, mirror::Mirror, topic::Clusters};
 use crate::{
+    backoff,
     config::MirrorConfig,
     store::{Store, StoreError, TOPIC, limit::follow_limit},
-    system,
 };
 
 /// How long a client retries a request before the mirror's own backoff takes over.
@@ -79,7 +79,7 @@ async fn connect(source: &ClientConfig, target: &ClientConfig) -> Result<Cluster
             logged = error;
         }
         failures = failures.saturating_add(1);
-        tokio::time::sleep(system::pause(failures)).await;
+        tokio::time::sleep(backoff::pause(failures, source.environment())).await;
     }
 }
 

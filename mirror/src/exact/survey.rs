@@ -22,7 +22,6 @@ use crate::{
     selection::Selection,
     settings::TopicSettings,
     store::group_offsets::{self, GroupOffsets},
-    system,
 };
 
 /// The settings of a topic take 1.5 kB, so those of many topics are read less often than the offsets.
@@ -46,7 +45,7 @@ pub(super) struct SettingsSurvey {
 }
 
 async fn survey(source: &Client, topics: Vec<Topic>, groups: Option<&Selection>) -> Survey {
-    let (begun, started_ms, mut wanted) = (Instant::now(), system::wall_ms(), Vec::new());
+    let (begun, started_ms, mut wanted) = (Instant::now(), source.environment().now_ms(), Vec::new());
     for Topic { source, .. } in &topics {
         wanted.extend(source.partitions.iter().map(|one| (source.name.as_str(), one.partition, OffsetSpec::Latest)));
     }

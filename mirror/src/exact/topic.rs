@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemark_client::{Client, admin::TopicListing, cluster::TopicMetadata};
+use tidemark_client::{Client, Environment, admin::TopicListing, cluster::TopicMetadata};
 
 use super::links::{CopyHandle, Links};
 use crate::{settings::TopicSettings, store::Store};
@@ -16,6 +16,12 @@ pub(super) struct Clusters {
     pub target_id: String,
     pub links: Links,
     pub store: Store,
+}
+
+impl Clusters {
+    pub fn environment(&self) -> &Environment {
+        self.source.environment()
+    }
 }
 
 /// A topic whose copy this process has claimed.

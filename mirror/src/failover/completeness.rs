@@ -19,7 +19,6 @@ use crate::{
     settings::TopicSettings,
     status::{deleted, exact_details},
     store::{Keys, Store},
-    system,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -45,14 +44,14 @@ impl Candidate<'_> {
     /// Waits until the copy has the last record of its source.
     pub async fn await_last_record(&self, progress: Progress<'_>) -> Result<(), FailoverError> {
         let Self { store, copy, options, .. } = *self;
+        let now_ms = || self.target.environment().now_ms();
         let (started, mut after_ms) = (Instant::now(), None);
         loop {
             let values = store.read().await?;
-            let details = exact_details(copy.clone(), &values);
+            let details = exact_details(copy.clone(), &values, now_ms());
             let report = values.get(&Keys::of(copy).report()).and_then(Report::from_json);
             // The report that exists at first is too old even if the mirror's clock is ahead of this one.
-            let after_ms =
-                *after_ms.get_or_insert_with(|| report.as_ref().map_or(0, |one| one.at_ms).max(system::wall_ms()));
+            let after_ms = *after_ms.get_or_insert_with(|| report.as_ref().map_or(0, |one| one.at_ms).max(now_ms()));
             let missing = match (&options.source, report.filter(|report| report.at_ms > after_ms)) {
                 (Some(source), _) => self.missing_by_offsets(source).await?,
                 _ if details.condition == Condition::SourceMissing => return Err(does_not_follow(copy)),
@@ -115,7 +114,7 @@ impl Candidate<'_> {
     pub async fn missing(&self) -> Result<Missing, FailoverError> {
         let Self { target, store, copy, options } = *self;
         let (name, mut missing) = (&copy.topic, Missing::default());
-        let details = exact_details(copy.clone(), &store.read().await?);
+        let details = exact_details(copy.clone(), &store.read().await?, target.environment().now_ms());
         let mut gaps: Vec<_> = details.status.gaps.iter().map(|(index, gap)| (*index, gap.from..gap.to)).collect();
         let mut starts = details.source_starts;
         let copied = |spec| async move { offsets_of(&target.admin(), name, copy.partitions, spec).await };

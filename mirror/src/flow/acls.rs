@@ -17,7 +17,7 @@ const SECURITY_DISABLED: i16 = 54;
 
 pub(super) async fn run(session: &Session<'_>) -> Infallible {
     let Some(interval) = session.config.acls_interval else { return pending().await };
-    let mut schedule = Schedule::new("copy ACLs (sync.topic.acls.enabled)", interval);
+    let mut schedule = Schedule::new("copy ACLs (sync.topic.acls.enabled)", interval, &session.config.target);
     loop {
         let result = match missing(&session.source.admin, &session.target.admin, &session.config.selection).await {
             Ok(acls) if !acls.is_empty() => session.target.admin.create_acls(&acls).await,

@@ -30,7 +30,7 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
     let Some(interval) = config.checkpoint_interval.into_iter().chain(config.sync_interval).min() else {
         return pending().await;
     };
-    let mut schedule = Schedule::new("translate consumer group offsets", interval);
+    let mut schedule = Schedule::new("translate consumer group offsets", interval, &session.config.target);
     let mut translator = loop {
         match Translator::open(session, config).await {
             Ok(translator) => break translator,

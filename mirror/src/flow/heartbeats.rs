@@ -6,13 +6,10 @@ use tidemark_client::Producer;
 use tokio::time::sleep;
 
 use super::{mm2_records, schedule::Schedule};
-use crate::{
-    relay::{
-        clients::Clients,
-        config::{Endpoint, InternalTopic},
-        error::FlowError,
-    },
-    system,
+use crate::relay::{
+    clients::Clients,
+    config::{Endpoint, InternalTopic},
+    error::FlowError,
 };
 
 /// The heartbeats of one ordered pair of clusters, whether or not its flow is enabled.
@@ -25,7 +22,7 @@ pub(crate) struct HeartbeatConfig {
 }
 
 pub(crate) async fn run(config: &HeartbeatConfig) -> Infallible {
-    let mut schedule = Schedule::new("write heartbeats (emit.heartbeats.enabled)", config.interval);
+    let mut schedule = Schedule::new("write heartbeats (emit.heartbeats.enabled)", config.interval, &config.target);
     let mut producer = None;
     loop {
         let result = send(config, producer.take()).await.map(|working| producer = Some(working));
@@ -43,7 +40,12 @@ async fn send(config: &HeartbeatConfig, producer: Option<Producer>) -> Result<Pr
         }
     };
     producer
-        .send(mm2_records::heartbeat(&config.topic.name, &config.source_alias, &config.target.alias, system::wall_ms()))
+        .send(mm2_records::heartbeat(
+            &config.topic.name,
+            &config.source_alias,
+            &config.target.alias,
+            config.target.admin.environment().now_ms(),
+        ))
         .await?;
     Ok(producer)
 }

@@ -22,7 +22,7 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
         return std::future::pending().await;
     }
     let (mut schedule, mut reported) =
-        (Schedule::new("release held records at the source", INTERVAL), ReportedOffsets::new());
+        (Schedule::new("release held records at the source", INTERVAL, &session.config.target), ReportedOffsets::new());
     loop {
         for _ in 0..ROUNDS_PER_CHECK {
             let mut result = Ok(());

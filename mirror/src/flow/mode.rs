@@ -17,7 +17,7 @@ use tokio::{
 
 use super::run::{self, follow_stored_limit, until_shutdown};
 use crate::{
-    MirrorConfig, MirrorError, Mode, Selection, TopicRule,
+    MirrorConfig, MirrorError, Mode, Selection, TopicRule, backoff,
     lookup::{exact_copies, was_written},
     pace::{POLL_PAUSE_MAX, poll_pause},
     relay::{
@@ -27,7 +27,6 @@ use crate::{
         session::{Stop, stopped},
         state::State,
     },
-    system,
 };
 
 /// The topics of relay mode, and the ids of source and target. The ids are `None` until both have been reached.
@@ -162,7 +161,7 @@ impl Router {
                 tracing::warn!(%error, "cannot look for topics to relay; retrying");
             }
             failures = failures.saturating_add(1);
-            sleep(system::pause(failures)).await;
+            sleep(backoff::pause(failures, self.source.environment())).await;
         }
     }
 

@@ -27,7 +27,8 @@ impl<'a> OffsetSyncWriter<'a> {
         if self.session.config.offset_syncs.is_none() {
             return pending().await;
         }
-        let mut schedule = Schedule::new("write offset syncs (offset-syncs.topic.location)", INTERVAL);
+        let mut schedule =
+            Schedule::new("write offset syncs (offset-syncs.topic.location)", INTERVAL, &self.session.config.target);
         loop {
             let result = self.write().await;
             sleep(schedule.pause_after(result)).await;

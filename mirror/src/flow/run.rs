@@ -13,7 +13,7 @@ use super::{
     acls, checkpoints, hold, lag, offset_syncs::OffsetSyncWriter, schedule::Schedule, settings, topics::Discovery,
 };
 use crate::{
-    Bandwidth,
+    Bandwidth, backoff,
     relay::{
         clients::{Clients, connect, is_same_cluster},
         config::{FlowConfig, InternalTopic},
@@ -23,7 +23,6 @@ use crate::{
         writer,
     },
     store::limit::follow_limit,
-    system,
 };
 
 /// How long a shutdown waits for open transactions to commit.
@@ -54,14 +53,14 @@ pub(crate) async fn follow_stored_limit(source: &ClientConfig, target: &ClientCo
         };
         match connected.await {
             Ok((target, cluster)) => follow_limit(&target, &cluster, bandwidth).await,
-            Err(_) => sleep(system::pause(failures)).await,
+            Err(_) => sleep(backoff::pause(failures, source.environment())).await,
         }
     }
 }
 
 /// Runs one flow until `stop`. With `may_fail`, a permanent error before the first session ends the flow.
 pub(crate) async fn run(config: &FlowConfig, stop: &Stop, mut may_fail: bool) -> Result<(), FlowError> {
-    let new_schedule = || Schedule::new("copy records", Duration::ZERO);
+    let new_schedule = || Schedule::new("copy records", Duration::ZERO, &config.target);
     let (mut previous, mut schedule, memory) = (None, new_schedule(), Arc::new(Memory::new(config)));
     let (mut failed, mut pause): (Option<Session<'_>>, _) = (None, Duration::ZERO);
     loop {

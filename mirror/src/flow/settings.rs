@@ -124,7 +124,7 @@ pub(super) async fn create_with_accepted(
 
 pub(super) async fn run(session: &Session<'_>) -> Infallible {
     let Some(interval) = session.config.settings_interval else { return pending().await };
-    let mut schedule = Schedule::new("copy topic settings", interval);
+    let mut schedule = Schedule::new("copy topic settings", interval, &session.config.target);
     loop {
         let (begun, mut result) = (Instant::now(), Ok(()));
         for (topic, copy) in session.topics() {

@@ -44,7 +44,7 @@ pub(super) async fn positions(
         positions.push((index, Position { begin: position.begin.or(begin), ..position.clone() }, true));
     }
     for (_, index, start) in starts {
-        let position = Position::new(&source.cluster_id, topic, copy, start?.offset.unwrap_or(0));
+        let position = Position::new(&source.cluster_id, topic, copy, start?.offset.unwrap_or(0), session.now_ms());
         let begin = copy_end(index).map(|end| (position.next_offset, end));
         positions.push((index, Position { begin, ..position }, false));
     }

@@ -54,7 +54,7 @@ impl<'a> Discovery<'a> {
     /// Refreshes periodically and on request. It returns only when the session has to begin again.
     pub async fn run(&mut self) -> FlowError {
         let interval = self.session.config.topics_interval.unwrap_or(MISSING_PAUSE);
-        let mut schedule = Schedule::new("refresh the topics", interval);
+        let mut schedule = Schedule::new("refresh the topics", interval, &self.session.config.target);
         let mut pause = interval;
         loop {
             if !self.failed.is_empty() {

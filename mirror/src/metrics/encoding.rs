@@ -11,7 +11,7 @@ use prometheus_client::{
 
 use super::{
     samples::Samples,
-    series::{Labels, Metrics, PartitionValues, lock},
+    series::{Labels, Metrics, PartitionValues},
 };
 
 /// A name, a help text, and the function that reads the value.
@@ -48,7 +48,7 @@ impl Metrics {
 impl Collector for Metrics {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
         let partitions: Vec<(Labels, PartitionValues)> =
-            lock(&self.partitions).iter().map(|(labels, metrics)| (labels.clone(), lock(&metrics.0).clone())).collect();
+            self.partitions.lock().iter().map(|(labels, metrics)| (labels.clone(), metrics.0.lock().clone())).collect();
         for (name, help, read) in PARTITION_METRICS {
             encode_family(&mut encoder, name, help, partitions.iter().map(|(labels, values)| (labels, read(values))))?;
         }
@@ -58,7 +58,7 @@ impl Collector for Metrics {
         let help = "Age of records when the target acknowledged them";
         encode_statistics(&mut encoder, "replication_latency_ms", help, &latencies)?;
         let help = "Time to store a consumer group's offset at the target";
-        encode_statistics(&mut encoder, "checkpoint_latency_ms", help, &lock(&self.checkpoints).iter())
+        encode_statistics(&mut encoder, "checkpoint_latency_ms", help, &self.checkpoints.lock().iter())
     }
 }
 

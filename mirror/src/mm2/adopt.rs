@@ -79,7 +79,8 @@ pub async fn adopt(
                 Match::Foreign(offset) => return Err(unmatched(&copy.name, partition, offset)),
             };
             let Some(next_offset) = stored_offset.max(last.map(Span::source_end)) else { continue };
-            let position = Position::new(&source.cluster_id, &topic, &copy, next_offset);
+            let position =
+                Position::new(&source.cluster_id, &topic, &copy, next_offset, source.consumer.environment().now_ms());
             // MirrorMaker 2's offset syncs and checkpoints stay valid. `verify` begins after its records.
             change.positions.insert(key, Position { since_ms: 0, last, ..position });
             adoptions.push(Adoption { copy: copy.name.clone(), partition, stored_offset, next_offset });

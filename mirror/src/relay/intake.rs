@@ -24,7 +24,9 @@ pub(super) async fn apply(session: &Session<'_>, events: Vec<(BatchEvent, Option
     for (key, event, epoch) in events {
         match event {
             BatchEvent::Batches(fetched) => take_batches(session, &key, &fetched, epoch).await,
-            BatchEvent::Missed(missed) => change(session, &key, |partition| on_missed(&key, partition, missed)),
+            BatchEvent::Missed(missed) => {
+                change(session, &key, |partition| on_missed(&key, partition, missed, session.now_ms()))
+            }
             BatchEvent::Failed { error, .. } => {
                 change(session, &key, |partition| fail(session, &key, partition, &error))
             }
@@ -66,11 +68,11 @@ async fn take_batches(session: &Session<'_>, key: &PartitionKey, fetched: &Fetch
     });
 }
 
-fn on_missed(key: &PartitionKey, partition: &mut Partition, Missed { offsets, cause, .. }: Missed) {
+fn on_missed(key: &PartitionKey, partition: &mut Partition, Missed { offsets, cause, .. }: Missed, now_ms: i64) {
     match cause {
         MissCause::Recreated => partition.stop(key, RECREATED.to_owned()),
         MissCause::Truncated => partition.stop(key, lost_records(offsets.start)),
-        _ if offsets.start == partition.fetch_offset => skip_gap(key, partition, offsets),
+        _ if offsets.start == partition.fetch_offset => skip_gap(key, partition, offsets, now_ms),
         _ => {}
     }
 }
@@ -113,7 +115,12 @@ fn enqueue(
 ) {
     if let Some(first) = fetched.batches().first() {
         let backlog_bytes = partition.lag().saturating_mul(partition.record_bytes);
-        session.warnings().check(&key.0, partition.retention, first.header.max_timestamp, backlog_bytes);
+        session.warnings().check(
+            &key.0,
+            partition.retention,
+            (first.header.max_timestamp, session.now_ms()),
+            backlog_bytes,
+        );
     }
     let bytes_max = partition.batch_bytes_max.min(session.pacing().batch_bytes_max);
     match prepare(fetched.batches(), fetched.offset, bytes_max) {
@@ -135,7 +142,12 @@ fn enqueue(
     }
 }
 
-fn skip_gap(key: &PartitionKey, partition: &mut Partition, Range { start: from, end: earliest }: Range<i64>) {
+fn skip_gap(
+    key: &PartitionKey,
+    partition: &mut Partition,
+    Range { start: from, end: earliest }: Range<i64>,
+    now_ms: i64,
+) {
     // The records before the gap are written first.
     partition.is_before_gap = partition.position.next_offset != from;
     if partition.is_before_gap {
@@ -149,7 +161,7 @@ fn skip_gap(key: &PartitionKey, partition: &mut Partition, Range { start: from, 
         "the source deleted records before they were copied"
     );
     partition.metrics.add_gap(earliest - from);
-    partition.position.skip_to(earliest);
+    partition.position.skip_to(earliest, now_ms);
     partition.is_dirty = true;
     partition.rewind();
 }

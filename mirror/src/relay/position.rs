@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use tidemark_client::cluster::TopicMetadata;
 
 use super::offset_map::Span;
-use crate::{Gap, fingerprint::Fingerprint, system};
+use crate::{Gap, fingerprint::Fingerprint};
 
 /// The number of gaps that are kept per partition. Beyond it, the two oldest are joined.
 const GAPS_MAX: usize = 32;
@@ -51,14 +51,20 @@ pub(crate) fn id_of(topic: &TopicMetadata) -> Option<String> {
 
 impl Position {
     /// Creates the position of a partition of which nothing has been copied.
-    pub fn new(source_cluster: &str, source: &TopicMetadata, copy: &TopicMetadata, next_offset: i64) -> Self {
+    pub fn new(
+        source_cluster: &str,
+        source: &TopicMetadata,
+        copy: &TopicMetadata,
+        next_offset: i64,
+        since_ms: i64,
+    ) -> Self {
         Self {
             source_cluster: source_cluster.to_owned(),
             source_topic: source.name.clone(),
             source_id: id_of(source),
             copy_id: id_of(copy),
             next_offset,
-            since_ms: system::wall_ms(),
+            since_ms,
             ..Self::default()
         }
     }
@@ -86,10 +92,10 @@ impl Position {
     }
 
     /// Moves the position over offsets that the source has deleted, and records the gap.
-    pub fn skip_to(&mut self, offset: i64) {
+    pub fn skip_to(&mut self, offset: i64, now_ms: i64) {
         match self.gaps.last_mut().filter(|(_, to, _)| *to == self.next_offset) {
             Some((_, to, _)) => *to = offset,
-            None => self.gaps.push((self.next_offset, offset, system::wall_ms())),
+            None => self.gaps.push((self.next_offset, offset, now_ms)),
         }
         if self.gaps.len() > GAPS_MAX {
             let (from, ..) = self.gaps.remove(0);

@@ -5,10 +5,7 @@ use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 use tokio::time::{Instant, sleep_until};
 
 use super::{clients::send_all, session::Session, state::State, table::Partition};
-use crate::{
-    report::{Condition, Report, SOURCE_MISSING, StoredReport},
-    system,
-};
+use crate::report::{Condition, Report, SOURCE_MISSING, StoredReport};
 
 /// The shortest and the longest time between two reports of a topic.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -67,7 +64,7 @@ impl Reporter {
 
 /// Returns a report for each copy.
 pub(super) fn all(session: &Session<'_>, offset: fn(&Partition) -> i64) -> Reports {
-    let (at_ms, mut reports) = (system::wall_ms(), Reports::new());
+    let (at_ms, mut reports) = (session.now_ms(), Reports::new());
     for ((copy, index), partition) in session.table.lock().iter() {
         let StoredReport { report, condition, .. } = reports.entry(copy.clone()).or_insert_with(|| {
             StoredReport::new(Report { at_ms, ..Report::default() }, Condition::Following, session.warnings().of(copy))
@@ -88,7 +85,7 @@ pub(super) fn all(session: &Session<'_>, offset: fn(&Partition) -> i64) -> Repor
         }
     }
     for copy in session.orphans.get().into_iter().flatten() {
-        reports.entry(copy.clone()).or_insert_with(|| StoredReport::of_missing_source(&Report::default()));
+        reports.entry(copy.clone()).or_insert_with(|| StoredReport::of_missing_source(&Report::default(), at_ms));
     }
     reports
 }

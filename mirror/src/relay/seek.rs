@@ -48,7 +48,10 @@ pub async fn seek(
         let topic = source.topic(&old.source_topic).await?;
         if topic.partition(index).is_none() {
             // The source topic was created again with fewer partitions.
-            change.positions.insert((copy.to_owned(), index), Position::new(&cluster, &topic, &metadata, 0));
+            change.positions.insert(
+                (copy.to_owned(), index),
+                Position::new(&cluster, &topic, &metadata, 0, source.environment().now_ms()),
+            );
             continue;
         }
         let log = readable_offsets(source, &topic.name, index, Isolation::ReadCommitted).await?;
@@ -63,7 +66,10 @@ pub async fn seek(
                 )));
             }
         };
-        change.positions.insert((copy.to_owned(), index), Position::new(&cluster, &topic, &metadata, next_offset));
+        change.positions.insert(
+            (copy.to_owned(), index),
+            Position::new(&cluster, &topic, &metadata, next_offset, source.environment().now_ms()),
+        );
     }
     if let Some(partition) = partition.filter(|_| change.positions.is_empty()) {
         return Err(FlowError::Conflict(format!("the copy {copy} has no mirrored partition {partition}")));

@@ -72,7 +72,8 @@ impl<'a> Session<'a> {
             return Err(FlowError::Conflict(problem));
         }
         read?;
-        let metrics = config.metrics.flow(&config.source.alias, &config.target.alias);
+        let metrics =
+            config.metrics.flow(&config.source.alias, &config.target.alias).with_clock(source.consumer.environment());
         Ok(Self {
             config,
             memory,
@@ -91,6 +92,10 @@ impl<'a> Session<'a> {
         let partitions = self.table.lock();
         let firsts = partitions.iter().filter(|(key, partition)| key.1 == 0 && partition.position.stopped.is_none());
         firsts.map(|(key, partition)| (partition.source.name.clone(), key.0.clone())).collect()
+    }
+
+    pub fn now_ms(&self) -> i64 {
+        self.source.consumer.environment().now_ms()
     }
 
     pub fn pacing(&self) -> MutexGuard<'_, Pacing> {

@@ -22,7 +22,6 @@ use crate::{
     lookup::{find_topic, readable_offsets},
     permission::is_denied,
     report::StoredReport,
-    system,
 };
 
 const PREFIX: &str = "mm2-positions.";
@@ -132,7 +131,7 @@ impl State {
     /// Writes these entries in the producer's transaction and commits it. Without entries, it renews the lease. Returns
     /// the offset after the entries.
     pub async fn commit(&self, producer: &mut BatchProducer, topic: &str) -> Result<i64, ClientError> {
-        let (batches, mut next_offset) = (self.encode(topic)?, 0);
+        let (batches, mut next_offset) = (self.encode(topic, producer.environment().now_ms())?, 0);
         let records = batches.batches.last().map_or(0, |batch| i64::from(batch.header.records_count));
         for outcome in producer.write(vec![batches]).await? {
             outcome.rejection.map_or(Ok(()), Err)?;
@@ -159,8 +158,8 @@ impl State {
         positions.chain(reports).map(|(key, value)| (key, Some(value.to_string()))).chain(lease)
     }
 
-    fn encode(&self, topic: &str) -> Result<PartitionBatches, ClientError> {
-        let (mut full, mut builder, now_ms) = (Vec::new(), BatchBuilder::new(), system::wall_ms());
+    fn encode(&self, topic: &str, now_ms: i64) -> Result<PartitionBatches, ClientError> {
+        let (mut full, mut builder) = (Vec::new(), BatchBuilder::new());
         for (key, value) in self.entries() {
             if builder.size_in_bytes() > BATCH_BYTES {
                 full.push(std::mem::take(&mut builder));

@@ -16,12 +16,12 @@ pub(crate) async fn statuses(target: &Client, topics: &[&str]) -> Result<Vec<Cop
     for (_, state) in State::read_all(target).await? {
         let copies: BTreeSet<&str> = state.positions.keys().map(|(copy, _)| copy.as_str()).collect();
         let wanted = copies.into_iter().filter(|copy| topics.is_empty() || topics.contains(copy));
-        statuses.extend(wanted.filter_map(|copy| status_of(&state, copy)));
+        statuses.extend(wanted.filter_map(|copy| status_of(&state, copy, target.environment().now_ms())));
     }
     Ok(statuses)
 }
 
-fn status_of(state: &State, name: &str) -> Option<CopyDetails> {
+fn status_of(state: &State, name: &str, now_ms: i64) -> Option<CopyDetails> {
     let positions = state.positions_of(name);
     let (_, first) = positions.first()?;
     let id = |id: &Option<String>| id.as_ref().and_then(|id| id.parse::<Uuid>().ok());
@@ -41,7 +41,7 @@ fn status_of(state: &State, name: &str) -> Option<CopyDetails> {
     };
     let gaps = positions.iter().flat_map(|(index, position)| position.gaps().map(|gap| (*index, gap))).collect();
     let status = CopyStatus { copy, mode: Mode::Relay, report: None, gaps };
-    let details = CopyDetails::new(status, state.reports.get(name).cloned(), false);
+    let details = CopyDetails::new(status, state.reports.get(name).cloned(), false, now_ms);
     let source_starts = positions.iter().filter_map(|(index, position)| Some((*index, position.oldest?.1)));
     let source_starts = source_starts.filter(|_| details.condition != Condition::SourceMissing).collect();
     Some(CopyDetails { source_starts, ..details })

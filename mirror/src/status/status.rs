@@ -48,11 +48,11 @@ pub struct CopyDetails {
 
 impl CopyDetails {
     /// Combines the state in the metadata or in the positions with the last report.
-    pub(crate) fn new(mut status: CopyStatus, stored: Option<StoredReport>, has_exited: bool) -> Self {
+    pub(crate) fn new(mut status: CopyStatus, stored: Option<StoredReport>, has_exited: bool, now_ms: i64) -> Self {
         let condition = match (&status.copy.state, &stored) {
             (MirrorState::Mirroring, Some(stored)) if stored.condition == Condition::SourceMissing => stored.condition,
             (MirrorState::Mirroring, _) if has_exited => Condition::Exited,
-            (MirrorState::Mirroring, Some(stored)) => stored.current_condition(),
+            (MirrorState::Mirroring, Some(stored)) => stored.condition_at(now_ms),
             _ => Condition::Following,
         };
         match condition {
@@ -89,7 +89,8 @@ pub async fn status_details(target: &Client, topics: &[&str]) -> Result<Vec<Copy
 pub(crate) async fn reported(target: &Client, topics: &[&str]) -> Result<Vec<CopyDetails>, StoreError> {
     let copies = exact_copies(&target.admin(), topics).await?.unwrap_or_default();
     let values = if copies.is_empty() { Values::new() } else { store::read_all(target).await? };
-    let mut all: Vec<_> = copies.into_iter().map(|copy| exact_details(copy, &values)).collect();
+    let mut all: Vec<_> =
+        copies.into_iter().map(|copy| exact_details(copy, &values, target.environment().now_ms())).collect();
     if topics.is_empty() || all.len() < topics.len() {
         let mut relayed = relay::statuses(target, topics).await?;
         // Exact mode takes over a relayed copy that has never had a record.
@@ -114,7 +115,7 @@ pub(crate) async fn deleted(target: &Client, copy: &str, starts: &[(i32, i64)]) 
     ranges.filter(|(_, offsets)| !offsets.is_empty()).collect()
 }
 
-pub(crate) fn exact_details(mut copy: MirroredTopic, values: &Values) -> CopyDetails {
+pub(crate) fn exact_details(mut copy: MirroredTopic, values: &Values, now_ms: i64) -> CopyDetails {
     let keys = Keys::of(&copy);
     let gaps_of = |partition| {
         let history = values.get(&keys.history(partition)).and_then(History::from_json).unwrap_or_default();
@@ -131,7 +132,8 @@ pub(crate) fn exact_details(mut copy: MirroredTopic, values: &Values) -> CopyDet
     // A mirror of an earlier release does not update the starts, so they count only beside a report of this one.
     let starts = values.get(&keys.starts()).filter(|_| report.as_ref().is_some_and(|report| report.is_detailed));
     let starts = starts.and_then(|starts| Vec::<i64>::deserialize(starts).ok());
-    let details = CopyDetails::new(CopyStatus { copy, mode: Mode::Exact, report: None, gaps }, report, has_exited);
+    let details =
+        CopyDetails::new(CopyStatus { copy, mode: Mode::Exact, report: None, gaps }, report, has_exited, now_ms);
     CopyDetails { source_starts: (0..).zip(starts.unwrap_or_default()).collect(), ..details }
 }
 

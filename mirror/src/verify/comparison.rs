@@ -17,7 +17,6 @@ use crate::{
         records::{RecordRange, digest},
         state::State,
     },
-    system,
 };
 
 /// A source offset, and what differs there.
@@ -96,7 +95,7 @@ impl Comparison<'_> {
             .into_iter()
             .for_each(|(offsets, cause)| verified.add_one_sided(self.copy, self.partition, offsets, cause));
         if source.log.start > next_offset {
-            let gap = Gap { from: next_offset, to: source.log.start, found_ms: system::wall_ms() };
+            let gap = Gap { from: next_offset, to: source.log.start, found_ms: self.source.environment().now_ms() };
             verified.add_gap(self.copy, self.partition, gap);
         }
         Ok(mismatch)

@@ -16,7 +16,6 @@ use crate::{
     permission::{PermissionContext, Side},
     settings::TopicSettings,
     store::{ForkPoint, Keys, Store},
-    system,
 };
 
 /// Retention may delete the range that is being compared. The partition is then compared again, this often at most.
@@ -146,7 +145,11 @@ impl Comparison<'_> {
         }
         let copied_end = self.fork.unwrap_or(copy.end);
         if earlier.start > copied_end {
-            verified.add_gap(name, partition, Gap { from: copied_end, to: earlier.start, found_ms: system::wall_ms() });
+            verified.add_gap(
+                name,
+                partition,
+                Gap { from: copied_end, to: earlier.start, found_ms: edge.environment().now_ms() },
+            );
         }
         Ok(())
     }

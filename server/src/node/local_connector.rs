@@ -26,7 +26,7 @@ use crate::{
     metadata::Broker,
     net::TrustedConnection,
     os::network::{Stream, in_process_pair},
-    transport::{Transport, Wire},
+    transport::{Dialer, Transport, Wire},
 };
 
 /// The bootstrap address under which a [`LocalConnector`] reaches its own broker.
@@ -43,6 +43,7 @@ pub type BridgeStream = (Box<dyn Wire>, Principal, IpAddr);
 #[derive(Debug, Clone)]
 pub struct LocalConnector {
     pub(super) broker: Arc<BrokerServices>,
+    pub(super) dialer: Arc<dyn Dialer>,
     pub(super) transport: Option<Arc<Transport>>,
     pub(super) to_broker: mpsc::Sender<TrustedConnection>,
     pub(super) to_bridge: mpsc::Sender<BridgeStream>,
@@ -66,7 +67,7 @@ impl LocalConnector {
             self.broker.config.authorizer.is_some() || !(principal.is_broker() || principal == Principal::anonymous());
         if other.listeners.is_empty() && !has_identity {
             // The plaintext listener also works with an older broker that has no tunnels.
-            return Ok(Box::new(Stream::connect(&other.host, other.port).await?));
+            return self.dialer.dial(other.host.clone(), other.port).await;
         }
         self.open(other.id, TARGET_BROKER, principal, client).await
     }

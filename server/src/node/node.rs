@@ -24,6 +24,7 @@ use crate::{
     partition::{self, Partitions},
     raft::{MetaProperties, ReplicaKind, Storage, StorageConfig},
     tasks::TaskKind,
+    transport::Dependencies,
     txn::TxnCoordinator,
 };
 
@@ -55,7 +56,8 @@ impl Node {
         clock: Clock,
         random: Random,
     ) -> Result<Self, StartError> {
-        Self::start_with(disk, config, (listeners, raft), clock, random, Self::new_registry()).await
+        let dependencies = Dependencies { random, ..Dependencies::default() };
+        Self::start_with(disk, config, (listeners, raft), clock, dependencies, Self::new_registry()).await
     }
 
     /// Returns a registry for [`Self::start_with`], which can be rendered while the broker starts.
@@ -65,7 +67,7 @@ impl Node {
         registry
     }
 
-    /// Like [`Self::start`], with the caller's registry.
+    /// Like [`Self::start`], with the caller's registry and its way to reach other brokers.
     ///
     /// # Errors
     /// As [`Self::start`].
@@ -74,9 +76,10 @@ impl Node {
         config: &Config,
         (listeners, raft): (Vec<Listener>, RaftListener),
         clock: Clock,
-        random: Random,
+        dependencies: Dependencies,
         registry: Registry,
     ) -> Result<Self, StartError> {
+        let Dependencies { random, dialer } = dependencies.clone();
         let starting = registry.gauge("tidemark_starting", "1 while the broker recovers or waits for its cluster", &[]);
         starting.set(1);
         descriptors::raise_limit();
@@ -87,8 +90,7 @@ impl Node {
         let cluster = match (voters, raft) {
             (Some(config), Some(listener)) => {
                 renew_metadata(&storage, config, &random)?;
-                let dependencies = (&random, &registry);
-                Some(Cluster::gather(&storage, config, listener, dependencies, stop.subscribe()).await?)
+                Some(Cluster::gather(&storage, config, listener, (dependencies, &registry), stop.subscribe()).await?)
             }
             _ => None,
         };
@@ -139,7 +141,7 @@ impl Node {
             cluster.serve_forwarded(&broker);
         }
         broker.transactions.start(BrokerTxnServices::new(&broker), stop.subscribe());
-        let ports = Ports::open(config, listeners, broker, cluster.as_ref(), (&random, &registry), &stop)?;
+        let ports = Ports::open(config, listeners, broker, cluster.as_ref(), (&random, dialer, &registry), &stop)?;
         until_stopped(TaskKind::Retention, stop.subscribe(), partitions.clone().run_retention());
         until_stopped(TaskKind::Compaction, stop.subscribe(), partitions.clone().run_compaction());
         starting.set(0);

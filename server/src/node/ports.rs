@@ -22,6 +22,7 @@ use crate::{
     net::{Authenticator, ClientEndpoint, HttpAdmission, Net, TlsAcceptor, TokenVerifier},
     os::{clock::Clock, network::Listener, random::Random},
     tasks::TaskKind,
+    transport::Dialer,
 };
 
 /// The number of trusted connections that may wait to be accepted.
@@ -46,7 +47,7 @@ impl Ports {
         sockets: Vec<Listener>,
         broker: Arc<BrokerServices>,
         cluster: Option<&Cluster>,
-        (random, registry): (&Random, &Registry),
+        (random, dialer, registry): (&Random, Arc<dyn Dialer>, &Registry),
         stop: &watch::Sender<bool>,
     ) -> Result<Self, StartError> {
         let SecurityConfig { listeners, http, http_ways_in, .. } = &config.security;
@@ -63,7 +64,7 @@ impl Ports {
         let http_admission =
             Arc::new(HttpAdmission::new(http_ways_in.clone(), &http.logins, broker.clone(), random.clone()));
         let transport = cluster.map(|cluster| cluster.links.transport.clone());
-        let connector = LocalConnector { broker, transport, to_broker, to_bridge };
+        let connector = LocalConnector { broker, dialer, transport, to_broker, to_bridge };
         if let Some(cluster) = cluster {
             cluster.accept_tunnels(connector.clone());
         }

@@ -3,12 +3,9 @@
 //! A machine without a clock battery starts in 1970. A clock can therefore be given a floor, a time that is known to
 //! have passed. While the machine's time is below it, the clock counts on from the floor.
 
-use std::{
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicI64, Ordering},
-    },
-    time::SystemTime,
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicI64, Ordering},
 };
 
 use tokio::time::Instant;
@@ -102,14 +99,10 @@ impl Clock {
         if matches!(self.kind, Kind::System) { BUILD_MS } else { 0 }
     }
 
-    #[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
     fn machine_ms(&self) -> i64 {
         match &self.kind {
             Kind::System => {
-                let now_ms = match SystemTime::now().duration_since(SystemTime::UNIX_EPOCH) {
-                    Ok(since) => i64::try_from(since.as_millis()).unwrap_or(i64::MAX),
-                    Err(before) => -i64::try_from(before.duration().as_millis()).unwrap_or(i64::MAX),
-                };
+                let now_ms = tidemark_system::machine_ms();
                 #[cfg(feature = "test-hooks")]
                 let now_ms = now_ms.saturating_add(super::test_hooks::clock_jump_ms());
                 now_ms

@@ -176,7 +176,7 @@ impl Trial {
 }
 
 /// Returns the conditions in a seeded order. The promotion is in the last quarter, so that a gap can precede it.
-fn schedule(rounds: u64, random: &mut Random) -> Vec<Condition> {
+fn schedule(rounds: u64, random: &Random) -> Vec<Condition> {
     use Condition::*;
     let mut order = Vec::new();
     for condition in [PowerCut, PowerCutInTheCore, DeadLink, DistantLink, MorePartitions, BootWithoutClock] {
@@ -207,7 +207,7 @@ fn every_record_that_was_answered_with_success_arrives_or_its_loss_is_reported()
     trial.start_writers();
     trial.await_writes();
     let began = Instant::now();
-    for condition in schedule(rounds, &mut Random::new(seed)) {
+    for condition in schedule(rounds, &Random::seeded(seed)) {
         println!("seed {seed}, after {:.1?}: {condition:?}", began.elapsed());
         trial.cause(condition);
     }

@@ -19,7 +19,7 @@ use crate::{
     http::schema::{any, array, object, string, unsigned},
     rest::{
         call::{Call, V2_JSON, json_response},
-        error::{RestError, code},
+        error::RestError,
         record_list::RecordList,
         routes::route,
     },
@@ -103,7 +103,8 @@ async fn create(mut call: Call) -> Result<Response, RestError> {
     let body = call.read_json().await?;
     let group = call.parameter("group");
     let settings = InstanceSettings::parse(group, &body.bytes, call.dialect())?;
-    let key = InstanceKey::new(&call, settings.name.clone().map_or_else(random_name, Ok)?);
+    let random_name = || format!("consumer-{}", call.bridge.client.environment().random().uuid());
+    let key = InstanceKey::new(&call, settings.name.clone().unwrap_or_else(random_name));
     // The lookup also checks that the caller may use the group.
     let coordinator = call.bridge.client.admin().group_coordinator(group).await?;
     if let Some(forwarder) = Forwarder::new(&call, &key, &body.bytes) {
@@ -119,12 +120,6 @@ async fn create(mut call: Call) -> Result<Response, RestError> {
     let response = json!({"instance_id": key.name, "base_uri": forward::client_url(&call, &key)});
     call.bridge.instances.create(&call.bridge, key, settings)?;
     Ok(json_response(V2_JSON, &response))
-}
-
-fn random_name() -> Result<String, RestError> {
-    let random = ring::rand::generate::<[u8; 16]>(&ring::rand::SystemRandom::new());
-    let random = random.map_err(|_| RestError::new(code::INTERNAL, "the system provides no random numbers"))?;
-    Ok(format!("consumer-{}", uuid::Builder::from_random_bytes(random.expose()).into_uuid()))
 }
 
 async fn execute(mut call: Call, parser: Parser) -> Result<Response, RestError> {

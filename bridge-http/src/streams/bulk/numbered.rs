@@ -46,7 +46,7 @@ impl Numbering {
         self.next = end;
         let stamp = |(index, input): (usize, Input)| {
             let sequence = Sequence { epoch: self.epoch, number: first + index as i64, resume_at: first };
-            (index, identity::stamp(input, self.id, Some(sequence)))
+            (index, identity::stamp(input, self.id, Some(sequence), to.bridge.now_ms()))
         };
         let mut repeats: Records = inputs.into_iter().map(stamp).collect();
         let mut new =

@@ -39,7 +39,7 @@ impl Destination {
     pub(super) async fn append_events(&self, inputs: Vec<(usize, Input)>) -> Outcomes {
         let stamp = |(index, input): (usize, Input)| {
             let id = input.event.as_ref().map_or(0, |event| Name::Event(event).id(&self.bridge, &self.topic));
-            (index, identity::stamp(input, id, None))
+            (index, identity::stamp(input, id, None, self.bridge.now_ms()))
         };
         let (indexes, records): (Vec<_>, Vec<_>) = inputs.into_iter().map(stamp).unzip();
         let attempts = match self.attempts().before_growth(&records).await {

@@ -183,7 +183,7 @@ impl BatchReader {
                     slot.failures = Some((failures + 1, since)).filter(|_| !is_reported);
                     if !is_reported {
                         tracing::debug!(%error, failures, "a fetch failed; retrying");
-                        pause = pause.min(retry.pause(failures + 1));
+                        pause = pause.min(self.client.cluster().pause(failures + 1));
                         paused.push(at);
                         continue;
                     }

@@ -64,7 +64,7 @@ fn settings(random: &mut Random, world: &World) -> TopicReaderConfig {
 
 impl Trial {
     fn new(seed: u64) -> Self {
-        let (mut world, mut random) = (World::new(seed), Random(!seed));
+        let (mut world, mut random) = (World::new(seed), Random::new(!seed));
         world.changes = CHANGES.into_iter().filter(|change| *change != Change::Recreate && !random.one_in(3)).collect();
         world.changes.push(Change::Append);
         for _ in 0..random.below(80) {

@@ -5,16 +5,17 @@ use uuid::Uuid;
 
 use super::log::Log;
 
-/// The SplitMix64 generator.
+/// Seeded choices.
 #[derive(Debug)]
-pub struct Random(pub u64);
+pub struct Random(tidemark_system::Random);
 
 impl Random {
+    pub fn new(seed: u64) -> Self {
+        Self(tidemark_system::Random::seeded(seed))
+    }
+
     pub fn below(&mut self, bound: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) as usize % bound
+        self.0.below(bound as u64) as usize
     }
 
     pub fn offset_below(&mut self, bound: i64) -> i64 {
@@ -80,7 +81,7 @@ pub struct World {
 
 impl World {
     pub fn new(seed: u64) -> Self {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let count = random.pick(&[1, 2, 3, 5, 40]);
         let topics = vec![(0..count).map(|at| Log::new(1 + at % 2)).collect()];
         Self { random, topics, changes: Vec::new(), changes_left: 0, is_cut: false, now_ms: 1000 }

@@ -4,7 +4,7 @@ use super::{
     Bound, Order, TopicReader,
     lane::{Lane, State},
 };
-use crate::{BatchEvent, MissCause, Missed, Position, clock};
+use crate::{BatchEvent, MissCause, Missed, Position};
 
 impl TopicReader {
     /// Passes the responses that have arrived to their lanes.
@@ -83,7 +83,7 @@ impl TopicReader {
             if lane.scan.has_later_record
                 && let (true, Bound::Timestamp(end_ms)) = (self.config.follows, &self.config.to)
                 && lane.state() == State::Idle
-                && clock::wall_ms() >= *end_ms
+                && self.client.environment().now_ms() >= *end_ms
             {
                 lane.offsets.end = lane.scan.position.offset;
             }

@@ -11,7 +11,6 @@ use crate::{
     cluster::{Creation, TopicMetadata},
     error::Subject,
     reader::history::{self, History},
-    retry::Backoff,
 };
 
 /// The lookups of a reader that opens.
@@ -146,7 +145,7 @@ impl<'a> Opening<'a> {
 
     async fn history(&self) -> Result<History, ReadError> {
         let (cluster, name) = (self.client.cluster(), &self.topic.name);
-        let mut backoff = Backoff::new(cluster.retry());
+        let mut backoff = cluster.backoff();
         loop {
             let current = self.client.topic(name).await?;
             if current.id != self.topic.id {

@@ -23,7 +23,7 @@ use crate::{
     metadata::{Endpoint, Format, Image},
     metrics::Registry,
     node::{LocalConnector, StartError},
-    os::{memory, network::Listener, random::Random},
+    os::{memory, network::Listener},
     partition::Partitions,
     raft::{NodeId, RaftGroupTiming, RaftGroups, ReplicaKind, Storage},
     tasks::{self, TaskKind},
@@ -59,7 +59,7 @@ impl Cluster {
         storage: &Arc<Storage>,
         config: &ClusterConfig,
         listener: Listener,
-        (random, registry): (&Random, &Registry),
+        (dependencies, registry): (Dependencies, &Registry),
         stop: watch::Receiver<bool>,
     ) -> Result<Self, StartError> {
         let properties = storage.properties();
@@ -71,7 +71,7 @@ impl Cluster {
         let cluster_id = if properties.quorum.is_empty() { String::new() } else { properties.cluster_name() };
         let incarnation = properties.directory_uuid()?;
         let identity = Identity { cluster_id, broker_id, incarnation };
-        let dependencies = Dependencies { random: random.clone(), ..Dependencies::default() };
+        let random = &dependencies.random.clone();
         let limits =
             TransportConfig { tls: config.tls.clone(), ..TransportConfig::on_machine_of(memory::total_bytes()) };
         let transport = Transport::new(identity, limits, dependencies, registry);

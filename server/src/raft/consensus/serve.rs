@@ -51,6 +51,7 @@ pub type ResponseFuture = BoxFuture<'static, Result<Vec<Bytes>, ServeError>>;
 impl RaftGroups {
     /// Serves a request from a member on the broker of `from`. The request is queued in openraft before this returns,
     /// so each Raft group processes requests in the order of the calls.
+    #[allow(clippy::needless_pass_by_value, reason = "the signature is public")]
     pub fn serve(&self, from: NodeId, body: Bytes) -> ResponseFuture {
         match self.begin(from, &body) {
             Ok(serving) => poll_once(serving),

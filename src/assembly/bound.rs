@@ -10,6 +10,7 @@ use tidemark_server::{
     os::network::Listener,
 };
 
+use super::Network;
 use crate::failure::Failure;
 
 /// Open ports.
@@ -22,22 +23,22 @@ pub(super) struct BoundPorts {
 }
 
 /// Binds all configured ports.
-pub(super) fn bind(config: &Config) -> Result<BoundPorts, Failure> {
+pub(super) fn bind(config: &Config, network: &dyn Network) -> Result<BoundPorts, Failure> {
+    let (reserve, bind) = (|address| network.reserve(address), |address| network.reserve(address)?.listen());
     check_advertised(config)?;
     // Kafka ports refuse connections until the broker is ready, so that clients use another broker in the meantime.
     let flag = if config.security.has_only_default_listener() { "--listen" } else { "the setting `listeners`" };
-    let kafka =
-        config.security.listeners.iter().map(|listener| open(Listener::reserve, listener.address, "Kafka", flag));
+    let kafka = config.security.listeners.iter().map(|listener| open(reserve, listener.address, "Kafka", flag));
     let kafka = kafka.collect::<Result<_, _>>()?;
-    let http = config.http_listener.map(|address| open(Listener::bind, address, "HTTP", "--http (or --no-http)"));
+    let http = config.http_listener.map(|address| open(bind, address, "HTTP", "--http (or --no-http)"));
     let raft = config.cluster.as_ref().map(|cluster| cluster.raft_listener);
-    let raft = raft.map(|address| open(Listener::bind, address, "other brokers", "--raft")).transpose()?;
+    let raft = raft.map(|address| open(bind, address, "other brokers", "--raft")).transpose()?;
     let http = http.transpose()?;
     Ok(BoundPorts { kafka, http, raft: raft.map(|(listener, _)| listener) })
 }
 
-pub(super) fn open(
-    how: fn(SocketAddr) -> io::Result<Listener>,
+pub(crate) fn open(
+    how: impl FnOnce(SocketAddr) -> io::Result<Listener>,
     address: SocketAddr,
     what: &str,
     flag: &str,

@@ -1,17 +1,11 @@
-//! Merges the settings file, `--set` and the other flags, with later sources taking precedence.
-//!
-//! `tidemark_server::config` interprets the result.
+//! The settings of a broker as text, with their origins. `tidemark_server::config` interprets them.
 
-use std::{
-    collections::BTreeMap,
-    fmt::Display,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt::Display, path::Path, sync::Arc, time::Duration};
 
 use tidemark_bridge_http::BridgeConfig;
 use tidemark_properties::{Property, is_name, shown_path};
 use tidemark_server::{
+    api::Loggers,
     config::{Config, ConfigError, SecurityConfig, Settings as CheckedSettings, Unapplied, fill_placeholders},
     metadata::topic_config::broker_setting,
 };
@@ -20,7 +14,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{bridge, command::Server};
+use super::bridge;
 use crate::failure::Failure;
 
 const RESOLVE_WITHIN: Duration = Duration::from_secs(60);
@@ -28,15 +22,17 @@ const RESOLVE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The merged settings and their origins, which errors name.
 #[derive(Debug, Default)]
-pub(super) struct Settings {
-    values: BTreeMap<String, String>,
+pub struct Settings {
+    pub(crate) values: BTreeMap<String, String>,
     /// The file and line, or `--set`, of each key that does not come from its own flag.
     places: BTreeMap<String, String>,
+    /// The log levels that clients may change.
+    pub(crate) loggers: Arc<Loggers>,
 }
 
 impl Settings {
     /// Reads the file of `--config`, and overrides it with the pairs of `--set`.
-    pub(super) fn read(file: Option<&Path>, pairs: &[(String, String)]) -> Result<Self, Failure> {
+    pub(crate) fn read(file: Option<&Path>, pairs: &[(String, String)]) -> Result<Self, Failure> {
         let mut settings = Self::default();
         if let Some(path) = file {
             for Property { key, value, line } in read_file(path)? {
@@ -51,13 +47,19 @@ impl Settings {
         Ok(settings)
     }
 
-    pub(super) fn get(&self, key: &str) -> Option<&str> {
+    /// Sets one of Kafka's or Tidemark's keys, as a line of `server.properties` does.
+    pub fn set(&mut self, key: &str, value: &str) {
+        self.places.remove(key);
+        self.values.insert(key.to_owned(), value.to_owned());
+    }
+
+    pub(crate) fn get(&self, key: &str) -> Option<&str> {
         self.values.get(key).map(|value| value.trim())
     }
 
     /// Builds the broker's configuration, or returns `None` if the broker is stopped first. The name of a new container
     /// or machine may resolve only some time after its start.
-    pub(super) async fn resolve_patiently(&self, stopped: &watch::Receiver<bool>) -> Result<Option<Config>, Failure> {
+    pub(crate) async fn resolve_patiently(&self, stopped: &watch::Receiver<bool>) -> Result<Option<Config>, Failure> {
         let (mut stopped, began, mut has_warned) = (stopped.clone(), Instant::now(), false);
         loop {
             match Config::resolve(&self.values) {
@@ -75,7 +77,7 @@ impl Settings {
     }
 
     /// Warns about the settings that have no effect and are not unsafe to ignore.
-    pub(super) fn report(&self, config: &Config) {
+    pub(crate) fn report(&self, config: &Config) {
         config.unknown.iter().for_each(|key| self.warn(key, "ignoring an unknown setting"));
         let Unapplied { harmless, unused, .. } = &config.unapplied;
         if !unused.is_empty() {
@@ -98,7 +100,7 @@ impl Settings {
 
     /// Returns the HTTP bridge's configuration and `tidemark.http.login.required`. `request_bytes_max` is the broker's
     /// request size limit.
-    pub(super) fn bridge(&self, request_bytes_max: usize) -> Result<(BridgeConfig, Option<bool>), Failure> {
+    pub(crate) fn bridge(&self, request_bytes_max: usize) -> Result<(BridgeConfig, Option<bool>), Failure> {
         let (values, _) = fill_placeholders(&self.values);
         let read = CheckedSettings::check(&values).and_then(|settings| {
             Ok((bridge::config(&settings, request_bytes_max)?, bridge::login_required(&settings)?))
@@ -107,7 +109,7 @@ impl Settings {
     }
 
     /// Fills in the placeholders for `tidemark bridge`, which has no data directory that could excuse a literal one.
-    pub(super) fn filled(mut self) -> Result<Self, Failure> {
+    pub(crate) fn filled(mut self) -> Result<Self, Failure> {
         let (values, errors) = fill_placeholders(&self.values);
         self.values = values;
         if errors.is_empty() { Ok(self) } else { Err(self.refused_all(&errors)) }
@@ -115,7 +117,7 @@ impl Settings {
 
     /// Returns the TLS settings of `tidemark bridge`, and warns about the settings that it ignores. It refuses those
     /// that an operator would trust to protect the port.
-    pub(super) fn standalone_bridge_security(&self) -> Result<SecurityConfig, Failure> {
+    pub(crate) fn standalone_bridge_security(&self) -> Result<SecurityConfig, Failure> {
         let refused = |error: ConfigError| self.refused(error.key(), &error);
         let settings = CheckedSettings::check(&self.values).map_err(refused)?;
         let security = SecurityConfig::of_bridge(&settings).map_err(refused)?;
@@ -137,7 +139,7 @@ impl Settings {
     }
 
     /// Returns one failure for several settings, with a line for each.
-    pub(super) fn refused_all(&self, errors: &[ConfigError]) -> Failure {
+    pub(crate) fn refused_all(&self, errors: &[ConfigError]) -> Failure {
         let placed = |error: &ConfigError| self.placed(error.key(), error);
         Failure::new(errors.iter().map(placed).collect::<Vec<_>>().join("\n  "))
     }
@@ -151,32 +153,6 @@ impl Settings {
     }
 }
 
-pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
-    let mut settings = Settings::read(server.config.as_deref(), &server.set)?;
-    let mut flag = |key: &str, value: Option<String>| {
-        if let Some(value) = value {
-            settings.places.remove(key);
-            settings.values.insert(key.to_owned(), value);
-        }
-    };
-    flag("listeners", server.listen.clone());
-    flag("advertised.listeners", server.advertise.clone());
-    flag("log.dirs", server.data.as_ref().map(|dir: &PathBuf| dir.to_string_lossy().into_owned()));
-    flag("node.id", server.node_id.map(|id| id.to_string()));
-    flag("tidemark.raft.listener", server.raft.clone());
-    flag("controller.quorum.voters", server.voters.clone());
-    flag("tidemark.http.listener", server.http.clone());
-    flag("tidemark.http.listener", server.no_http.then(|| "none".to_owned()));
-    flag("tidemark.mirror.to", server.mirror_to.clone());
-    flag("tidemark.mirror.topics", server.mirror_topics.clone());
-    flag("tidemark.mirror.prefix", server.mirror_prefix.clone());
-    flag("tidemark.mirror.to.config", server.mirror_to_config.clone());
-    flag("tidemark.mirror.mode", server.mirror_mode.clone());
-    flag("tidemark.mirror.bandwidth", server.mirror_bandwidth.clone());
-    flag("tidemark.allow.plaintext", server.allow_plaintext.then(|| "true".to_owned()));
-    Ok(settings)
-}
-
 fn read_file(path: &Path) -> Result<Vec<Property>, Failure> {
     #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
     let bytes = std::fs::read(path).map_err(|cause| {
@@ -186,57 +162,4 @@ fn read_file(path: &Path) -> Result<Vec<Property>, Failure> {
         Failure::new(format!("--config {}, {cause}", path.display()))
             .next("the file holds lines of key=value, in the form of Kafka's server.properties")
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use clap::Parser;
-
-    use super::*;
-
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        server: Server,
-    }
-
-    fn gathered(arguments: &[&str]) -> BTreeMap<String, String> {
-        gather(&Line::parse_from([&["server"], arguments].concat()).server).unwrap().values
-    }
-
-    #[test]
-    fn flags_win_over_set_and_set_over_the_file() {
-        let mut file = tempfile::NamedTempFile::new().unwrap();
-        std::io::Write::write_all(&mut file, b"node.id=1\nnum.partitions=2\nlog.dirs=/file\nbroker.rack=r\n").unwrap();
-        let path = file.path().to_str().unwrap();
-        let settings = gathered(&[
-            "--config",
-            path,
-            "--set",
-            "node.id=2",
-            "--set",
-            "num.partitions=3",
-            "--node-id",
-            "4",
-            "--no-http",
-        ]);
-        let found = |key: &str| settings.get(key).map(String::as_str);
-        assert_eq!((found("node.id"), found("num.partitions")), (Some("4"), Some("3")));
-        assert_eq!((found("log.dirs"), found("broker.rack")), (Some("/file"), Some("r")));
-        assert_eq!(found("tidemark.http.listener"), Some("none"));
-    }
-
-    #[test]
-    fn each_declared_flag_sets_its_key() {
-        for setting in &tidemark_server::metadata::topic_config::BROKER_SETTINGS {
-            let Some(flag) = setting.flag else { continue };
-            let words = flag.split_once(' ').map_or(vec![flag], |(flag, _)| vec![flag, "1"]);
-            assert_eq!(gathered(&words).into_keys().collect::<Vec<_>>(), [setting.name]);
-        }
-    }
-
-    #[test]
-    fn no_options_produce_no_settings() {
-        assert_eq!(gathered(&[]), BTreeMap::new());
-    }
 }

@@ -18,16 +18,16 @@ use tokio::{
     sync::{Mutex, mpsc},
 };
 
-use super::http::client_config;
+use super::{connector::LocalClients, http::client_config};
 
 /// `login_required` is `tidemark.http.login.required`, or `None` for `auto`.
-pub(super) fn host(node: &Node, config: &Config, login_required: Option<bool>) -> Host {
+pub(super) fn host(node: &Node, config: &Config, clients: LocalClients, login_required: Option<bool>) -> Host {
     let has_acls = config.api.authorizer.is_some();
     let has_credentials = |way: &Requirements| {
         way.needs_certificate || !way.mechanisms.is_empty() || !way.accounts.is_empty() || way.tokens.is_some()
     };
     let logins = BrokerLogins {
-        brokers: node.local_connector(),
+        clients,
         admission: node.http_admission(),
         certificate: None,
         has_acls,
@@ -47,7 +47,7 @@ pub(super) fn host(node: &Node, config: &Config, login_required: Option<bool>) -
 }
 
 /// Returns TLS for a port on which no broker checks the certificates.
-pub(super) fn tls(acceptor: TlsAcceptor) -> Arc<dyn Tls> {
+pub(crate) fn tls(acceptor: TlsAcceptor) -> Arc<dyn Tls> {
     Arc::new(BrokerTls { acceptor, logins: None })
 }
 
@@ -85,7 +85,7 @@ impl Tls for BrokerTls {
 
 #[derive(Clone)]
 struct BrokerLogins {
-    brokers: LocalConnector,
+    clients: LocalClients,
     admission: Arc<HttpAdmission>,
     /// The certificate of the connection for which these logins were made.
     certificate: Option<ClientCertificate>,
@@ -129,11 +129,11 @@ impl Logins for BrokerLogins {
                 principal if *principal == Principal::anonymous() => return Ok(None),
                 principal => principal.as_str().to_owned(),
             };
-            let brokers = self.brokers.clone();
+            let clients = self.clients.clone();
             Ok(Some(Caller {
                 identity: identity(&login),
                 session_key: session_key.into_bytes(),
-                client_config: Box::new(move || client_config(&brokers, login.principal, address)),
+                client_config: Box::new(move || client_config(&clients, login.principal, address)),
             }))
         })
     }

@@ -1,17 +1,18 @@
 //! Mirrors this broker's topics to another cluster, from within its process: no port is needed at the edge.
 
-use std::sync::Arc;
+use std::{net::Ipv4Addr, sync::Arc};
 
 use tidemark_bridge_http::MetricsPage;
-use tidemark_client::{ClientConfig, Connector};
+use tidemark_client::ClientConfig;
 use tidemark_mirror::{MirrorConfig, Mode, run_with_mode};
 use tidemark_server::{
+    auth::Principal,
     config::MirrorSettings,
     tasks::{self, TaskKind},
 };
 use tokio::sync::watch;
 
-use super::http::BOOTSTRAP;
+use super::{Machine, connector::LocalClients};
 use crate::{
     address,
     client_file::ClientFile,
@@ -41,7 +42,7 @@ pub(super) fn metrics_page(
 
 impl EmbeddedMirror {
     /// Checks the settings. Returns `None` if they name no target.
-    pub fn resolve(settings: Option<&MirrorSettings>) -> Result<Option<Self>, Failure> {
+    pub fn resolve(settings: Option<&MirrorSettings>, machine: &Machine) -> Result<Option<Self>, Failure> {
         let Some(MirrorSettings { to, topics, prefix, to_config, bandwidth, mode }) = settings else { return Ok(None) };
         let invalid = |key: &'static str| move |cause: String| Failure::new(format!("tidemark.mirror.{key}: {cause}"));
         let file = ClientFile::read(to_config)
@@ -52,6 +53,9 @@ impl EmbeddedMirror {
         if target.client_id == ClientFile::default().config().client_id {
             CLIENT_ID.clone_into(&mut target.client_id);
         }
+        let security = target.security().clone();
+        let target = ClientConfig { connector: machine.network.connector(), ..target };
+        let target = target.with_security(security).with_environment(machine.environment());
         let config = MirrorConfig::new(selection(topics, prefix)?);
         if !bandwidth.is_empty() {
             config.bandwidth.set(Some(bytes_per_second(bandwidth).map_err(invalid("bandwidth"))?));
@@ -66,10 +70,8 @@ impl EmbeddedMirror {
     }
 
     /// Starts the mirror, which runs until `stopped` turns true. Its failure does not stop the broker.
-    pub fn begin(self, brokers: Connector, mut stopped: watch::Receiver<bool>) {
-        let mut source = ClientConfig::new([BOOTSTRAP]);
-        CLIENT_ID.clone_into(&mut source.client_id);
-        source.connector = brokers;
+    pub fn begin(self, clients: &LocalClients, mut stopped: watch::Receiver<bool>) {
+        let source = clients.config(CLIENT_ID, Principal::broker(), Ipv4Addr::LOCALHOST.into());
         let Self { target, config, mode } = self;
         let shutdown = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
         let mirroring = tasks::spawn(TaskKind::Mirror, run_with_mode(source, target, config, mode, None, shutdown));

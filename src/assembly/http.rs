@@ -6,13 +6,12 @@ use std::{
     time::Duration,
 };
 
-use tidemark_bridge_http::{BridgeConfig, Host, MetricsPage, serve_in, serve_while_starting};
+use tidemark_bridge_http::{BridgeConfig, Host, MetricsPage, Port, serve_on, serve_while_starting};
 use tidemark_client::{Client, ClientConfig};
 use tidemark_server::{
     auth::Principal,
     metrics::Registry,
     net::TlsAcceptor,
-    node::{LOCAL_BOOTSTRAP, LocalConnector},
     os::network::Listener,
     tasks::{self, TaskKind},
 };
@@ -22,16 +21,13 @@ use tokio::{
     time::timeout,
 };
 
-use super::{connector::connector, http_host};
+use super::{connector::LocalClients, http_host};
 
 /// The client id of the bridge, by which a quota can address it.
-pub(super) const CLIENT_ID: &str = "tidemark-http";
+pub(crate) const CLIENT_ID: &str = "tidemark-http";
 
 /// The local broker's metadata is current, so this only waits for a topic that another request is creating.
 const UNKNOWN_TOPIC_WAIT: Duration = Duration::from_millis(50);
-
-/// The bootstrap address by which clients in this process reach the broker.
-pub(super) const BOOTSTRAP: &str = LOCAL_BOOTSTRAP;
 
 /// A request that arrives during a shorter start waits for the bridge.
 const START_WAIT: Duration = Duration::from_secs(1);
@@ -66,18 +62,22 @@ impl StartingPort {
 /// Serves HTTP until `stopped` turns true. Without a listener it only waits.
 pub(super) async fn run(
     listener: Option<(Listener, Host)>,
-    brokers: LocalConnector,
+    clients: &LocalClients,
     bridge: BridgeConfig,
     metrics_page: MetricsPage,
     mut stopped: watch::Receiver<bool>,
 ) {
     let mut until = stopped.clone();
     let shutdown = async move { drop(until.wait_for(|stopped| *stopped).await) };
-    let Some((Listener::Tcp(listener), host)) = listener else { return shutdown.await };
-    let config = client_config(&brokers, Principal::anonymous(), Ipv4Addr::LOCALHOST.into());
+    let (port, host) = match listener {
+        Some((Listener::Tcp(listener), host)) => (Port::Tcp(listener), host),
+        Some((Listener::InProcess(streams), host)) => (Port::InProcess(streams), host),
+        Some((Listener::Reserved(_), _)) | None => return shutdown.await,
+    };
+    let config = client_config(clients, Principal::anonymous(), Ipv4Addr::LOCALHOST.into());
     let served = async {
         let client = Client::connect(config).await.map_err(|error| error.to_string())?;
-        serve_in(host, listener, client, bridge, metrics_page, shutdown).await.map_err(|error| error.to_string())
+        serve_on(host, port, client, bridge, metrics_page, shutdown).await.map_err(|error| error.to_string())
     };
     if let Err(error) = served.await {
         tracing::error!(error, "the HTTP bridge is not running");
@@ -86,11 +86,6 @@ pub(super) async fn run(
 }
 
 /// Returns the settings of a client that acts for the HTTP client `principal` at `address`.
-pub(super) fn client_config(brokers: &LocalConnector, principal: Principal, address: IpAddr) -> ClientConfig {
-    ClientConfig {
-        client_id: CLIENT_ID.to_owned(),
-        unknown_topic_wait: UNKNOWN_TOPIC_WAIT,
-        connector: connector(brokers, principal, address),
-        ..ClientConfig::new([BOOTSTRAP])
-    }
+pub(super) fn client_config(clients: &LocalClients, principal: Principal, address: IpAddr) -> ClientConfig {
+    ClientConfig { unknown_topic_wait: UNKNOWN_TOPIC_WAIT, ..clients.config(CLIENT_ID, principal, address) }
 }

@@ -1,0 +1,116 @@
+//! The order in which the parts start and stop.
+
+use std::net::SocketAddr;
+
+use tidemark_bridge_http::BridgeConfig;
+use tidemark_server::{
+    config::Config,
+    node::{Node, RunError, StartError},
+    os::{disk, network::Listener},
+    transport::Dependencies,
+};
+use tokio::sync::watch;
+
+use super::{
+    Machine, Settings,
+    bound::{self, BoundPorts},
+    connector::LocalClients,
+    http::{self, StartingPort},
+    http_host,
+    mirror::{self, EmbeddedMirror},
+};
+use crate::failure::{EXIT_DISK, Failure};
+
+/// A broker that is ready, with a bridge and a mirror that begin with [`Self::run`].
+pub struct Assembly {
+    pub(crate) config: Config,
+    machine: Machine,
+    node: Node,
+    kafka: Vec<SocketAddr>,
+    http: Option<(Listener, SocketAddr)>,
+    bridge: BridgeConfig,
+    login_required: Option<bool>,
+    mirror: Option<EmbeddedMirror>,
+    stopped: watch::Receiver<bool>,
+}
+
+/// Checks the settings, opens the ports and starts the broker. Returns `None` if `stopped` turns true before the broker
+/// is ready. The call blocks on the disk.
+///
+/// # Errors
+/// A setting is invalid, a port cannot be opened, or the broker did not start.
+pub async fn assemble(
+    settings: Settings,
+    machine: Machine,
+    mut stopped: watch::Receiver<bool>,
+) -> Result<Option<Assembly>, Failure> {
+    let Some(mut config) = settings.resolve_patiently(&stopped).await? else { return Ok(None) };
+    config.api.loggers = settings.loggers.clone();
+    let (mut bridge, login_required) = settings.bridge(config.net.request_bytes_max)?;
+    // The temporary directory may be in memory, or missing in a container.
+    bridge.spool_directory = Some(config.storage.dir.clone());
+    settings.report(&config);
+    let mirror = EmbeddedMirror::resolve(config.mirror.as_ref(), &machine)?;
+    let BoundPorts { kafka, http, raft } = bound::bind(&config, &*machine.network)?;
+    let (listeners, kafka): (Vec<_>, Vec<_>) = kafka.into_iter().unzip();
+    let disk = machine.disk.clone().map_or_else(|| disk::for_broker(&config.storage.dir), Ok).map_err(Failure::new)?;
+    let (registry, (http, http_address)) = (Node::new_registry(), http.unzip());
+    let http = http.map(|port| StartingPort::open(port, config.security.http.tls.clone(), registry.clone()));
+    let dependencies = Dependencies { random: machine.random.clone(), dialer: machine.network.clone() };
+    let started = Node::start_with(disk, &config, (listeners, raft), machine.clock.clone(), dependencies, registry);
+    let node = tokio::select! {
+        started = started => started.map_err(|error| not_started(&error, &settings))?,
+        // A broker that is waiting for its cluster can stop at once, because it has acknowledged nothing yet.
+        _ = stopped.wait_for(|stop| *stop) => return Ok(None),
+    };
+    let http = match http {
+        Some(starting) => starting.close().await.zip(http_address),
+        None => None,
+    };
+    Ok(Some(Assembly { config, machine, node, kafka, http, bridge, login_required, mirror, stopped }))
+}
+
+impl Assembly {
+    /// Returns the address of each Kafka listener.
+    pub fn kafka(&self) -> &[SocketAddr] {
+        &self.kafka
+    }
+
+    /// Returns the address of the HTTP port, if there is one.
+    pub fn http(&self) -> Option<SocketAddr> {
+        self.http.as_ref().map(|(_, address)| *address)
+    }
+
+    /// Serves and mirrors until `stopped` turns true, and then shuts down cleanly.
+    ///
+    /// # Errors
+    /// The disk failed, or another process has the broker's id.
+    pub async fn run(self) -> Result<(), Failure> {
+        let Self { config, machine, node, http, bridge, login_required, mirror, stopped, .. } = self;
+        let clients = LocalClients { brokers: node.local_connector(), environment: machine.environment() };
+        let metrics_page = mirror::metrics_page(mirror.as_ref(), node.metrics_page());
+        if let Some(mirror) = mirror {
+            mirror.begin(&clients, stopped.clone());
+        }
+        // Without HTTP the host is dropped, which closes the connections that other bridges open to this one.
+        let host = http_host::host(&node, &config, clients.clone(), login_required);
+        let http = http.map(|(listener, _)| (listener, host));
+        node.run(http::run(http, &clients, bridge, metrics_page, stopped)).await.map_err(ended)
+    }
+}
+
+fn not_started(error: &StartError, settings: &Settings) -> Failure {
+    match error {
+        StartError::UnsafeSettings(errors) => settings.refused_all(errors),
+        _ => Failure::new(format!("the broker did not start: {error}")),
+    }
+}
+
+fn ended(error: RunError) -> Failure {
+    match error {
+        RunError::Disk(_) => Failure::new(error).code(EXIT_DISK).next(
+            "look at the disk (dmesg, SMART, free space); then start again: everything acknowledged is recovered from the journal",
+        ),
+        other => Failure::new(other),
+    }
+}

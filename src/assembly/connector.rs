@@ -1,0 +1,29 @@
+//! Makes the clients of the HTTP bridge and of the mirror in this process.
+
+use std::net::IpAddr;
+
+use tidemark_client::{ClientConfig, Connector, Environment};
+use tidemark_server::{
+    auth::Principal,
+    node::{LOCAL_BOOTSTRAP, LocalConnector},
+};
+
+/// The way to all brokers of the cluster that needs no login.
+#[derive(Clone)]
+pub(super) struct LocalClients {
+    pub brokers: LocalConnector,
+    pub environment: Environment,
+}
+
+impl LocalClients {
+    /// Returns the settings of a client that acts as `principal` at the address `client`.
+    pub fn config(&self, client_id: &str, principal: Principal, client: IpAddr) -> ClientConfig {
+        let brokers = self.brokers.clone();
+        let connector = Connector::new(move |address| {
+            let (brokers, principal) = (brokers.clone(), principal.clone());
+            async move { brokers.connect(&address, principal, client).await }
+        });
+        ClientConfig { client_id: client_id.to_owned(), connector, ..ClientConfig::new([LOCAL_BOOTSTRAP]) }
+            .with_environment(self.environment.clone())
+    }
+}

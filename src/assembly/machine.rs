@@ -1,0 +1,57 @@
+//! Everything that an assembly takes from the world around it.
+
+use std::{io, net::SocketAddr, sync::Arc};
+
+use tidemark_client::{Connector, Environment};
+use tidemark_server::{
+    os::{clock::Clock, disk::SharedDisk, network::Listener, random::Random},
+    transport::{Dialer, TcpDialer},
+};
+
+/// The disk, the clock, the random numbers and the network. Durations and timeouts come from tokio's clock.
+#[derive(Debug, Clone)]
+pub struct Machine {
+    /// The disk of the data directory, or `None` for the file system.
+    pub disk: Option<SharedDisk>,
+    /// The wall clock. The broker gives it a floor when it opens its directory.
+    pub clock: Clock,
+    /// The source of ids and of jitter. TLS and the logins of clients do not use it.
+    pub random: Random,
+    /// The network. TLS between brokers and requests to identity providers always use TCP.
+    pub network: Arc<dyn Network>,
+}
+
+/// Opens ports, and connections to other brokers and clusters.
+pub trait Network: Dialer {
+    /// Binds a port, which may refuse connections until [`Listener::listen`] is called.
+    ///
+    /// # Errors
+    /// The port is in use, or the address does not belong to the machine.
+    fn reserve(&self, address: SocketAddr) -> io::Result<Listener>;
+
+    /// Returns the connector with which the mirror reaches its target.
+    fn connector(&self) -> Connector;
+}
+
+impl Network for TcpDialer {
+    fn reserve(&self, address: SocketAddr) -> io::Result<Listener> {
+        Listener::reserve(address)
+    }
+
+    fn connector(&self) -> Connector {
+        Connector::tcp()
+    }
+}
+
+impl Machine {
+    /// The machine on which the program runs.
+    pub fn real() -> Self {
+        Self { disk: None, clock: Clock::system(), random: Random::os(), network: Arc::new(TcpDialer) }
+    }
+
+    /// Returns the clock and the random numbers for clients.
+    pub(crate) fn environment(&self) -> Environment {
+        let clock = self.clock.clone();
+        Environment::new(move || clock.wall_ms(), self.random.clone())
+    }
+}

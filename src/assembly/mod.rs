@@ -1,0 +1,20 @@
+//! Assembles the broker, the HTTP bridge and the mirror in one process. `tidemark server` does that on the real
+//! [`Machine`], and a test or a simulation on one of its own.
+//!
+//! `bound` opens the ports. `bridge` reads the bridge's settings, `http` connects it to the broker, and `http_host`
+//! gives it TLS and logins. `mirror` runs the mirror, and `connector` makes the clients of both.
+
+#[allow(clippy::module_inception)]
+mod assembly;
+pub(crate) mod bound;
+mod bridge;
+mod connector;
+pub(crate) mod http;
+pub(crate) mod http_host;
+mod machine;
+mod mirror;
+mod settings;
+
+pub use assembly::{Assembly, assemble};
+pub use machine::{Machine, Network};
+pub use settings::Settings;

@@ -1,0 +1,82 @@
+//! Merges the settings file, `--set` and the other flags, with later sources taking precedence.
+
+use std::path::PathBuf;
+
+use super::command::Server;
+use crate::{assembly::Settings, failure::Failure};
+
+pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
+    let mut settings = Settings::read(server.config.as_deref(), &server.set)?;
+    let mut flag = |key: &str, value: Option<String>| value.into_iter().for_each(|value| settings.set(key, &value));
+    flag("listeners", server.listen.clone());
+    flag("advertised.listeners", server.advertise.clone());
+    flag("log.dirs", server.data.as_ref().map(|dir: &PathBuf| dir.to_string_lossy().into_owned()));
+    flag("node.id", server.node_id.map(|id| id.to_string()));
+    flag("tidemark.raft.listener", server.raft.clone());
+    flag("controller.quorum.voters", server.voters.clone());
+    flag("tidemark.http.listener", server.http.clone());
+    flag("tidemark.http.listener", server.no_http.then(|| "none".to_owned()));
+    flag("tidemark.mirror.to", server.mirror_to.clone());
+    flag("tidemark.mirror.topics", server.mirror_topics.clone());
+    flag("tidemark.mirror.prefix", server.mirror_prefix.clone());
+    flag("tidemark.mirror.to.config", server.mirror_to_config.clone());
+    flag("tidemark.mirror.mode", server.mirror_mode.clone());
+    flag("tidemark.mirror.bandwidth", server.mirror_bandwidth.clone());
+    flag("tidemark.allow.plaintext", server.allow_plaintext.then(|| "true".to_owned()));
+    Ok(settings)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        server: Server,
+    }
+
+    fn gathered(arguments: &[&str]) -> BTreeMap<String, String> {
+        gather(&Line::parse_from([&["server"], arguments].concat()).server).unwrap().values
+    }
+
+    #[test]
+    fn flags_win_over_set_and_set_over_the_file() {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        std::io::Write::write_all(&mut file, b"node.id=1\nnum.partitions=2\nlog.dirs=/file\nbroker.rack=r\n").unwrap();
+        let path = file.path().to_str().unwrap();
+        let settings = gathered(&[
+            "--config",
+            path,
+            "--set",
+            "node.id=2",
+            "--set",
+            "num.partitions=3",
+            "--node-id",
+            "4",
+            "--no-http",
+        ]);
+        let found = |key: &str| settings.get(key).map(String::as_str);
+        assert_eq!((found("node.id"), found("num.partitions")), (Some("4"), Some("3")));
+        assert_eq!((found("log.dirs"), found("broker.rack")), (Some("/file"), Some("r")));
+        assert_eq!(found("tidemark.http.listener"), Some("none"));
+    }
+
+    #[test]
+    fn each_declared_flag_sets_its_key() {
+        for setting in &tidemark_server::metadata::topic_config::BROKER_SETTINGS {
+            let Some(flag) = setting.flag else { continue };
+            let words = flag.split_once(' ').map_or(vec![flag], |(flag, _)| vec![flag, "1"]);
+            assert_eq!(gathered(&words).into_keys().collect::<Vec<_>>(), [setting.name]);
+        }
+    }
+
+    #[test]
+    fn no_options_produce_no_settings() {
+        assert_eq!(gathered(&[]), BTreeMap::new());
+    }
+}
