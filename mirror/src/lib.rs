@@ -2,28 +2,33 @@
 //!
 //! The mirror reaches both clusters through `tidemark_client` and does not depend on the server.
 //!
+//! A folder imports only those further down in this table.
+//!
 //! | module | purpose |
 //! | --- | --- |
-//! | `exact` | copies batches to a Tidemark at their source offsets |
-//! | `relay`, `flow` | copy records to any Kafka in transactions, with their settings, ACLs and group offsets |
-//! | `mm2` | MirrorMaker 2's properties file, record formats and stored offsets |
 //! | `failover` | `promote`, `reverse` and `resume` |
 //! | `verify`, `status` | compare copies with their sources, and show their state |
-//! | `store` | the state of exact mode at the target: `history`, `report`, `group_offsets`, `copy_names`, `limit` |
-//! | `selection`, `settings` | which topics and topic settings are mirrored |
-//! | `pace`, `fetch_size` | the size of requests and the frequency of polls, by the speed of the link |
+//! | `mm2` | MirrorMaker 2's properties file, and the takeover from it |
+//! | `flow` | runs relay mode with settings, ACLs and group offsets, and chooses the mode of each topic |
+//! | `relay` | copies records to any Kafka in transactions |
+//! | `exact` | copies batches to a Tidemark at their source offsets |
+//! | `store` | the state of exact mode at the target |
+//! | `discovery`, `selection`, `settings`, `hold` | for both modes: the topics, their settings, and held records |
+//! | `pace`, `fetch_size`, `backoff` | the size of requests and the frequency of polls, by the speed of the link |
 //! | `fingerprint`, `retention` | recognise a restored source, and records that the target will not keep |
-//! | `bandwidth`, `metrics` | the bandwidth limit and the metrics |
+//! | `history`, `report`, `bandwidth`, `metrics` | gaps, reports, the bandwidth limit and the metrics |
 
 mod backoff;
 mod bandwidth;
 mod config;
+mod discovery;
 mod exact;
 mod failover;
 mod fetch_size;
 mod fingerprint;
 mod flow;
 mod history;
+mod hold;
 mod lookup;
 mod metrics;
 mod mm2;

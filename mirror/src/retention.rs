@@ -2,10 +2,10 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use tidemark_client::{Admin, admin::ConfigEntry};
+use tidemark_client::Admin;
 use tokio::time::Instant;
 
-use crate::flow::settings::value;
+use crate::settings::TopicSettings;
 
 const SETTINGS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
 /// How long a warning appears in the reports, and is not logged again.
@@ -19,15 +19,15 @@ pub(crate) struct Retention {
 }
 
 impl Retention {
-    pub fn of(settings: &[ConfigEntry]) -> Self {
-        let deletes = value(settings, "cleanup.policy").is_some_and(|policy| policy.contains("delete"));
-        let limit = |name| value(settings, name)?.parse().ok().filter(|limit| deletes && *limit >= 0);
+    pub fn of(settings: &TopicSettings) -> Self {
+        let deletes = settings.value("cleanup.policy").is_some_and(|policy| policy.contains("delete"));
+        let limit = |name| settings.number(name).filter(|limit| deletes && *limit >= 0);
         Self { ms: limit("retention.ms"), bytes: limit("retention.bytes") }
     }
 
     /// Reads the limits of a copy. Without a response there are none, because a warning must not hold up records.
     pub async fn read(target: &Admin, copy: &str) -> Self {
-        Self::of(&target.describe_topic_configs(copy, &SETTINGS).await.unwrap_or_default())
+        Self::of(&TopicSettings::only(target, copy, &SETTINGS).await)
     }
 
     /// Explains why the copy will not keep a batch with this timestamp that has `backlog_bytes` after it.

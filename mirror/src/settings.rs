@@ -1,13 +1,14 @@
-//! Which topic settings follow the source, and how changes reach the copy.
+//! The settings of a topic, which of them follow the source, and how changes reach the copy. A flow chooses them by
+//! MirrorMaker 2's rules instead (`flow::settings`).
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, str::FromStr};
 
 use tidemark_client::{
-    Client, ClientError,
+    Admin, Client, ClientError,
     admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource},
 };
 
-use crate::permission::{PermissionContext, Side};
+use crate::permission::{PermissionContext, Side, is_denied};
 
 /// Prefixes of the settings that stay the target's own. Retention goes by the records' timestamps, so the source's
 /// value would immediately delete what an outage had held back. The others decide how safely the target stores data.
@@ -24,62 +25,95 @@ const TARGET_SETTINGS: &[&str] = &[
 ];
 const CLEANUP_POLICY: &str = "cleanup.policy";
 const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
+const HOLD: &str = "tidemark.hold.until.mirrored";
+const HOLD_BYTES: &str = "tidemark.hold.bytes";
 
 /// Returns whether a setting stays the target's own.
 pub(crate) fn is_target_setting(key: &str) -> bool {
     TARGET_SETTINGS.iter().any(|prefix| key.starts_with(prefix))
 }
 
-/// The settings of a topic that matter to a mirror.
+/// The settings of a topic, as its cluster describes them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct TopicSettings {
-    /// The settings that a copy of this topic gets.
-    pub mirrored: BTreeMap<String, String>,
-    /// The settings that are set on the topic itself.
-    pub overrides: BTreeMap<String, String>,
-    pub is_compacted: bool,
-    /// `tidemark.hold.bytes`, if the topic holds records until they are mirrored.
-    pub hold_bytes: Option<u64>,
-    max_message_bytes: Option<u64>,
-}
+pub(crate) struct TopicSettings(pub Vec<ConfigEntry>);
 
 impl TopicSettings {
-    pub async fn read(client: &Client, side: Side, topic: &str) -> Result<Self, ClientError> {
-        let described = client.admin().describe_configs(&[ConfigResource::Topic(topic.to_owned())]).await?.pop();
-        let entries = described.map_or(Ok(Vec::new()), |(_, entries)| entries);
-        Ok(Self::of(&entries.requires(side, "DescribeConfigs", topic)?))
+    pub async fn describe(admin: &Admin, topic: &str) -> Result<Self, ClientError> {
+        let described = admin.describe_configs(&[ConfigResource::Topic(topic.to_owned())]).await?.pop();
+        described.map_or(Ok(Vec::new()), |(_, entries)| entries).map(Self)
     }
 
-    fn of(entries: &[ConfigEntry]) -> Self {
-        let value = |key| entries.iter().find(|entry| entry.name == key)?.value.as_deref().map(str::trim);
-        let number = |key| value(key)?.parse().ok();
-        let select = |is_wanted: fn(&ConfigEntry) -> bool| {
-            let wanted = entries.iter().filter(|entry| is_wanted(entry));
-            wanted.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect()
-        };
-        let is_held = value("tidemark.hold.until.mirrored").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        Self {
-            mirrored: select(|entry| match entry.source {
-                ConfigSource::Topic => !is_target_setting(&entry.name),
-                ConfigSource::Default => false,
-                // A copy would lose or refuse records without these two, even if they come from the source's broker.
-                _ => [CLEANUP_POLICY, MAX_MESSAGE_BYTES].contains(&entry.name.as_str()),
-            }),
-            overrides: select(|entry| entry.source == ConfigSource::Topic),
-            is_compacted: value(CLEANUP_POLICY).is_some_and(|policy| policy.contains("compact")),
-            hold_bytes: number("tidemark.hold.bytes").filter(|_| is_held),
-            max_message_bytes: number(MAX_MESSAGE_BYTES),
-        }
+    /// Like [`Self::describe`]. It names a missing permission, and keeps only what exact mode looks at.
+    pub async fn read(client: &Client, side: Side, topic: &str) -> Result<Self, ClientError> {
+        let Self(mut entries) =
+            Self::describe(&client.admin(), topic).await.requires(side, "DescribeConfigs", topic)?;
+        let is_used = |name: &str| [CLEANUP_POLICY, MAX_MESSAGE_BYTES, HOLD, HOLD_BYTES].contains(&name);
+        entries.retain(|entry| entry.source == ConfigSource::Topic || is_used(&entry.name));
+        entries.sort_by(|one, other| one.name.cmp(&other.name));
+        entries.shrink_to_fit();
+        Ok(Self(entries))
+    }
+
+    /// Reads only some settings. Without a response there are none.
+    pub async fn only(admin: &Admin, topic: &str, names: &[&str]) -> Self {
+        Self(admin.describe_topic_configs(topic, names).await.unwrap_or_default())
+    }
+
+    pub fn value(&self, name: &str) -> Option<&str> {
+        self.0.iter().find(|entry| entry.name == name)?.value.as_deref().map(str::trim)
+    }
+
+    pub fn number<N: FromStr>(&self, name: &str) -> Option<N> {
+        self.value(name)?.parse().ok()
+    }
+
+    pub fn is_compacted(&self) -> bool {
+        self.value(CLEANUP_POLICY).is_some_and(|policy| policy.contains("compact"))
+    }
+
+    /// Whether the topic stores the timestamps that its producers send.
+    pub fn keeps_timestamps(&self) -> bool {
+        self.value("message.timestamp.type") != Some("LogAppendTime")
+    }
+
+    pub fn batch_bytes_max(&self) -> Option<usize> {
+        self.number(MAX_MESSAGE_BYTES)
+    }
+
+    /// Returns `tidemark.hold.bytes`, if the topic holds records until they are mirrored.
+    pub fn hold_bytes(&self) -> Option<u64> {
+        self.number(HOLD_BYTES).filter(|_| self.value(HOLD).is_some_and(|on| on.eq_ignore_ascii_case("true")))
+    }
+
+    /// Returns the settings that an exact copy of this topic gets.
+    pub fn mirrored(&self) -> BTreeMap<String, String> {
+        self.select(|entry| match entry.source {
+            ConfigSource::Topic => !is_target_setting(&entry.name),
+            ConfigSource::Default => false,
+            // A copy would lose or refuse records without these two, even if they come from the source's broker.
+            _ => [CLEANUP_POLICY, MAX_MESSAGE_BYTES].contains(&entry.name.as_str()),
+        })
+    }
+
+    /// Returns the settings that are set on the topic itself.
+    pub fn overrides(&self) -> BTreeMap<String, String> {
+        self.select(|entry| entry.source == ConfigSource::Topic)
+    }
+
+    fn select(&self, is_wanted: fn(&ConfigEntry) -> bool) -> BTreeMap<String, String> {
+        let wanted = self.0.iter().filter(|entry| is_wanted(entry));
+        wanted.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect()
     }
 
     /// Returns the changes that make a copy follow these settings. `max.message.bytes` is never lowered, because larger
     /// batches may still be waiting at the source.
     fn changes_for(&self, copy: &Self) -> Vec<ConfigChange> {
-        let set = self.mirrored.iter().filter(|(key, value)| copy.overrides.get(*key) != Some(*value));
+        let (mirrored, overrides) = (self.mirrored(), copy.overrides());
+        let set = mirrored.iter().filter(|(key, value)| overrides.get(*key) != Some(*value));
         let set = set.map(|(key, value)| (key, ConfigOp::Set(value.clone())));
-        let removed = copy.overrides.keys().filter(|key| !is_target_setting(key) && !self.mirrored.contains_key(*key));
+        let removed = overrides.keys().filter(|key| !is_target_setting(key) && !mirrored.contains_key(*key));
         set.chain(removed.map(|key| (key, ConfigOp::Delete)))
-            .filter(|(key, _)| *key != MAX_MESSAGE_BYTES || self.max_message_bytes > copy.max_message_bytes)
+            .filter(|(key, _)| *key != MAX_MESSAGE_BYTES || self.batch_bytes_max() > copy.batch_bytes_max())
             .map(|(key, op)| ConfigChange { name: key.clone(), op })
             .collect()
     }
@@ -87,24 +121,31 @@ impl TopicSettings {
     /// Makes a copy follow these settings. Settings that the target rejects are logged and skipped.
     pub async fn apply_to(&self, target: &Client, copy: &str) -> Result<(), ClientError> {
         let changes = self.changes_for(&Self::read(target, Side::Target, copy).await?);
-        // Some changes are valid only together, so they are tried one by one only after a rejection.
-        if changes.is_empty() || alter(target, copy, &changes).await?.is_none() {
-            return Ok(());
-        }
-        for change in &changes {
-            if let Some(error) = alter(target, copy, std::slice::from_ref(change)).await? {
-                tracing::warn!(copy, setting = change.name, %error, "the target rejects a setting of the source");
-            }
+        let refused = alter(&target.admin(), copy, &changes).await.requires(Side::Target, "AlterConfigs", copy)?;
+        for (setting, error) in refused {
+            tracing::warn!(copy, setting, %error, "the target rejects a setting of the source");
         }
         Ok(())
     }
 }
 
-/// Returns the target's error if it rejects the changes permanently.
-async fn alter(target: &Client, copy: &str, changes: &[ConfigChange]) -> Result<Option<ClientError>, ClientError> {
-    let altered = target.admin().alter_configs(&ConfigResource::Topic(copy.to_owned()), changes, false).await;
-    match altered.requires(Side::Target, "AlterConfigs", copy) {
-        Err(error) if error.kafka_error().is_some() && !error.retryable() => Ok(Some(error)),
+/// Changes the settings of a copy, and returns those that the target rejects. Some changes are valid only together, so
+/// they are tried one by one only after a rejection.
+pub(crate) async fn alter(
+    target: &Admin,
+    copy: &str,
+    changes: &[ConfigChange],
+) -> Result<Vec<(String, ClientError)>, ClientError> {
+    let resource = ConfigResource::Topic(copy.to_owned());
+    let rejection = async |changes| match target.alter_configs(&resource, changes, false).await {
+        Err(error) if error.kafka_error().is_some_and(|code| !is_denied(code)) && !error.retryable() => Ok(Some(error)),
         altered => altered.map(|()| None),
+    };
+    let mut rejected = Vec::new();
+    if !changes.is_empty() && rejection(changes).await?.is_some() {
+        for change in changes {
+            rejected.extend(rejection(std::slice::from_ref(change)).await?.map(|error| (change.name.clone(), error)));
+        }
     }
+    Ok(rejected)
 }

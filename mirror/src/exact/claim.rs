@@ -92,7 +92,7 @@ async fn claim(
         topic: name.to_owned(),
         source: MirrorSource { cluster_id: clusters.source_id.clone(), topic_id: topic.id, topic: topic.name.clone() },
         partitions: topic.partitions,
-        configs: settings.mirrored.clone().into_iter().collect(),
+        configs: settings.mirrored().into_iter().collect(),
         known_epoch: existing.map_or(0, |copy| copy.epoch),
     };
     let copy = loop {

@@ -9,7 +9,6 @@ use tidemark_client::{
     ClientError,
     admin::{MirrorState, TopicListing},
 };
-use tokio::time::Instant;
 
 use super::{
     claim::resolve,
@@ -19,6 +18,7 @@ use super::{
 };
 use crate::{
     MirrorConfig,
+    discovery::{Listing, copies_from},
     lookup::exact_copies,
     report::StoredReport,
     store::{Values, copy_names::CopyNames},
@@ -64,15 +64,14 @@ pub(super) struct Discovery {
 
 /// Looks for changes in the selected topics. The target is contacted only if there is something to claim or check.
 pub(super) async fn discover(clusters: &Clusters, mut known: KnownTopics) -> Result<Discovery, CopyError> {
-    let begun = Instant::now();
-    let mut selected = clusters.source.admin().list_topics().await?;
-    selected.retain(|topic| !topic.internal && known.config.selection.contains(&topic.name));
+    let listing = Listing::read(&clusters.source.admin()).await?;
+    let mut selected: Vec<_> = listing.selected(&known.config.selection).cloned().collect();
     let names: HashSet<&String> = selected.iter().map(|topic| &topic.name).collect();
     let removed = known.topics.keys().chain(known.refused.keys()).filter(|name| !names.contains(name));
-    let mut found = Discovery { removed: removed.cloned().collect(), took: begun.elapsed(), ..Discovery::default() };
+    let mut found = Discovery { removed: removed.cloned().collect(), took: listing.took, ..Discovery::default() };
     known.refused.retain(|name, _| names.contains(name));
     if known.is_first {
-        let is_missing = |name: &String| known.config.selection.contains(name) && !names.contains(name);
+        let is_missing = |name: &String| known.config.selection.contains(name) && listing.lacks(name);
         found.farewells = farewells(&clusters.store.read().await?, is_missing, clusters.environment().now_ms());
     }
     known.watch_source(clusters, &selected).await;
@@ -152,7 +151,6 @@ impl KnownTopics {
 
 /// Returns the source's topics that are being copied from the target or from the source itself.
 async fn circular_topics(clusters: &Clusters) -> Result<HashSet<String>, ClientError> {
-    let mut copies = exact_copies(&clusters.source.admin(), &[]).await?.unwrap_or_default();
-    copies.retain(|copy| [&clusters.target_id, &clusters.source_id].contains(&&copy.source.cluster_id));
+    let copies = copies_from(&clusters.source.admin(), &[&clusters.target_id, &clusters.source_id]).await?;
     Ok(copies.into_iter().filter(|copy| copy.state != MirrorState::Writable).map(|copy| copy.topic).collect())
 }

@@ -15,7 +15,6 @@ use super::{
     discovery::{Discovery, KnownTopics, discover},
     error::CopyError,
     fetching::{FETCH_WAIT, Fetch},
-    hold::Holds,
     links::CopyHandle,
     partition::{Batches, Generation, Partition, Progress, Stage},
     refusal::Refused,
@@ -25,8 +24,8 @@ use super::{
     window::Window,
 };
 use crate::{
-    backoff, config::MirrorConfig, fetch_size::FetchSize, metrics::FlowMetrics, retention::RetentionWarnings,
-    store::Values,
+    backoff, config::MirrorConfig, fetch_size::FetchSize, hold::Holds, metrics::FlowMetrics,
+    retention::RetentionWarnings, store::Values,
 };
 
 /// The number of topics that are aligned concurrently.
@@ -48,7 +47,7 @@ pub(super) enum Event {
     Surveyed(Survey),
     SettingsSurveyed(SettingsSurvey),
     Reported(Reporter),
-    Released { topic: String, result: Result<(), ClientError> },
+    Released((String, Result<(), ClientError>)),
     Stopped { topic: String, result: Result<(), ClientError> },
 }
 

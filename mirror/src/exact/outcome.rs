@@ -49,7 +49,7 @@ impl Mirror {
             Event::Surveyed(survey) => self.on_surveyed(survey),
             Event::SettingsSurveyed(survey) => self.on_settings_surveyed(survey),
             Event::Reported(reporter) => self.on_reported(reporter),
-            Event::Released { topic, result } => self.holds.on_released(&topic, result),
+            Event::Released((topic, result)) => self.holds.on_released(&topic, result),
             Event::Stopped { result: Ok(()), .. } => {}
             Event::Stopped { topic, result: Err(error) } => {
                 tracing::warn!(topic, %error, "the copy could not be marked as stopped; the mirror will retry");
@@ -248,7 +248,7 @@ impl Mirror {
         let refusal = Refusal::Stopped(reason.clone(), topic.copy.name.clone());
         tracing::error!(topic = name, reason = %refusal, "mirroring has stopped");
         self.remove_topic(name);
-        self.holds.reset(&topic);
+        self.reset_hold(&topic);
         self.refused.insert(name.to_owned(), Refused::new(refusal, topic.source.id));
         self.stopped.push(topic.copy.clone());
         let admin = self.clusters.target.admin();

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tidemark_client::{Client, Environment, admin::TopicListing, cluster::TopicMetadata};
+use uuid::Uuid;
 
 use super::links::{CopyHandle, Links};
 use crate::{settings::TopicSettings, store::Store};
@@ -38,6 +39,11 @@ pub(super) struct Topic {
 }
 
 impl Topic {
+    /// Returns the id of the source topic, if that holds records until they are mirrored.
+    pub fn held_id(&self) -> Option<Uuid> {
+        self.settings.hold_bytes().and(self.source.id)
+    }
+
     /// Whether the source still has this topic, and no more partitions in it.
     pub fn is_current(&self, listed: &TopicListing) -> bool {
         self.source.id == listed.id && self.source.partitions.len() as i32 >= listed.partitions

@@ -135,7 +135,7 @@ impl Candidate<'_> {
             // The promotion itself needs no permission for the settings.
             let of_copy = TopicSettings::read(target, Side::Target, name).await;
             let of_source = TopicSettings::read(source, Side::Source, &copy.source.topic).await;
-            if of_copy.is_ok_and(|own| own.is_compacted) && of_source.is_ok_and(|own| !own.is_compacted) {
+            if of_copy.is_ok_and(|own| own.is_compacted()) && of_source.is_ok_and(|own| !own.is_compacted()) {
                 missing
                     .deleted
                     .push(format!("{name} may lack records: the target compacts it, and the source does not"));

@@ -71,7 +71,7 @@ async fn create_replacement(
             false => Err(FailoverError::Refused(format!("topic {name} already exists; choose another name"))),
         };
     }
-    let configs = TopicSettings::read(target, Side::Target, &old.topic).await?.overrides.into_iter().collect();
+    let configs = TopicSettings::read(target, Side::Target, &old.topic).await?.overrides().into_iter().collect();
     let claim = MirrorClaim { topic: name.to_owned(), source, partitions: 1, configs, known_epoch: 0 };
     for (_, claimed) in target.admin().claim_mirrors(&[claim]).await? {
         claimed.requires(Side::Target, "Create and Alter", name)?;

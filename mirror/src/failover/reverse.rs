@@ -99,8 +99,8 @@ pub async fn reverse(
         let original = target.admin().begin_reversal(name, &new_source).await.requires(Side::Target, "Alter", name)?;
         let (links, handle) = (Links::new(target.clone()), CopyHandle::of(&original));
         let ends = for_each_partition(&original, async |partition| links.log_end(&handle, partition).await).await?;
-        let is_compacted = TopicSettings::read(target, Side::Target, name).await?.is_compacted
-            || TopicSettings::read(source, Side::Source, topic).await?.is_compacted;
+        let is_compacted = TopicSettings::read(target, Side::Target, name).await?.is_compacted()
+            || TopicSettings::read(source, Side::Source, topic).await?.is_compacted();
         if !fork.is_verified {
             fork = verified((source, &promoted), (target, &original), &fork, is_compacted, progress).await?;
             store.write(keys.promotion(), json!(fork)).await?;

@@ -18,6 +18,7 @@ use tokio::{
 use super::run::{self, follow_stored_limit, until_shutdown};
 use crate::{
     MirrorConfig, MirrorError, Mode, Selection, TopicRule, backoff,
+    discovery::{Listing, copies_from},
     lookup::{exact_copies, was_written},
     pace::{POLL_PAUSE_MAX, poll_pause},
     relay::{
@@ -180,8 +181,8 @@ impl Router {
         let (mut undecided, mut pause, mut due) = (Vec::new(), Duration::ZERO, Instant::now());
         loop {
             let begun = Instant::now();
-            let mut topics = selected_names(&source.admin(), &self.config.selection).await?;
-            let took = begun.elapsed();
+            let listing = Listing::read(&source.admin()).await?;
+            let (mut topics, took) = (selected_names(&listing, &self.config.selection), listing.took);
             settled.retain(|topic| topics.binary_search(topic).is_ok());
             let mut relayed = self.routing.borrow().relayed.clone();
             relayed.retain(|topic| topics.binary_search(topic).is_ok());
@@ -246,8 +247,7 @@ impl Router {
 /// Returns the topics that either mode has copied into `cluster` from `origin`. Relaying them back would make a loop.
 async fn copied_from(cluster: &Client, origin: &str) -> Result<Vec<String>, FlowError> {
     let states = State::read_all(cluster).await?;
-    let exact = exact_copies(&cluster.admin(), &[]).await?.into_iter().flatten();
-    let exact = exact.filter(|copy| copy.source.cluster_id == origin).map(|copy| copy.topic);
+    let exact = copies_from(&cluster.admin(), &[origin]).await?.into_iter().map(|copy| copy.topic);
     let relayed = states.into_iter().flat_map(|(_, state)| state.positions);
     Ok(exact.chain(relayed.filter(|(_, position)| position.source_cluster == origin).map(|(key, _)| key.0)).collect())
 }

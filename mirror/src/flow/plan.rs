@@ -6,11 +6,14 @@ use tidemark_client::{
 };
 
 use super::{acls, mm2_offsets::read_connect_offsets, settings};
-use crate::relay::{
-    clients::{Clients, describe},
-    config::FlowConfig,
-    error::FlowError,
-    state::State,
+use crate::{
+    relay::{
+        clients::{Clients, describe},
+        config::FlowConfig,
+        error::FlowError,
+        state::State,
+    },
+    settings::TopicSettings,
 };
 
 /// The changes of one flow.
@@ -63,7 +66,7 @@ pub async fn plan(config: &FlowConfig) -> Result<Plan, FlowError> {
         None => State::default(),
     };
     let predecessor = read_connect_offsets(config, &target).await?;
-    let selected = source.selected(&config.selection).await?;
+    let (selected, _) = source.selected(&config.selection).await?;
     let names: Vec<String> = selected.keys().map(|name| config.selection.copy_of(name)).collect();
     let copies = describe(&target.admin, &names).await?;
     let mut topics = Vec::new();
@@ -75,12 +78,12 @@ pub async fn plan(config: &FlowConfig) -> Result<Plan, FlowError> {
             Some(_) if positions.is_empty() && predecessor.contains_key(&topic) => TopicAction::Adopt,
             Some(_) => TopicAction::Append,
         };
-        let wanted = settings::describe(&source.admin, &topic).await?;
+        let wanted = TopicSettings::describe(&source.admin, &topic).await?;
         let mut settings = Vec::new();
         if existing.is_none() {
             settings.extend(settings::initial(config, &wanted).into_iter().map(|(name, value)| (name, Some(value))));
         } else if config.settings_interval.is_some() {
-            for change in settings::changes(config, &wanted, &settings::describe(&target.admin, &copy).await?) {
+            for change in settings::changes(config, &wanted, &TopicSettings::describe(&target.admin, &copy).await?) {
                 settings.push((change.name, if let ConfigOp::Set(value) = change.op { Some(value) } else { None }));
             }
         }

@@ -3,8 +3,8 @@
 use std::{convert::Infallible, future::pending, time::Duration};
 
 use tidemark_client::{
-    Admin, ClientError,
-    admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, NewTopic},
+    ClientError,
+    admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigSource, NewTopic},
 };
 use tokio::time::{Instant, sleep};
 
@@ -18,7 +18,7 @@ use crate::{
         session::Session,
     },
     retention::Retention,
-    settings::is_target_setting,
+    settings::{TopicSettings, alter, is_target_setting},
 };
 
 /// Kafka's default for `max.message.bytes`.
@@ -28,29 +28,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(600);
 /// INVALID_CONFIG and POLICY_VIOLATION.
 const REJECTED: [i16; 2] = [40, 44];
 
-pub(crate) async fn describe(admin: &Admin, topic: &str) -> Result<Vec<ConfigEntry>, ClientError> {
-    let described = admin.describe_configs(&[ConfigResource::Topic(topic.to_owned())]).await?.pop();
-    described.map_or(Ok(Vec::new()), |(_, entries)| entries)
-}
-
-pub(crate) fn value<'a>(settings: &'a [ConfigEntry], name: &str) -> Option<&'a str> {
-    settings.iter().find(|entry| entry.name == name)?.value.as_deref()
-}
-
-/// Whether a topic stores the timestamps that its producers send.
-pub(crate) fn keeps_timestamps(settings: &[ConfigEntry]) -> bool {
-    value(settings, "message.timestamp.type") != Some("LogAppendTime")
-}
-
-pub(super) fn batch_bytes_max(settings: &[ConfigEntry]) -> usize {
-    value(settings, "max.message.bytes").and_then(|bytes| bytes.parse().ok()).unwrap_or(BATCH_BYTES_DEFAULT)
-}
-
-/// Returns the limits at which a copy deletes records. With `LogAppendTime`, their age does not count.
-pub(super) fn retention(settings: &[ConfigEntry]) -> Retention {
-    let mut retention = Retention::of(settings);
-    retention.ms.take_if(|_| !keeps_timestamps(settings));
-    retention
+/// Returns the size of a copy's largest batch, and the limits at which it deletes records. With `LogAppendTime`, their
+/// age does not count.
+pub(super) fn limits(copy: &TopicSettings) -> (usize, Retention) {
+    let mut retention = Retention::of(copy);
+    retention.ms.take_if(|_| !copy.keeps_timestamps());
+    (copy.batch_bytes_max().unwrap_or(BATCH_BYTES_DEFAULT), retention)
 }
 
 /// Returns what the flow does to the copy for one setting of the source, by MirrorMaker 2's rules.
@@ -72,25 +55,25 @@ fn operation(config: &FlowConfig, entry: &ConfigEntry) -> Option<ConfigOp> {
 }
 
 /// Returns the settings of a new copy.
-pub(super) fn initial(config: &FlowConfig, source: &[ConfigEntry]) -> Vec<(String, String)> {
+pub(super) fn initial(config: &FlowConfig, source: &TopicSettings) -> Vec<(String, String)> {
     let set = |entry: &ConfigEntry| match operation(config, entry)? {
         ConfigOp::Set(value) => Some((entry.name.clone(), value)),
         _ => None,
     };
-    source.iter().filter_map(set).collect()
+    source.0.iter().filter_map(set).collect()
 }
 
 /// Returns the changes that an existing copy needs. Settings that the target does not know are left out.
-pub(super) fn changes(config: &FlowConfig, source: &[ConfigEntry], copy: &[ConfigEntry]) -> Vec<ConfigChange> {
+pub(super) fn changes(config: &FlowConfig, source: &TopicSettings, copy: &TopicSettings) -> Vec<ConfigChange> {
     let change = |entry: &ConfigEntry| {
-        let (op, current) = (operation(config, entry)?, copy.iter().find(|current| current.name == entry.name)?);
+        let (op, current) = (operation(config, entry)?, copy.0.iter().find(|current| current.name == entry.name)?);
         let differs = match &op {
             ConfigOp::Set(value) => current.value.as_ref() != Some(value),
             _ => current.source == ConfigSource::Topic,
         };
         differs.then(|| ConfigChange { name: entry.name.clone(), op })
     };
-    source.iter().filter_map(change).collect()
+    source.0.iter().filter_map(change).collect()
 }
 
 fn is_rejected(error: &ClientError) -> bool {
@@ -140,21 +123,17 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
 
 async fn sync(session: &Session<'_>, topic: &str, copy: &str) -> Result<(), ClientError> {
     let target = &session.target.admin;
-    let (wanted, mut current) = (describe(&session.source.admin, topic).await?, describe(target, copy).await?);
-    let (resource, mut result) = (ConfigResource::Topic(copy.to_owned()), Ok(()));
-    let changes = changes(session.config, &wanted, &current);
+    let (wanted, mut current) =
+        (TopicSettings::describe(&session.source.admin, topic).await?, TopicSettings::describe(target, copy).await?);
+    let (changes, mut result) = (changes(session.config, &wanted, &current), Ok(()));
     if !changes.is_empty() {
-        result = target.alter_configs(&resource, &changes, false).await;
-        if result.as_ref().is_err_and(is_rejected) {
-            for change in changes.chunks(1) {
-                // The error of the whole request is reported. This applies the changes that the target accepts.
-                _ = target.alter_configs(&resource, change, false).await;
-            }
-        }
-        current = describe(target, copy).await?;
+        result = alter(target, copy, &changes)
+            .await
+            .and_then(|mut rejected| rejected.pop().map_or(Ok(()), |(_, error)| Err(error)));
+        current = TopicSettings::describe(target, copy).await?;
     }
     let range = (copy.to_owned(), 0)..=(copy.to_owned(), i32::MAX);
-    let limits = (batch_bytes_max(&current), retention(&current));
+    let limits = limits(&current);
     session.table.lock().range_mut(range).for_each(|(_, one)| (one.batch_bytes_max, one.retention) = limits);
     result
 }

@@ -19,6 +19,7 @@ use super::{
     settings, start,
 };
 use crate::{
+    discovery::Listing,
     lookup::{has_code, offsets_of},
     pace::{POLL_PAUSE_MAX, poll_pause},
     relay::{
@@ -28,6 +29,7 @@ use crate::{
         table::Partition,
     },
     report::SOURCE_MISSING,
+    settings::TopicSettings,
 };
 
 /// The shortest time between two refreshes.
@@ -77,11 +79,9 @@ impl<'a> Discovery<'a> {
 
     pub async fn refresh(&mut self) -> Result<(), FlowError> {
         let Session { config, memory, source, target, table, .. } = self.session;
-        let mut topics = source.selected(&config.selection).await?;
+        let (mut topics, listing) = source.selected(&config.selection).await?;
         memory.first_topics.get_or_init(|| topics.keys().cloned().collect());
-        if self.session.orphans.get().is_none() {
-            _ = self.session.orphans.set(self.find_orphans(&topics).await?);
-        }
+        self.session.orphans.get_or_init(|| self.orphans(&listing));
         if config.topics_interval.is_none() {
             let fixed = self.fixed.get_or_insert_with(|| topics.keys().cloned().collect());
             topics.retain(|name, _| fixed.contains(name));
@@ -108,22 +108,10 @@ impl<'a> Discovery<'a> {
     }
 
     /// Returns the copies with a stored position whose source topics do not exist.
-    async fn find_orphans(&self, selected: &Topics) -> Result<Vec<String>, FlowError> {
+    fn orphans(&self, listing: &Listing) -> Vec<String> {
         let Session { source, stored, .. } = self.session;
-        let left = stored.positions.iter().filter(|((_, index), position)| {
-            *index == 0
-                && position.source_cluster == source.cluster_id
-                && !selected.contains_key(&position.source_topic)
-        });
-        let (copies, names): (Vec<_>, Vec<_>) =
-            left.map(|(key, one)| (key.0.clone(), one.source_topic.clone())).unzip();
-        let existing = if names.is_empty() { Topics::new() } else { describe(&source.admin, &names).await? };
-        Ok(copies
-            .into_iter()
-            .zip(names)
-            .filter(|(_, name)| !existing.contains_key(name))
-            .map(|(copy, _)| copy)
-            .collect())
+        let own = stored.positions.iter().filter(|(key, one)| key.1 == 0 && one.source_cluster == source.cluster_id);
+        own.filter(|(_, one)| listing.lacks(&one.source_topic)).map(|(key, _)| key.0.clone()).collect()
     }
 
     /// Gives the partitions their source's new metadata, and returns the copies that seem to have been deleted.
@@ -171,14 +159,13 @@ impl<'a> Discovery<'a> {
             self.require_adoption(&topic.name).await?;
         }
         let copy = self.prepare_copy(topic, name, existing).await?;
-        let settings = settings::describe(&target.admin, name).await.unwrap_or_default();
+        let settings = TopicSettings::describe(&target.admin, name).await.unwrap_or_default();
         let partitions = topic.partitions.len() as i32;
         let ends = offsets_of(&source.admin, &topic.name, partitions, OffsetSpec::Latest).await.unwrap_or_default();
         for (index, position, is_known) in start::positions(self.session, topic, &copy, existing.is_none()).await? {
             let key = (name.to_owned(), index);
             let mut partition = Partition::new(topic.clone(), position, metrics.partition(name, index));
-            (partition.batch_bytes_max, partition.retention) =
-                (settings::batch_bytes_max(&settings), settings::retention(&settings));
+            (partition.batch_bytes_max, partition.retention) = settings::limits(&settings);
             partition.source_end = ends.get(index as usize).copied().unwrap_or(0);
             partition.publish_lag();
             (partition.is_stored, partition.is_dirty) =
@@ -222,7 +209,7 @@ impl<'a> Discovery<'a> {
             Some(_) => target.admin.create_partitions(name, partitions as i32, false).await?,
             None => {
                 let mut new = NewTopic::new(name).partitions(partitions as i32);
-                new.configs = settings::initial(config, &settings::describe(&source.admin, &topic.name).await?);
+                new.configs = settings::initial(config, &TopicSettings::describe(&source.admin, &topic.name).await?);
                 settings::create_with_accepted(target, new, config.replicas).await?;
             }
         }

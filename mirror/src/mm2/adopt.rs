@@ -12,7 +12,6 @@ use crate::{
     flow::{
         mm2_offsets::{read_connect_offsets, read_offset_syncs},
         run::take_over,
-        settings,
     },
     lookup::{has_code, readable_offsets},
     relay::{
@@ -22,6 +21,7 @@ use crate::{
         records::{RecordRange, digest},
         state::State,
     },
+    settings::TopicSettings,
 };
 
 /// The position that was taken over for one partition.
@@ -55,10 +55,10 @@ pub async fn adopt(
     let mut producer = take_over(config, &target).await?;
     let existing = State::read(&target.consumer, &config.state_topic(), Isolation::ReadUncommitted).await?;
     let (mut change, mut adoptions) = (State::default(), Vec::new());
-    for (name, topic) in source.selected(&config.selection).await? {
+    for (name, topic) in source.selected(&config.selection).await?.0 {
         let Some(copy) = target.find(&config.selection.copy_of(&name)).await? else { continue };
         progress(&copy.name);
-        let with_timestamps = settings::keeps_timestamps(&settings::describe(&target.admin, &copy.name).await?);
+        let with_timestamps = TopicSettings::describe(&target.admin, &copy.name).await?.keeps_timestamps();
         for partition in 0..topic.partitions.len().min(copy.partitions.len()) as i32 {
             let key = (copy.name.clone(), partition);
             if existing.positions.contains_key(&key) {

@@ -13,7 +13,7 @@ use super::{
     error::FlowError,
     state::is_state_topic,
 };
-use crate::{Selection, lookup::has_code, store::STATE_SETTINGS};
+use crate::{Selection, discovery::Listing, lookup::has_code, store::STATE_SETTINGS};
 
 /// Topics by name.
 pub(crate) type Topics = BTreeMap<String, Arc<TopicMetadata>>;
@@ -54,10 +54,9 @@ pub(crate) async fn describe(admin: &Admin, names: &[String]) -> Result<Topics, 
     Ok(described.into_iter().filter_map(|(name, topic)| Some((name, Arc::new(topic.ok()?)))).collect())
 }
 
-/// Lists the names of the selected topics.
-pub(crate) async fn selected_names(admin: &Admin, selection: &Selection) -> Result<Vec<String>, ClientError> {
-    let names = admin.list_topics().await?.into_iter().filter(|topic| !topic.internal).map(|topic| topic.name);
-    Ok(names.filter(|name| !is_state_topic(name) && selection.contains(name)).collect())
+/// Returns the names of the selected topics. The positions of other flows are never relayed.
+pub(crate) fn selected_names(listing: &Listing, selection: &Selection) -> Vec<String> {
+    listing.selected(selection).map(|topic| topic.name.clone()).filter(|name| !is_state_topic(name)).collect()
 }
 
 /// Sends records and waits until all are acknowledged.
@@ -89,8 +88,9 @@ impl Clients {
     }
 
     /// Describes the selected topics. The request also tells the consumer's client about new brokers.
-    pub async fn selected(&self, selection: &Selection) -> Result<Topics, ClientError> {
-        describe(&self.consumer.admin(), &selected_names(&self.admin, selection).await?).await
+    pub async fn selected(&self, selection: &Selection) -> Result<(Topics, Listing), ClientError> {
+        let listing = Listing::read(&self.admin).await?;
+        Ok((describe(&self.consumer.admin(), &selected_names(&listing, selection)).await?, listing))
     }
 
     pub async fn find(&self, topic: &str) -> Result<Option<Arc<TopicMetadata>>, ClientError> {

@@ -10,7 +10,7 @@ use tidemark_system::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::{clients::Clients, config::FlowConfig, error::FlowError, pacing::Pacing, state::State, table::Table};
-use crate::{FlowMetrics, flow::settings, retention::RetentionWarnings};
+use crate::{FlowMetrics, retention::RetentionWarnings, settings::TopicSettings};
 
 /// Becomes true at shutdown.
 pub(crate) type Stop = watch::Receiver<bool>;
@@ -61,12 +61,12 @@ impl<'a> Session<'a> {
     ) -> Result<Self, FlowError> {
         let (topic, mut stored) = (config.state_topic(), memory.committed.lock().clone());
         let (settings, read) = tokio::join!(
-            target.admin.describe_topic_configs(&topic, &["cleanup.policy"]),
+            TopicSettings::only(&target.admin, &topic, &["cleanup.policy"]),
             stored.catch_up(&target.consumer, &topic, Isolation::ReadUncommitted),
         );
         // What was read before a failure is kept, so that a long topic is also read over a link that often drops.
         memory.committed.lock().clone_from(&stored);
-        if settings::value(&settings.unwrap_or_default(), "cleanup.policy").is_some_and(|policy| policy != "compact") {
+        if settings.value("cleanup.policy").is_some_and(|policy| policy != "compact") {
             let problem =
                 format!("topic {topic} would lose positions through retention; set its cleanup.policy to compact");
             return Err(FlowError::Conflict(problem));

@@ -48,9 +48,9 @@ impl Verification {
             self.add_difference(copy_name, None, None, "the target has no such topic");
             return Ok(());
         };
-        let is_compacted = TopicSettings::read(source, Side::Source, name).await?.is_compacted
+        let is_compacted = TopicSettings::read(source, Side::Source, name).await?.is_compacted()
             || options.allows_shorter_history
-                && TopicSettings::read(target, Side::Target, copy_name).await?.is_compacted;
+                && TopicSettings::read(target, Side::Target, copy_name).await?.is_compacted();
         let mirrored = details.map(|details| &details.status.copy);
         let promoted = mirrored.filter(|copy| matches!(copy.state, MirrorState::Promoting | MirrorState::Writable));
         let fork = match promoted {

@@ -1,10 +1,10 @@
 //! Compares a relayed copy with its source. Offsets differ, so the committed records are read in full and compared in
 //! order, from where the flow began. Differences are reported with source offsets.
 
-use tidemark_client::{Client, ReadError, admin::ConfigEntry};
+use tidemark_client::{Client, ReadError};
 
 use super::comparison::Comparison;
-use crate::{Progress, Verification, flow::settings, relay::state::State};
+use crate::{Progress, Verification, relay::state::State, settings::TopicSettings};
 
 /// Retention may delete what is being read. The comparison then begins again.
 const ATTEMPTS_MAX: u32 = 5;
@@ -37,11 +37,11 @@ impl<'a> RelayedCopies<'a> {
             return Ok(false);
         };
         let metadata = self.source.topic(topic).await?;
-        let source_settings = settings::describe(&self.source.admin(), topic).await?;
-        let copy_settings = settings::describe(&self.target.admin(), copy).await?;
+        let source_settings = TopicSettings::describe(&self.source.admin(), topic).await?;
+        let copy_settings = TopicSettings::describe(&self.target.admin(), copy).await?;
         let is_compacted =
-            is_compacted(&source_settings) || options.allows_shorter_history && is_compacted(&copy_settings);
-        let with_timestamps = settings::keeps_timestamps(&copy_settings);
+            source_settings.is_compacted() || options.allows_shorter_history && copy_settings.is_compacted();
+        let with_timestamps = copy_settings.keeps_timestamps();
         for partition in 0..metadata.partitions.len() as i32 {
             let Some(&(_, position)) = positions.iter().find(|(index, _)| *index == partition) else {
                 verified.add_difference(copy, Some(partition), None, "the partition has not been copied");
@@ -68,8 +68,4 @@ impl<'a> RelayedCopies<'a> {
         }
         Ok(true)
     }
-}
-
-fn is_compacted(settings: &[ConfigEntry]) -> bool {
-    settings::value(settings, "cleanup.policy").is_some_and(|policy| policy.contains("compact"))
 }
