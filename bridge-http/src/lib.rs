@@ -13,33 +13,26 @@
 //! | `config` | the settings |
 //! | `http` | connections, headers, paths, queries and errors |
 
-mod attempts;
 mod bridge;
 mod config;
 mod console;
 mod durable;
-mod host;
 mod http;
-mod memory_budget;
-mod passthrough;
-mod pending;
 mod records;
 mod rest;
 mod server;
-mod sessions;
 mod streams;
 mod upload;
 
 use std::sync::Arc;
 
 pub use config::{BridgeConfig, Dialect, ReportAccess};
-pub use host::{
-    AcceptedConnection, ByteStream, Caller, ConnectionWithLogins, Credential, Host, Identity, LoginFailure, Logins,
-    Peers, Tls,
-};
 pub use http::{origin::AllowedOrigin, proxy::TrustedProxy};
-pub use passthrough::PassthroughLogins;
 pub use server::{Port, serve, serve_in, serve_metrics, serve_on, serve_while_starting};
+pub use tidemark_gateway::{
+    AcceptedConnection, ByteStream, Caller, ConnectionWithLogins, Credential, Host, Identity, LoginFailure, Logins,
+    PassthroughLogins, Peers, Tls,
+};
 
 /// Writes the process's counters in Prometheus' text format, each line ended.
 pub type MetricsPage = Arc<dyn Fn() -> String + Send + Sync>;

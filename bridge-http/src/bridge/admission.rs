@@ -14,20 +14,16 @@ use axum::{
 };
 use futures_util::{StreamExt, stream};
 use tidemark_client::{Environment, Traffic};
+use tidemark_gateway::{ANONYMOUS, Denial};
 use tokio::time::{sleep, timeout};
 
-use super::{ANONYMOUS, Bridge, route::BoxedHandler};
-use crate::{
-    LoginFailure,
-    http::{
-        credential::{self, unauthorized},
-        error::{Kind, Problem},
-        headers::PRODUCER_EPOCH,
-    },
+use super::{Bridge, route::BoxedHandler};
+use crate::http::{
+    credential::{self, unauthorized},
+    error::{Kind, Problem},
+    headers::PRODUCER_EPOCH,
 };
 
-/// `Retry-After` counts whole seconds, so a request waits out a shorter throttle instead of failing.
-const THROTTLE_WAIT_MAX: Duration = Duration::from_millis(100);
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs `handler` in the session of the caller. `path` is that of the route.
@@ -38,15 +34,15 @@ pub(crate) async fn admit(
     handler: &BoxedHandler,
 ) -> Result<Response, Problem> {
     let (mut head, body) = request.into_parts();
-    let (session, expires_ms) = authenticate(bridge, &head).await?;
-    let expiry = expires_ms.map(|at_ms| Expiry { at_ms, clock: session.client.environment().clone() });
+    let (bridge, expires_ms) = authenticate(bridge, &head).await?;
+    let expiry = expires_ms.map(|at_ms| Expiry { at_ms, clock: bridge.session.client.environment().clone() });
     if let Some(expiry) = expiry.clone() {
         head.extensions.insert(expiry);
     }
     let traffic = traffic(&head.method, path);
-    check_quota(&session, traffic)?;
+    check_quota(&bridge, traffic)?;
     let may_log_in = !head.headers.contains_key(AUTHORIZATION)
-        && &*session.principal == ANONYMOUS
+        && &*bridge.session.principal == ANONYMOUS
         && bridge.host.logins.as_ref().is_some_and(|logins| logins.checks_credentials());
     head.extensions.insert(Denials { may_log_in });
     // A stale epoch is the only other cause of a 403.
@@ -54,28 +50,25 @@ pub(crate) async fn admit(
         StatusCode::FORBIDDEN if may_log_in && !response.headers().contains_key(PRODUCER_EPOCH) => Err(unauthorized()),
         _ => Ok(end_at_expiry(response, expiry.as_ref())),
     };
-    let mut handling = handler(Request::from_parts(head, body), session.clone());
+    let mut handling = handler(Request::from_parts(head, body), bridge.clone());
     // A broker can throttle a read halfway, for minutes. Unlike a write or a poll, a read can be abandoned then.
     while traffic == Traffic::Fetch && !path.starts_with("/consumers/") {
         match timeout(QUOTA_CHECK_INTERVAL, &mut handling).await {
             Ok(response) => return finish(response),
-            Err(_) => check_quota(&session, traffic)?,
+            Err(_) => check_quota(&bridge, traffic)?,
         }
     }
     finish(handling.await)
 }
 
-fn check_quota(session: &Bridge, traffic: Traffic) -> Result<(), Problem> {
-    let Some(wait) = session.client.throttled_for(traffic).filter(|wait| *wait > THROTTLE_WAIT_MAX) else {
-        return Ok(());
-    };
-    Err(throttled(session, wait))
+fn check_quota(bridge: &Bridge, traffic: Traffic) -> Result<(), Problem> {
+    bridge.session.throttled_for(traffic).map_or(Ok(()), |wait| Err(throttled(bridge, wait)))
 }
 
 /// The problem for a caller that must wait for its quota.
-pub(crate) fn throttled(session: &Bridge, wait: Duration) -> Problem {
+pub(crate) fn throttled(bridge: &Bridge, wait: Duration) -> Problem {
     let seconds = wait.as_secs() + 1;
-    let detail = format!("{} has exceeded a quota; retry in {seconds} s", session.principal);
+    let detail = format!("{} has exceeded a quota; retry in {seconds} s", bridge.session.principal);
     Problem::new(Kind::Throttled, detail).header(RETRY_AFTER, HeaderValue::from(seconds))
 }
 
@@ -84,19 +77,13 @@ async fn authenticate(bridge: &Bridge, head: &Parts) -> Result<(Bridge, Option<i
     let Some(logins) = &bridge.host.logins else { return Ok((bridge.clone(), None)) };
     let logins = credential::connection_logins(head, &bridge.config.trusted_proxies).unwrap_or(logins);
     let (credential, address) = credential::read(head, &bridge.config.trusted_proxies, logins.checks_credentials())?;
-    let caller = match logins.log_in(credential, address).await {
-        Ok(Some(caller)) => caller,
-        Ok(None) => return Ok((bridge.clone(), None)),
-        Err(LoginFailure::Rejected) => return Err(unauthorized()),
-        Err(LoginFailure::Unavailable(error)) => return Err(error.into()),
-    };
-    let expires_ms = caller.identity.expires_ms;
-    if expires_ms.is_some_and(|expires_ms| expires_ms <= bridge.now_ms()) {
+    match bridge.sessions.log_in(&**logins, credential, address).await {
+        Ok((session, expires_ms)) => Ok((bridge.with_session(session), expires_ms)),
+        Err(Denial::Rejected) => Err(unauthorized()),
         // A renewed certificate needs a new connection.
-        return Err(unauthorized().closing());
+        Err(Denial::Expired) => Err(unauthorized().closing()),
+        Err(Denial::Unavailable(error)) => Err(error.into()),
     }
-    // The future is boxed because it is large, and a bridge without logins never needs it.
-    Ok((Box::pin(bridge.sessions.get(bridge, caller, address)).await?, expires_ms))
 }
 
 /// Returns the quota that a route uses. A caller that has written too much can still read and commit.

@@ -8,9 +8,7 @@ mod bridge;
 pub(crate) mod metrics;
 pub(crate) mod missed;
 pub(crate) mod poll_deadline;
-pub(crate) mod reading;
-pub(crate) mod retention;
 pub(crate) mod route;
 pub(crate) mod spool;
 
-pub(crate) use bridge::{ANONYMOUS, Bridge};
+pub(crate) use bridge::Bridge;

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use tidemark_client::{Event, MissCause, Missed, Next, Position, TopicReaderConfig};
+use tidemark_gateway::{Reading, Reservation, exactly};
 use uuid::Uuid;
 
 use super::{
@@ -12,14 +13,8 @@ use super::{
     stream::{Snapshot, not_found},
 };
 use crate::{
-    bridge::{
-        Bridge,
-        metrics::add,
-        missed,
-        reading::{Reading, exactly},
-    },
+    bridge::{Bridge, metrics::add, missed},
     http::error::{Kind, Problem},
-    memory_budget::Reservation,
 };
 
 #[derive(Debug, Default)]
@@ -60,7 +55,7 @@ impl Chunk {
             let at = |offset| exactly(0, Position { topic_id: Some(range.id), ..Position::at(offset - range.base) });
             let (partitions, from, to) = (Some(vec![0]), at(chunk.next_offset), at(range.end));
             let config = TopicReaderConfig { partitions, from, to, ..TopicReaderConfig::default() };
-            let mut reading = Reading::with(bridge, &range.topic, config, bytes_max).await?;
+            let mut reading = bridge.read(&range.topic, config, bytes_max).await?;
             reading.reservation = std::mem::take(&mut chunk.reservation);
             let filled = chunk.fill(&mut reading, (stream.id, range.base), bytes_max).await;
             chunk.reservation = reading.into_parts().1;
@@ -121,7 +116,7 @@ pub(super) async fn offset_in(bridge: &Bridge, stream: &Snapshot, text: &str) ->
     {
         return Ok(offset);
     }
-    let copies = bridge.client.admin().describe_mirrors(&[&stream.topic]).await?;
+    let copies = bridge.session.client.admin().describe_mirrors(&[&stream.topic]).await?;
     if copies.iter().any(|copy| copy.source.topic_id.is_some_and(is_from)) {
         return Ok(offset);
     }

@@ -108,7 +108,7 @@ async fn create_topic(bridge: &Bridge, topic: &str) -> Result<(), Problem> {
         .config("retention.ms", "-1")
         .config("retention.bytes", "-1")
         .config("max.message.bytes", batch_bytes.to_string());
-    match bridge.client.admin().create_topics(&[topic], false).await?.pop() {
+    match bridge.session.client.admin().create_topics(&[topic], false).await?.pop() {
         Some((_, Err(error))) if has_code(&error, KafkaError::TOPIC_ALREADY_EXISTS) => sleep(METADATA_PAUSE).await,
         Some((_, Err(error))) => return Err(error.into()),
         _ => {}

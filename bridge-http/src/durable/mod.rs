@@ -18,4 +18,3 @@ mod state;
 mod stream;
 
 pub(crate) use routes::routes;
-pub(crate) use stream::StreamCache;

@@ -115,7 +115,7 @@ async fn start_offset(bridge: &Bridge, stream: &Snapshot, query: &Query) -> Resu
         None if query.text("live").is_some() => Err(invalid("a live read needs an offset, such as -1 or now".into())),
         None | Some("-1") => {
             // An operator may have deleted old records.
-            let log_start = bridge.client.list_offset(&stream.topic, 0, OffsetSpec::Earliest).await?.offset;
+            let log_start = bridge.session.client.list_offset(&stream.topic, 0, OffsetSpec::Earliest).await?.offset;
             Ok(log_start.filter(|start| *start > 0).map_or(0, |start| tail.min(stream.status.base() + start)))
         }
         Some("now") => Ok(tail),

@@ -11,7 +11,7 @@ use super::{
     fork,
     protocol::{self, TOPIC_PREFIX},
     state::Status,
-    stream::Stream,
+    stream::{Stream, StreamCache},
 };
 use crate::{
     bridge::Bridge,
@@ -24,7 +24,7 @@ pub(super) async fn delete(State(bridge): State<Bridge>, Path(name): Path<String
     let topic = protocol::topic_of(&name)?;
     let mut stream = Stream::open(&bridge, &topic).await?;
     // The broker would accept the write below from a principal that may only write.
-    if !bridge.client.admin().may_delete_topic(&topic).await? {
+    if !bridge.session.client.admin().may_delete_topic(&topic).await? {
         return Err(Problem::new(Kind::Forbidden, format!("the request needs the Delete permission on {topic}")));
     }
     while stream.write(&[], Status { deleted: true, ..stream.live_status()? }, None).await?.is_none() {}
@@ -53,7 +53,7 @@ async fn delete_topic_if_unused(bridge: &Bridge, topic: &str) -> Result<Option<S
         && stream.state.tables.forks.is_empty()
     {
         if status.deleted {
-            return Ok(bridge.client.admin().delete_topic_by_id(topic, stream.id).await?.then_some(status));
+            return Ok(bridge.session.client.admin().delete_topic_by_id(topic, stream.id).await?.then_some(status));
         }
         // This write keeps a bridge with a slower clock from acknowledging another append.
         stream.write(&[], Status { deleted: true, ..status }, None).await?;
@@ -66,7 +66,7 @@ async fn delete_topic_if_unused(bridge: &Bridge, topic: &str) -> Result<Option<S
 pub(super) fn sweep_if_due(bridge: &Bridge) {
     let now_ms = bridge.now_ms();
     let due = |swept_ms: i64| ((now_ms - swept_ms).abs() >= SWEEP_INTERVAL_MS).then_some(now_ms);
-    if bridge.durable_streams.swept_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, due).is_ok() {
+    if bridge.states.get::<StreamCache>().swept_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, due).is_ok() {
         let bridge = bridge.clone();
         tokio::spawn(async move {
             tokio::select! {
@@ -78,7 +78,7 @@ pub(super) fn sweep_if_due(bridge: &Bridge) {
 }
 
 async fn sweep(bridge: &Bridge) {
-    let topics = bridge.client.admin().list_topics().await.unwrap_or_default();
+    let topics = bridge.session.client.admin().list_topics().await.unwrap_or_default();
     for topic in topics.iter().map(|topic| &topic.name).filter(|name| name.starts_with(TOPIC_PREFIX)) {
         if let Err(problem) = sweep_stream(bridge, topic).await {
             tracing::debug!(topic, ?problem, "the search for expired streams skipped a topic");

@@ -75,7 +75,7 @@ impl<'a> Stream<'a> {
     /// Locks a stream and brings its state up to date. Returns `None` if its topic does not exist.
     pub(super) async fn find(bridge: &'a Bridge, topic: &'a str) -> Result<Option<Self>, Problem> {
         // Cached metadata would not show that another bridge has deleted the topic and created it again.
-        let id = match bridge.client.admin().describe_topics(&[topic]).await?.pop() {
+        let id = match bridge.session.client.admin().describe_topics(&[topic]).await?.pop() {
             Some((_, Ok(metadata))) => metadata.id.ok_or_else(needs_tidemark)?,
             Some((_, Err(error))) if !has_code(&error, KafkaError::UNKNOWN_TOPIC_OR_PARTITION) => {
                 return Err(error.into());
@@ -83,7 +83,7 @@ impl<'a> Stream<'a> {
             _ => return Ok(None),
         };
         let deadline = Instant::now() + bridge.config.delivery_timeout;
-        let lock = bridge.durable_streams.state_of(id).lock_owned();
+        let lock = bridge.states.get::<StreamCache>().state_of(id).lock_owned();
         let state = timeout_at(deadline, lock).await.map_err(|_| contended())?;
         let mut stream = Self { bridge, topic, deadline, id, state };
         stream.refresh(Duration::ZERO).await?;
@@ -93,7 +93,7 @@ impl<'a> Stream<'a> {
     /// Like [`Self::find`], but a missing topic is an error.
     pub(super) async fn open(bridge: &'a Bridge, topic: &'a str) -> Result<Self, Problem> {
         // This call waits briefly for a topic that another broker has just created.
-        match bridge.client.topic(topic).await {
+        match bridge.session.client.topic(topic).await {
             Ok(_) => Self::find(bridge, topic).await?.ok_or_else(not_found),
             Err(error) if has_code(&error, KafkaError::UNKNOWN_TOPIC_OR_PARTITION) => Err(not_found()),
             Err(error) => Err(error.into()),
@@ -138,7 +138,7 @@ impl<'a> Stream<'a> {
         let mut last = records.pop().unwrap_or_else(record);
         last.headers.push(stored.to_header());
         records.push(last);
-        match self.bridge.client.append_if_ends_at(self.topic, 0, log_end, &records).await {
+        match self.bridge.session.client.append_if_ends_at(self.topic, 0, log_end, &records).await {
             Ok(ConditionalAppend::Appended { next_offset }) => {
                 self.state.apply(next_offset - 1, stored);
                 Ok(Some(status))
@@ -167,7 +167,7 @@ impl<'a> Stream<'a> {
 
 /// Replays the end of the log. It begins further back each time until it finds the tables.
 async fn load(bridge: &Bridge, topic: &str) -> Result<StreamState, Problem> {
-    let lookup = |spec| bridge.client.list_offset(topic, 0, spec);
+    let lookup = |spec| bridge.session.client.list_offset(topic, 0, spec);
     let (start, end) = tokio::try_join!(lookup(OffsetSpec::Earliest), lookup(OffsetSpec::Latest))?;
     let (start, end) = (start.offset.unwrap_or(0), end.offset.unwrap_or(0));
     let mut window = TABLES_INTERVAL + 1;
@@ -211,7 +211,7 @@ pub(super) async fn fetch(bridge: &Bridge, topic: &str, offset: i64, wait_max: D
         inflated_bytes_max: STREAMED_BATCH_BYTES_MAX,
         ..FetchLimits::default()
     };
-    bridge.client.fetch_once(topic, 0, offset, &limits).await
+    bridge.session.client.fetch_once(topic, 0, offset, &limits).await
 }
 
 /// Fetches records that are known to be committed. A new leader or a quota can withhold them for a moment.

@@ -9,13 +9,13 @@ use axum::{
 };
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
+use tidemark_gateway::{MemoryBudget, Reservation};
 use tidemark_record::{Compression, compression::CompressionError, inflate::Inflater};
 
 use super::{
     coding,
     error::{Kind, Problem},
 };
-use crate::memory_budget::{MemoryBudget, Reservation};
 
 /// Bodies up to this size need no reservation, so small records get through even if large ones have used up the budget.
 const FREE_BYTES: usize = 32 * 1024;
@@ -106,7 +106,7 @@ impl BodyLimits {
         if bytes > self.bytes_max {
             return Err(too_large(self.bytes_max));
         }
-        reservation.resize(&self.budget, bytes).map_err(Problem::closing)
+        reservation.resize(&self.budget, bytes).map_err(|error| Problem::from(error).closing())
     }
 }
 

@@ -8,12 +8,13 @@ use axum::http::{
     request::Parts,
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
+use tidemark_gateway::{Credential, Identity, Logins};
 
 use super::{
     error::{Kind, Problem},
     proxy::{self, BaseUrl},
 };
-use crate::{Credential, Identity, Logins, TrustedProxy};
+use crate::TrustedProxy;
 
 /// The other end of a connection. Every request has it as an extension.
 pub(crate) struct Source {

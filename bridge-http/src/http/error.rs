@@ -13,8 +13,12 @@ use axum::{
 };
 use serde_json::{Map, Value};
 use tidemark_client::{ClientError, KafkaError, ProduceError, ReadError, error::Subject};
+use tidemark_gateway::{OutOfMemory, ReadingError, SequenceError};
 
-use super::guard::Refusal;
+use super::{
+    guard::Refusal,
+    headers::{PRODUCER_EPOCH, PRODUCER_EXPECTED_SEQ},
+};
 
 /// Kinds of problems.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -272,6 +276,50 @@ impl From<ReadError> for Problem {
             ReadError::Client(error) => Self::from(error),
         }
     }
+}
+
+impl From<OutOfMemory> for Problem {
+    fn from(error: OutOfMemory) -> Self {
+        Self::new(Kind::Overloaded, error.to_string())
+    }
+}
+
+/// Names the partition. If a client can get past the error only by changing its cursor, it gets the plain form.
+impl From<ReadingError> for Problem {
+    fn from(error: ReadingError) -> Self {
+        let (error, cursor) = match error {
+            ReadingError::OutOfMemory(error) => return error.into(),
+            ReadingError::Read { error, cursor } => (error, cursor),
+        };
+        match error {
+            ReadError::OffsetOutOfRange { partition, .. } | ReadError::Damaged { partition, .. } => {
+                Self::from(error).member("partition", partition).member("positions", cursor.to_plain())
+            }
+            ReadError::Client(ClientError::Kafka { subject: Subject::Partition(_, partition), .. }) => {
+                Self::from(error).member("partition", partition)
+            }
+            ReadError::Client(_) => error.into(),
+        }
+    }
+}
+
+impl From<SequenceError> for Problem {
+    fn from(error: SequenceError) -> Self {
+        match error {
+            SequenceError::StaleEpoch(current) => stale_epoch(current),
+            SequenceError::Gap { expected, number } => {
+                Self::new(Kind::OutOfSequence, format!("the next sequence number is {expected}, not {number}"))
+                    .member("expected_seq", expected)
+                    .header(PRODUCER_EXPECTED_SEQ, expected.into())
+            }
+        }
+    }
+}
+
+pub(crate) fn stale_epoch(current: i64) -> Problem {
+    Problem::new(Kind::StaleEpoch, format!("the producer has already written with epoch {current}"))
+        .member("epoch", current)
+        .header(PRODUCER_EPOCH, current.into())
 }
 
 impl From<Refusal> for Problem {

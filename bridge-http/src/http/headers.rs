@@ -1,6 +1,7 @@
 //! The names of the headers that the `http` crate does not define.
 
 use axum::http::{HeaderMap, HeaderName};
+use tidemark_gateway::Expired;
 
 use super::error::{Kind, Problem};
 
@@ -76,4 +77,9 @@ pub(crate) fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Op
         (Err(_), _) => Err(Problem::new(Kind::InvalidHeader, format!("{name} is not UTF-8; percent-encode its bytes"))),
         (_, Some(_)) => Err(Problem::new(Kind::InvalidHeader, format!("{name} occurs more than once"))),
     }
+}
+
+/// Warns the sender of a record that retention may delete it at once.
+pub(crate) fn add_warning(headers: &mut HeaderMap, expired: Option<Expired>) {
+    headers.extend(expired.and_then(|expired| Some((RECORD_WARNING, expired.to_string().try_into().ok()?))));
 }

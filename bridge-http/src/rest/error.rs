@@ -9,6 +9,7 @@ use axum::{
 };
 use serde_json::{Map, Value, json};
 use tidemark_client::{ClientError, ConsumeError, KafkaError, ProduceError, ReadError};
+use tidemark_gateway::OutOfMemory;
 
 use super::call::{JSON, V2_JSON, json_response};
 use crate::{
@@ -66,8 +67,8 @@ impl RestError {
     }
 
     /// Converts the problem of a read. These APIs have no status of their own for an offset beyond the end.
-    pub(super) fn of_read(problem: Problem) -> Self {
-        let error = Self::from(problem);
+    pub(super) fn of_read(problem: impl Into<Problem>) -> Self {
+        let error = Self::from(problem.into());
         if error.code == StatusCode::RANGE_NOT_SATISFIABLE {
             Self::new(code::REJECTED_BY_KAFKA, error.message)
         } else {
@@ -115,6 +116,12 @@ impl RestError {
     fn respond(self, media_type: &'static str, body: &Value) -> Response {
         let status = StatusCode::from_u16(self.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         (status, *self.headers.unwrap_or_default(), json_response(media_type, body)).into_response()
+    }
+}
+
+impl From<OutOfMemory> for RestError {
+    fn from(error: OutOfMemory) -> Self {
+        Problem::from(error).into()
     }
 }
 

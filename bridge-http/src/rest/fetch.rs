@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::{http::Method, response::Response};
 use tidemark_client::{Event, Next, Position, TopicReaderConfig};
+use tidemark_gateway::exactly;
 use tokio::time::Instant;
 
 use super::{
@@ -14,12 +15,7 @@ use super::{
     routes::route,
 };
 use crate::{
-    bridge::{
-        metrics::GaugeGuard,
-        missed,
-        reading::{Reading, exactly},
-        route::Route,
-    },
+    bridge::{metrics::GaugeGuard, missed, route::Route},
     http::{coding, schema::unsigned},
 };
 
@@ -47,7 +43,7 @@ async fn fetch(call: Call) -> Result<Response, RestError> {
         RecordList::new(bridge, format, bridge.config.read_records_max, query.number("max_bytes", usize::MAX)?);
     let (partitions, from) = (Some(vec![partition]), exactly(partition, Position::at(offset)));
     let config = TopicReaderConfig { partitions, from, follows: true, ..TopicReaderConfig::default() };
-    let mut reading = Reading::with(bridge, topic, config, list.bytes_max()).await?;
+    let mut reading = bridge.read(topic, config, list.bytes_max()).await?;
     let mut passed = Vec::new();
     loop {
         let wait_max = deadline.saturating_duration_since(Instant::now());

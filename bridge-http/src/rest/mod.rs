@@ -13,5 +13,5 @@ mod routes;
 mod topics;
 mod v3;
 
-pub(crate) use consumer::{Instances, PeerConnections};
+pub(crate) use consumer::Instances;
 pub(crate) use routes::routes;

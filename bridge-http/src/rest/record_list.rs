@@ -9,6 +9,7 @@ use axum::{
 };
 use serde_json::Value;
 use tidemark_client::{Compression, Fetched, Header, Record};
+use tidemark_gateway::Reservation;
 
 use super::{
     embedded_format::EmbeddedFormat,
@@ -21,7 +22,6 @@ use crate::{
         coding,
         schema::{any, array, integer, object, string, unsigned},
     },
-    memory_budget::Reservation,
 };
 
 /// The size of a response if the request has no `max_bytes`.

@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use tidemark_client::{Delivery, ProduceError, ProducerRecord, RecordPosition};
+use tidemark_gateway::Expired;
 use tokio::time::Instant;
 
 use super::{call::Call, error::RestError};
 use crate::{
-    bridge::{Bridge, admission::Denials, retention::Expired},
+    bridge::{Bridge, admission::Denials},
     http::error::Problem,
     upload::Tally,
 };
@@ -42,7 +43,7 @@ impl RecordWriter {
                 let (delivery, value_bytes) = record?;
                 let position = delivery.await.map_err(|error| self.failed(error))?;
                 self.bridge.counters.written(value_bytes, started.elapsed());
-                Ok((position, Expired::of(&self.bridge, &self.topic, position).await))
+                Ok((position, Expired::of(&self.bridge.session, &self.topic, position).await))
             };
             outcomes.push(acknowledged.await);
         }
@@ -61,7 +62,7 @@ impl RecordWriter {
             return Err(error.clone());
         }
         let value_bytes = record.value.as_ref().map_or(0, Bytes::len);
-        match self.bridge.producer.queue(record).await {
+        match self.bridge.session.producer.queue(record).await {
             Ok(delivery) => Ok((delivery, value_bytes)),
             Err(ProduceError::Client(error)) => Err(topic_error.insert(self.failed(error)).clone()),
             Err(error) => Err(self.failed(error)),

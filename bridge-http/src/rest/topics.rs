@@ -56,18 +56,19 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 async fn list_brokers(call: Call) -> Result<Response, RestError> {
-    let cluster = call.bridge.client.admin().describe_cluster().await?;
+    let cluster = call.bridge.session.client.admin().describe_cluster().await?;
     let ids: Vec<_> = cluster.brokers.iter().map(|broker| broker.id).collect();
     Ok(json_response(V2_JSON, &json!({"brokers": ids})))
 }
 
 async fn list_topics(call: Call) -> Result<Response, RestError> {
-    Ok(json_response(V2_JSON, &names(&call.bridge.client).await?.into()))
+    Ok(json_response(V2_JSON, &names(&call.bridge.session.client).await?.into()))
 }
 
 async fn get_topic(call: Call) -> Result<Response, RestError> {
     let topic = describe(&call).await?;
-    let configs = call.bridge.client.admin().describe_configs(&[ConfigResource::Topic(topic.name.clone())]).await?;
+    let configs =
+        call.bridge.session.client.admin().describe_configs(&[ConfigResource::Topic(topic.name.clone())]).await?;
     let configs: Map<_, _> = match only(configs) {
         // Producers and consumers may describe a topic, but usually not its settings.
         Err(error) if error.code == code::NOT_AUTHORIZED => Map::new(),
@@ -87,14 +88,14 @@ async fn get_partition(call: Call) -> Result<Response, RestError> {
 
 async fn get_offsets(call: Call) -> Result<Response, RestError> {
     let (topic, partition) = (call.topic()?, describe_partition(&call).await?.partition);
-    let lookup = |spec| call.bridge.client.list_offset(topic, partition, spec);
+    let lookup = |spec| call.bridge.session.client.list_offset(topic, partition, spec);
     let (first, next) = tokio::try_join!(lookup(OffsetSpec::Earliest), lookup(OffsetSpec::Latest))?;
     Ok(json_response(V2_JSON, &json!({"beginning_offset": first.offset, "end_offset": next.offset})))
 }
 
 async fn create_topic(mut call: Call) -> Result<Response, RestError> {
     let request: TopicRequest = parse(&call.read_json().await?.bytes)?;
-    request.create(&call.bridge.client).await?;
+    request.create(&call.bridge.session.client).await?;
     Ok(request.success_status().into_response())
 }
 
@@ -115,7 +116,7 @@ pub(super) async fn names(client: &Client) -> Result<Vec<String>, RestError> {
 
 /// Returns the current metadata of the topic in the path. The client's cache could be minutes old.
 pub(super) async fn describe(call: &Call) -> Result<TopicMetadata, RestError> {
-    only(call.bridge.client.admin().describe_topics(&[call.topic()?]).await?)
+    only(call.bridge.session.client.admin().describe_topics(&[call.topic()?]).await?)
 }
 
 /// Returns the current metadata of the partition in the path.

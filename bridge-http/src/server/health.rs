@@ -88,7 +88,7 @@ pub(crate) async fn ready(State(bridge): State<Bridge>) -> Result<Json<Value>, P
     if *bridge.stopping.borrow() {
         return Err(Problem::new(Kind::BrokerUnavailable, "the bridge is stopping"));
     }
-    match timeout(READY_IN, bridge.client.check_writable()).await {
+    match timeout(READY_IN, bridge.session.client.check_writable()).await {
         Ok(Ok(brokers)) => Ok(Json(json!({"ready": true, "brokers": brokers}))),
         // Probes repeat every few seconds, so their failures are not logged.
         Ok(Err(error)) => Err(match error.kafka_error() {

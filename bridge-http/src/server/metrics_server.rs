@@ -10,6 +10,7 @@ use axum::{
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use serde_json::json;
+use tidemark_gateway::{ByteStream, Tls};
 use tokio::{
     net::TcpListener,
     task::JoinSet,
@@ -17,7 +18,7 @@ use tokio::{
 };
 
 use crate::{
-    ByteStream, MetricsPage, Tls,
+    MetricsPage,
     http::error::{Kind, Problem},
 };
 

@@ -3,12 +3,19 @@
 //! Each connection has a task, which ends with [`serve`]. Requests run in the task of their connection, except for bulk
 //! uploads.
 
-use std::{future::Future, io, io::Write, net::IpAddr, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    io::{self, Write},
+    net::IpAddr,
+    sync::Arc,
+    time::Duration,
+};
 
 use axum::{Router, body::Body, response::IntoResponse};
 use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use tidemark_client::Client;
+use tidemark_gateway::{AcceptedConnection, ByteStream, Host};
 use tokio::{
     net::TcpListener,
     sync::watch,
@@ -22,7 +29,7 @@ use super::{
     router,
 };
 use crate::{
-    AcceptedConnection, BridgeConfig, ByteStream, Host, MetricsPage,
+    BridgeConfig, MetricsPage,
     bridge::{
         Bridge,
         metrics::{GaugeGuard, add},
@@ -37,6 +44,7 @@ use crate::{
         path,
         proxy::BaseUrl,
     },
+    rest::Instances,
 };
 
 /// The size limit of hyper's buffers for a connection.
@@ -131,8 +139,8 @@ pub async fn serve_on(
         connections.shutdown().await;
     }
     // If no coordinator responds, the instances leave their groups by the session timeout.
-    let instances = timeout(bridge.config.shutdown_timeout, bridge.instances.close());
-    let _ = tokio::join!(instances, bridge.sessions.close(), bridge.producer.close());
+    let instances = bridge.states.get::<Instances>();
+    let _ = tokio::join!(timeout(bridge.config.shutdown_timeout, instances.close()), bridge.sessions.close());
     Ok(())
 }
 

@@ -14,6 +14,7 @@ use axum::{
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use tidemark_client::{Event, Missed, Next};
+use tidemark_gateway::Reading;
 use tokio::time::{Instant, sleep_until};
 
 use super::{read_params::ReadParams, start};
@@ -22,7 +23,6 @@ use crate::{
         Bridge,
         metrics::{GaugeGuard, add},
         missed,
-        reading::Reading,
     },
     http::{error::Problem, headers::X_ACCEL_BUFFERING},
     records::format,

@@ -1,5 +1,7 @@
 //! `/v1/groups/{group}/offsets/{topic}/{partition}`: reads, commits and deletes an offset without joining the group.
 
+use std::sync::Arc;
+
 use axum::{
     Json,
     extract::{Path, Request, State},
@@ -12,7 +14,7 @@ use axum::{
 use serde::Deserialize;
 use serde_json::json;
 use tidemark_client::{ClientError, KafkaError, admin::PartitionOutcomes};
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::{
     bridge::{Bridge, route::Route},
@@ -31,7 +33,7 @@ const GROUP_SUBSCRIBED_TO_TOPIC: i16 = 86;
 
 /// Serialises the changes of an offset within this bridge. Kafka's protocol has no conditional commit.
 #[derive(Debug, Default)]
-pub(crate) struct OffsetLocks([Mutex<()>; 32]);
+struct OffsetLocks([Arc<Mutex<()>>; 32]);
 
 type OffsetPath = Path<(String, String, String)>;
 
@@ -77,10 +79,15 @@ async fn put(State(bridge): State<Bridge>, path: OffsetPath, request: Request) -
     else {
         return Err(Problem::new(Kind::InvalidBody, r#"the body must be {"offset":N}, with a non-negative integer"#));
     };
-    bridge.client.topic(&target.topic).await?;
+    bridge.session.client.topic(&target.topic).await?;
     let (_lock, _) = target.lock(&bridge, &parts.headers).await?;
     changed(
-        bridge.client.admin().set_group_offsets(&target.group, &[(&target.topic, target.partition, offset)]).await,
+        bridge
+            .session
+            .client
+            .admin()
+            .set_group_offsets(&target.group, &[(&target.topic, target.partition, offset)])
+            .await,
     )?;
     Ok((StatusCode::NO_CONTENT, [(ETAG, format!("\"{offset}\""))]).into_response())
 }
@@ -90,7 +97,9 @@ async fn delete(State(bridge): State<Bridge>, path: OffsetPath, request: Request
     let (parts, _) = request.into_parts();
     let (_lock, committed) = target.lock(&bridge, &parts.headers).await?;
     committed.ok_or_else(|| target.no_offset())?;
-    changed(bridge.client.admin().delete_group_offsets(&target.group, &[(&target.topic, target.partition)]).await)?;
+    changed(
+        bridge.session.client.admin().delete_group_offsets(&target.group, &[(&target.topic, target.partition)]).await,
+    )?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -121,19 +130,15 @@ impl Target {
     }
 
     async fn committed(&self, bridge: &Bridge) -> Result<Option<i64>, Problem> {
-        let offsets = bridge.client.admin().group_offsets(&self.group).await?;
+        let offsets = bridge.session.client.admin().group_offsets(&self.group).await?;
         Ok(offsets.iter().find(|one| one.topic == self.topic && one.partition == self.partition).map(|one| one.offset))
     }
 
     /// Takes the lock, checks the request's preconditions, and returns the committed offset.
-    async fn lock<'a>(
-        &self,
-        bridge: &'a Bridge,
-        headers: &HeaderMap,
-    ) -> Result<(MutexGuard<'a, ()>, Option<i64>), Problem> {
-        let locks = &bridge.offset_locks.0;
+    async fn lock(&self, bridge: &Bridge, headers: &HeaderMap) -> Result<(OwnedMutexGuard<()>, Option<i64>), Problem> {
+        let locks = &bridge.states.get::<OffsetLocks>().0;
         let hash = self.group.bytes().map(usize::from).sum::<usize>() + self.partition as usize;
-        let lock = locks[hash % locks.len()].lock().await;
+        let lock = locks[hash % locks.len()].clone().lock_owned().await;
         let committed = self.committed(bridge).await?;
         let is_listed = |name| committed.is_some_and(|offset| etag::is_listed(headers, name, &offset.to_string()));
         if (headers.contains_key(IF_MATCH) && !is_listed(IF_MATCH)) || is_listed(IF_NONE_MATCH) {

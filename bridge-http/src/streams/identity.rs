@@ -8,7 +8,7 @@ use tidemark_record::dedup::{Position, Sequence, Stamp, Verdict};
 use crate::{
     bridge::{Bridge, route::Route},
     http::{
-        error::{Kind, Problem},
+        error::{Kind, Problem, stale_epoch},
         headers::{IDEMPOTENCY_KEY, NUMBER_MAX, PRODUCER_EPOCH, PRODUCER_ID, PRODUCER_SEQ, single},
         schema::{string, unsigned},
     },
@@ -90,7 +90,7 @@ impl Name<'_> {
             Self::Event((source, id)) => ["event", source, id],
         };
         let mut digest = Context::new(&SHA256);
-        for part in [&*bridge.principal, topic].into_iter().chain(parts) {
+        for part in [&*bridge.session.principal, topic].into_iter().chain(parts) {
             digest.update(&(part.len() as u64).to_be_bytes());
             digest.update(part.as_bytes());
         }
@@ -147,10 +147,4 @@ pub(crate) fn mismatch() -> Problem {
     let detail = "a different record was already written with this key, event id or sequence number; new data needs a \
                   new one, and a new file needs a higher Producer-Epoch";
     Problem::new(Kind::IdentityReused, detail)
-}
-
-pub(crate) fn stale_epoch(current: i64) -> Problem {
-    Problem::new(Kind::StaleEpoch, format!("the producer has already written with epoch {current}"))
-        .member("epoch", current)
-        .header(PRODUCER_EPOCH, current.into())
 }

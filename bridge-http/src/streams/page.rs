@@ -10,10 +10,11 @@ use axum::{
 };
 use serde_json::Value;
 use tidemark_client::{Bound, Record};
+use tidemark_gateway::{ANONYMOUS, Reservation};
 
 use super::read_params::ReadParams;
 use crate::{
-    bridge::{ANONYMOUS, Bridge, metrics::add},
+    bridge::{Bridge, metrics::add},
     http::{
         coding,
         error::Problem,
@@ -21,7 +22,6 @@ use crate::{
         headers::{MISSED_RECORDS, UP_TO_DATE},
         preferences::Format,
     },
-    memory_budget::Reservation,
     records::{cbor, format},
 };
 
@@ -186,7 +186,7 @@ impl<'a> Page<'a> {
 /// Deletion and compaction can still change a closed range, so caches revalidate it after a minute. `Up-To-Date: true`
 /// can become wrong at any moment.
 fn cache_control(bridge: &Bridge, up_to_date: bool) -> &'static str {
-    match (&*bridge.principal != ANONYMOUS, up_to_date) {
+    match (&*bridge.session.principal != ANONYMOUS, up_to_date) {
         (false, false) => "max-age=60",
         (false, true) => "no-cache",
         (true, false) => "private, max-age=60",

@@ -14,20 +14,17 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::Value;
 use tidemark_client::{ClientError, IdempotentWriter, KafkaError, ProducerRecord, RecordPosition};
+use tidemark_gateway::{Attempts, Expired, Progress};
 use tidemark_record::dedup::{Gaps, Sequence, Verdict};
 use tokio::time::Instant;
 
-use super::{
-    identity::{self, Identity, Name, StoredRecord},
-    producers::Progress,
-};
+use super::identity::{self, Identity, Name, StoredRecord};
 use crate::{
-    attempts::Attempts,
-    bridge::{Bridge, retention::Expired, route::Route},
+    bridge::{Bridge, route::Route},
     http::{
         body::must_have_length,
         error::{Kind, Problem},
-        headers::{IDEMPOTENCY_REPLAYED, PREFERENCE_APPLIED, RECORD_POSITION, RECORD_TOMBSTONE, single},
+        headers::{IDEMPOTENCY_REPLAYED, PREFERENCE_APPLIED, RECORD_POSITION, RECORD_TOMBSTONE, add_warning, single},
         media_type::{self, MediaType},
         path, preferences,
         proxy::BaseUrl,
@@ -130,14 +127,15 @@ pub(crate) async fn store(
     let stored = match identity {
         Some((name, sequence)) => Box::pin(write_once(bridge, topic, input, name, sequence)).await?,
         None => {
-            let position = bridge.producer.send(ProducerRecord { topic: topic.to_owned(), ..input.record }).await?;
+            let position =
+                bridge.session.producer.send(ProducerRecord { topic: topic.to_owned(), ..input.record }).await?;
             StoredRecord { position, is_repeat: false }
         }
     };
     if !stored.is_repeat {
         bridge.counters.written(bytes, started.elapsed());
     }
-    Ok((stored, Expired::of(bridge, topic, stored.position).await))
+    Ok((stored, Expired::of(&bridge.session, topic, stored.position).await))
 }
 
 fn decode(
@@ -196,7 +194,7 @@ async fn write_once(
     name: Name<'_>,
     sequence: Option<Sequence>,
 ) -> Result<StoredRecord, Problem> {
-    let writer = &bridge.idempotent;
+    let writer = &bridge.session.idempotent;
     let mut partition_count = writer.partition_count(topic, false).await?;
     if check_partition(&input.record, partition_count).is_err() {
         partition_count = writer.partition_count(topic, true).await?;
@@ -209,14 +207,15 @@ async fn write_once(
         let verdicts = writer.append(topic, partition, records, gaps).await;
         verdicts.map(|mut verdicts| verdicts.pop().unwrap_or(Verdict::Aborted)).map_err(|error| write_failed(&error))
     };
-    let attempts = Attempts { bridge, topic, count: partition_count };
+    let attempts =
+        Attempts { session: &bridge.session, counts: &bridge.partition_counts, topic, count: partition_count };
     if let [Some((partition, verdict))] = attempts.before_growth(records).await?[..] {
         return StoredRecord::of(verdict, partition);
     }
     let mut verdict = append(Gaps::Reject).await?;
     if let (Verdict::Gap | Verdict::Skipped(_), Some(Sequence { epoch, number, .. })) = (verdict, sequence) {
         // The preceding record, or this one, may be in another partition.
-        let progress = Progress::load(bridge, topic, id).await?;
+        let progress = Progress::load(&bridge.session, topic, id).await?;
         if progress.check(epoch, number)? >= Some(number) {
             if let [Some((partition, verdict))] = attempts.of_numbers(&progress, records).await?[..] {
                 return StoredRecord::of(verdict, partition);
@@ -262,9 +261,7 @@ pub(crate) fn written(
         insert(&mut headers, RECORD_POSITION, format!("{partition}:{offset}"));
         insert(&mut headers, LOCATION, location);
     }
-    if let Some(expired) = expired {
-        expired.add_header(&mut headers);
-    }
+    add_warning(&mut headers, expired);
     if minimal {
         headers.insert(PREFERENCE_APPLIED, HeaderValue::from_static("return=minimal"));
         return (StatusCode::NO_CONTENT, headers).into_response();

@@ -11,10 +11,11 @@ use axum::{
 };
 use serde::Deserialize;
 use tidemark_client::{Event, Missed, Next};
+use tidemark_gateway::Reading;
 
 use super::{events, page::Page, read_params::ReadParams, start};
 use crate::{
-    bridge::{Bridge, metrics::GaugeGuard, missed, poll_deadline::PollDeadline, reading::Reading, route::Route},
+    bridge::{Bridge, metrics::GaugeGuard, missed, poll_deadline::PollDeadline, route::Route},
     http::{
         error::{Kind, Problem},
         headers::{HIGH_WATERMARK, LOG_START_OFFSET, NEXT_CURSOR, NEXT_OFFSET},
@@ -144,7 +145,7 @@ async fn fill<'a>(params: &'a ReadParams, reading: &mut Reading) -> Result<Page<
     while !page.is_full() {
         match reading.peek((page.records > 0).then(|| page.bytes())).await {
             Ok(Next::Record) => {}
-            Err(problem) if page.records == 0 => return Err(problem),
+            Err(error) if page.records == 0 => return Err(error.into()),
             _ => break,
         }
         if let Some(Event::Record(partition, record)) = reading.reader.take() {

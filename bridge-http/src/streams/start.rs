@@ -4,13 +4,13 @@ use serde_json::Value;
 use tidemark_client::{
     Bound, ClientError, Event, KafkaError, Missed, Next, Position, ReadError, TopicReaderConfig, error::Subject,
 };
+use tidemark_gateway::{Reading, exactly};
 
 use super::read_params::ReadParams;
 use crate::{
     bridge::{
         Bridge,
         missed::{problem, to_json},
-        reading::{Reading, exactly},
     },
     http::{error::Problem, preferences::Format, query::invalid},
 };
@@ -37,7 +37,7 @@ pub(super) async fn open(bridge: &Bridge, params: &ReadParams) -> Result<Reading
     let config = TopicReaderConfig { partitions, from, follows: true, isolation, ..TopicReaderConfig::default() };
     let response_bytes = if params.format == Format::Events { 0 } else { params.bytes_max };
     let is_chosen = |partition| params.partitions.as_ref().is_some_and(|chosen| chosen.contains(&partition));
-    Reading::with(bridge, &params.topic, config, response_bytes).await.map_err(|error| match error {
+    bridge.read(&params.topic, config, response_bytes).await.map_err(|error| match error {
         ReadError::Client(ClientError::Kafka { subject: Subject::Partition(_, partition), error })
             if error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION
                 && matches!(params.start, Bound::Cursor(_))
@@ -55,7 +55,7 @@ async fn take(reading: &mut Reading) -> Result<Vec<Missed>, Problem> {
     loop {
         match reading.peek(None).await {
             Ok(Next::Missed) => {}
-            Err(problem) if all.is_empty() => return Err(problem),
+            Err(error) if all.is_empty() => return Err(error.into()),
             _ => return Ok(all),
         }
         if let Some(Event::Missed(missed)) = reading.reader.take() {

@@ -47,7 +47,7 @@ pub(crate) fn routes() -> Vec<Route> {
 /// Lists all topics, and marks the internal ones.
 pub(crate) async fn list(State(bridge): State<Bridge>, request: Request) -> Result<Json<Value>, Problem> {
     Query::parse(request.uri().query(), &[])?;
-    let topics = bridge.client.admin().list_topics().await?;
+    let topics = bridge.session.client.admin().list_topics().await?;
     let topics: Vec<_> = topics
         .into_iter()
         .map(|topic| json!({"topic": topic.name, "partitions": topic.partitions, "internal": topic.internal}))
@@ -65,8 +65,8 @@ pub(crate) async fn topic(
     Query::parse(request.uri().query(), &[])?;
     // This call waits for a topic that is being created, but it may return cached metadata that the caller is no longer
     // allowed to see.
-    let mut found = bridge.client.topic(&topic).await?;
-    if let Some((_, current)) = bridge.client.admin().describe_topics(&[&topic]).await?.pop() {
+    let mut found = bridge.session.client.topic(&topic).await?;
+    if let Some((_, current)) = bridge.session.client.admin().describe_topics(&[&topic]).await?.pop() {
         found = current?.into();
     }
     let partitions: Vec<_> = found
@@ -91,12 +91,12 @@ pub(crate) async fn partition(
     let partition = path::partition(&partition)?;
     let query = Query::parse(request.uri().query(), &["timestamp"])?;
     let timestamp_ms = query.timestamp_ms("timestamp")?;
-    let known = bridge.client.topic(&topic).await?;
+    let known = bridge.session.client.topic(&topic).await?;
     if !known.partitions.iter().any(|other| other.partition == partition) {
         let error = KafkaError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION);
         return Err(ClientError::Kafka { subject: Subject::Partition(topic, partition), error }.into());
     }
-    let lookup = |spec| bridge.client.list_offset(&topic, partition, spec);
+    let lookup = |spec| bridge.session.client.list_offset(&topic, partition, spec);
     let (earliest, latest) = tokio::try_join!(lookup(OffsetSpec::Earliest), lookup(OffsetSpec::Latest))?;
     let mut body = json!({
         "topic": topic, "partition": partition, "earliest": earliest.offset, "latest": latest.offset,

@@ -1,11 +1,9 @@
 //! Counts the outcomes of the records of one request, for its status and its headers.
 
 use axum::http::HeaderMap;
+use tidemark_gateway::Expired;
 
-use crate::{
-    bridge::retention::Expired,
-    http::headers::{RECORDS_FAILED, RECORDS_REPEATED, RECORDS_WRITTEN},
-};
+use crate::http::headers::{RECORDS_FAILED, RECORDS_REPEATED, RECORDS_WRITTEN, add_warning};
 
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
@@ -52,8 +50,6 @@ impl Tally {
         headers.insert(RECORDS_WRITTEN, self.written.into());
         headers.insert(RECORDS_REPEATED, self.repeated.into());
         headers.insert(RECORDS_FAILED, self.failed.into());
-        if let Some(expired) = self.warning {
-            expired.add_header(headers);
-        }
+        add_warning(headers, self.warning);
     }
 }

@@ -108,7 +108,7 @@ impl<S: Source> Task<S> {
 
     /// Waits before a write, because one that waits inside the client would time out with an unknown outcome.
     async fn wait_for_quota(&mut self) -> Result<(), Problem> {
-        match self.bridge.client.throttled_for(Traffic::Produce) {
+        match self.bridge.session.client.throttled_for(Traffic::Produce) {
             None => Ok(()),
             Some(wait) if wait > THROTTLE_WAIT_MAX => Err(throttled(&self.bridge, wait)),
             Some(wait) => tokio::select! {
@@ -123,7 +123,9 @@ impl<S: Source> Task<S> {
 async fn long_throttle(bridge: &Bridge) -> Problem {
     loop {
         sleep(THROTTLE_CHECK_INTERVAL).await;
-        if let Some(wait) = bridge.client.throttled_for(Traffic::Produce).filter(|wait| *wait > THROTTLE_WAIT_MAX) {
+        if let Some(wait) =
+            bridge.session.client.throttled_for(Traffic::Produce).filter(|wait| *wait > THROTTLE_WAIT_MAX)
+        {
             return throttled(bridge, wait);
         }
     }

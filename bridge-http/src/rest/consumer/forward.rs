@@ -18,12 +18,12 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
+use tidemark_gateway::Peers;
 use tidemark_system::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout};
 
 use super::registry::InstanceKey;
 use crate::{
-    Peers,
     http::{credential::Source, keep_alive, percent},
     rest::{
         call::{Call, no_content},
@@ -116,7 +116,7 @@ impl<'a> Forwarder<'a> {
 
     /// Forwards the request to the node that has the instance.
     pub(super) async fn forward(&self) -> Result<Response, RestError> {
-        let coordinator = self.call.bridge.client.admin().group_coordinator(&self.key.group).await?;
+        let coordinator = self.call.bridge.session.client.admin().group_coordinator(&self.key.group).await?;
         let mut result = self.forward_to(coordinator).await;
         if !matches!(result, Ok(Some(_))) {
             let node_id = self.search().await?.ok_or_else(|| self.key.not_found())?;
@@ -130,7 +130,7 @@ impl<'a> Forwarder<'a> {
 
     /// Returns the other node that has the instance.
     pub(super) async fn search(&self) -> Result<Option<i32>, RestError> {
-        let brokers = self.call.bridge.client.admin().describe_cluster().await?.brokers;
+        let brokers = self.call.bridge.session.client.admin().describe_cluster().await?.brokers;
         let path = format!("{}/subscription", self.key.path());
         let mut probes = FuturesUnordered::new();
         for broker in brokers {
@@ -176,7 +176,7 @@ impl<'a> Forwarder<'a> {
         let Ok(Ok(mut response)) = timeout(wait_max, sender.send_request(request)).await else {
             return Err(RestError::unavailable(format!("broker {node_id} did not respond to the forwarded request")));
         };
-        self.call.bridge.peer_connections.put(node_id, sender);
+        self.call.bridge.session.states.get::<PeerConnections>().put(node_id, sender);
         response.headers_mut().remove(CONNECTION);
         response.headers_mut().remove("keep-alive");
         Ok((response.status() != NOT_HERE).then(|| response.map(Body::new)))
@@ -184,11 +184,13 @@ impl<'a> Forwarder<'a> {
 
     async fn connect(&self, node_id: i32) -> Option<SendRequest<Body>> {
         let bridge = &self.call.bridge;
-        if let Some(sender) = bridge.peer_connections.take(node_id) {
+        if let Some(sender) = bridge.session.states.get::<PeerConnections>().take(node_id) {
             return Some(sender);
         }
         let stream =
-            timeout(PEER_TIMEOUT, self.peers.connect(node_id, &bridge.principal, bridge.address)).await.ok()?;
+            timeout(PEER_TIMEOUT, self.peers.connect(node_id, &bridge.session.principal, bridge.session.address))
+                .await
+                .ok()?;
         let stream =
             stream.inspect_err(|error| tracing::debug!(node_id, %error, "cannot reach the bridge of a broker")).ok()?;
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;

@@ -1,6 +1,6 @@
 //! The state of one consumer instance, and the execution of its commands. `poll` builds the responses with records.
 
-use std::{collections::BTreeMap, future::pending, time::Duration};
+use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 
 use axum::response::Response;
 use serde_json::{Value, json};
@@ -103,10 +103,10 @@ impl Instance {
     /// Continues in the caller's session. A principal can have other permissions at another address or with another
     /// token.
     async fn switch_session(&mut self, caller: Bridge) -> Result<(), RestError> {
-        if !self.bridge.is_same_session(&caller) {
-            caller.client.admin().group_coordinator(&self.settings.consumer.group).await?;
+        if !Arc::ptr_eq(&self.bridge.session, &caller.session) {
+            caller.session.client.admin().group_coordinator(&self.settings.consumer.group).await?;
             if let Some(consumer) = &mut self.consumer {
-                consumer.switch_client(caller.client.clone());
+                consumer.switch_client(caller.session.client.clone());
             }
             self.bridge = caller;
         }
@@ -116,7 +116,7 @@ impl Instance {
     /// Returns the consumer, and starts it if there is none.
     pub(super) fn consumer(&mut self) -> &mut Consumer {
         self.consumer.get_or_insert_with(|| {
-            let (client, config) = (self.bridge.client.clone(), self.settings.consumer.clone());
+            let (client, config) = (self.bridge.session.client.clone(), self.settings.consumer.clone());
             match &self.subscription {
                 Subscription::Manual(partitions) => {
                     let existing = partitions.iter().filter(|partition| !self.awaited.0.contains_key(partition));
@@ -132,7 +132,7 @@ impl Instance {
     pub(super) async fn add_created_partitions(&mut self) -> Result<bool, RestError> {
         self.consumer();
         if let Some(consumer) = &mut self.consumer {
-            self.awaited.hand_over(&self.bridge.client, consumer).await?;
+            self.awaited.hand_over(&self.bridge.session.client, consumer).await?;
         }
         Ok(!self.awaited.0.is_empty())
     }
@@ -176,7 +176,7 @@ impl Instance {
             _ => resolve_topics(&self.bridge, &subscription).await?,
         };
         self.awaited = match &subscription {
-            Manual(partitions) => Awaited::among(&self.bridge.client, partitions).await?,
+            Manual(partitions) => Awaited::among(&self.bridge.session.client, partitions).await?,
             _ => Awaited::default(),
         };
         self.close_consumer().await;
@@ -251,7 +251,7 @@ impl Instance {
     }
 
     async fn describe_committed(&mut self, partitions: &[TopicPartition]) -> Result<Response, RestError> {
-        let mut offsets = self.bridge.client.admin().group_offsets(&self.settings.consumer.group).await?;
+        let mut offsets = self.bridge.session.client.admin().group_offsets(&self.settings.consumer.group).await?;
         offsets.retain(|offset| {
             partitions.is_empty() || partitions.binary_search(&(offset.topic.clone(), offset.partition)).is_ok()
         });
@@ -261,7 +261,7 @@ impl Instance {
 
     /// Moves all the positions or none.
     async fn seek(&mut self, targets: &[(TopicPartition, SeekTarget)]) -> Result<Response, RestError> {
-        let (admin, isolation) = (self.bridge.client.admin(), self.settings.consumer.limits.isolation);
+        let (admin, isolation) = (self.bridge.session.client.admin(), self.settings.consumer.limits.isolation);
         let code =
             if self.bridge.config.rest_dialect == Dialect::Strimzi { code::NOT_FOUND } else { code::ILLEGAL_STATE };
         self.add_created_partitions().await?;
@@ -308,12 +308,12 @@ async fn resolve_topics(bridge: &Bridge, subscription: &Subscription) -> Result<
             // Only the group's leader looks up the topics, so another member would never learn that it lacks
             // permission.
             let names: Vec<_> = topics.iter().map(String::as_str).collect();
-            let outcomes = bridge.client.admin().describe_topics(&names).await?;
+            let outcomes = bridge.session.client.admin().describe_topics(&names).await?;
             let mut errors = outcomes.into_iter().filter_map(|(_, outcome)| outcome.err()).map(RestError::from);
             errors.find(|error| error.code == code::NOT_AUTHORIZED).map_or_else(|| Ok(topics.clone()), Err)
         }
         Subscription::Pattern(pattern) => {
-            Ok(topics::names(&bridge.client).await?.into_iter().filter(|name| pattern.is_match(name)).collect())
+            Ok(topics::names(&bridge.session.client).await?.into_iter().filter(|name| pattern.is_match(name)).collect())
         }
         Subscription::Manual(partitions) => Ok(topic_names(partitions.iter()).into_iter().map(str::to_owned).collect()),
     }

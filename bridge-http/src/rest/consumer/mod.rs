@@ -12,6 +12,5 @@ mod registry;
 mod routes;
 mod settings;
 
-pub(crate) use forward::PeerConnections;
 pub(crate) use registry::Instances;
 pub(super) use routes::routes;

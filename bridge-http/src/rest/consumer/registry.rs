@@ -36,7 +36,7 @@ pub(super) struct InstanceKey {
 
 impl InstanceKey {
     pub(super) fn new(call: &Call, name: String) -> Self {
-        Self { principal: Arc::clone(&call.bridge.principal), group: call.parameter("group").to_owned(), name }
+        Self { principal: Arc::clone(&call.bridge.session.principal), group: call.parameter("group").to_owned(), name }
     }
 
     pub(super) fn path(&self) -> String {

@@ -11,7 +11,7 @@ use super::{
     command::{self, Command, Subscription},
     forward::{self, Forwarder},
     poll::Poll,
-    registry::InstanceKey,
+    registry::{InstanceKey, Instances},
     settings::InstanceSettings,
 };
 use crate::{
@@ -103,12 +103,13 @@ async fn create(mut call: Call) -> Result<Response, RestError> {
     let body = call.read_json().await?;
     let group = call.parameter("group");
     let settings = InstanceSettings::parse(group, &body.bytes, call.dialect())?;
-    let random_name = || format!("consumer-{}", call.bridge.client.environment().random().uuid());
+    let random_name = || format!("consumer-{}", call.bridge.session.client.environment().random().uuid());
     let key = InstanceKey::new(&call, settings.name.clone().unwrap_or_else(random_name));
     // The lookup also checks that the caller may use the group.
-    let coordinator = call.bridge.client.admin().group_coordinator(group).await?;
+    let coordinator = call.bridge.session.client.admin().group_coordinator(group).await?;
     if let Some(forwarder) = Forwarder::new(&call, &key, &body.bytes) {
-        if settings.name.is_some() && (call.bridge.instances.get(&key).is_some() || forwarder.search().await?.is_some())
+        if settings.name.is_some()
+            && (call.bridge.states.get::<Instances>().get(&key).is_some() || forwarder.search().await?.is_some())
         {
             return Err(key.already_exists());
         }
@@ -118,14 +119,14 @@ async fn create(mut call: Call) -> Result<Response, RestError> {
         }
     }
     let response = json!({"instance_id": key.name, "base_uri": forward::client_url(&call, &key)});
-    call.bridge.instances.create(&call.bridge, key, settings)?;
+    call.bridge.states.get::<Instances>().create(&call.bridge, key, settings)?;
     Ok(json_response(V2_JSON, &response))
 }
 
 async fn execute(mut call: Call, parser: Parser) -> Result<Response, RestError> {
     let body = call.read_json().await?;
     let key = InstanceKey::new(&call, call.parameter("instance").to_owned());
-    let instance = call.bridge.instances.get(&key);
+    let instance = call.bridge.states.get::<Instances>().get(&key);
     if let Some(response) = forward::presence_response(&call, instance.is_some()) {
         return Ok(response);
     }

@@ -2,11 +2,16 @@
 
 use axum::response::Response;
 use serde_json::{Value, json};
+use tokio::sync::OnceCell;
 
 use crate::rest::{
     call::{Call, JSON, json_response},
     error::{RestError, code},
 };
+
+/// All principals share it, because reading it needs no permission.
+#[derive(Default)]
+struct ClusterId(OnceCell<String>);
 
 pub(super) struct Cluster {
     pub(super) id: String,
@@ -16,8 +21,9 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Returns the bridge's cluster. If the path has a cluster id, it must match.
     pub(super) async fn of(call: &Call) -> Result<Self, RestError> {
-        let describe = async || call.bridge.client.admin().describe_cluster().await.map(|cluster| cluster.cluster_id);
-        let id = call.bridge.cluster_id.get_or_try_init(describe).await?.clone();
+        let describe =
+            async || call.bridge.session.client.admin().describe_cluster().await.map(|cluster| cluster.cluster_id);
+        let id = call.bridge.states.get::<ClusterId>().0.get_or_try_init(describe).await?.clone();
         let requested = call.parameter("cluster");
         if !requested.is_empty() && requested != id {
             return Err(RestError::new(

@@ -21,7 +21,10 @@ use super::{
 use crate::{
     bridge::route::Route,
     config::Dialect,
-    http::schema::{any, array, integer, object, string},
+    http::{
+        headers::add_warning,
+        schema::{any, array, integer, object, string},
+    },
     rest::{
         call::{Call, JSON, json_response, parse},
         error::{RestError, code},
@@ -67,7 +70,7 @@ async fn produce(mut call: Call) -> Result<Response, RestError> {
     let report = destination.write(&[record]).await.pop();
     let (report, expired) = report.ok_or_else(|| RestError::new(code::INTERNAL, "the record has no report"))??;
     let mut response = json_response(JSON, &report);
-    expired.into_iter().for_each(|expired| expired.add_header(response.headers_mut()));
+    add_warning(response.headers_mut(), expired);
     Ok(response)
 }
 

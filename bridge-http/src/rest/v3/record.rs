@@ -4,10 +4,10 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 use tidemark_client::ProducerRecord;
+use tidemark_gateway::Expired;
 
 use super::cluster::Cluster;
 use crate::{
-    bridge::retention::Expired,
     http::schema::{any, array, nullable, object, one_of, string, unsigned},
     rest::{
         call::{Call, parse},

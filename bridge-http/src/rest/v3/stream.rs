@@ -6,6 +6,7 @@ use axum::{
     response::Response,
 };
 use bytes::Bytes;
+use tidemark_gateway::Reservation;
 
 use super::{
     object_splitter::ObjectSplitter,
@@ -15,7 +16,6 @@ use super::{
 use crate::{
     config::Dialect,
     http::body,
-    memory_budget::Reservation,
     rest::{
         call::JSON,
         error::{RestError, code},

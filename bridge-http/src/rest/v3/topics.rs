@@ -72,9 +72,9 @@ async fn get_cluster(call: Call) -> Result<Response, RestError> {
 
 async fn list_topics(call: Call) -> Result<Response, RestError> {
     let cluster = Cluster::of(&call).await?;
-    let names = topics::names(&call.bridge.client).await?;
+    let names = topics::names(&call.bridge.session.client).await?;
     let names: Vec<_> = names.iter().map(String::as_str).collect();
-    let topics = call.bridge.client.admin().describe_topics(&names).await?;
+    let topics = call.bridge.session.client.admin().describe_topics(&names).await?;
     // A topic has an error here if it was deleted between the two requests.
     let data: Vec<_> = topics.iter().flat_map(|(_, topic)| topic).map(|topic| metadata_json(&cluster, topic)).collect();
     Ok(list_response(&call, "KafkaTopicList", &data))
@@ -83,7 +83,7 @@ async fn list_topics(call: Call) -> Result<Response, RestError> {
 async fn create_topic(mut call: Call) -> Result<Response, RestError> {
     let request: TopicRequest = parse(&call.read_json().await?.bytes)?;
     let cluster = Cluster::of(&call).await?;
-    let created = request.create(&call.bridge.client).await.map_err(|error| match error.code {
+    let created = request.create(&call.bridge.session.client).await.map_err(|error| match error.code {
         code::CONFLICT => RestError::new(code::REJECTED_BY_KAFKA, error.message),
         _ => error,
     })?;
@@ -97,7 +97,7 @@ async fn get_topic(call: Call) -> Result<Response, RestError> {
 
 async fn delete_topic(call: Call) -> Result<Response, RestError> {
     Cluster::of(&call).await?;
-    only(call.bridge.client.admin().delete_topics(&[call.topic()?]).await?)?;
+    only(call.bridge.session.client.admin().delete_topics(&[call.topic()?]).await?)?;
     Ok(no_content())
 }
 

@@ -1,11 +1,9 @@
 //! Formats the result lines of an upload.
 
 use serde_json::json;
+use tidemark_gateway::Expired;
 
-use crate::{
-    bridge::retention::Expired, http::error::Problem, records::format::write_number, streams::identity::StoredRecord,
-    upload::Tally,
-};
+use crate::{http::error::Problem, records::format::write_number, streams::identity::StoredRecord, upload::Tally};
 
 pub(super) fn stored(out: &mut Vec<u8>, line: u64, stored: StoredRecord, expired: Option<Expired>) {
     out.extend_from_slice(b"{\"line\":");

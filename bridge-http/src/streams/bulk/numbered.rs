@@ -1,6 +1,7 @@
 //! Numbers the records of an upload, and tells the repeated ones from the new ones and from those of another file.
 
 use tidemark_client::{IdempotentWriter, StampedRecord};
+use tidemark_gateway::Progress;
 use tidemark_record::dedup::Sequence;
 
 use super::{
@@ -10,10 +11,7 @@ use super::{
 use crate::{
     http::error::Problem,
     records::input::Input,
-    streams::{
-        identity::{self, StoredRecord},
-        producers::Progress,
-    },
+    streams::identity::{self, StoredRecord},
 };
 
 /// Records with their indexes in the chunk.
@@ -34,7 +32,7 @@ pub(super) struct Numbering {
 impl Numbering {
     /// Checks the producer's epoch and first number.
     pub(super) async fn open(to: &Destination, id: u128, epoch: i64, next: i64) -> Result<Self, Problem> {
-        let progress = Progress::load(&to.bridge, &to.topic, id).await?;
+        let progress = Progress::load(&to.bridge.session, &to.topic, id).await?;
         let known = progress.check(epoch, next)?;
         let partition = (0..to.partition_count).find(|partition| progress.has_reached(*partition, epoch, 0));
         Ok(Self { id, epoch, next, progress, known, partition })
@@ -76,7 +74,7 @@ impl Numbering {
         }
         if let Some(partition) = self.partition.filter(|_| !is_end_stored && !has_failed(&outcomes)) {
             // If this fails, the next request gets 409 with the number that it may use.
-            let _ = to.bridge.idempotent.skip(&to.topic, partition, self.id, self.epoch, end).await;
+            let _ = to.bridge.session.idempotent.skip(&to.topic, partition, self.id, self.epoch, end).await;
         }
         outcomes
     }
@@ -88,7 +86,7 @@ impl Numbering {
         let Some(&first) = indexes.first() else { return (outcomes, missing) };
         let attempts = match to.attempts().of_numbers(&self.progress, &records).await {
             Ok(attempts) => attempts,
-            Err(problem) => return (vec![(first, Outcome::Fatal(problem))], missing),
+            Err(error) => return (vec![(first, Outcome::Fatal(error.into()))], missing),
         };
         for ((index, record), attempt) in indexes.into_iter().zip(records).zip(attempts) {
             match attempt.map(|(partition, verdict)| StoredRecord::of(verdict, partition)) {

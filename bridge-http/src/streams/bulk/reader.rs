@@ -6,6 +6,7 @@ use axum::http::HeaderMap;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use tidemark_client::ProducerRecord;
+use tidemark_gateway::Reservation;
 use tokio::{
     task::coop::consume_budget,
     time::{sleep, timeout},
@@ -18,7 +19,6 @@ use crate::{
         body,
         error::{Kind, Problem},
     },
-    memory_budget::Reservation,
     records::{
         input::{Input, ItemFormat, set_content_type},
         strict_json,
@@ -145,7 +145,7 @@ impl Reader {
 
     fn reserve(&mut self) -> Result<(), Problem> {
         let buffers = self.decompressor.memory_bytes() + self.splitter.buffered_bytes();
-        self.memory.resize(&self.bridge.bodies.budget, buffers + self.chunk_bytes + self.writing_bytes)
+        Ok(self.memory.resize(&self.bridge.bodies.budget, buffers + self.chunk_bytes + self.writing_bytes)?)
     }
 
     async fn advance(&mut self) {

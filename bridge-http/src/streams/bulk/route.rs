@@ -7,6 +7,7 @@ use axum::{
     http::{HeaderValue, Method, header::TRANSFER_ENCODING, request::Parts},
     response::{IntoResponse, Response},
 };
+use tidemark_gateway::Expired;
 
 use super::{
     lines,
@@ -14,7 +15,7 @@ use super::{
     writer::{Outcome, Writer},
 };
 use crate::{
-    bridge::{Bridge, admission::Denials, retention::Expired, route::Route},
+    bridge::{Bridge, admission::Denials, route::Route},
     http::{
         body::must_have_length,
         error::{Kind, Problem},
@@ -105,7 +106,7 @@ impl Source for Upload {
         for (line, outcome) in alongside(self.writer.write(chunk), self.reader.read_ahead()).await {
             match outcome {
                 Outcome::Done(Ok(stored)) => {
-                    let expired = Expired::of(&self.bridge, &self.topic, stored.position).await;
+                    let expired = Expired::of(&self.bridge.session, &self.topic, stored.position).await;
                     results.tally.stored(stored.is_repeat, expired);
                     if !self.minimal {
                         lines::stored(&mut text, line, stored, expired);

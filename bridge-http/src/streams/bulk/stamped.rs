@@ -4,19 +4,18 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::{StreamExt, stream};
 use tidemark_client::{IdempotentWriter, StampedRecord};
+use tidemark_gateway::{Attempts, CONCURRENT_PARTITIONS};
 use tidemark_record::dedup::{Gaps, Verdict};
 use tokio::time::{Instant, sleep};
 
 use super::writer::{Outcome, Outcomes, is_about_records};
 use crate::{
-    attempts::Attempts,
     bridge::Bridge,
     http::error::{Kind, Problem},
     records::input::Input,
     streams::{
         identity::{self, Name, StoredRecord},
         produce::write_failed,
-        producers::CONCURRENT_PARTITIONS,
     },
 };
 
@@ -32,7 +31,12 @@ pub(super) struct Destination {
 
 impl Destination {
     pub(super) fn attempts(&self) -> Attempts<'_> {
-        Attempts { bridge: &self.bridge, topic: &self.topic, count: self.partition_count }
+        Attempts {
+            session: &self.bridge.session,
+            counts: &self.bridge.partition_counts,
+            topic: &self.topic,
+            count: self.partition_count,
+        }
     }
 
     /// Writes CloudEvents, which their source and id identify.
@@ -44,7 +48,7 @@ impl Destination {
         let (indexes, records): (Vec<_>, Vec<_>) = inputs.into_iter().map(stamp).unzip();
         let attempts = match self.attempts().before_growth(&records).await {
             Ok(attempts) => attempts,
-            Err(problem) => return Vec::from_iter(indexes.first().map(|index| (*index, Outcome::Fatal(problem)))),
+            Err(error) => return Vec::from_iter(indexes.first().map(|index| (*index, Outcome::Fatal(error.into())))),
         };
         let (mut outcomes, mut new) = (Outcomes::new(), Vec::new());
         for ((index, record), attempt) in indexes.into_iter().zip(records).zip(attempts) {
@@ -80,7 +84,7 @@ impl Destination {
         let mut progressed = Instant::now();
         while outcomes.len() < records.len() && !matches!(outcomes.last(), Some(Outcome::Fatal(_))) {
             let batch = &records[outcomes.len()..records.len().min(outcomes.len() + batch_len)];
-            match self.bridge.idempotent.append(&self.topic, partition, batch, Gaps::Allow).await {
+            match self.bridge.session.idempotent.append(&self.topic, partition, batch, Gaps::Allow).await {
                 Ok(verdicts) if batch[0].stamp.sequence.is_some() && verdicts.first() == Some(&Verdict::InProgress) => {
                     if progressed.elapsed() > self.bridge.config.delivery_timeout {
                         outcomes.push(Outcome::Fatal(Problem::new(
@@ -110,8 +114,12 @@ impl Destination {
         let is_numbered = record.stamp.sequence.is_some();
         // An event that occurs twice in a batch was in progress until that batch was committed.
         if verdict == Verdict::InProgress && !is_numbered {
-            let again =
-                self.bridge.idempotent.append(&self.topic, partition, std::slice::from_ref(record), Gaps::Allow);
+            let again = self.bridge.session.idempotent.append(
+                &self.topic,
+                partition,
+                std::slice::from_ref(record),
+                Gaps::Allow,
+            );
             verdict = Box::pin(again).await.ok().and_then(|mut verdicts| verdicts.pop()).unwrap_or(verdict);
         }
         match StoredRecord::of(verdict, partition) {

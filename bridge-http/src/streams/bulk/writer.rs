@@ -51,7 +51,7 @@ impl Writer {
         identity: Option<Identity<'_>>,
         format: ItemFormat,
     ) -> Result<Self, Problem> {
-        let partition_count = bridge.idempotent.partition_count(&topic, true).await?;
+        let partition_count = bridge.session.idempotent.partition_count(&topic, true).await?;
         let numbering = identity.map(|identity| match identity {
             Identity::Key(key) => (Name::Upload(key), 0, 0),
             Identity::Producer { name, epoch, number } => (Name::Producer(name), epoch, number.unwrap_or(0)),
@@ -102,7 +102,8 @@ impl Writer {
     async fn produce(&self, inputs: Vec<(usize, Input)>) -> Outcomes {
         let (mut deliveries, mut outcomes) = (Vec::with_capacity(inputs.len()), Outcomes::new());
         for (index, Input { record, .. }) in inputs {
-            let queued = self.to.bridge.producer.queue(ProducerRecord { topic: self.to.topic.clone(), ..record }).await;
+            let queued =
+                self.to.bridge.session.producer.queue(ProducerRecord { topic: self.to.topic.clone(), ..record }).await;
             let is_fatal = queued.as_ref().is_err_and(|error| !matches!(error, ProduceError::RecordTooLarge { .. }));
             deliveries.push((index, queued));
             if is_fatal {

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
-use axum::http::{HeaderMap, HeaderValue};
 use tidemark_client::RecordPosition;
 use tidemark_system::Mutex;
 use tokio::{
@@ -10,8 +9,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::Bridge;
-use crate::http::headers::RECORD_WARNING;
+use crate::Session;
 
 /// A younger record causes no lookup, so that ordinary writes cost nothing.
 const AGE_MS_MIN: i64 = 60_000;
@@ -25,7 +23,7 @@ type Lookup = Arc<OnceCell<Option<i64>>>;
 
 /// The retention of the topics to which a session has recently written old records.
 #[derive(Default)]
-pub(crate) struct Retentions(Mutex<BTreeMap<String, (Instant, Lookup)>>);
+struct Retentions(Mutex<BTreeMap<String, (Instant, Lookup)>>);
 
 impl Retentions {
     fn lookup(&self, topic: &str) -> Lookup {
@@ -40,27 +38,24 @@ impl Retentions {
 
 /// The warning for a stored record.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Expired {
+pub struct Expired {
     retention_ms: i64,
 }
 
 impl Expired {
     /// Checks the timestamp with which a record was stored.
-    pub(crate) async fn of(bridge: &Bridge, topic: &str, position: RecordPosition) -> Option<Self> {
-        let age_ms = bridge.now_ms().saturating_sub(position.timestamp_ms);
+    pub async fn of(session: &Session, topic: &str, position: RecordPosition) -> Option<Self> {
+        let age_ms = session.now_ms().saturating_sub(position.timestamp_ms);
         if age_ms < AGE_MS_MIN || position.timestamp_ms < 0 {
             return None;
         }
         let ask = || async {
-            let asked = timeout(LOOKUP_TIMEOUT, Box::pin(bridge.client.retention_ms(topic, position.partition)));
+            let asked = timeout(LOOKUP_TIMEOUT, Box::pin(session.client.retention_ms(topic, position.partition)));
             asked.await.ok()?.ok()?
         };
-        let retention_ms = (*bridge.retentions.lookup(topic).get_or_init(ask).await)?;
+        let lookup = session.states.get::<Retentions>().lookup(topic);
+        let retention_ms = (*lookup.get_or_init(ask).await)?;
         (age_ms > retention_ms).then_some(Self { retention_ms })
-    }
-
-    pub(crate) fn add_header(self, headers: &mut HeaderMap) {
-        headers.extend(HeaderValue::try_from(self.to_string()).map(|text| (RECORD_WARNING, text)));
     }
 }
 

@@ -1,5 +1,5 @@
 //! Lets simultaneous requests of one caller share one login. Thousands of devices with the same account reconnect
-//! together, and a connection to the cluster for each would exceed the broker's limit for the bridge's address.
+//! together, and a connection to the cluster for each would exceed the broker's limit for the gateway's address.
 
 use std::{
     collections::BTreeMap,

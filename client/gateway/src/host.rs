@@ -1,7 +1,4 @@
-//! The services that the program around the bridge provides: TLS, logins, and connections to other brokers' bridges.
-//!
-//! The bridge has no users and no ACLs of its own. It executes each request through a client that is connected as the
-//! caller, so the brokers decide what the caller may do.
+//! The services that the program around a gateway provides: TLS, logins, and connections to other brokers' gateways.
 
 use std::{io, net::IpAddr, sync::Arc};
 
@@ -12,18 +9,18 @@ use tokio::{
     net::TcpStream,
 };
 
-/// The optional services. The default is plain HTTP without logins and without forwarding.
+/// The optional services. The default is plain TCP without logins and without forwarding.
 #[derive(Clone, Default)]
 pub struct Host {
-    /// Makes the bridge serve HTTPS.
+    /// Makes the gateway serve TLS.
     pub tls: Option<Arc<dyn Tls>>,
-    /// Authenticates callers. Without it, all requests use the bridge's own client.
+    /// Authenticates callers. Without it, all requests use the gateway's own client.
     pub logins: Option<Arc<dyn Logins>>,
     /// Lets any node serve any consumer instance.
     pub peers: Option<Arc<dyn Peers>>,
 }
 
-/// A connection that carries HTTP.
+/// A connection that carries the gateway's protocol.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}
 
@@ -39,7 +36,7 @@ pub struct AcceptedConnection {
 
 /// Accepts TLS connections.
 pub trait Tls: Send + Sync {
-    /// Performs the handshake. The bridge limits its duration.
+    /// Performs the handshake. The gateway limits its duration.
     fn accept(&self, stream: TcpStream, address: IpAddr) -> BoxFuture<'_, io::Result<AcceptedConnection>>;
 
     /// Like [`Self::accept`]. If the client's certificate decides which logins are possible, this also returns the
@@ -56,11 +53,11 @@ pub trait Tls: Send + Sync {
 /// The result of [`Tls::accept_with_logins`].
 pub type ConnectionWithLogins = (AcceptedConnection, Option<Arc<dyn Logins>>);
 
-/// Connects the bridges of one cluster. The receiving bridge trusts the principal and the address.
+/// Connects the gateways of one cluster. The receiving gateway trusts the principal and the address.
 pub trait Peers: Send + Sync {
     /// The id of this node.
     fn node_id(&self) -> i32;
-    /// Opens a connection to another node's bridge for the client `principal` at `address`.
+    /// Opens a connection to another node's gateway for the client `principal` at `address`.
     fn connect<'a>(
         &'a self,
         node_id: i32,
@@ -71,11 +68,11 @@ pub trait Peers: Send + Sync {
     fn accept(&self) -> BoxFuture<'_, Option<AcceptedConnection>>;
 }
 
-/// Authenticates the callers of the bridge.
+/// Authenticates the callers of the gateway.
 pub trait Logins: Send + Sync {
-    /// Whether the bridge reads `Authorization`. Without security settings, that header is meant for a proxy.
+    /// Whether the gateway reads credentials. Without security settings, they are meant for a proxy.
     fn checks_credentials(&self) -> bool;
-    /// Checks the credential of one request. `None` means that the request may use the bridge's own client.
+    /// Checks the credential of one request. `None` means that the request may use the gateway's own client.
     fn log_in(&self, credential: Credential, address: IpAddr) -> BoxFuture<'_, Result<Option<Caller>, LoginFailure>>;
 }
 
@@ -83,14 +80,14 @@ pub trait Logins: Send + Sync {
 pub enum Credential {
     /// The request is anonymous.
     None,
-    /// HTTP Basic.
+    /// A password, as in HTTP Basic.
     Password {
         /// The user name.
         user: String,
         /// The password.
         password: String,
     },
-    /// HTTP Bearer.
+    /// A token, as in HTTP Bearer.
     Token(String),
     /// The identity of the connection, which is already verified.
     Connection(Identity),
@@ -111,7 +108,7 @@ pub struct Caller {
     pub identity: Identity,
     /// Callers with the same key have the same permissions, and share one client.
     pub session_key: Vec<u8>,
-    /// Returns the settings of that client. The bridge calls it only if it has no client for the key.
+    /// Returns the settings of that client. The gateway calls it only if it has no client for the key.
     pub client_config: Box<dyn FnOnce() -> ClientConfig + Send>,
 }
 

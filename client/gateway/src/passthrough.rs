@@ -1,4 +1,4 @@
-//! The logins of a bridge that runs without a broker: it logs in to the cluster with each caller's own credential.
+//! The logins of a gateway that runs without a broker: it logs in to the cluster with each caller's own credential.
 
 use std::{collections::BTreeMap, io, net::IpAddr, time::Duration};
 
@@ -10,8 +10,7 @@ use tidemark_client::{Client, ClientConfig, ClientError, Login, wire::scram::Mec
 use tidemark_system::Mutex;
 use tokio::time::Instant;
 
-use super::pending::Pending;
-use crate::{Caller, Credential, Identity, LoginFailure, Logins};
+use crate::{Caller, Credential, Identity, LoginFailure, Logins, pending::Pending};
 
 /// The cluster checks a credential again after this time, so a changed password or a deleted user stops working.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -21,7 +20,7 @@ const AUDIT_INTERVAL: Duration = Duration::from_millis(500);
 /// UNSUPPORTED_SASL_MECHANISM and SASL_AUTHENTICATION_FAILED.
 const REJECTIONS: [i16; 2] = [33, 58];
 
-/// Passes HTTP Basic on as SCRAM or PLAIN, and HTTP Bearer as OAUTHBEARER.
+/// Passes a password on as SCRAM or PLAIN, and a token as OAUTHBEARER.
 pub struct PassthroughLogins {
     config: ClientConfig,
     allows_anonymous: bool,
@@ -38,7 +37,7 @@ struct State {
 }
 
 impl PassthroughLogins {
-    /// `config` has the bridge's own login, whose mechanism is also used for the callers' passwords. If
+    /// `config` has the gateway's own login, whose mechanism is also used for the callers' passwords. If
     /// `allows_anonymous` is set, requests without a credential use that login.
     ///
     /// # Errors
@@ -122,7 +121,7 @@ impl Logins for PassthroughLogins {
 
 /// Returns the identity that a token claims. It counts only after the cluster has accepted the token.
 ///
-/// The bridge does not know which claim the cluster takes as the user name, so a token never shares its identity with a
+/// The gateway does not know which claim the cluster takes as the user name, so a token never shares its identity with a
 /// password. A renewed JWT keeps the identity, and an opaque token is an identity of its own.
 fn token_identity(token: &str, digest: &[u8]) -> Identity {
     let payload = token.split('.').nth(1).and_then(|payload| URL_SAFE_NO_PAD.decode(payload).ok());

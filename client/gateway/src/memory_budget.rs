@@ -9,8 +9,6 @@ use tokio::{
     time::timeout,
 };
 
-use crate::http::error::{Kind, Problem};
-
 /// The default size up to which no reservation is needed.
 pub(crate) const FREE_BYTES: usize = 64 * 1024;
 /// While a response is built, it is in memory both as fetched and as encoded.
@@ -18,9 +16,14 @@ const COPIES: usize = 2;
 /// How long a request waits for a reservation.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// A fixed number of bytes that requests reserve from.
-#[derive(Debug)]
-pub(crate) struct MemoryBudget {
+/// A budget is used up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("too many large requests or responses are in flight; retry, or use smaller ones")]
+pub struct OutOfMemory;
+
+/// A fixed number of bytes that requests reserve from. Clones share them.
+#[derive(Debug, Clone)]
+pub struct MemoryBudget {
     bytes: u32,
     /// The size up to which no reservation is needed.
     exempt_bytes: usize,
@@ -29,21 +32,26 @@ pub(crate) struct MemoryBudget {
 
 /// A part of the budget. It is released when dropped.
 #[derive(Debug, Default)]
-pub(crate) struct Reservation(Option<OwnedSemaphorePermit>);
+pub struct Reservation(Option<OwnedSemaphorePermit>);
 
 impl MemoryBudget {
-    pub(crate) fn new(bytes: usize) -> Self {
+    /// Creates a budget in which up to 64 KiB need no reservation.
+    pub fn new(bytes: usize) -> Self {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         Self { bytes, exempt_bytes: FREE_BYTES, free: Arc::new(Semaphore::new(bytes as usize)) }
     }
 
     /// Changes the size up to which no reservation is needed.
-    pub(crate) fn exempting(self, exempt_bytes: usize) -> Self {
+    pub fn exempting(self, exempt_bytes: usize) -> Self {
         Self { exempt_bytes, ..self }
     }
 
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes as usize
+    }
+
     /// Whether more than half of the budget is reserved.
-    pub(crate) fn is_scarce(&self) -> bool {
+    pub fn is_scarce(&self) -> bool {
         self.free.available_permits() < self.bytes as usize / 2
     }
 
@@ -51,14 +59,14 @@ impl MemoryBudget {
     ///
     /// # Errors
     /// Not enough memory was released in time.
-    pub(crate) async fn reserve(&self, bytes: usize) -> Result<Reservation, Problem> {
+    pub async fn reserve(&self, bytes: usize) -> Result<Reservation, OutOfMemory> {
         if bytes <= self.exempt_bytes {
             return Ok(Reservation(None));
         }
         let bytes = u32::try_from(bytes.saturating_mul(COPIES)).unwrap_or(u32::MAX).min(self.bytes);
         match timeout(WAIT_MAX, Arc::clone(&self.free).acquire_many_owned(bytes)).await {
             Ok(Ok(permit)) => Ok(Reservation(Some(permit))),
-            _ => Err(full()),
+            _ => Err(OutOfMemory),
         }
     }
 }
@@ -68,7 +76,7 @@ impl Reservation {
     ///
     /// # Errors
     /// The bytes exceed the reservation, and the budget is used up.
-    pub(crate) fn hold(mut self, budget: &MemoryBudget, bytes: Vec<u8>) -> Result<Bytes, Problem> {
+    pub fn hold(mut self, budget: &MemoryBudget, bytes: Vec<u8>) -> Result<Bytes, OutOfMemory> {
         self.resize(budget, bytes.len())?;
         Ok(if bytes.len() <= budget.exempt_bytes {
             bytes.into()
@@ -81,13 +89,13 @@ impl Reservation {
     ///
     /// # Errors
     /// The budget is used up. The reservation keeps its size.
-    pub(crate) fn cover(&mut self, budget: &MemoryBudget, bytes: usize) -> Result<(), Problem> {
+    pub fn cover(&mut self, budget: &MemoryBudget, bytes: usize) -> Result<(), OutOfMemory> {
         let held = self.0.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         if bytes <= budget.exempt_bytes { Ok(()) } else { self.resize(budget, bytes.saturating_mul(COPIES).max(held)) }
     }
 
     /// Releases what a response of `bytes` does not need.
-    pub(crate) fn shrink(&mut self, budget: &MemoryBudget, bytes: usize) {
+    pub fn shrink(&mut self, budget: &MemoryBudget, bytes: usize) {
         let needed = if bytes <= budget.exempt_bytes { 0 } else { bytes.saturating_mul(COPIES) };
         if let Some(permit) = &mut self.0 {
             drop(permit.split(permit.num_permits().saturating_sub(needed)));
@@ -98,12 +106,12 @@ impl Reservation {
     ///
     /// # Errors
     /// The budget is used up. The reservation keeps its size.
-    pub(crate) fn resize(&mut self, budget: &MemoryBudget, bytes: usize) -> Result<(), Problem> {
+    pub fn resize(&mut self, budget: &MemoryBudget, bytes: usize) -> Result<(), OutOfMemory> {
         let needed = if bytes <= budget.exempt_bytes { 0 } else { bytes.min(budget.bytes as usize) };
         let held = self.0.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         if held < needed {
-            let more = u32::try_from(needed - held).map_err(|_| full())?;
-            let more = Arc::clone(&budget.free).try_acquire_many_owned(more).map_err(|_| full())?;
+            let more = u32::try_from(needed - held).map_err(|_| OutOfMemory)?;
+            let more = Arc::clone(&budget.free).try_acquire_many_owned(more).map_err(|_| OutOfMemory)?;
             match &mut self.0 {
                 Some(permit) => permit.merge(more),
                 None => self.0 = Some(more),
@@ -113,10 +121,6 @@ impl Reservation {
         }
         Ok(())
     }
-}
-
-fn full() -> Problem {
-    Problem::new(Kind::Overloaded, "too many large requests or responses are in flight; retry, or use smaller ones")
 }
 
 struct ReservedBytes {

@@ -3,27 +3,27 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use tidemark_client::{IdempotentWriter, StampedRecord};
+use tidemark_client::{ClientError, IdempotentWriter, StampedRecord};
 use tidemark_record::dedup::{Verdict, WINDOW_MS};
 use tidemark_system::Mutex;
 use tokio::time::Instant;
 
-use crate::{bridge::Bridge, http::error::Problem, streams::producers::Progress};
+use crate::{Progress, Session};
 
 /// Each of these requests may hold a copy of all records.
 const CONCURRENT_COMPARISONS: usize = 8;
 const TOPICS_MAX: usize = 10_000;
 
 /// The partition that has a record with the same identity, and whether that is a duplicate or a mismatch.
-pub(crate) type Attempt = Option<(i32, Verdict)>;
+pub type Attempt = Option<(i32, Verdict)>;
 
-/// The numbers of partitions with which this bridge has placed stamped records, and when it last did, by topic.
+/// The numbers of partitions with which this gateway has placed stamped records, and when it last did, by topic.
 #[derive(Default)]
-pub(crate) struct PartitionCounts(Mutex<BTreeMap<String, BTreeMap<i32, Instant>>>);
+pub struct PartitionCounts(Mutex<BTreeMap<String, BTreeMap<i32, Instant>>>);
 
 impl PartitionCounts {
     /// Notes that records are placed among `count` partitions. Returns the smaller numbers that retries may still meet.
-    pub(crate) fn earlier(&self, topic: &str, count: i32) -> Vec<i32> {
+    pub fn earlier(&self, topic: &str, count: i32) -> Vec<i32> {
         let (mut topics, now) = (self.0.lock(), Instant::now());
         let Some(counts) = topics.get_mut(topic) else {
             if topics.len() >= TOPICS_MAX {
@@ -39,17 +39,21 @@ impl PartitionCounts {
 }
 
 /// Compares records with those that a topic of `count` partitions already has. Nothing is written.
-pub(crate) struct Attempts<'a> {
-    pub(crate) bridge: &'a Bridge,
-    pub(crate) topic: &'a str,
-    pub(crate) count: i32,
+pub struct Attempts<'a> {
+    /// The writer's session.
+    pub session: &'a Session,
+    /// The counts of the whole gateway.
+    pub counts: &'a PartitionCounts,
+    /// The topic.
+    pub topic: &'a str,
+    /// Its number of partitions.
+    pub count: i32,
 }
 
 impl Attempts<'_> {
-    /// Looks in the partitions to which this bridge sent such records before the topic grew. There usually are none.
-    pub(crate) async fn before_growth(&self, records: &[StampedRecord]) -> Result<Vec<Attempt>, Problem> {
-        let (earlier, mut found) =
-            (self.bridge.partition_counts.earlier(self.topic, self.count), vec![None; records.len()]);
+    /// Looks in the partitions to which this gateway sent such records before the topic grew. There usually are none.
+    pub async fn before_growth(&self, records: &[StampedRecord]) -> Result<Vec<Attempt>, ClientError> {
+        let (earlier, mut found) = (self.counts.earlier(self.topic, self.count), vec![None; records.len()]);
         for count in earlier {
             let (then, now) = (places(records, count), places(records, self.count));
             self.find(records, &mut found, |partition, index| then[index] == partition && now[index] != partition)
@@ -59,11 +63,11 @@ impl Attempts<'_> {
     }
 
     /// Looks for numbered records in their own partitions, and then in all others that have reached their numbers.
-    pub(crate) async fn of_numbers(
+    pub async fn of_numbers(
         &self,
         progress: &Progress,
         records: &[StampedRecord],
-    ) -> Result<Vec<Attempt>, Problem> {
+    ) -> Result<Vec<Attempt>, ClientError> {
         let (own, mut found) = (places(records, self.count), vec![None; records.len()]);
         let has_reached = |partition, index: usize| {
             records[index].stamp.sequence.is_some_and(|own| progress.has_reached(partition, own.epoch, own.number))
@@ -85,7 +89,7 @@ impl Attempts<'_> {
         records: &[StampedRecord],
         found: &mut [Attempt],
         may_have: impl Fn(i32, usize) -> bool + Sync,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), ClientError> {
         let missing: Vec<_> = (0..records.len()).filter(|index| found[*index].is_none()).collect();
         let (missing, may_have) = (&missing, &may_have);
         let comparisons = stream::iter(0..self.count).map(|partition| async move {
@@ -93,9 +97,9 @@ impl Attempts<'_> {
             let asked: Vec<_> = indexes.iter().map(|index| records[*index].clone()).collect();
             let verdicts = match asked.is_empty() {
                 true => Vec::new(),
-                false => self.bridge.idempotent.compare(self.topic, partition, &asked).await?,
+                false => self.session.idempotent.compare(self.topic, partition, &asked).await?,
             };
-            Ok::<_, Problem>((partition, indexes, verdicts))
+            Ok::<_, ClientError>((partition, indexes, verdicts))
         });
         let mut comparisons = comparisons.buffer_unordered(CONCURRENT_COMPARISONS);
         while let Some((partition, indexes, verdicts)) = comparisons.try_next().await? {
