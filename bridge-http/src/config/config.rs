@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use crate::{AllowedOrigin, Dialect, ReportAccess, TrustedProxy};
+use crate::{AllowedOrigin, Dialect, ReportAccess, TrustedProxy, http::guard::Limits};
 
 /// Settings of the bridge. Start from the default and change fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,6 +87,20 @@ impl Default for BridgeConfig {
             query_headers: Vec::new(),
             reports: ReportAccess::default(),
             spool_directory: None,
+        }
+    }
+}
+
+impl BridgeConfig {
+    pub(crate) fn limits(&self) -> Limits {
+        Limits {
+            head_bytes_max: self.head_bytes_max,
+            target_bytes_max: self.target_bytes_max,
+            headers_max: self.headers_max,
+            head_timeout: self.head_timeout,
+            body_timeout: self.body_timeout,
+            idle_timeout: self.idle_timeout,
+            write_timeout: self.write_timeout,
         }
     }
 }

@@ -7,7 +7,7 @@ use super::protocol::conflict;
 use crate::{
     http::{
         error::{Kind, Problem},
-        media_type::Charset,
+        media_type::{Charset, essence_of},
     },
     records::json_body,
 };
@@ -15,21 +15,16 @@ use crate::{
 /// The most messages in one request or response.
 pub(super) const MESSAGES_MAX: usize = 10_000;
 
-/// Returns a content type in lower case and without parameters.
-fn media_type(content_type: &str) -> String {
-    content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
-}
-
 pub(super) fn is_json(content_type: &str) -> bool {
-    media_type(content_type) == "application/json"
+    essence_of(content_type) == "application/json"
 }
 
 pub(super) fn is_text(content_type: &str) -> bool {
-    is_json(content_type) || media_type(content_type).starts_with("text/")
+    is_json(content_type) || essence_of(content_type).starts_with("text/")
 }
 
 pub(super) fn require_same_type(of_stream: &str, of_request: &str) -> Result<(), Problem> {
-    if media_type(of_stream) == media_type(of_request) {
+    if essence_of(of_stream) == essence_of(of_request) {
         return Ok(());
     }
     Err(conflict(format!("the stream has the content type {of_stream}, not {of_request}")))

@@ -105,8 +105,7 @@ pub(super) async fn read(
 
 /// Unlike the bridge's own routes, this protocol ignores unknown parameters: its extensions add some.
 fn known_parameters(query: &str) -> Result<Query, Problem> {
-    let is_known = |pair: &&str| pair.split('=').next().is_some_and(|name| PARAMETERS.contains(&name));
-    Query::parse(Some(&query.split('&').filter(is_known).collect::<Vec<_>>().join("&")), &PARAMETERS)
+    Query::parse_known(Some(query), &PARAMETERS)
 }
 
 async fn start_offset(bridge: &Bridge, stream: &Snapshot, query: &Query) -> Result<i64, Problem> {

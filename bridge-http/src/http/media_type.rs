@@ -1,6 +1,7 @@
 //! Parses `Content-Type`. The header itself is stored with the record unchanged.
 
 use axum::http::{HeaderMap, header::CONTENT_TYPE};
+use mime::Mime;
 
 use super::error::{Kind, Problem};
 
@@ -44,12 +45,15 @@ impl MediaType {
         let unsupported = |detail| Err(Problem::new(Kind::UnsupportedMediaType, detail));
         let mut values = headers.get_all(CONTENT_TYPE).iter();
         let Some(value) = values.next() else { return Ok(Self::Other) };
-        let parsed = value.to_str().ok().and_then(ParsedType::parse);
+        let parsed = value.to_str().ok().and_then(parse).filter(|parsed| parsed.subtype() != mime::STAR);
         let Some(parsed) = parsed.filter(|_| values.next().is_none()) else {
             return unsupported("Content-Type must be a single media type, such as application/json");
         };
-        if parsed.is_json() {
-            return match parsed.charset.map_or(Some(Charset::Utf8), Charset::from_name) {
+        if is_json(&parsed) {
+            return match parsed
+                .get_param(mime::CHARSET)
+                .map_or(Some(Charset::Utf8), |name| Charset::from_name(name.as_str()))
+            {
                 Some(charset) => Ok(Self::Json(charset)),
                 None => unsupported("JSON must be UTF-8"),
             };
@@ -59,46 +63,44 @@ impl MediaType {
 
     /// Whether a stored record's content type is JSON.
     pub(crate) fn is_json(value: &[u8]) -> bool {
-        let parsed = str::from_utf8(value).ok().and_then(ParsedType::parse);
-        parsed.is_some_and(|parsed| parsed.is_json())
+        str::from_utf8(value).ok().and_then(parse).is_some_and(|parsed| is_json(&parsed))
     }
 }
 
 /// Returns the request's content type in lower case and without parameters.
 pub(crate) fn essence(headers: &HeaderMap) -> Option<String> {
-    Some(headers.get(CONTENT_TYPE)?.to_str().ok()?.split(';').next()?.trim().to_ascii_lowercase())
+    Some(essence_of(headers.get(CONTENT_TYPE)?.to_str().ok()?))
 }
 
-/// Returns the character set that the request's content type names.
+/// Returns a media type in lower case and without parameters. Other text is only trimmed and put in lower case.
+pub(crate) fn essence_of(text: &str) -> String {
+    parse(text).map_or_else(|| text.trim().to_ascii_lowercase(), |parsed| parsed.essence_str().to_owned())
+}
+
+/// Returns the character set that the request's content type names, as the request spells it.
 pub(crate) fn charset(headers: &HeaderMap) -> Option<&str> {
-    ParsedType::parse(headers.get(CONTENT_TYPE)?.to_str().ok()?)?.charset.filter(|name| !name.is_empty())
+    let text = headers.get(CONTENT_TYPE)?.to_str().ok()?;
+    let name = parse(text)?.get_param(mime::CHARSET)?.as_str().to_ascii_lowercase();
+    text.get(text.to_ascii_lowercase().rfind(&name)?..)?.get(..name.len()).filter(|name| !name.is_empty())
 }
 
-struct ParsedType<'a> {
-    kind: String,
-    subtype: String,
-    charset: Option<&'a str>,
-}
-
-impl<'a> ParsedType<'a> {
-    fn parse(text: &'a str) -> Option<Self> {
+/// Parses a media type or a media range. Devices put spaces where the library allows none, and send broken parameters,
+/// which are left out.
+pub(crate) fn parse(text: &str) -> Option<Mime> {
+    let tidied = || {
         let mut parts = text.split(';').map(str::trim);
-        let (kind, subtype) = parts.next()?.split_once('/')?;
-        let token = |text: &str| {
-            !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$&-^_.+".contains(&byte))
-        };
-        if !token(kind) || !token(subtype) {
-            return None;
-        }
-        let charset = parts.filter_map(|part| part.split_once('=')).find_map(|(name, value)| {
-            name.trim().eq_ignore_ascii_case("charset").then_some(value.trim().trim_matches('"'))
-        });
-        Some(Self { kind: kind.to_ascii_lowercase(), subtype: subtype.to_ascii_lowercase(), charset })
-    }
+        let essence = parts.next()?.to_owned();
+        let parameters = parts.filter_map(|part| part.split_once('='));
+        let parameters =
+            parameters.map(|(name, value)| format!(";{}=\"{}\"", name.trim(), value.trim().trim_matches('"')));
+        let valid = parameters.filter(|parameter| format!("a/b{parameter}").parse::<Mime>().is_ok());
+        valid.fold(essence, |all, parameter| all + &parameter).parse().ok()
+    };
+    text.parse().ok().or_else(tidied).filter(|parsed: &Mime| !parsed.subtype().as_str().is_empty())
+}
 
-    fn is_json(&self) -> bool {
-        (self.kind == "application" && self.subtype == "json") || self.subtype.ends_with("+json")
-    }
+fn is_json(parsed: &Mime) -> bool {
+    parsed.essence_str() == "application/json" || parsed.suffix() == Some(mime::JSON)
 }
 
 #[cfg(test)]
@@ -119,7 +121,11 @@ mod tests {
         assert_eq!(of("application/json; charset=ISO-8859-1"), Some(MediaType::Json(Charset::ExtendsAscii)));
         assert_eq!(of("text/plain;charset=latin1"), Some(MediaType::Other));
         assert_eq!(of("application/json;charset=utf-16"), None);
-        for text in ["json", "", "/", "a/", "a b/c", "application/json, text/plain"] {
+        assert_eq!(of("application/json ; x; charset = utf-16"), None);
+        for text in ["application/json ;charset= utf-8 ", "application/json;", "application/json; a b=c; d=(e)"] {
+            assert_eq!(of(text), json, "{text}");
+        }
+        for text in ["json", "", "/", "a/", "a b/c", "*/*", "application/json, text/plain"] {
             assert_eq!(of(text), None, "{text}");
         }
         assert!(MediaType::is_json(b"application/json; charset=utf-16") && !MediaType::is_json(b"\xff"));

@@ -3,55 +3,46 @@
 
 use std::borrow::Cow;
 
+use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_decode, percent_encode};
+
+const IN_VALUE: &AsciiSet = &CONTROLS.add(b'%');
+const IN_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+const IN_NAME: &AsciiSet = &{
+    let (mut set, mut letter) = (IN_SEGMENT.add(b'A'), b'A');
+    while letter < b'Z' {
+        letter += 1;
+        set = set.add(letter);
+    }
+    set
+};
+
 /// Returns `None` if a `%` is not followed by two hex digits.
 pub(crate) fn decode(text: &[u8]) -> Option<Cow<'_, [u8]>> {
-    if !text.contains(&b'%') {
-        return Some(Cow::Borrowed(text));
-    }
-    let mut out = Vec::with_capacity(text.len());
-    let mut rest = text;
-    while let Some((byte, behind)) = rest.split_first() {
-        rest = behind;
-        if *byte == b'%' {
-            let digits = rest.first_chunk::<2>()?;
-            let [high, low] = digits.map(|digit| char::from(digit).to_digit(16));
-            out.push(u8::try_from(high? * 16 + low?).ok()?);
-            rest = &rest[2..];
-        } else {
-            out.push(*byte);
-        }
-    }
-    Some(Cow::Owned(out))
+    // The library leaves such a sign as it is, and makes one byte of every other with its digits.
+    let (decoded, signs) = (Cow::from(percent_decode(text)), text.iter().filter(|byte| **byte == b'%').count());
+    (decoded.len() + 2 * signs == text.len()).then_some(decoded)
 }
 
 /// Percent-encodes a header value. Inner spaces and visible ASCII except `%` stay unchanged.
 pub(crate) fn encode_value(bytes: &[u8]) -> String {
-    let last = bytes.len().saturating_sub(1);
-    encode(bytes, |at, byte| byte.is_ascii_graphic() || (byte == b' ' && at != 0 && at != last))
+    let mut value = percent_encode(bytes, IN_VALUE).to_string();
+    if value.ends_with(' ') {
+        value.replace_range(value.len() - 1.., "%20");
+    }
+    if value.starts_with(' ') {
+        value.replace_range(..1, "%20");
+    }
+    value
 }
 
 /// Percent-encodes a header name. Upper-case letters are encoded too, because HTTP ignores the case of names.
 pub(crate) fn encode_name(bytes: &[u8]) -> String {
-    encode(bytes, |_, byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_.~".contains(&byte))
+    percent_encode(bytes, IN_NAME).to_string()
 }
 
 /// Encodes one segment of a URL's path.
 pub(crate) fn encode_segment(text: &str) -> String {
-    encode(text.as_bytes(), |_, byte| byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte))
-}
-
-fn encode(bytes: &[u8], stays: impl Fn(usize, u8) -> bool) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
-    let mut out = String::with_capacity(bytes.len());
-    for (at, byte) in bytes.iter().copied().enumerate() {
-        if byte != b'%' && stays(at, byte) {
-            out.push(char::from(byte));
-        } else {
-            out.extend([byte >> 4, byte & 15].map(|digit| char::from(DIGITS[usize::from(digit)])).iter());
-            out.insert(out.len() - 2, '%');
-        }
-    }
-    out
+    percent_encode(text.as_bytes(), IN_SEGMENT).to_string()
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use axum::http::{HeaderMap, header::ACCEPT};
 use super::{
     error::{Kind, Problem},
     headers::PREFER,
+    media_type,
 };
 
 /// Whether a response without a body is preferred.
@@ -48,10 +49,9 @@ pub(crate) fn prefers_html(headers: &HeaderMap) -> bool {
 fn best_accepted<T>(headers: &HeaderMap, offer: impl Fn(&str) -> Option<T>) -> Option<T> {
     let lines = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
     let (mut best, mut best_quality) = (None, 0.0);
-    for range in lines.flat_map(|line| line.split(',')) {
-        let mut parts = range.split(';').map(str::trim);
-        let offered = offer(&parts.next().unwrap_or_default().to_ascii_lowercase());
-        let quality = parts.find_map(|part| part.strip_prefix("q=")).map_or(1.0, |q| q.parse::<f32>().unwrap_or(0.0));
+    for range in lines.flat_map(|line| line.split(',')).filter_map(media_type::parse) {
+        let offered = offer(range.essence_str());
+        let quality = range.get_param("q").map_or(1.0, |q| q.as_str().parse::<f32>().unwrap_or(0.0));
         if offered.is_some() && quality > best_quality {
             (best, best_quality) = (offered, quality);
         }

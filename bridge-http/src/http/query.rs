@@ -20,12 +20,21 @@ impl Query {
         Self::parse_or_advise(query, known, None)
     }
 
+    /// Like [`Self::parse`], but other parameters are ignored, even if they cannot be decoded.
+    pub(crate) fn parse_known(query: Option<&str>, known: &[&str]) -> Result<Self, Problem> {
+        let is_known = |pair: &&str| pair.split('=').next().is_some_and(|name| known.contains(&name));
+        Self::parse(Some(&query.unwrap_or_default().split('&').filter(is_known).collect::<Vec<_>>().join("&")), known)
+    }
+
     /// Like [`Self::parse`], with advice for the sender of an unknown name.
     pub(crate) fn parse_or_advise(query: Option<&str>, known: &[&str], advice: Option<&str>) -> Result<Self, Problem> {
         let mut parameters: Vec<(String, String)> = Vec::new();
-        for part in query.unwrap_or_default().split('&').filter(|part| !part.is_empty()) {
-            let (name, value) = part.split_once('=').unwrap_or((part, ""));
-            let (name, value) = (decode(name)?, decode(value)?);
+        let query = query.unwrap_or_default();
+        if percent::decode(query.as_bytes()).is_none_or(|bytes| str::from_utf8(&bytes).is_err()) {
+            return Err(invalid("the query must be percent-encoded UTF-8".to_owned()));
+        }
+        // Unlike in a form, a plus sign is itself, as in the offset of a time.
+        for (name, value) in form_urlencoded::parse(query.replace('+', "%2B").as_bytes()).into_owned() {
             if !known.contains(&name.as_str()) {
                 let list = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
                 let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
@@ -78,11 +87,6 @@ pub(crate) fn invalid(detail: String) -> Problem {
     Problem::new(Kind::InvalidParameter, detail)
 }
 
-fn decode(text: &str) -> Result<String, Problem> {
-    let decoded = percent::decode(text.as_bytes()).and_then(|bytes| String::from_utf8(bytes.into_owned()).ok());
-    decoded.ok_or_else(|| invalid("the query must be percent-encoded UTF-8".to_owned()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -107,6 +111,7 @@ mod tests {
             assert!(parse(text).number("n", 100).is_err(), "{text}");
         }
         assert_eq!(parse("n=2026-11-28T10:00:00%2B00:00").timestamp_ms("n").ok(), Some(Some(1_795_860_000_000)));
+        assert_eq!(parse("n=2026-11-28T12:00:00+02:00").timestamp_ms("n").ok(), Some(Some(1_795_860_000_000)));
         assert!(parse("n=yesterday").timestamp_ms("n").is_err());
     }
 }

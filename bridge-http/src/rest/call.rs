@@ -64,10 +64,7 @@ impl Call {
     /// Parses the `known` query parameters. Others are ignored, as they are by the products that the clients were
     /// written for.
     pub(super) fn query(&self, known: &[&str]) -> Result<Query, RestError> {
-        let pairs = self.head.uri.query().unwrap_or_default().split('&');
-        let pairs: Vec<_> =
-            pairs.filter(|pair| pair.split('=').next().is_some_and(|name| known.contains(&name))).collect();
-        Ok(Query::parse(Some(&pairs.join("&")), known)?)
+        Ok(Query::parse_known(self.head.uri.query(), known)?)
     }
 
     /// Returns the URL under which the client reached the bridge, without a trailing slash.

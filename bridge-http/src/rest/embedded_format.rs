@@ -15,7 +15,7 @@ use super::{
     call::{JSON, V2_JSON},
     error::{RestError, code},
 };
-use crate::config::Dialect;
+use crate::{config::Dialect, http::media_type::essence_of};
 
 /// Standard Base64. Like Java's decoder, it does not require padding.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -59,7 +59,7 @@ impl EmbeddedFormat {
     /// Returns the format that the `Content-Type` of a produce request names.
     pub(super) fn of_request(headers: &HeaderMap, dialect: Dialect) -> Result<Self, RestError> {
         let Some(value) = headers.get(CONTENT_TYPE) else { return Ok(Self::Binary) };
-        let media_type = without_parameters(value.to_str().unwrap_or_default());
+        let media_type = essence_of(value.to_str().unwrap_or_default());
         let unknown = if dialect == Dialect::Strimzi { code::BAD_REQUEST } else { code::UNSUPPORTED_MEDIA_TYPE };
         match media_type.strip_prefix("application/vnd.kafka.").and_then(|rest| rest.strip_suffix(".v2+json")) {
             Some(name) => Self::from_name(name, unknown),
@@ -74,7 +74,7 @@ impl EmbeddedFormat {
     /// Returns the formats that `Accept` names, or all formats if it only has generic media types.
     pub(super) fn accepted(headers: &HeaderMap) -> Vec<Self> {
         let lines = headers.get_all(ACCEPT).iter().filter_map(|line| line.to_str().ok());
-        let ranges: Vec<_> = lines.flat_map(|line| line.split(',')).map(without_parameters).collect();
+        let ranges: Vec<_> = lines.flat_map(|line| line.split(',')).map(essence_of).collect();
         let by_type = |range: &String| Self::ALL.into_iter().find(|format| format.media_type() == range);
         let named: Vec<_> = ranges.iter().filter_map(by_type).collect();
         let is_generic = |range: &String| ["*/*", "application/*", JSON, V2_JSON].contains(&range.as_str());
@@ -114,10 +114,6 @@ impl EmbeddedFormat {
 pub(super) fn needs_schema_registry() -> RestError {
     let message = "the bridge has no schema registry; serialize records in the client and use the binary format";
     RestError::new(code::UNSUPPORTED_MEDIA_TYPE, message)
-}
-
-fn without_parameters(media_type: &str) -> String {
-    media_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
 }
 
 /// Removes the whitespace between tokens, so that a key has the same partition however the client indents it. Parsing

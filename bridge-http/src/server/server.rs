@@ -199,7 +199,7 @@ async fn connection(
 ) {
     let _open = GaugeGuard::new(&bridge.counters.connections);
     let source = Arc::new(source);
-    let guarded = GuardedStream::new(stream, Arc::clone(&exchange), &bridge.config);
+    let guarded = GuardedStream::new(stream, Arc::clone(&exchange), bridge.config.limits());
     let service = service_fn(|request| response(&bridge, &routes, &exchange, &source, request));
     let mut serving = std::pin::pin!(
         http1::Builder::new()

@@ -9,6 +9,9 @@ use std::{
     time::Duration,
 };
 
+use axum::body::{Body, to_bytes};
+use hyper::{body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tidemark_client::{Client, ClientConfig, Connector};
 use tokio::{
@@ -172,11 +175,11 @@ async fn unaffected(stream: &mut TcpStream) {
 
 const POST: &str = "POST /v1/streams/t/records HTTP/1.1\r\nHost: x\r\n";
 
-#[tokio::test]
-async fn hostile_heads_are_refused_and_their_connection_ends() {
+/// Returns requests with the status that refuses them.
+fn hostile_heads() -> Vec<(String, u16)> {
     let long = "x".repeat(64 * 1024);
     let many: String = (0..1000).map(|at| format!("h{at}: x\r\n")).collect();
-    let cases: Vec<(String, u16, &str)> = [
+    vec![
         // H5: framing that two parsers could read differently
         (format!("{POST}Content-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n"), 400),
         (format!("{POST}Transfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n1\r\nx\r\n0\r\n\r\n"), 400),
@@ -219,12 +222,13 @@ async fn hostile_heads_are_refused_and_their_connection_ends() {
         ("CONNECT x:1 HTTP/1.1\r\nHost: x\r\n\r\n".to_owned(), 405),
         ("GET / HTTP/1.1\r\nHost: x\r\nOrigin: http://y\r\n\r\n".to_owned(), 403),
     ]
-    .into_iter()
-    .map(|(bytes, status)| (bytes, status, "close"))
-    .collect();
+}
+
+#[tokio::test]
+async fn hostile_heads_are_refused_and_their_connection_ends() {
     let bridge = start(BridgeConfig::default()).await;
     let mut other = bridge.connect().await;
-    for (bytes, status, _) in &cases {
+    for (bytes, status) in &hostile_heads() {
         let (response, closes) = exchange(&bridge, bytes.as_bytes()).await;
         let shown = &bytes[..bytes.len().min(120)];
         let response = response.unwrap_or_else(|| panic!("{shown:?}: no answer"));
@@ -233,6 +237,53 @@ async fn hostile_heads_are_refused_and_their_connection_ends() {
         unaffected(&mut other).await;
     }
     bridge.stop().await;
+}
+
+/// Returns what hyper alone sends within an hour, for a service that reads the body and responds with 200.
+async fn response_of_hyper(request: &[u8]) -> String {
+    let service = service_fn(async |request: hyper::Request<Incoming>| {
+        to_bytes(Body::new(request.into_body()), usize::MAX).await.map(|_| hyper::Response::new(Body::empty()))
+    });
+    let (mut client, server) = tokio::io::duplex(1 << 20);
+    client.write_all(request).await.unwrap();
+    let serving = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(server), service);
+    let _ = timeout(Duration::from_secs(3600), serving).await;
+    let mut response = String::new();
+    client.read_to_string(&mut response).await.unwrap();
+    response
+}
+
+/// If this fails, hyper has learnt something that the guard can leave to it.
+#[tokio::test(start_paused = true)]
+async fn hyper_alone_accepts_ambiguous_requests_and_explains_no_refusal() {
+    let mut accepted = Vec::new();
+    for (request, _) in hostile_heads() {
+        let response = response_of_hyper(request.as_bytes()).await;
+        assert!(response.is_empty() || response.ends_with("\r\n\r\n"), "{response}");
+        accepted.extend(response.contains(" 200 ").then_some(request));
+    }
+    let rules = [
+        "1\r\nTransfer-Encoding",
+        "1\r\nContent-Length: 1",
+        "gzip, chunked",
+        "chunked\r\nTransfer-Encoding",
+        "1.1\nHost",
+        "1.1\r\n\r\n",
+        "Host: y",
+        "a\"b",
+        "A: xxxx",
+        "GET /xxxx",
+        "TRACE",
+    ];
+    for rule in rules {
+        assert!(accepted.iter().any(|request| request.contains(rule)), "hyper refuses {rule:?}");
+    }
+    for body in ["1 \r\nx\r\n0\r\n\r\n", "000000001\r\nx\r\n0\r\n\r\n", "0\r\na: b\nc: d\r\n\r\n"] {
+        let request = format!("{POST}Transfer-Encoding: chunked\r\n\r\n{body}");
+        assert!(response_of_hyper(request.as_bytes()).await.contains(" 200 "), "hyper refuses {body:?}");
+    }
+    // It waits for a body without a limit, and its optional limit for a head closes without a response.
+    assert_eq!(response_of_hyper(format!("{POST}Content-Length: 5\r\n\r\nabc").as_bytes()).await, "");
 }
 
 #[tokio::test]

@@ -39,7 +39,6 @@ use fetch::{FetchPosition, fetch_from};
 pub use fetched::{Batch, Fetched};
 pub use limits::FetchLimits;
 pub use missed::{MissCause, Missed};
-pub(crate) use partitions::fetch_partitions;
 pub use reader::{Reader, ReaderConfig, Start};
 pub(crate) use shared::SharedReads;
 pub use stored::{Stored, StoredLimits, StoredPlace};

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
 use hyper::{Request, StatusCode, Uri, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tidemark_properties::{placeholders::read_file, shown_path};
 use tokio::{
@@ -77,7 +78,8 @@ impl TokenSource {
         let id = find(&[CLIENT_ID, "sasl.oauthbearer.client.id"], "clientid").ok_or_else(|| missing(CLIENT_ID))?;
         let secret = find(&[CLIENT_SECRET, "sasl.oauthbearer.client.secret"], "clientsecret");
         let account = format!("{id}:{}", secret.ok_or_else(|| missing(CLIENT_SECRET))?);
-        let scope = find(&["sasl.oauthbearer.scope"], "scope").map(|scope| format!("&scope={}", percent_encode(scope)));
+        let scope = find(&["sasl.oauthbearer.scope"], "scope")
+            .map(|scope| format!("&scope={}", utf8_percent_encode(scope, NON_ALPHANUMERIC)));
         Ok(Self::Endpoint(Box::new(Endpoint {
             address: format!("{}:{}", url.host().ok_or_else(invalid)?, url.port_u16().unwrap_or(default_port)),
             url,
@@ -152,9 +154,4 @@ impl Endpoint {
 /// Finds a failure of TLS among the causes of an error.
 fn tls_advice(error: &(dyn Error + 'static)) -> Option<String> {
     error.downcast_ref().and_then(explain).or_else(|| tls_advice(error.source()?))
-}
-
-fn percent_encode(text: &str) -> String {
-    let encode = |byte: u8| if byte.is_ascii_alphanumeric() { char::from(byte).into() } else { format!("%{byte:02X}") };
-    text.bytes().map(encode).collect()
 }

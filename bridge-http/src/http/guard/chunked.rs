@@ -1,81 +1,68 @@
-//! Finds the end of a chunked body (RFC 9112 section 7.1), byte by byte, without keeping any of it.
+//! Finds the end of a chunked body (RFC 9112 section 7.1), which hyper does not tell. hyper decodes the chunks.
 
 /// The maximum number of hex digits in a chunk size.
-const SIZE_DIGITS_MAX: u8 = 8;
-/// The maximum size of a chunk's extensions, which are ignored.
-const EXTENSION_BYTES_MAX: u32 = 256;
+const SIZE_DIGITS_MAX: usize = 8;
+/// The maximum size of a line with a chunk's size and its extensions, which are ignored.
+const SIZE_LINE_BYTES_MAX: usize = SIZE_DIGITS_MAX + 256 + ";\r\n".len();
 /// The maximum size of all trailers, which are ignored.
-const TRAILER_BYTES_MAX: u32 = 4096;
+const TRAILER_BYTES_MAX: usize = 4096;
+const MALFORMED: &str = "the chunks of the body are malformed";
 
-/// The position of the parser in a chunked body.
+/// What comes next in a chunked body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ChunkState {
-    Size { bytes: u64, digits: u8 },
-    Extension { bytes: u64, length: u32 },
-    SizeLf { bytes: u64 },
-    Data { left: u64 },
-    DataCr,
-    DataLf,
-    TrailerStart { length: u32 },
-    Trailer { length: u32 },
-    TrailerLf { length: u32 },
-    EndLf,
+    Size,
+    Data { left: usize },
+    DataEnd,
+    Trailers { left: usize },
     End,
 }
 
 impl ChunkState {
-    pub(super) const START: Self = Self::Size { bytes: 0, digits: 0 };
-
-    /// Returns how many of the bytes belong to the body.
+    /// Returns how many of the bytes belong to the body. An incomplete line is left for the next call.
     ///
     /// # Errors
-    /// The chunked encoding is malformed.
+    /// A line is too long, or parsers could read it differently.
     pub(super) fn advance(&mut self, bytes: &[u8]) -> Result<usize, &'static str> {
-        let mut at = 0;
-        while at < bytes.len() && *self != Self::End {
-            if let Self::Data { left } = *self {
-                let step = usize::try_from(left).unwrap_or(usize::MAX).min(bytes.len() - at);
-                at += step;
-                let left = left - step as u64;
-                *self = if left == 0 { Self::DataCr } else { Self::Data { left } };
-            } else {
-                *self = self.step(bytes[at])?;
-                at += 1;
+        let mut rest = bytes;
+        while !rest.is_empty() {
+            let line_bytes_max = match *self {
+                Self::Size => SIZE_LINE_BYTES_MAX,
+                Self::DataEnd => 2,
+                Self::Trailers { left } => left + 2,
+                Self::Data { left } => {
+                    let step = left.min(rest.len());
+                    (rest, *self) =
+                        (&rest[step..], if step == left { Self::DataEnd } else { Self::Data { left: left - step } });
+                    continue;
+                }
+                Self::End => break,
+            };
+            let Some(end) = rest.iter().take(line_bytes_max - 1).position(|byte| b"\r\n\0".contains(byte)) else {
+                return if rest.len() < line_bytes_max - 1 { Ok(bytes.len() - rest.len()) } else { Err(MALFORMED) };
+            };
+            match &rest[end..] {
+                [b'\r'] => break,
+                [b'\r', b'\n', later @ ..] => (*self, rest) = (self.after(&rest[..end]).ok_or(MALFORMED)?, later),
+                _ => return Err(MALFORMED),
             }
         }
-        Ok(at)
+        Ok(bytes.len() - rest.len())
     }
 
-    fn step(self, byte: u8) -> Result<Self, &'static str> {
-        let digit = char::from(byte).to_digit(16);
-        Ok(match (self, byte) {
-            (Self::Size { bytes, digits }, _) if digit.is_some() => {
-                if digits == SIZE_DIGITS_MAX {
-                    return Err("a chunk's size has too many digits");
+    fn after(self, line: &[u8]) -> Option<Self> {
+        Some(match self {
+            Self::Trailers { .. } if line.is_empty() => Self::End,
+            Self::Trailers { left } => Self::Trailers { left: left - line.len() },
+            Self::Size => {
+                let digits = line.split(|byte| *byte == b';').next()?;
+                let is_plain = digits.len() <= SIZE_DIGITS_MAX && digits.iter().all(u8::is_ascii_hexdigit);
+                match usize::from_str_radix(str::from_utf8(digits).ok().filter(|_| is_plain)?, 16).ok()? {
+                    0 => Self::Trailers { left: TRAILER_BYTES_MAX },
+                    left => Self::Data { left },
                 }
-                Self::Size { bytes: bytes * 16 + u64::from(digit.unwrap_or(0)), digits: digits + 1 }
             }
-            (Self::Size { digits: 0, .. }, _) => return Err("a chunk has no size"),
-            (Self::Size { bytes, .. } | Self::Extension { bytes, .. }, b'\r') => Self::SizeLf { bytes },
-            (Self::Size { bytes, .. }, b';') => Self::Extension { bytes, length: 0 },
-            (Self::Extension { .. } | Self::Trailer { .. } | Self::TrailerStart { .. }, b'\n' | 0) => {
-                return Err("a chunk has a bare LF or a NUL");
-            }
-            (Self::Extension { bytes, length }, _) if length < EXTENSION_BYTES_MAX => {
-                Self::Extension { bytes, length: length + 1 }
-            }
-            (Self::SizeLf { bytes: 0 }, b'\n') => Self::TrailerStart { length: 0 },
-            (Self::SizeLf { bytes }, b'\n') => Self::Data { left: bytes },
-            (Self::DataCr, b'\r') => Self::DataLf,
-            (Self::DataLf, b'\n') => Self::START,
-            (Self::TrailerStart { .. }, b'\r') => Self::EndLf,
-            (Self::Trailer { length }, b'\r') => Self::TrailerLf { length },
-            (Self::TrailerStart { length } | Self::Trailer { length }, _) if length < TRAILER_BYTES_MAX => {
-                Self::Trailer { length: length + 1 }
-            }
-            (Self::TrailerLf { length }, b'\n') => Self::TrailerStart { length },
-            (Self::EndLf, b'\n') => Self::End,
-            _ => return Err("the chunks of the body are malformed"),
+            _ => Self::Size,
         })
     }
 }
@@ -85,10 +72,10 @@ mod tests {
     use super::*;
 
     fn walk(bytes: &[u8], step: usize) -> Result<(usize, bool), &'static str> {
-        let mut state = ChunkState::START;
+        let mut state = ChunkState::Size;
         let mut taken = 0;
-        for piece in bytes.chunks(step) {
-            taken += state.advance(piece)?;
+        for arrived in (0..bytes.len()).step_by(step) {
+            taken += state.advance(&bytes[taken..bytes.len().min(arrived + step)])?;
         }
         Ok((taken, state == ChunkState::End))
     }

@@ -1,5 +1,7 @@
 //! Validates a request head, which is the request line and the headers (RFC 9112), and rejects anything ambiguous.
 
+use std::time::Duration;
+
 use super::chunked::ChunkState;
 
 /// The longest cursor in a URL or a header. It holds 2,000 partitions at any offsets, and usually over 5,000.
@@ -22,15 +24,19 @@ pub(crate) enum Refusal {
     Version,
 }
 
-/// The limits on the request line and the headers.
+/// The limits of a connection. The bridge's settings of the same names describe them.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct HeadLimits {
-    pub(super) head_bytes_max: usize,
-    pub(super) target_bytes_max: usize,
-    pub(super) headers_max: usize,
+pub(crate) struct Limits {
+    pub head_bytes_max: usize,
+    pub target_bytes_max: usize,
+    pub headers_max: usize,
+    pub head_timeout: Duration,
+    pub body_timeout: Duration,
+    pub idle_timeout: Duration,
+    pub write_timeout: Duration,
 }
 
-impl HeadLimits {
+impl Limits {
     /// Returns the limits for a request that begins with `bytes`. A read may have one cursor in its target, and another
     /// in `Last-Event-ID`.
     fn for_request(self, bytes: &[u8]) -> Self {
@@ -53,7 +59,7 @@ pub(super) enum Framing {
 ///
 /// # Errors
 /// The bytes so far are already invalid or too long.
-pub(super) fn end(bytes: &[u8], seen: usize, limits: HeadLimits) -> Result<Option<usize>, Refusal> {
+pub(super) fn end(bytes: &[u8], seen: usize, limits: Limits) -> Result<Option<usize>, Refusal> {
     let limits = limits.for_request(bytes);
     for at in seen..bytes.len() {
         if bytes[at] == b'\n' {
@@ -75,125 +81,72 @@ pub(super) fn end(bytes: &[u8], seen: usize, limits: HeadLimits) -> Result<Optio
     if bytes.len() >= limits.head_bytes_max { Err(Refusal::HeadersTooLarge) } else { Ok(None) }
 }
 
-/// Validates a complete head, including the final empty line.
+/// Validates a complete head, including the final empty line. The syntax is left to httparse, which hyper uses too.
 ///
 /// # Errors
 /// The reason for rejecting it.
-pub(super) fn validate(head: &[u8], limits: HeadLimits) -> Result<Framing, Refusal> {
+pub(super) fn validate(head: &[u8], limits: Limits) -> Result<Framing, Refusal> {
     let limits = limits.for_request(head);
-    let text = &head[..head.len().saturating_sub(4)];
-    let mut lines = Lines(Some(text));
-    let line = lines.next().unwrap_or(Ok(&[]))?;
-    let (method, http_1_0) = request_line(line, limits)?;
-    let (mut headers, mut hosts) = (0, 0);
-    let (mut length, mut chunked) = (None, false);
-    for line in lines {
-        let (name, value) = header(line?)?;
-        headers += 1;
-        if headers > limits.headers_max {
-            return Err(Refusal::HeadersTooLarge);
-        }
-        if name.eq_ignore_ascii_case(b"host") {
-            hosts += 1;
-        } else if name.eq_ignore_ascii_case(b"content-length") {
-            if length.replace(content_length(value)?).is_some() {
-                return Err(Refusal::Malformed("there is more than one content-length"));
-            }
-        } else if name.eq_ignore_ascii_case(b"transfer-encoding") {
-            if chunked || http_1_0 || !value.eq_ignore_ascii_case(b"chunked") {
-                return Err(Refusal::Malformed("the only transfer-encoding is chunked, once, in HTTP/1.1"));
-            }
-            chunked = true;
-        }
+    let lines = head.iter().filter(|byte| **byte == b'\n').count();
+    let mut headers = vec![httparse::EMPTY_HEADER; lines.min(limits.headers_max)];
+    let mut request = httparse::Request::new(&mut headers);
+    let parsed = request.parse(head);
+    let (method, target) = (request.method.unwrap_or_default(), request.path.unwrap_or_default());
+    if let Err(error) = parsed {
+        return Err(refusal(error, head.get(method.len() + target.len() + 2..).unwrap_or_default()));
     }
-    if hosts > 1 || hosts == 0 && !http_1_0 {
+    check_target(method, target, limits)?;
+    let is_http_1_0 = request.version == Some(0);
+    // The first and the second value of a header.
+    let values = |name: &str| {
+        let mut named = request.headers.iter().filter(|header| header.name.eq_ignore_ascii_case(name));
+        (named.next().map(|header| header.value), named.next())
+    };
+    if !matches!((values("host"), is_http_1_0), ((Some(_), None), _) | ((None, _), true)) {
         return Err(Refusal::Malformed("there must be one host header"));
     }
-    match (length, chunked) {
-        (Some(_), true) => Err(Refusal::Malformed("both content-length and transfer-encoding are given")),
-        (None, true) => Ok(Framing::Chunked(ChunkState::START)),
-        (Some(length), false) => Ok(Framing::Length(length)),
-        (None, false) if matches!(method, b"POST" | b"PUT" | b"PATCH") => Ok(Framing::Unspecified),
-        (None, false) => Ok(Framing::Length(0)),
+    match (values("content-length"), values("transfer-encoding")) {
+        ((_, Some(_)), _) => Err(Refusal::Malformed("there is more than one content-length")),
+        ((Some(_), _), (Some(_), _)) => Err(Refusal::Malformed("both content-length and transfer-encoding are given")),
+        ((Some(length), _), _) => content_length(length).map(Framing::Length),
+        (_, (Some(coding), None)) if !is_http_1_0 && coding.eq_ignore_ascii_case(b"chunked") => {
+            Ok(Framing::Chunked(ChunkState::Size))
+        }
+        (_, (Some(_), _)) => Err(Refusal::Malformed("the only transfer-encoding is chunked, once, in HTTP/1.1")),
+        _ if matches!(method, "POST" | "PUT" | "PATCH") => Ok(Framing::Unspecified),
+        _ => Ok(Framing::Length(0)),
     }
 }
 
-/// Validates the request line. Returns the method, and whether the version is HTTP/1.0.
-fn request_line(line: &[u8], limits: HeadLimits) -> Result<(&[u8], bool), Refusal> {
-    let mut parts = line.split(|byte| *byte == b' ');
-    let (Some(method), Some(target), Some(version), None) = (parts.next(), parts.next(), parts.next(), parts.next())
-    else {
-        return Err(Refusal::Malformed("the request line is not METHOD TARGET VERSION"));
-    };
-    let http_1_0 = match version {
-        b"HTTP/1.1" => false,
-        b"HTTP/1.0" => true,
-        _ if version.starts_with(b"HTTP/") => return Err(Refusal::Version),
-        _ => return Err(Refusal::Malformed("the request line names no version of HTTP")),
-    };
-    if method.is_empty() || !method.iter().all(|byte| is_token(*byte)) {
-        return Err(Refusal::Malformed("the method contains an invalid character"));
-    }
-    if matches!(method, b"TRACE" | b"CONNECT") {
-        return Err(Refusal::Method);
-    }
-    if target.len() > limits.target_bytes_max {
-        return Err(Refusal::TargetTooLong);
-    }
-    if !target.iter().all(|byte| is_target(*byte)) {
-        return Err(Refusal::Malformed("the target has a character that must be percent-encoded"));
-    }
-    let known = target.starts_with(b"/") || target.starts_with(b"http://") || (target == b"*" && method == b"OPTIONS");
-    if known { Ok((method, http_1_0)) } else { Err(Refusal::Malformed("the target is not a path")) }
+/// Names an error of the syntax. hyper would respond to it without a body. `version` follows the target.
+fn refusal(error: httparse::Error, version: &[u8]) -> Refusal {
+    Refusal::Malformed(match error {
+        httparse::Error::TooManyHeaders => return Refusal::HeadersTooLarge,
+        httparse::Error::Version if version.starts_with(b"HTTP/") => return Refusal::Version,
+        httparse::Error::HeaderName => "a header is folded, has no colon, or has an invalid character in its name",
+        httparse::Error::HeaderValue | httparse::Error::NewLine => "a line has a CR without LF, or ends too late",
+        _ => "the request line is not METHOD TARGET VERSION",
+    })
 }
 
-fn header(line: &[u8]) -> Result<(&[u8], &[u8]), Refusal> {
-    if line.first().is_some_and(|byte| matches!(byte, b' ' | b'\t')) {
-        return Err(Refusal::Malformed("a header is folded over two lines"));
+fn check_target(method: &str, target: &str, limits: Limits) -> Result<(), Refusal> {
+    // RFC 3986 allows these in a path or query.
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/?[]@!$&'()*+,;=%".contains(&byte);
+    if matches!(method, "TRACE" | "CONNECT") {
+        Err(Refusal::Method)
+    } else if target.len() > limits.target_bytes_max {
+        Err(Refusal::TargetTooLong)
+    } else if !target.bytes().all(is_allowed) {
+        Err(Refusal::Malformed("the target has a character that must be percent-encoded"))
+    } else if target.starts_with('/') || target.starts_with("http://") || (method, target) == ("OPTIONS", "*") {
+        Ok(())
+    } else {
+        Err(Refusal::Malformed("the target is not a path"))
     }
-    let Some(colon) = line.iter().position(|byte| *byte == b':') else {
-        return Err(Refusal::Malformed("a header has no colon"));
-    };
-    let (name, value) = (&line[..colon], &line[colon + 1..]);
-    if name.is_empty() || !name.iter().all(|byte| is_token(*byte)) {
-        return Err(Refusal::Malformed("a header's name contains an invalid character"));
-    }
-    Ok((name, value.trim_ascii()))
 }
 
 fn content_length(value: &[u8]) -> Result<u64, Refusal> {
     let digits = !value.is_empty() && value.len() <= 18 && value.iter().all(u8::is_ascii_digit);
     let number = if digits { str::from_utf8(value).ok().and_then(|text| text.parse().ok()) } else { None };
     number.ok_or(Refusal::Malformed("the content-length is not a number"))
-}
-
-fn is_token(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte)
-}
-
-/// Whether RFC 3986 allows the byte in a path or query.
-fn is_target(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || b"-._~:/?[]@!$&'()*+,;=%".contains(&byte)
-}
-
-/// Splits text at CRLF. A CR without LF is an error.
-struct Lines<'a>(Option<&'a [u8]>);
-
-impl<'a> Iterator for Lines<'a> {
-    type Item = Result<&'a [u8], Refusal>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let rest = self.0?;
-        let Some(at) = rest.iter().position(|byte| *byte == b'\r') else {
-            self.0 = None;
-            return Some(Ok(rest));
-        };
-        if rest.get(at + 1) == Some(&b'\n') {
-            self.0 = Some(&rest[at + 2..]);
-            Some(Ok(&rest[..at]))
-        } else {
-            self.0 = None;
-            Some(Err(Refusal::Malformed("the request line or a header has a CR without LF")))
-        }
-    }
 }

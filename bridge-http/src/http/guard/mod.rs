@@ -1,5 +1,6 @@
-//! Validates the bytes of a connection before hyper parses them. The guard is strict where HTTP parsers differ, and
-//! enforces size limits and timeouts.
+//! Does for a connection what hyper does not: it refuses framing that parsers read differently, explains each refusal in
+//! a problem document, and limits every wait. `server/tests.rs` sends the same bytes to hyper alone, and fails if hyper
+//! would respond as the guard does.
 //!
 //! A request head is passed on only when it is complete and unambiguous and the previous response has been sent. A
 //! proxy and the bridge therefore cannot disagree about where a request ends. A rejected head is replaced by a
@@ -19,7 +20,7 @@ mod response_body;
 mod stream;
 
 pub(crate) use exchange::Exchange;
-pub(crate) use head::{CURSOR_BYTES_MAX, Refusal};
+pub(crate) use head::{CURSOR_BYTES_MAX, Limits, Refusal};
 pub(crate) use response_body::ResponseBody;
 pub(crate) use stream::GuardedStream;
 

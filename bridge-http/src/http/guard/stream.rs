@@ -18,9 +18,9 @@ use tokio::{
 use super::{
     Exchange, Refusal,
     chunked::ChunkState,
-    head::{self, Framing, HeadLimits},
+    head::{self, Framing, Limits},
 };
-use crate::{BridgeConfig, http::keep_alive::GRACE};
+use crate::http::keep_alive::GRACE;
 
 /// The placeholder for a rejected head. [`Exchange`] carries the reason to the service.
 const REFUSED: &[u8] = b"GET / HTTP/1.1\r\nhost: refused\r\n\r\n";
@@ -58,11 +58,7 @@ enum Wait {
 pub(crate) struct GuardedStream<S> {
     stream: S,
     exchange: Arc<Exchange>,
-    limits: HeadLimits,
-    head_timeout: Duration,
-    body_timeout: Duration,
-    idle_timeout: Duration,
-    write_timeout: Duration,
+    limits: Limits,
     buffer: BytesMut,
     /// How many bytes of `buffer` are validated and may be passed to hyper.
     cleared: usize,
@@ -80,19 +76,11 @@ pub(crate) struct GuardedStream<S> {
 }
 
 impl<S> GuardedStream<S> {
-    pub(crate) fn new(stream: S, exchange: Arc<Exchange>, config: &BridgeConfig) -> Self {
+    pub(crate) fn new(stream: S, exchange: Arc<Exchange>, limits: Limits) -> Self {
         Self {
             stream,
             exchange,
-            limits: HeadLimits {
-                head_bytes_max: config.head_bytes_max,
-                target_bytes_max: config.target_bytes_max,
-                headers_max: config.headers_max,
-            },
-            head_timeout: config.head_timeout,
-            body_timeout: config.body_timeout,
-            idle_timeout: config.idle_timeout,
-            write_timeout: config.write_timeout,
+            limits,
             buffer: BytesMut::new(),
             cleared: 0,
             phase: Phase::Head { seen: 0 },
@@ -100,7 +88,7 @@ impl<S> GuardedStream<S> {
             length_unspecified: false,
             peer_ended: false,
             wait: Wait::Nothing,
-            read_by: Box::pin(tokio::time::sleep(config.head_timeout)),
+            read_by: Box::pin(tokio::time::sleep(limits.head_timeout)),
             write_by: None,
             linger: None,
         }
@@ -173,7 +161,9 @@ impl<S> GuardedStream<S> {
         if matches!(self.phase, Phase::Head { .. }) {
             self.wait = Wait::Nothing;
         }
-        self.note_body_progress();
+        if taken > 0 {
+            self.note_body_progress();
+        }
         Ok(())
     }
 
@@ -182,7 +172,7 @@ impl<S> GuardedStream<S> {
         if self.exchange.has_long_body() {
             self.wait = Wait::Nothing;
             if let Some(deadline) = &mut self.write_by {
-                deadline.as_mut().reset(Instant::now() + self.write_timeout);
+                deadline.as_mut().reset(Instant::now() + self.limits.write_timeout);
             }
         }
     }
@@ -228,10 +218,10 @@ impl<S> GuardedStream<S> {
         let (wait, timeout) = match self.phase {
             Phase::Refused => return Poll::Pending,
             Phase::Head { .. } if self.exchange.is_busy_until(context) => (Wait::Nothing, Duration::MAX),
-            Phase::Head { .. } if !self.buffer.is_empty() => (Wait::Head, self.head_timeout),
-            Phase::Head { .. } if self.served => (Wait::Request, self.idle_timeout.saturating_add(GRACE)),
-            Phase::Head { .. } => (Wait::Request, self.head_timeout),
-            Phase::Body(_) => (Wait::Body, self.body_timeout),
+            Phase::Head { .. } if !self.buffer.is_empty() => (Wait::Head, self.limits.head_timeout),
+            Phase::Head { .. } if self.served => (Wait::Request, self.limits.idle_timeout.saturating_add(GRACE)),
+            Phase::Head { .. } => (Wait::Request, self.limits.head_timeout),
+            Phase::Body(_) => (Wait::Body, self.limits.body_timeout),
         };
         if wait == Wait::Request && self.served && !self.exchange.may_idle(context) {
             self.peer_ended = true;
@@ -335,7 +325,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> GuardedStream<S> {
             self.write_by = None;
             return written;
         }
-        let timeout = self.write_timeout;
+        let timeout = self.limits.write_timeout;
         let deadline = self.write_by.get_or_insert_with(|| Box::pin(tokio::time::sleep(timeout)));
         deadline.as_mut().poll(context).map(|()| Err(io::ErrorKind::TimedOut.into()))
     }

@@ -19,7 +19,7 @@ fn passed(pieces: &[Vec<u8>]) -> (Vec<u8>, bool) {
     runtime.block_on(async {
         let (mut client, server) = tokio::io::duplex(64);
         let exchange = Arc::new(Exchange::default());
-        let mut guarded = GuardedStream::new(server, Arc::clone(&exchange), &BridgeConfig::default());
+        let mut guarded = GuardedStream::new(server, Arc::clone(&exchange), BridgeConfig::default().limits());
         let sending = async {
             for piece in pieces {
                 if client.write_all(piece).await.is_err() {

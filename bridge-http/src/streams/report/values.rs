@@ -19,12 +19,7 @@ pub(super) fn parse(query: &str) -> Map<String, Value> {
 
 /// Decodes as a form is. A percent sign without two hex digits is itself, and text that is not UTF-8 is Latin-1.
 fn decode(text: &str) -> String {
-    let (mut bytes, mut rest) = (Vec::new(), text.as_bytes());
-    while let Some((&byte, later)) = rest.split_first() {
-        let escaped = rest.get(..3).filter(|_| byte == b'%').and_then(crate::http::percent::decode);
-        bytes.extend_from_slice(escaped.as_deref().unwrap_or(&[if byte == b'+' { b' ' } else { byte }]));
-        rest = if escaped.is_some() { &rest[3..] } else { later };
-    }
+    let bytes: Vec<u8> = percent_encoding::percent_decode_str(&text.replace('+', " ")).collect();
     String::from_utf8(bytes).unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect())
 }
 
