@@ -4,6 +4,8 @@ use std::{path::PathBuf, time::Duration};
 
 use crate::{AllowedOrigin, Dialect, ReportAccess, TrustedProxy, http::guard::Limits};
 
+const TOTAL_BYTES_DEFAULT: usize = 16 * 1024 * 1024;
+
 /// Settings of the bridge. Start from the default and change fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BridgeConfig {
@@ -15,6 +17,12 @@ pub struct BridgeConfig {
     /// The memory for all responses above 64 KiB until they are sent, and for the decompressed records from which they
     /// are built. Further ones wait briefly and are then rejected. Default 16 MiB.
     pub large_responses_total_bytes_max: usize,
+    /// The earlier name of `large_bodies_total_bytes_max`. It counts while that field has its default.
+    #[deprecated = "use `large_bodies_total_bytes_max`"]
+    pub bodies_bytes_max: usize,
+    /// The earlier name of `large_responses_total_bytes_max`. It counts while that field has its default.
+    #[deprecated = "use `large_responses_total_bytes_max`"]
+    pub answers_bytes_max: usize,
     /// The maximum size of a request line with its headers. A read may add room for its cursors. Default 16 KiB.
     pub head_bytes_max: usize,
     /// The maximum size of a request target. A read may add room for its cursor. Default 4 KiB.
@@ -60,12 +68,15 @@ pub struct BridgeConfig {
     pub spool_directory: Option<PathBuf>,
 }
 
+#[allow(deprecated)]
 impl Default for BridgeConfig {
     fn default() -> Self {
         Self {
             body_bytes_max: 1024 * 1024,
-            large_bodies_total_bytes_max: 16 * 1024 * 1024,
-            large_responses_total_bytes_max: 16 * 1024 * 1024,
+            large_bodies_total_bytes_max: TOTAL_BYTES_DEFAULT,
+            large_responses_total_bytes_max: TOTAL_BYTES_DEFAULT,
+            bodies_bytes_max: TOTAL_BYTES_DEFAULT,
+            answers_bytes_max: TOTAL_BYTES_DEFAULT,
             head_bytes_max: 16 * 1024,
             target_bytes_max: 4 * 1024,
             headers_max: 100,
@@ -92,6 +103,17 @@ impl Default for BridgeConfig {
 }
 
 impl BridgeConfig {
+    /// Takes over what was set under the earlier names.
+    #[allow(deprecated)]
+    pub(crate) fn with_earlier_names(self) -> Self {
+        let either = |current, earlier| if current == TOTAL_BYTES_DEFAULT { earlier } else { current };
+        Self {
+            large_bodies_total_bytes_max: either(self.large_bodies_total_bytes_max, self.bodies_bytes_max),
+            large_responses_total_bytes_max: either(self.large_responses_total_bytes_max, self.answers_bytes_max),
+            ..self
+        }
+    }
+
     pub(crate) fn limits(&self) -> Limits {
         Limits {
             head_bytes_max: self.head_bytes_max,

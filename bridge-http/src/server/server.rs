@@ -97,7 +97,7 @@ pub async fn serve_on(
     shutdown: impl Future<Output = ()>,
 ) -> io::Result<()> {
     let (stop, stopping) = watch::channel(false);
-    let bridge = Bridge::new(client, config, host, metrics_page, stopping);
+    let bridge = Bridge::new(client, config.with_earlier_names(), host, metrics_page, stopping);
     let routes = router::router(bridge.clone());
     let (mut connections, mut occupancy) = (JoinSet::new(), Occupancy::default());
     let mut shutdown = std::pin::pin!(shutdown);

@@ -394,6 +394,25 @@ async fn a_client_can_finish_sending_an_oversized_body_before_it_reads_the_413()
 }
 
 #[tokio::test]
+#[allow(deprecated)]
+async fn the_earlier_names_of_the_memory_budgets_take_effect() {
+    let config = BridgeConfig { bodies_bytes_max: 40_000, answers_bytes_max: 7, ..BridgeConfig::default() };
+    assert_eq!(config.clone().with_earlier_names().large_responses_total_bytes_max, 7);
+    let bridge = start(config).await;
+    let request = format!("{POST}Content-Length: 100000\r\n\r\n{}", "x".repeat(100_000));
+    // An unfinished body holds the whole budget.
+    let mut holder = bridge.connect().await;
+    let refused = async {
+        holder.write_all(&request.as_bytes()[..60_000]).await.unwrap();
+        tokio::select! {
+            response = read_response(&mut holder) => assert_eq!(response.unwrap().status, 503),
+            () = async { while exchange(&bridge, request.as_bytes()).await.0.unwrap().status != 503 {} } => {}
+        }
+    };
+    timeout(TIMEOUT, refused).await.unwrap();
+}
+
+#[tokio::test]
 async fn slow_senders_are_disconnected() {
     let config = BridgeConfig {
         head_timeout: Duration::from_millis(150),
