@@ -168,6 +168,11 @@ impl Server {
         self.nodes.first().map_or(0, |node| node.port)
     }
 
+    /// The data directory of the first node.
+    pub fn data(&self) -> &Path {
+        &self.nodes[0].dir
+    }
+
     /// How many replicas a topic can have.
     pub fn nodes(&self) -> usize {
         self.nodes.len()

@@ -7,10 +7,15 @@ use bytes::Bytes;
 use tidemark_record::{BatchError, BatchHeader, HEADER_LEN, batch};
 
 use super::error::{LogError, at};
-use crate::os::disk::{Disk, OpenMode, SharedFile};
+use crate::os::{
+    disk::{Disk, OpenMode, SharedFile},
+    mapped,
+};
 
-/// Bytes read at once in search of the next good frame.
-const WINDOW: usize = 1 << 20;
+/// Bytes that are mapped or read at once.
+const WINDOW: usize = 4 << 20;
+/// Bytes that are searched at once for the next good frame.
+const SEARCH_BYTES: u64 = 1 << 20;
 
 /// A frame or a damaged range in a segment.
 #[derive(Debug, Clone)]
@@ -42,6 +47,10 @@ pub struct FrameScan {
     path: PathBuf,
     position: u64,
     end: u64,
+    maps: bool,
+    window_bytes: usize,
+    /// The bytes that were loaded last, and their position.
+    window: (u64, Bytes),
 }
 
 impl FrameScan {
@@ -52,7 +61,21 @@ impl FrameScan {
     pub fn open(disk: &dyn Disk, path: &Path) -> Result<Self, LogError> {
         let file = at(path, disk.open(path, OpenMode::Read))?;
         let end = at(path, file.size())?;
-        Ok(Self { file, path: path.to_path_buf(), position: 0, end })
+        Ok(Self {
+            file,
+            path: path.to_path_buf(),
+            position: 0,
+            end,
+            maps: true,
+            window_bytes: WINDOW,
+            window: (0, Bytes::new()),
+        })
+    }
+
+    /// Reads the file instead of mapping it, for a caller that pauses between frames or does not hold the lock.
+    #[must_use]
+    pub fn without_mapping(self) -> Self {
+        Self { maps: false, ..self }
     }
 
     /// Bytes in the file.
@@ -82,11 +105,29 @@ impl FrameScan {
         }
     }
 
-    fn frame_at(&self, position: u64) -> Result<Result<(BatchHeader, Bytes), BatchError>, LogError> {
+    /// Returns a range that lies within the file. After a window that cannot be read, ranges are read alone, so that all
+    /// frames before a bad sector are returned.
+    fn bytes_at(&mut self, position: u64, len: usize) -> Result<Bytes, LogError> {
+        let (start, window) = &self.window;
+        if position < *start || position + len as u64 > start + window.len() as u64 {
+            let wanted = (self.end - position).min(self.window_bytes.max(len) as u64) as usize;
+            let read = |len| {
+                let mut bytes = vec![0; len];
+                at(&self.path, self.file.read_exact_at(&mut bytes, position)).map(|()| Bytes::from(bytes))
+            };
+            let mapped = self.maps.then(|| mapped::populated(&*self.file, position, wanted)).flatten();
+            let window = mapped.map_or_else(|| read(wanted), Ok);
+            if window.is_err() {
+                self.window_bytes = 0;
+            }
+            self.window = (position, window.or_else(|_| read(len))?);
+        }
+        Ok(self.window.1.slice((position - self.window.0) as usize..).slice(..len))
+    }
+
+    fn frame_at(&mut self, position: u64) -> Result<Result<(BatchHeader, Bytes), BatchError>, LogError> {
         let left = self.end - position;
-        let mut head = vec![0; HEADER_LEN.min(left as usize)];
-        at(&self.path, self.file.read_exact_at(&mut head, position))?;
-        let header = match BatchHeader::parse(&head) {
+        let header = match BatchHeader::parse(&self.bytes_at(position, left.min(HEADER_LEN as u64) as usize)?) {
             Ok(header) => header,
             Err(cause) => return Ok(Err(cause)),
         };
@@ -94,18 +135,15 @@ impl FrameScan {
         if need as u64 > left {
             return Ok(Err(BatchError::Truncated { have: left as usize, need }));
         }
-        let mut bytes = vec![0; need];
-        at(&self.path, self.file.read_exact_at(&mut bytes, position))?;
-        Ok(batch::verify(&bytes).map(|header| (header, bytes.into())))
+        let bytes = self.bytes_at(position, need)?;
+        Ok(batch::verify(&bytes).map(|header| (header, bytes)))
     }
 
     /// Tries every position after `from` until a frame has a valid checksum.
-    fn next_good_behind(&self, from: u64) -> Result<Option<u64>, LogError> {
+    fn next_good_behind(&mut self, from: u64) -> Result<Option<u64>, LogError> {
         let mut start = from + 1;
-        let mut window = Vec::new();
         while start + HEADER_LEN as u64 <= self.end {
-            window.resize(WINDOW.min((self.end - start) as usize), 0);
-            at(&self.path, self.file.read_exact_at(&mut window, start))?;
+            let window = self.bytes_at(start, (self.end - start).min(SEARCH_BYTES) as usize)?;
             for (place, head) in window.windows(HEADER_LEN).enumerate() {
                 let position = start + place as u64;
                 let likely = BatchHeader::parse(head).is_ok_and(|header| {

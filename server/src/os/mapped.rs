@@ -1,9 +1,27 @@
-//! A sealed, immutable file as memory. Only for files that are replaced by rename and never truncated: a mapped file
-//! that shrinks kills the process with SIGBUS.
+//! Files as memory, for tools that read whole segments. The broker maps nothing: a page that cannot be read kills the
+//! process with SIGBUS, and a mapped page can be evicted and read again at any time.
 
 use std::{io, ops::Deref, path::Path};
 
-/// A read-only map of a whole file.
+use bytes::Bytes;
+
+use super::disk::File;
+
+/// Maps a range of a file that nobody changes, and reads all its pages. Returns `None` if the file cannot be mapped or a
+/// page cannot be read; an ordinary read then names the cause. Use the bytes at once, while they are in memory.
+#[allow(unsafe_code, reason = "the one place that maps files")]
+pub(crate) fn populated(file: &dyn File, offset: u64, len: usize) -> Option<Bytes> {
+    // SAFETY: the callers hold the lock of the data directory, so no broker writes or truncates the file.
+    let map = unsafe { memmap2::MmapOptions::new().offset(offset).len(len).map(&file.as_fd()?) }.ok()?;
+    // Unlike an access, this reports a bad sector as an error. Linux has had it since 5.14.
+    #[cfg(target_os = "linux")]
+    if map.advise(memmap2::Advice::PopulateRead).is_ok() {
+        return Some(Bytes::from_owner(map));
+    }
+    None
+}
+
+/// A read-only map of a whole file that is never truncated.
 #[derive(Debug)]
 pub struct MappedFile(memmap2::Mmap);
 
@@ -28,5 +46,21 @@ impl Deref for MappedFile {
     type Target = [u8];
     fn deref(&self) -> &[u8] {
         &self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::os::disk::{Disk, OpenMode, RealDisk};
+
+    /// A page beyond the end raises SIGBUS as a bad sector does.
+    #[test]
+    fn a_page_that_cannot_be_read_gives_no_map() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = RealDisk.open(&dir.path().join("file"), OpenMode::Create).unwrap();
+        file.write_all_at(&[io::IoSlice::new(b"tidemark")], 5000).unwrap();
+        assert_eq!(populated(&*file, 5004, 4).unwrap(), "mark");
+        assert_eq!(populated(&*file, 5004, 1 << 20), None);
     }
 }
