@@ -104,11 +104,8 @@ pub(super) fn follow_on(nodes: &mut [Node]) {
 }
 
 fn kafka_sh(dir: &Path, nodes: &[Node], args: &[&str]) -> Result<(), Failure> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let beside = ["../shared/kafka/kafka.sh", "../../shared/kafka/kafka.sh"].map(|path| root.join(path));
-    let script = beside.iter().find(|path| path.exists()).ok_or("there is no ../shared/kafka/kafka.sh")?;
     let status = Command::new("bash")
-        .arg(script)
+        .arg(harness::apache::script(Path::new(env!("CARGO_MANIFEST_DIR"))))
         .args(args)
         .env("KAFKA_HOME", dir)
         .env("KAFKA_PORT", nodes.first().map_or(0, |node| node.port).to_string())

@@ -22,18 +22,11 @@ free_port() {
 export KAFKA_PORT=${KAFKA_PORT:-$(free_port)}
 
 kafka() {
-  local place
-  for place in "$root/../shared" "$root/../../shared"; do
-    [ -e "$place/kafka/kafka.sh" ] || continue
-    # beside a broker that may be running: its jars, but data and a port of our own
-    KAFKA_HOME=$kafka_home bash "$place/kafka/kafka.sh" install
-    mkdir -p "$scratch/kafka"
-    ln -sfn "$kafka_home"/[0-9]* "$scratch/kafka/"
-    KAFKA_HOME=$scratch/kafka bash "$place/kafka/kafka.sh" "$@"
-    return
-  done
-  echo "shared/kafka/kafka.sh is not beside the checkout" >&2
-  return 1
+  # beside a broker that may be running: its jars, but data and a port of our own
+  KAFKA_HOME=$kafka_home bash "$root/tests/kafka/kafka.sh" install
+  mkdir -p "$scratch/kafka"
+  ln -sfn "$kafka_home"/[0-9]* "$scratch/kafka/"
+  KAFKA_HOME=$scratch/kafka bash "$root/tests/kafka/kafka.sh" "$@"
 }
 
 start() {

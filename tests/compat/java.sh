@@ -4,7 +4,7 @@
 set -euo pipefail
 bootstrap=$1 topic=$2 codec=$3 records=$4
 here=$(cd "$(dirname "$0")" && pwd)
-for kafka in "$here"/../../../shared/kafka/kafka.sh "$here"/../../../../shared/kafka/kafka.sh; do [ -e "$kafka" ] && break; done
+kafka=$here/../kafka/kafka.sh
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 python3 - "$records" > "$scratch/sent" <<'X'

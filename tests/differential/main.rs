@@ -1,6 +1,6 @@
 //! The same requests, byte for byte, to Tidemark and to Apache Kafka; the decoded answers compared field by field.
 //!
-//! Needs Java and `shared/kafka`, so it is no part of a plain `cargo test`: `.ci/run` and `just differential` run it
+//! Needs Java and Maven, so it is no part of a plain `cargo test`: `.ci/run` and `just differential` run it
 //! with `--features differential`. Stories hold the requests, `allowed` the differences that may be, `deviations` the
 //! requests that are answered otherwise on purpose.
 #![allow(

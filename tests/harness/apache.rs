@@ -1,4 +1,4 @@
-//! Runs Apache Kafka through `shared/kafka/kafka.sh`. Tests share the jars, but have their own ports and data.
+//! Runs Apache Kafka through `tests/kafka/kafka.sh`. Tests share the jars, but have their own ports and data.
 
 use std::{
     net::{Ipv4Addr, SocketAddr, TcpListener},
@@ -41,7 +41,7 @@ impl Apache {
             let address = address.parse().unwrap_or_else(|error| panic!("{RUNNING}={address}: {error}"));
             return Self { address, _own: None };
         }
-        let script = find_script(repository);
+        let script = script(repository);
         let shared_home = installed_jars(&script);
         let home = tempfile::tempdir().expect("a temporary directory");
         for entry in std::fs::read_dir(&shared_home).expect("the folder of jars").flatten() {
@@ -90,24 +90,20 @@ impl Drop for OwnedNode {
 /// # Panics
 /// If `kafka.sh` or the jars are missing.
 pub fn tool(repository: &Path, arguments: &[&str]) -> Output {
-    let script = find_script(repository);
+    let script = script(repository);
     installed_jars(&script);
     bash(&script, arguments).output().expect("bash")
+}
+
+/// Returns the path of `kafka.sh`.
+pub fn script(repository: &Path) -> PathBuf {
+    repository.join("tests/kafka/kafka.sh")
 }
 
 fn bash(script: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new("bash");
     command.arg(script).args(arguments).stdin(std::process::Stdio::null());
     command
-}
-
-/// `shared/` lies beside the checkout, or above a folder of work trees.
-fn find_script(repository: &Path) -> PathBuf {
-    let places = ["../shared/kafka/kafka.sh", "../../shared/kafka/kafka.sh"].map(|place| repository.join(place));
-    let found = places.iter().find(|place| place.exists());
-    found
-        .unwrap_or_else(|| panic!("Apache Kafka is needed here, and none of {places:?} exists; see CONTRIBUTING.md"))
-        .clone()
 }
 
 /// Where `kafka.sh` keeps its jars by default, after it has installed them.

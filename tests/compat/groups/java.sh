@@ -4,7 +4,7 @@
 set -euo pipefail
 bootstrap=$1
 here=$(cd "$(dirname "$0")" && pwd)
-for kafka in "$here"/../../../../shared/kafka/kafka.sh "$here"/../../../../../shared/kafka/kafka.sh; do [ -e "$kafka" ] && break; done
+kafka=$here/../../kafka/kafka.sh
 scratch=$(mktemp -d)
 consumer=
 trap 'kill $consumer 2> /dev/null || true; rm -rf "$scratch"' EXIT

@@ -3,7 +3,7 @@
 set -euo pipefail
 bootstrap=$1 topic=$2
 here=$(cd "$(dirname "$0")" && pwd)
-for kafka in "$here"/../../../../shared/kafka/kafka.sh "$here"/../../../../../shared/kafka/kafka.sh; do [ -e "$kafka" ] && break; done
+kafka=$here/../../kafka/kafka.sh
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 tool() { timeout 120 bash "$kafka" "$@" 2>&1; }
