@@ -1,6 +1,6 @@
 //! The rules: one function each, from a file's path and text to findings.
 
-use crate::{
+use super::{
     lexer::{self, NamedPath, Token},
     tables::{BANNED, CONFINED, EMPTY_NAMES, EXCEPTIONS, MODULES, PACKAGES, PRODUCTION_LINES_MAX},
 };
@@ -57,7 +57,7 @@ fn module_of(path: &str) -> Option<Vec<&str>> {
     Some(module)
 }
 
-/// Resolves `crate::a::b`, `super::b` and `self::b` to `a::b`. Returns `None` for paths into other crates.
+/// Resolves `super::a::b`, `super::b` and `self::b` to `a::b`. Returns `None` for paths into other crates.
 fn resolve(path: &str, found: &NamedPath) -> Option<String> {
     let mut base = module_of(path)?;
     let segments: Vec<_> = found.segments.iter().map(String::as_str).collect();

@@ -10,7 +10,7 @@ use rdkafka::Message;
 use serde_json::json;
 use tidemark_client::{Compression, admin::NewTopic};
 
-use crate::{broker, client, with_topic};
+use super::{broker, client, with_topic};
 
 pub(crate) const TARGET: &str = "POST /v1/streams/t/records:bulk";
 pub(crate) const NDJSON: (&str, &str) = ("Content-Type", "application/x-ndjson");

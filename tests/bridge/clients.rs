@@ -8,7 +8,7 @@ use std::{
 
 use harness::{Broker, http::Http, wait::TIMEOUT};
 
-use crate::broker;
+use super::broker;
 
 /// Sends bytes, closes the sending side at once, as `nc -N` does, and reads to the end.
 fn send_and_close(broker: &Broker, request: &str) -> String {

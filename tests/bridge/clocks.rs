@@ -5,7 +5,7 @@ use std::{os::unix::fs::FileExt, time::UNIX_EPOCH};
 use harness::{Broker, http::Http, rest::Rest};
 use serde_json::json;
 
-use crate::{
+use super::{
     broker,
     bulk::{NDJSON, statuses, upload},
     run, standalone, stored,

@@ -3,7 +3,7 @@
 use harness::{eventually, http::Http, http_retries::Upload, wait::TIMEOUT};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::{broker, standalone, stored};
+use super::{broker, standalone, stored};
 
 #[test]
 fn thousands_of_kept_connections_from_one_address_can_post() {

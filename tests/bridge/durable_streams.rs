@@ -5,7 +5,7 @@ use harness::http::{Http, HttpResponse};
 use serde_json::json;
 use tidemark_client::{FetchLimits, Producer, ProducerConfig, ProducerRecord};
 
-use crate::{broker, client, with_topic};
+use super::{broker, client, with_topic};
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 

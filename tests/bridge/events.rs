@@ -8,7 +8,7 @@ use std::{
 use harness::{Broker, http::Http, wait::TIMEOUT};
 use serde_json::Value;
 
-use crate::{client, plain, with_topic};
+use super::{client, plain, with_topic};
 
 const RECORDS: &str = "/v1/streams/t/records";
 

@@ -7,7 +7,7 @@ use rdkafka::{
 };
 use serde_json::json;
 
-use crate::{
+use super::{
     bulk::{statuses, upload},
     with_topic,
 };

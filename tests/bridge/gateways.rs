@@ -4,7 +4,7 @@ use harness::{Broker, http::Http, http_retries::Upload};
 use serde_json::{Value, json};
 use tidemark_client::admin::ConfigResource;
 
-use crate::{
+use super::{
     broker,
     bulk::{NDJSON, statuses, upload, values},
     stored,
@@ -116,14 +116,14 @@ async fn get_writes_only_with_the_secret_of_the_topic_and_never_shows_it() {
     assert_eq!(stored(&broker), 2);
     let settings = format!(
         "{:?}",
-        crate::client(&broker).await.admin().describe_configs(&[ConfigResource::Broker(Some(1))]).await
+        super::client(&broker).await.admin().describe_configs(&[ConfigResource::Broker(Some(1))]).await
     );
     assert!(settings.contains("report.secrets") && broker.printed().contains("refused a write with GET"), "{settings}");
     for text in [shown, settings, broker.printed(), broker.metrics()] {
         assert!(!text.contains(SECRET), "{text}");
     }
     for secrets in [SECRET, "t:short-secret", &format!("t:{SECRET}/"), &format!("{SECRET}!:t")] {
-        let output = crate::broker().set("tidemark.http.report.secrets", secrets).try_start().err().unwrap();
+        let output = super::broker().set("tidemark.http.report.secrets", secrets).try_start().err().unwrap();
         assert!(output.contains("entry 1") && !output.contains("-secret"), "{output}");
     }
 }

@@ -10,7 +10,7 @@ use harness::{Broker, rest::Rest};
 
 /// Starts a broker that has the topic `t` with two partitions.
 fn start(settings: &[(&str, &str)]) -> (Broker, Rest) {
-    let options = crate::broker()
+    let options = super::broker()
         .set("group.initial.rebalance.delay.ms", "0")
         .set("offsets.topic.num.partitions", "1")
         .set("auto.create.topics.enable", "false");
@@ -22,6 +22,6 @@ fn start(settings: &[(&str, &str)]) -> (Broker, Rest) {
 
 /// Returns the offset that the group `g` has committed for partition 0, as a Kafka client sees it.
 async fn committed(broker: &Broker) -> Option<i64> {
-    let offsets = crate::client(broker).await.admin().group_offsets("g").await.unwrap();
+    let offsets = super::client(broker).await.admin().group_offsets("g").await.unwrap();
     offsets.iter().find(|offset| offset.partition == 0).map(|offset| offset.offset)
 }

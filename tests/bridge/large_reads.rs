@@ -7,7 +7,7 @@ use harness::{
 use serde_json::{Value, json};
 use tidemark_client::{Compression, Cursor, Position};
 
-use crate::{broker, events::Events, topic_replay::values};
+use super::{broker, events::Events, topic_replay::values};
 
 const RECORDS: &str = "/v1/streams/t/records";
 

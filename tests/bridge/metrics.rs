@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use harness::http::Http;
 
-use crate::broker;
+use super::broker;
 
 /// Returns the value of each series and the type of each metric.
 fn scrape(http: &mut Http) -> (BTreeMap<String, f64>, BTreeMap<String, String>) {

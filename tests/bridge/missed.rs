@@ -12,7 +12,7 @@ use harness::{
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::{broker, events::Events, plain, topic_replay::values};
+use super::{broker, events::Events, plain, topic_replay::values};
 
 const RECORDS: &str = "/v1/streams/t/records";
 const PARTITION_0: &str = "/v1/streams/t/partitions/0/records";

@@ -2,7 +2,7 @@
 
 use harness::http::{Http, HttpResponse};
 
-use crate::broker;
+use super::broker;
 
 const RECORDS: &str = "/v1/streams/t/records";
 

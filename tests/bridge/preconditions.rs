@@ -2,7 +2,7 @@
 
 use harness::http_retries::Upload;
 
-use crate::{client, with_topic};
+use super::{client, with_topic};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_closed_range_keeps_its_tag_while_the_log_grows() {

@@ -4,7 +4,7 @@ use harness::http::Http;
 use serde_json::json;
 use tidemark_client::{Header, Reader, ReaderConfig, Start, admin::NewTopic};
 
-use crate::{broker, client};
+use super::{broker, client};
 
 /// Topic and query, headers, bytes of the value; status, problem.
 type Case = (&'static str, &'static [(&'static str, &'static str)], usize, u16, &'static str);

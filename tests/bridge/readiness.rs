@@ -2,7 +2,7 @@
 
 use harness::http::Http;
 
-use crate::broker;
+use super::broker;
 
 #[test]
 fn a_broker_whose_disk_is_full_is_healthy_but_not_ready() {

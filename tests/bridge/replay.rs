@@ -11,7 +11,7 @@ use harness::{
 use serde_json::Value;
 use tidemark_client::Compression;
 
-use crate::{broker, client};
+use super::{broker, client};
 
 const RECORDS: &str = "/v1/streams/t/partitions/0/records";
 

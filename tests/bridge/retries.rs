@@ -7,7 +7,7 @@ use harness::{
 use serde_json::json;
 use tidemark_client::{ConditionalAppend, ProducerRecord};
 
-use crate::{client, with_topic};
+use super::{client, with_topic};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_gives_the_same_position_before_and_after_a_restart() {

@@ -2,7 +2,7 @@
 
 use harness::{http::Http, wait::TIMEOUT};
 
-use crate::broker;
+use super::broker;
 
 const REFUSED: &str = "tidemark_http_requests_total{method=\"POST\",status=\"503\"}";
 const RECORDS: &str = "/v1/streams/t/partitions/0/records";

@@ -5,7 +5,7 @@ use std::time::Duration;
 use harness::{http::Http, wait::TIMEOUT};
 use serde_json::Value;
 
-use crate::{client, plain, with_topic};
+use super::{client, plain, with_topic};
 
 const RECORDS: &str = "/v1/streams/t/records";
 

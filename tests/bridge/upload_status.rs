@@ -10,7 +10,7 @@ use harness::{
 };
 use serde_json::json;
 
-use crate::{
+use super::{
     broker,
     bulk::{NDJSON, TARGET, statuses, upload},
     run, standalone, stored,

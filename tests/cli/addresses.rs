@@ -2,7 +2,7 @@
 
 use std::{io::Read, net::TcpListener, thread};
 
-use crate::{broker, tidemark, without_broker};
+use super::{broker, tidemark, without_broker};
 
 #[test]
 fn connecting_to_the_http_port_fails_at_once() {
@@ -25,7 +25,7 @@ fn a_closed_connection_is_reported_before_the_retry() {
         // This reads the request and closes, like a server of another protocol.
         listener.incoming().flatten().for_each(|mut stream| drop(stream.read(&mut [0; 64])));
     });
-    let mut command = crate::command(&["topic", "list", "--bootstrap", &address]);
+    let mut command = super::command(&["topic", "list", "--bootstrap", &address]);
     let mut child = command.spawn().unwrap();
     let mut reported = std::io::BufReader::new(child.stderr.take().unwrap());
     let mut line = String::new();

@@ -9,7 +9,7 @@ use std::{
 use harness::Broker;
 use serde_json::Value;
 
-use crate::{broker, command, tidemark, tidemark_with};
+use super::{broker, command, tidemark, tidemark_with};
 
 /// Starts a broker whose topic `t` has one partition with ten records, a minute apart.
 fn ten() -> Broker {

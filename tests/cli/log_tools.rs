@@ -5,7 +5,7 @@ use std::{fs::OpenOptions, os::unix::fs::FileExt, path::Path};
 use harness::Broker;
 use serde_json::Value;
 
-use crate::{broker, tidemark, tidemark_with, without_broker};
+use super::{broker, tidemark, tidemark_with, without_broker};
 
 /// Starts a broker in `data` and writes 60,000 records into several segments of one topic.
 fn filled(data: &Path) -> Broker {

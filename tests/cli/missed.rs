@@ -8,10 +8,10 @@ use harness::{
 };
 use rustix::process::Signal;
 
-use crate::{command, tidemark, tidemark_with};
+use super::{command, tidemark, tidemark_with};
 
 fn broker() -> BrokerOptions {
-    crate::broker().set("group.initial.rebalance.delay.ms", "0")
+    super::broker().set("group.initial.rebalance.delay.ms", "0")
 }
 
 /// Starts `consume`, and waits until it has printed a line.

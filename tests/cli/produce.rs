@@ -1,6 +1,6 @@
 //! `tidemark produce`: input formats, and the errors for rejected lines.
 
-use crate::{broker, tidemark, tidemark_with};
+use super::{broker, tidemark, tidemark_with};
 
 #[test]
 fn lines_of_every_codec_come_back_byte_for_byte() {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use harness::{Broker, documented::hold};
 
-use crate::{broker, tidemark, tidemark_with, without_broker};
+use super::{broker, tidemark, tidemark_with, without_broker};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
 
@@ -72,7 +72,7 @@ fn a_server_says_where_it_listens() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let mut command =
-        crate::command(&["server", "--json", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--data"]);
+        super::command(&["server", "--json", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--data"]);
     let mut child = command.arg(&data).spawn().unwrap();
     let mut line = String::new();
     std::io::BufRead::read_line(&mut std::io::BufReader::new(child.stdout.take().unwrap()), &mut line).unwrap();

@@ -1,6 +1,6 @@
 //! `tidemark server`: messages and exit codes at startup and shutdown.
 
-use crate::{broker, without_broker};
+use super::{broker, without_broker};
 
 #[test]
 fn the_banner_says_what_to_try_and_a_signal_stops_it_cleanly() {
@@ -44,7 +44,7 @@ fn unknown_settings_are_named_once_each_and_known_ones_act() {
     let path = file.path().to_string_lossy().into_owned();
     let broker = broker().argument("--config").argument(&path).start();
     assert_eq!(broker.printed().matches("made.up").count(), 1, "{}", broker.printed());
-    let created = crate::tidemark(&broker, &["topic", "create", "t"]).success();
+    let created = super::tidemark(&broker, &["topic", "create", "t"]).success();
     assert!(created.contains("partitions 3"), "{created}");
 }
 
@@ -77,7 +77,7 @@ fn a_file_of_settings_is_read_however_it_was_saved() {
     ];
     for (how, bytes) in files {
         let broker = started_with(&bytes);
-        let created = crate::tidemark(&broker, &["topic", "create", "t"]).success();
+        let created = super::tidemark(&broker, &["topic", "create", "t"]).success();
         assert!(created.contains("partitions 3"), "{how}: {created}");
         assert!(!broker.printed().contains("setting is known neither"), "{how}: {}", broker.printed());
     }

@@ -3,7 +3,7 @@
 use harness::free_ports;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
-use crate::{broker, tidemark};
+use super::{broker, tidemark};
 
 const POLICY: &str = "create.topic.policy.class.name";
 

@@ -5,7 +5,7 @@ use std::fs;
 use harness::{Process, eventually, free_ports, http::Http, wait::TIMEOUT};
 use rustix::process::Signal;
 
-use crate::{broker, command, tidemark, without_broker};
+use super::{broker, command, tidemark, without_broker};
 
 #[test]
 fn the_probes_respond_while_a_broker_waits_for_its_cluster() {

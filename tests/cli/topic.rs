@@ -1,6 +1,6 @@
 //! `tidemark topic`.
 
-use crate::{broker, tidemark, tidemark_with, without_broker};
+use super::{broker, tidemark, tidemark_with, without_broker};
 
 #[test]
 fn a_topic_lives_from_create_to_delete() {

@@ -4,7 +4,7 @@ use harness::Broker;
 use tidemark_client::{Client, ClientConfig, Producer, ProducerConfig, ProducerRecord};
 use tokio::runtime::Runtime;
 
-use crate::{broker, tidemark};
+use super::{broker, tidemark};
 
 async fn producer(broker: &Broker) -> Producer {
     let client = Client::connect(ClientConfig::new([broker.kafka().to_string()])).await.unwrap();

@@ -7,7 +7,7 @@ use rdkafka::{
 };
 use tidemark_client::{Client, Producer, ProducerConfig, ProducerRecord};
 
-use crate::keyed::{KeyedTopic, block_on, create};
+use super::keyed::{KeyedTopic, block_on, create};
 
 fn broker() -> BrokerOptions {
     BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).set("log.cleaner.backoff.ms", "50").http()

@@ -9,7 +9,7 @@ use rdkafka::{
     producer::{BaseProducer, BaseRecord, Producer},
 };
 
-use crate::keyed::{KeyedTopic, create};
+use super::keyed::{KeyedTopic, create};
 
 const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 /// The minimum segment size.

@@ -2,7 +2,7 @@
 
 use harness::{BrokerOptions, eventually, wait::TIMEOUT};
 
-use crate::keyed::{KeyedTopic, create};
+use super::keyed::{KeyedTopic, create};
 
 #[test]
 fn a_kill_in_the_middle_of_a_pass_changes_nothing_for_readers() {

@@ -4,10 +4,8 @@ use std::net::SocketAddr;
 
 use harness::{eventually, wait::TIMEOUT};
 
-use crate::{
-    brokers::ThreeBrokers,
-    keyed::{KeyedTopic, create},
-};
+use super::keyed::{KeyedTopic, create};
+use crate::brokers::ThreeBrokers;
 
 fn addresses(three: &ThreeBrokers) -> Vec<SocketAddr> {
     three.all_running().map(harness::Broker::kafka).collect()

@@ -5,7 +5,7 @@ use std::{fs, path::Path, time::Duration};
 use harness::{Broker, eventually};
 use tidemark_client::{Producer, ProducerConfig, ProducerRecord, Start, admin::NewTopic};
 
-use crate::{
+use super::{
     broker,
     records::{TOPIC, block_on, check_all, client, read, write},
 };

@@ -1,12 +1,12 @@
 //! A broker that must stop exits with a meaningful code and loses no data.
 
 use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
+use tidemark_client::Start;
 
-use crate::{
+use super::{
     broker,
     records::{TOPIC, check_all, read, write, write_once},
 };
-use tidemark_client::Start;
 
 /// EX_SOFTWARE.
 const DEFECT: i32 = 70;

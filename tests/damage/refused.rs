@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 
 use harness::copy_dir;
 
-use crate::{
+use super::{
     broker,
     records::{check_all, files, flip, write},
 };

@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::FileExt, path::Path, time::Duration};
 use harness::{Broker, eventually};
 use tidemark_client::Start;
 
-use crate::{
+use super::{
     broker,
     records::{TOPIC, check_all, fetch_error, files, flip, read, write, write_once},
 };

@@ -1,7 +1,7 @@
 //! The same requests, byte for byte, to Tidemark and to Apache Kafka; the decoded answers compared field by field.
 //!
 //! Needs Java and Maven, so it is no part of a plain `cargo test`: `.ci/run` and `just differential` run it
-//! with `--features differential`. Stories hold the requests, `allowed` the differences that may be, `deviations` the
+//! with `--test differential`. Stories hold the requests, `allowed` the differences that may be, `deviations` the
 //! requests that are answered otherwise on purpose.
 #![allow(
     clippy::disallowed_methods,
@@ -18,6 +18,7 @@ mod authorization;
 mod commands;
 mod compare;
 mod deviations;
+mod dump_log;
 mod hanging;
 mod peer;
 mod stories;

@@ -9,7 +9,7 @@ use harness::{
     rig::{Fault, Fleet, Network, Volume},
 };
 
-use crate::run::{LONG_TIMEOUT, Run, SHORT_TIMEOUT, alone};
+use super::run::{LONG_TIMEOUT, Run, SHORT_TIMEOUT, alone};
 
 /// The size of a fillable disk, enough for the journal and a short run.
 const VOLUME_BYTES: u64 = 320 << 20;

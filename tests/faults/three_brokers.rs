@@ -9,7 +9,7 @@ use harness::{
     rig::{Fault, Fleet, Network, Volume, WALL_CLOCK, WHOLE_WITHIN, WallClock},
 };
 
-use crate::run::{LONG_TIMEOUT, Run, alone, number_from};
+use super::run::{LONG_TIMEOUT, Run, alone, number_from};
 
 const BROKERS: i32 = 3;
 

@@ -7,7 +7,7 @@ use harness::{
     wait::{TIMEOUT, eventually},
 };
 
-use crate::{
+use super::{
     broker_with,
     consumer::{Member, await_shares, write},
 };

@@ -4,9 +4,12 @@
 use std::time::Duration;
 
 use harness::{Broker, BrokerOptions, eventually, wait::TIMEOUT};
-use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList, consumer::BaseConsumer, consumer::Consumer};
+use rdkafka::{
+    ClientConfig, Message, Offset, TopicPartitionList,
+    consumer::{BaseConsumer, Consumer},
+};
 
-use crate::{
+use super::{
     consumer::{WRITTEN, write},
     copier::{ALL, FROM, GROUP, TO},
     create, options,

@@ -15,7 +15,7 @@ use kafka_protocol::messages::{
 };
 use tempfile::TempDir;
 
-use crate::{
+use super::{
     consumer::{CONSUMER_PROTOCOL, Event, Member, await_shares, write},
     options,
     raw::{Group, text},

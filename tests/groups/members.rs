@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use harness::wait::{TIMEOUT, eventually};
 use rdkafka::types::RDKafkaErrorCode;
 
-use crate::{
+use super::{
     broker_with,
     consumer::{Event, Member, await_shares, write},
 };

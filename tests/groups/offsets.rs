@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use harness::wait::{TIMEOUT, eventually};
 use kafka_protocol::messages::{DeleteTopicsRequest, TopicName};
 
-use crate::{
+use super::{
     broker_with,
     consumer::{Event, Member, await_shares, write},
     create,

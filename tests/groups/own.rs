@@ -11,7 +11,7 @@ use tidemark_client::{
     admin::NewTopic,
 };
 
-use crate::{broker_with, consumer::write, raw::Group};
+use super::{broker_with, consumer::write, raw::Group};
 
 const GROUP: &str = "group";
 

@@ -6,14 +6,13 @@ use harness::{
     Broker,
     wait::{TIMEOUT, eventually},
 };
-
 use kafka_protocol::messages::{
     ConsumerGroupHeartbeatRequest, GroupId, IncrementalAlterConfigsRequest, TopicName, UpdateFeaturesRequest,
     incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig},
     update_features_request::FeatureUpdateKey,
 };
 
-use crate::{
+use super::{
     broker_with,
     consumer::{CONSUMER_PROTOCOL, Event, Member, await_shares, write},
     create, options,

@@ -9,7 +9,7 @@ use harness::{
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::{
+use super::{
     broker_with,
     cli::{failed, success, tidemark},
     consumer::{Member, write},

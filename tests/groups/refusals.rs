@@ -5,7 +5,7 @@ use kafka_protocol::messages::{
     SyncGroupRequest, join_group_request::JoinGroupRequestProtocol,
 };
 
-use crate::{
+use super::{
     broker_with,
     raw::{Group, MemberRef, text},
 };

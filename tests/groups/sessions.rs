@@ -8,7 +8,7 @@ use harness::{
 };
 use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 
-use crate::{
+use super::{
     broker_with,
     raw::{Group, MemberRef},
 };

@@ -6,7 +6,7 @@ use harness::{
     transactions::{UNVERIFIED, end},
 };
 
-use crate::{
+use super::{
     create, options,
     raw::{Group, MemberRef, NO_OFFSET},
 };

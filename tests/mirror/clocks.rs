@@ -11,10 +11,8 @@ use harness::{
 };
 use tidemark_record::BatchBuilder;
 
-use crate::{
-    brokers::BINARY,
-    pair::{Pair, cli, json, values},
-};
+use super::pair::{Pair, cli, json, values};
+use crate::brokers::BINARY;
 
 pub const DAY_MS: i64 = 86_400_000;
 

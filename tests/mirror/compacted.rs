@@ -8,7 +8,7 @@ use harness::{
 use rustix::process::Signal;
 use tidemark_record::BatchHeader;
 
-use crate::{
+use super::{
     data_loss::{COMPACTED, await_compaction_of, mirror_once, put, put_in_transaction, read, roll, start_pair},
     pair::{Pair, cli, start},
 };
@@ -33,7 +33,7 @@ fn a_restored_source_stops_its_copy_in_both_modes_even_if_compaction_has_removed
     topics.iter().for_each(|topic| drop(cli(&pair.edge, &format!("topic create {topic} -p 1 {COMPACTED}")).success()));
     write(&pair.edge, "a", 3);
     // A broker that starts with only old records distrusts its clock, and does not compact.
-    crate::pair::write(&pair.edge, &["recent"], ["now".to_owned()]).success();
+    super::pair::write(&pair.edge, &["recent"], ["now".to_owned()]).success();
     pair.edge = restart(pair.edge, &|data| copy_unnoticed(data, &backup.path().join("data")));
     write(&pair.edge, "b", 3);
     let run = |pair: &Pair, topic: &str| {

@@ -2,10 +2,8 @@
 
 use harness::{Process, eventually, wait::TIMEOUT};
 
-use crate::{
-    brokers::{ThreeBrokers, command},
-    pair::{Pair, await_equal, cli, metric, mirror, numbers, run, write},
-};
+use super::pair::{Pair, await_equal, cli, metric, mirror, numbers, run, write};
+use crate::brokers::{ThreeBrokers, command};
 
 #[test]
 fn copies_have_their_sources_records_settings_and_partitions() {

@@ -12,11 +12,11 @@ use tidemark_record::BatchBuilder;
 use tidemark_system::Mutex;
 use tokio::{runtime::Runtime, sync::Notify};
 
-use crate::{
-    brokers::BINARY,
+use super::{
     pair::{Pair, cli, connect, json, numbers, start, values, write},
     transactions::committed,
 };
+use crate::brokers::BINARY;
 
 pub const COMPACTED: &str = "--config cleanup.policy=compact --config segment.bytes=1048576 \
                          --config delete.retention.ms=0 --config min.cleanable.dirty.ratio=0";

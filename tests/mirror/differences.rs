@@ -9,11 +9,11 @@ use harness::{
 use serde_json::{Value, json};
 use tidemark_client::wire::mirror::{AlterMirror, AlterMirrorsRequest, MirrorAppendPartition, MirrorAppendRequest};
 
-use crate::{
-    brokers::BINARY,
+use super::{
     faults::core_behind,
     pair::{Pair, cli, verify},
 };
+use crate::brokers::BINARY;
 
 fn record(offset: i64, number: i64) -> Bytes {
     batch(-1, -1, -1, &format!("record {number:03} {}", "x".repeat(20_000))).base_offset(offset).build().unwrap()

@@ -3,10 +3,8 @@
 use harness::{Broker, BrokerOptions, eventually, wait::TIMEOUT};
 use serde_json::json;
 
-use crate::{
-    brokers::{BINARY, ThreeBrokers},
-    pair::{Pair, await_equal, cli, json, mirror, numbers, start, values, write},
-};
+use super::pair::{Pair, await_equal, cli, json, mirror, numbers, start, values, write};
+use crate::brokers::{BINARY, ThreeBrokers};
 
 fn commit(broker: &Broker, group: &str, topic: &str, offset: i64) {
     cli(broker, &format!("group reset {group} --to {offset} --topic {topic} --yes")).success();

@@ -11,12 +11,12 @@ use harness::{
     wait::TIMEOUT,
 };
 
-use crate::{
-    brokers::{BINARY, CommandOutput, command},
+use super::{
     pair::{Pair, cli, numbers, values, write},
     sources::delete_below,
     transactions::committed,
 };
+use crate::brokers::{BINARY, CommandOutput, command};
 
 const CORE: usize = 0;
 

@@ -13,15 +13,13 @@ use std::{
 
 use rustix::process::Signal;
 
-use crate::{
-    brokers::{CommandOutput, command},
-    pair::Pair,
-};
+use super::pair::Pair;
+use crate::brokers::{CommandOutput, command};
 
 #[test]
 fn edge_core_and_mirror_are_killed_while_records_flow_and_the_copy_is_equal() {
     let mut pair = Pair::start();
-    crate::pair::run(&pair.edge, &["topic", "create", "a", "-p", "2"]).success();
+    super::pair::run(&pair.edge, &["topic", "create", "a", "-p", "2"]).success();
     let mut mirror = pair.mirror("a");
     let over = Arc::new(AtomicBool::new(false));
     let writing = {
@@ -63,7 +61,7 @@ impl Pair {
     /// Waits until the copy has grown.
     fn await_progress(&self) {
         let end = || {
-            let described = crate::pair::run(&self.core, &["topic", "describe", "copy.a", "--json"]);
+            let described = super::pair::run(&self.core, &["topic", "describe", "copy.a", "--json"]);
             let described: serde_json::Value = serde_json::from_str(&described.out).ok()?;
             let partitions = described["partitions"].as_array()?;
             Some(partitions.iter().filter_map(|partition| partition["latest"].as_i64()).sum::<i64>())

@@ -8,10 +8,8 @@ use harness::{
 };
 use kafka_protocol::error::ResponseError;
 
-use crate::{
-    brokers::{BINARY, command},
-    pair::{Pair, cli, json, metric, write},
-};
+use super::pair::{Pair, cli, json, metric, write};
+use crate::brokers::{BINARY, command};
 
 const HOLD: &str = "--config tidemark.hold.until.mirrored=true";
 

@@ -6,11 +6,11 @@ use harness::{
     wait::TIMEOUT,
 };
 
-use crate::{
-    brokers::{CommandOutput, command},
+use super::{
     pair::{Pair, numbers, run, verify, write},
     transactions::{committed, unverified, write as write_transactions},
 };
+use crate::brokers::{CommandOutput, command};
 
 fn promote(pair: &Pair, arguments: &[&str]) -> CommandOutput {
     let to = pair.core.kafka().to_string();

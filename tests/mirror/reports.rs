@@ -14,11 +14,11 @@ use tidemark_client::ClientConfig;
 use tidemark_mirror::{MirrorConfig, Mode, Promotion, Selection, run_with_mode};
 use tokio::runtime::Runtime;
 
-use crate::{
-    brokers::BINARY,
+use super::{
     data_loss::{await_compaction_of, mirror_once, put, roll},
     pair::{Pair, cli, connect, json, numbers, start, values, verify, write},
 };
+use crate::brokers::BINARY;
 
 /// Runs a mirror in this process, with a twenty-fifth of the usual intervals. It ends with the runtime.
 fn quick_mirror(from: &str, to: &str) -> Runtime {

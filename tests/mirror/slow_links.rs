@@ -12,10 +12,8 @@ use harness::{
 use tempfile::TempDir;
 use tidemark_record::BatchBuilder;
 
-use crate::{
-    brokers::BINARY,
-    pair::{cli, start},
-};
+use super::pair::{cli, start};
+use crate::brokers::BINARY;
 
 const SLOW: LinkShape = LinkShape { bits_per_second: 1.5e6, round_trip: Duration::from_millis(20) };
 

@@ -6,11 +6,11 @@ use harness::{
     wait::TIMEOUT,
 };
 
-use crate::{
-    brokers::BINARY,
+use super::{
     pair::{Pair, cli, numbers, run, start, values, write},
     transactions::unverified,
 };
+use crate::brokers::BINARY;
 
 fn await_output(mirror: &Process, words: &str) {
     mirror
@@ -160,7 +160,7 @@ fn another_cluster_under_the_same_names_does_not_get_the_copy() {
     pair.await_equal("a");
     let other = BrokerOptions::new(BINARY).start();
     write(&other, &["a"], numbers(0..300)).success();
-    let unknown = crate::pair::mirror(&other.kafka().to_string(), &pair.core.kafka().to_string(), "a");
+    let unknown = super::pair::mirror(&other.kafka().to_string(), &pair.core.kafka().to_string(), "a");
     await_output(&unknown, "topic copy.a is the copy of topic a of cluster");
     write(&pair.edge, &["a"], numbers(100..200)).success();
     pair.await_equal("a");

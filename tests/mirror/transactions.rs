@@ -12,10 +12,8 @@ use rdkafka::{
     consumer::{BaseConsumer, Consumer},
 };
 
-use crate::{
-    brokers::BINARY,
-    pair::{Pair, run},
-};
+use super::pair::{Pair, run};
+use crate::brokers::BINARY;
 
 /// Reads with librdkafka and `read_committed` up to the value `last`.
 pub fn committed(broker: &Broker, topic: &str, last: &str) -> Vec<(i64, String)> {

@@ -3,7 +3,7 @@
 use serde_json::json;
 use tidemark_client::ProducerRecord;
 
-use crate::{
+use super::{
     cluster::{number_of, numbered},
     formats::partition_key,
     setup::{Setup, await_log, stop, tidemark},

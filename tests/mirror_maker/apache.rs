@@ -5,7 +5,7 @@ use std::{path::Path, process::Command};
 
 use harness::{Apache, Process, apache::tool};
 
-use crate::{
+use super::{
     cluster::{Cluster, until},
     scenarios::{ALL, BOTH_DIRECTIONS},
     setup::{Setup, broker_options, tidemark},
@@ -42,6 +42,7 @@ fn run_scenarios(source: &Cluster, target: &Cluster, direction: &str) {
 }
 
 #[test]
+#[ignore = "needs Java and Apache Kafka"]
 fn the_scenarios_pass_with_apache_kafka_as_source_and_as_target() {
     let (servers, broker) = ([(); 2].map(|()| Apache::start(Path::new(ROOT), &[])), broker_options().start());
     let [kafka, other_kafka, own] = [servers[0].kafka(), servers[1].kafka(), broker.kafka()].map(Cluster::at);
@@ -51,6 +52,7 @@ fn the_scenarios_pass_with_apache_kafka_as_source_and_as_target() {
 }
 
 #[test]
+#[ignore = "needs Java and Apache Kafka"]
 fn remote_cluster_utils_reads_heartbeats_and_checkpoints() {
     let setup = Setup::start();
     setup.source.create("t", 1, &[]);
@@ -109,11 +111,13 @@ fn adopt_after_a_kill(lines: &str, has_stored_offsets: bool) {
 }
 
 #[test]
+#[ignore = "needs Java and Apache Kafka"]
 fn a_killed_mirror_maker_that_had_not_stored_its_offsets_is_adopted() {
     adopt_after_a_kill("offset.flush.interval.ms=3600000", false);
 }
 
 #[test]
+#[ignore = "needs Java and Apache Kafka"]
 fn a_killed_mirror_maker_with_transactions_is_adopted() {
     adopt_after_a_kill("{b}.exactly.once.source.support=enabled", true);
 }

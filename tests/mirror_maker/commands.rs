@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::{
+use super::{
     cluster::numbered,
     setup::{Setup, tidemark},
 };
@@ -74,7 +74,7 @@ fn verify_accepts_retention_at_the_source_and_finds_a_foreign_record() {
     source.write("t", 1, 20..30);
     target.await_numbers(copy, 1, (0..20).chain([7]).chain(20..30));
     let first_difference = || setup.verify().json()["differences"][0]["offset"].clone();
-    crate::cluster::until("the order differs", || first_difference() == 20);
+    super::cluster::until("the order differs", || first_difference() == 20);
     source.set("t", "cleanup.policy", Some("compact"));
-    crate::cluster::until("the latest record of a key differs", || first_difference() == 7);
+    super::cluster::until("the latest record of a key differs", || first_difference() == 7);
 }

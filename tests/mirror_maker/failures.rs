@@ -9,11 +9,11 @@ use harness::{copy_dir, wait::TIMEOUT};
 use serde_json::json;
 use tidemark_client::{ClientConfig, ProducerConfig, admin::OffsetSpec};
 
-use crate::{
-    brokers::ThreeBrokers,
+use super::{
     cluster::{Cluster, block_on, numbered, send, until},
     setup::{Setup, await_log, broker_options, start, stop, tidemark},
 };
+use crate::brokers::ThreeBrokers;
 
 /// The end of partition 0 including uncommitted records.
 fn log_end(cluster: &Cluster, topic: &str) -> i64 {

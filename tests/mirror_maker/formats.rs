@@ -2,7 +2,7 @@
 
 use bytes::Buf;
 
-use crate::{
+use super::{
     cluster::{Cluster, until},
     setup::Setup,
 };

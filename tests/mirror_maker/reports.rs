@@ -3,7 +3,7 @@
 use serde_json::json;
 use tidemark_client::ProducerConfig;
 
-use crate::{
+use super::{
     cluster::{block_on, numbered, send, until},
     setup::{Setup, await_log, start, stop},
 };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidemark_client::{Compression, Consumer, ConsumerConfig, ProducerConfig, Record};
 use tidemark_record::HEADER_LEN;
 
-use crate::{
+use super::{
     cluster::{Cluster, block_on, numbered, send, until},
     formats::string,
     setup::{Setup, await_log, start, stop},

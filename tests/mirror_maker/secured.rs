@@ -2,11 +2,11 @@
 
 use tidemark_client::admin::{AclFilter, AclOperation, AclPermission};
 
-use crate::{
+use super::{
     cluster::{Cluster, until},
-    fixture::SecureBroker,
     setup::{Setup, await_log, tidemark},
 };
+use crate::security::fixture::SecureBroker;
 
 /// Returns the lines of a `client.properties` with a cluster alias before each key.
 fn with_alias(alias: &str, broker: &SecureBroker, file: &str) -> String {
@@ -57,7 +57,7 @@ fn a_flow_logs_in_names_missing_permissions_and_copies_acls_without_write_access
     target.await_numbers("a-t.t2", 0, 0..10);
     let mut acls = Vec::new();
     until("the ACLs were copied", || {
-        acls = crate::cluster::block_on(target.admin.describe_acls(&AclFilter::default())).unwrap();
+        acls = super::cluster::block_on(target.admin.describe_acls(&AclFilter::default())).unwrap();
         acls.retain(|acl| acl.principal != "User:mirror");
         acls.len() >= 2
     });

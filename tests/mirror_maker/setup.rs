@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::cluster::{Cluster, until};
+use super::cluster::{Cluster, until};
 
 pub const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
 

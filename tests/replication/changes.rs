@@ -2,10 +2,8 @@
 
 use harness::BrokerOptions;
 
-use crate::{
-    brokers::{BINARY, CommandOutput, command},
-    local::LocalCluster,
-};
+use super::local::LocalCluster;
+use crate::brokers::{BINARY, CommandOutput, command};
 
 #[test]
 fn a_cluster_grows_and_shrinks_while_its_records_stay() {

@@ -3,10 +3,8 @@
 
 use std::path::Path;
 
-use crate::{
-    brokers::{Place, ThreeBrokers},
-    corruption::corrupt,
-};
+use super::corruption::corrupt;
+use crate::brokers::{Place, ThreeBrokers};
 
 /// One broker after the other is killed, something happens to its data, and it starts again: what was written before is
 /// read from the other's log, and then from the one that was filled.

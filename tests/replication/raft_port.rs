@@ -11,7 +11,8 @@ use harness::{eventually, wait::TIMEOUT};
 use kafka_protocol::messages::MetadataRequest;
 use tidemark_client::{Client, ClientConfig, Producer, ProducerConfig, ProducerRecord};
 
-use crate::{brokers::ThreeBrokers, peer_bytes::*};
+use super::peer_bytes::*;
+use crate::brokers::ThreeBrokers;
 
 /// The most memory that all hostile input together may cost.
 const GROWTH_BYTES_MAX: u64 = 64 << 20;

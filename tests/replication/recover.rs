@@ -11,10 +11,8 @@ use kafka_protocol::{
     protocol::StrBytes,
 };
 
-use crate::{
-    brokers::{CommandOutput, ThreeBrokers, command},
-    power::{cut_power, damaged},
-};
+use super::power::{cut_power, damaged};
+use crate::brokers::{CommandOutput, ThreeBrokers, command};
 
 /// `tidemark cluster recover` over these brokers' directories.
 fn recover(three: &ThreeBrokers, brokers: &[usize], more: &[&str]) -> CommandOutput {

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use harness::documented::hold;
 
-use crate::{brokers::BINARY, local::LocalCluster};
+use super::local::LocalCluster;
+use crate::brokers::BINARY;
 
 #[test]
 fn a_stopped_cluster_is_reported_at_once() {

@@ -11,7 +11,7 @@ use harness::{
 use kafka_protocol::messages::*;
 use tidemark_client::wire::scram::Mechanism;
 
-use crate::{
+use super::{
     api_cases::{
         admin::new_topic,
         case::*,

@@ -21,7 +21,7 @@ use tidemark_client::{
     connection::Connection, wire::scram::Mechanism,
 };
 
-use crate::fixture::{SecureBroker, Workspace};
+use super::fixture::{SecureBroker, Workspace};
 
 const PASSWORD: &str = "correct-horse-battery";
 const ADMIN: &str = "certs/admin/client.properties";

@@ -2,7 +2,7 @@
 
 use harness::{BrokerOptions, Process, eventually, wait::TIMEOUT};
 
-use crate::fixture::{SecureBroker, Workspace};
+use super::fixture::{SecureBroker, Workspace};
 
 #[test]
 fn a_mirror_names_each_missing_permission_and_continues_once_it_is_granted() {

@@ -12,7 +12,7 @@ use tidemark_client::wire::{
 };
 use uuid::Uuid;
 
-use crate::api_cases::{case::*, scenario};
+use super::api_cases::{case::*, scenario};
 
 /// A topic that is a mirror's copy.
 const COPY: Resource = (2, "replica");

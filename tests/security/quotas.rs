@@ -16,7 +16,7 @@ use tidemark_client::wire::{
 };
 use tidemark_record::BatchBuilder;
 
-use crate::{
+use super::{
     api_cases::{admin::new_topic, case::*, scenario},
     permissions::prepared_broker,
 };

@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt};
 
 use harness::{BrokerOptions, http::Http, wait::TIMEOUT};
 
-use crate::fixture::{SecureBroker, Workspace};
+use super::fixture::{SecureBroker, Workspace};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
 

@@ -2,7 +2,7 @@
 
 use tidemark_record::BatchBuilder;
 
-use crate::{broker, requests};
+use super::{broker, requests};
 
 #[test]
 fn an_acknowledged_record_is_visible_at_once() {

@@ -11,7 +11,7 @@ use kafka_protocol::{
 };
 use tidemark_record::BatchBuilder;
 
-use crate::{broker, requests};
+use super::{broker, requests};
 
 const BROKER: i8 = 4;
 

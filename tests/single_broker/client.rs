@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use tidemark_record::Compression;
 
-use crate::{librdkafka::Librdkafka, own::OwnClient};
+use super::{librdkafka::Librdkafka, own::OwnClient};
 
 /// A record as it was sent or read.
 #[derive(Debug, Clone, PartialEq, Eq)]

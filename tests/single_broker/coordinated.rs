@@ -15,7 +15,7 @@ use rdkafka::{
     producer::{BaseRecord, DefaultProducerContext, Producer, ThreadedProducer},
 };
 
-use crate::{broker, requests, transactions::read};
+use super::{broker, requests, transactions::read};
 
 const TOPIC: &str = "t";
 const NOT_FOUND: i16 = 105;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidemark_record::BatchBuilder;
 
-use crate::{
+use super::{
     broker,
     client::{Record, clients},
     requests::{self, EARLIEST, LATEST},

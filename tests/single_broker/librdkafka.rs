@@ -13,7 +13,7 @@ use rdkafka::{
 use tidemark_record::Compression;
 use tidemark_system::Mutex;
 
-use crate::client::{Client, Outcome, Record, Stream};
+use super::client::{Client, Outcome, Record, Stream};
 
 /// Holds the bootstrap address.
 pub struct Librdkafka(pub SocketAddr);

@@ -10,7 +10,7 @@ use tidemark_client::{
 use tidemark_system::Mutex;
 use tokio::{runtime::Runtime, task::JoinSet};
 
-use crate::client::{Client, Outcome, Record, Stream};
+use super::client::{Client, Outcome, Record, Stream};
 
 /// Our client, and the runtime that its tasks live on.
 pub struct OwnClient {

@@ -3,7 +3,7 @@
 use harness::connection::Connection;
 use tidemark_record::{BatchBuilder, BatchHeader, Compression};
 
-use crate::{
+use super::{
     broker,
     client::{Record, clients},
     requests,

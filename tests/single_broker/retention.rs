@@ -8,7 +8,7 @@ use kafka_protocol::{
 };
 use tidemark_record::BatchBuilder;
 
-use crate::{
+use super::{
     broker,
     requests::{self, EARLIEST, LATEST},
 };

@@ -3,7 +3,7 @@
 use kafka_protocol::error::ResponseError;
 use tidemark_record::{BatchBuilder, Compression, TimestampType};
 
-use crate::{
+use super::{
     broker,
     client::{Record, clients},
     requests,

@@ -12,7 +12,7 @@ use rdkafka::{
     consumer::{BaseConsumer, Consumer},
 };
 
-use crate::{broker, requests};
+use super::{broker, requests};
 
 const TOPIC: &str = "t";
 const FENCED: i16 = 52;

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 use tidemark_record::{BatchBuilder, BatchHeader, HEADER_LEN, builder::sealed};
 use tidemark_system::Random;
 
-use crate::{
+use super::{
     bystander::{TargetBroker, text},
     frames::request,
 };

@@ -16,7 +16,7 @@ use kafka_protocol::{
 };
 use tidemark_record::{BatchBuilder, Compression};
 
-use crate::bystander::{TargetBroker, text};
+use super::bystander::{TargetBroker, text};
 
 const T0: i64 = 1_700_000_000_000;
 

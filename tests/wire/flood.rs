@@ -8,7 +8,7 @@ use std::{
 
 use kafka_protocol::messages::MetadataRequest;
 
-use crate::{bystander::TargetBroker, frames::request};
+use super::{bystander::TargetBroker, frames::request};
 
 /// A frame that has begun may take 30 s; with time to spare for a loaded machine.
 const SLOW_MAX: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@ use bytes::{BufMut, BytesMut};
 use harness::frame;
 use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest};
 
-use crate::bystander::TargetBroker;
+use super::bystander::TargetBroker;
 
 /// A request header of version 1 and a body, in a frame.
 pub fn request(key: i16, version: i16, body: &[u8]) -> Vec<u8> {

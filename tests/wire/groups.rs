@@ -14,7 +14,7 @@ use kafka_protocol::{
     },
 };
 
-use crate::bystander::{TargetBroker, text};
+use super::bystander::{TargetBroker, text};
 
 const MIB: usize = 1 << 20;
 

@@ -4,7 +4,7 @@ use harness::http::Http;
 use serde_json::json;
 
 use super::start;
-use crate::{run, stored};
+use crate::bridge::{run, stored};
 
 #[test]
 fn a_topic_can_be_assigned_before_it_exists() {

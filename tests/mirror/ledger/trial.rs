@@ -22,7 +22,7 @@ use super::{
     site::{CORE, Door, EDGE, Site},
     writers::WAYS_IN,
 };
-use crate::{
+use crate::mirror::{
     clocks::now_ms,
     pair::{await_equal, cli, json},
 };

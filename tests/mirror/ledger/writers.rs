@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tidemark_system::Mutex;
 
 use super::{book::Book, request::request, site::Door};
-use crate::clocks::{DAY_MS, now_ms};
+use crate::mirror::clocks::{DAY_MS, now_ms};
 
 type Write = fn(&Book, &Door) -> Option<Vec<u64>>;
 

@@ -1,6 +1,6 @@
 //! `tidemark user`, `acl` and `quota`, and their effect on clients.
 
-use crate::fixture::{SecureBroker, Workspace};
+use crate::security::fixture::{SecureBroker, Workspace};
 
 /// Returns the rows of a table without its header, with single spaces between the cells.
 fn rows(table: &str) -> Vec<String> {

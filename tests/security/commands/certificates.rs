@@ -4,7 +4,7 @@ use std::os::unix::fs::MetadataExt;
 
 use serde_json::{Value, json};
 
-use crate::fixture::{SecureBroker, Workspace};
+use crate::security::fixture::{SecureBroker, Workspace};
 
 #[test]
 fn certificates_are_private_and_can_be_added_and_renewed() {

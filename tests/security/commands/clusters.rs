@@ -6,7 +6,7 @@ use harness::{Process, eventually, wait::TIMEOUT};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::fixture::{Workspace, fill_in};
+use crate::security::fixture::{Workspace, fill_in};
 
 /// Finds 30 consecutive free ports. They are below the range that the system assigns, so no other test takes them.
 pub fn free_ports(from: u16) -> u16 {

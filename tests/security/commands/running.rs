@@ -9,7 +9,7 @@ use tidemark_client::{
 };
 
 use super::clusters::free_ports;
-use crate::fixture::{SecureBroker, Workspace};
+use crate::security::fixture::{SecureBroker, Workspace};
 
 /// Returns the words of the output that are paths in the workspace.
 fn named_paths<'a>(workspace: &Workspace, output: &'a str) -> Vec<&'a str> {

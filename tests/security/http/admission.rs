@@ -4,7 +4,7 @@ use super::{
     client::Https,
     setup::{PASSWORD, WRITE, embedded},
 };
-use crate::fixture::SecureBroker;
+use crate::security::fixture::SecureBroker;
 
 const SECURE: &str = "listeners=SSL://127.0.0.1:0,SASL_SSL://127.0.0.1:0\nconnection.failed.authentication.delay.ms=0";
 const READ: &str = "GET /v1/streams/payroll/records";

@@ -39,7 +39,7 @@ impl Https {
         let certificates = |path| CertificateDer::pem_file_iter(path).unwrap().map(Result::unwrap);
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates(&self.truststore));
-        let builder = ClientConfig::builder_with_provider(crate::listeners::client::crypto())
+        let builder = ClientConfig::builder_with_provider(crate::security::listeners::client::crypto())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_root_certificates(roots);

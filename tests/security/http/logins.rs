@@ -6,7 +6,7 @@ use super::{
     client::Https,
     setup::{PASSWORD, WRITE, embedded, standalone, start, token},
 };
-use crate::fixture::SecureBroker;
+use crate::security::fixture::SecureBroker;
 
 #[test]
 fn passwords_and_tokens_name_the_principal_and_all_bad_ones_look_alike() {

@@ -8,7 +8,7 @@ use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
 
 use super::client::Https;
-use crate::fixture::{SecureBroker, Workspace};
+use crate::security::fixture::{SecureBroker, Workspace};
 
 pub const PASSWORD: &str = "correct:horse-ä";
 pub const SECRET: &str = "0123456789abcdef";

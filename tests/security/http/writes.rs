@@ -5,7 +5,7 @@ use harness::{BrokerOptions, Process, eventually, http::Http, http_retries::Uplo
 use serde_json::{Value, json};
 
 use super::setup::{PASSWORD, SECRET, WRITE, embedded, standalone, start};
-use crate::fixture::SecureBroker;
+use crate::security::fixture::SecureBroker;
 
 #[test]
 fn an_anonymous_caller_gets_401_where_denials_are_reported_for_each_record() {

@@ -7,7 +7,7 @@ use rcgen::{BasicConstraints, ExtendedKeyUsagePurpose, IsCa};
 use tidemark_client::{Client, ClientConfig};
 
 use super::setup::{client_config, directory};
-use crate::listeners::{
+use crate::security::listeners::{
     authority::{self_signed_with, split},
     server::{BINARY, Directory},
 };

@@ -6,7 +6,7 @@ use harness::{eventually, wait::TIMEOUT};
 use rcgen::date_time_ymd;
 
 use super::setup::{SSL, client_config, connect, directory, listeners, read};
-use crate::listeners::authority::split;
+use crate::security::listeners::authority::split;
 
 const SEPARATE: &str = "ssl.certificate.location=reversed.crt ssl.key.password=key-secret ssl.key.location";
 

@@ -11,7 +11,7 @@ use rustls::{
 };
 
 use super::setup::{SSL, connect, directory, listeners, read};
-use crate::listeners::{
+use crate::security::listeners::{
     authority::{Authority, self_signed, self_signed_with, split},
     client::{Client, crypto, parse_keystore},
     server::Directory,

@@ -5,7 +5,7 @@ use std::process::Command;
 use tidemark_client::{Client, ClientConfig, admin::ConfigResource};
 
 use super::setup::SSL;
-use crate::listeners::{
+use crate::security::listeners::{
     authority::{self_signed, split},
     server::{BINARY, Directory},
 };

@@ -4,7 +4,7 @@ use std::{fs, net::SocketAddr, path::Path};
 
 use tidemark_client::{Client, ClientConfig};
 
-use crate::listeners::server::Directory;
+use crate::security::listeners::server::Directory;
 
 pub const SSL: &str = "listeners=SSL://127.0.0.1:0";
 

@@ -2,13 +2,6 @@
 //!
 //! Every case also holds: the process lives, its memory grows by less than 64 MiB, and a bystander's connection is
 //! served.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "tests use the real clock, disk and network"
-)]
 
 mod attacks;
 mod bad_input;

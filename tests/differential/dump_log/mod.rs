@@ -3,13 +3,6 @@
 //! `broker` uses segments from the real binary, and `all_frames` writes frames that no client can cause. `offsets` and
 //! `transactions` cover the coordinators' topics, and `compacted` covers compacted segments. `agreement` runs both
 //! tools.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "tests use the real clock, disk and network"
-)]
 
 mod agreement;
 mod all_frames;

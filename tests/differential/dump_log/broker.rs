@@ -10,7 +10,7 @@ use tidemark_client::{
     admin::{Admin, NewTopic},
 };
 
-use crate::agreement::agreed;
+use super::agreement::agreed;
 
 const T0: i64 = 1_700_000_000_000;
 const HOUR_MS: i64 = 3_600_000;

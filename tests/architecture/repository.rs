@@ -1,14 +1,8 @@
-//! Checks the imports between modules, the use of third-party crates and the layout of files.
-//!
-//! `tables` has the allowed dependencies, and `lexer` reads the sources. Each finding names the file, the line, the
-//! rule and the fix.
-#![allow(clippy::disallowed_methods, clippy::expect_used, reason = "a test reads the sources from the real disk")]
-
-mod lexer;
-mod rules;
-mod tables;
+//! Applies the rules to the repository, and checks that each of them can fail.
 
 use std::path::{Path, PathBuf};
+
+use super::{rules, tables};
 
 /// Every source file of the repository, relative to its root, with `/`.
 fn sources(root: &Path) -> Vec<(String, String)> {
@@ -93,18 +87,18 @@ fn each_rule_finds_what_it_forbids() {
     let broken: &[(&str, &str, &str)] = &[
         (
             "server/src/log/x.rs",
-            "//! x\nuse crate::{os::clock, partition::Partition};",
+            "//! x\nuse super::{os::clock, partition::Partition};",
             "x.rs:2: `log` must not import `partition`",
         ),
         (
             "server/src/log/x.rs",
-            "//! x\nfn f() {\n    crate::api::dispatch();\n}",
+            "//! x\nfn f() {\n    super::api::dispatch();\n}",
             "x.rs:3: `log` must not import `api`",
         ),
         ("server/src/os/x.rs", "//! x\nuse super::super::journal::Lsn;", "`os` must not import `journal`"),
-        ("server/src/api/x.rs", "//! x\nuse crate::os::disk::SharedDisk;", "`api` must not import `os::disk`"),
-        ("server/src/net/x.rs", "//! x\nuse crate::log::Log;", "`net` must not import `log`"),
-        ("server/src/attic/x.rs", "//! x\nuse crate::os::clock;", "`attic` is not in the table"),
+        ("server/src/api/x.rs", "//! x\nuse super::os::disk::SharedDisk;", "`api` must not import `os::disk`"),
+        ("server/src/net/x.rs", "//! x\nuse super::log::Log;", "`net` must not import `log`"),
+        ("server/src/attic/x.rs", "//! x\nuse super::os::clock;", "`attic` is not in the table"),
         ("server/src/api/x.rs", "//! x\nuse tidemark_client::Producer;", "must not import `tidemark_client`"),
         ("bridge-http/src/x.rs", "//! x\nuse tidemark_server::node;", "must not import `tidemark_server`"),
         ("client/record/src/x.rs", "//! x\nuse tidemark_client::wire;", "must not import `tidemark_client`"),
@@ -137,11 +131,11 @@ fn allowed_code_has_no_findings() {
     let fine: &[(&str, &str)] = &[
         (
             "server/src/log/x.rs",
-            "//! crate::api\n// use crate::api;\nconst A: &str = \"crate::api\";\nconst B: &str = r#\"crate::\"api\"#;",
+            "//! super::api\n// use super::api;\nconst A: &str = \"super::api\";\nconst B: &str = r#\"super::\"api\"#;",
         ),
-        ("server/src/log/x.rs", "//! x\nfn f<'a>(c: char) -> bool { c == '\"' || c == '\\'' }\nuse crate::os::disk;"),
-        ("server/src/log/x.rs", "//! x\n#[cfg(test)]\nmod tests {\n    use crate::partition::Partition;\n}"),
-        ("server/src/log/tests.rs", "//! x\nuse crate::partition::Partition;"),
+        ("server/src/log/x.rs", "//! x\nfn f<'a>(c: char) -> bool { c == '\"' || c == '\\'' }\nuse super::os::disk;"),
+        ("server/src/log/x.rs", "//! x\n#[cfg(test)]\nmod tests {\n    use super::partition::Partition;\n}"),
+        ("server/src/log/tests.rs", "//! x\nuse super::partition::Partition;"),
         (
             "server/src/log/mod.rs",
             "//! x\n#![allow(x)]\n#[cfg(test)]\nmod tests;\npub(crate) mod a;\npub use a::{B, c::D};",

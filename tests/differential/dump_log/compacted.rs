@@ -9,7 +9,7 @@ use tidemark_server::{
 };
 use uuid::Uuid;
 
-use crate::agreement::agreed;
+use super::agreement::agreed;
 
 const T0: i64 = 1_700_000_000_000;
 

@@ -1,26 +1,4 @@
-//! Tests consumer groups on the real binary with librdkafka, Tidemark's client, raw requests and the command line.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "tests use the real clock, disk and network"
-)]
-
-mod cli;
-mod consumer;
-mod copier;
-mod copying;
-mod failover;
-mod members;
-mod offsets;
-mod own;
-mod protocols;
-mod raw;
-mod reading;
-mod refusals;
-mod sessions;
-mod transactions;
+//! How the tests of this suite start their brokers and use them.
 
 use harness::{Broker, BrokerOptions};
 use kafka_protocol::{
@@ -29,7 +7,7 @@ use kafka_protocol::{
 };
 
 /// Options for a broker without an initial rebalance delay, and with short sessions and frequent heartbeats.
-fn options() -> BrokerOptions {
+pub(super) fn options() -> BrokerOptions {
     BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
         .set("group.initial.rebalance.delay.ms", "0")
         .set("group.min.session.timeout.ms", "100")
@@ -39,13 +17,13 @@ fn options() -> BrokerOptions {
 }
 
 /// A running broker with a topic.
-fn broker_with(topic: &str, partitions: i32) -> Broker {
+pub(super) fn broker_with(topic: &str, partitions: i32) -> Broker {
     let broker = options().start();
     create(&broker, topic, partitions);
     broker
 }
 
-fn create(broker: &Broker, topic: &str, partitions: i32) {
+pub(super) fn create(broker: &Broker, topic: &str, partitions: i32) {
     let name = TopicName(StrBytes::from_string(topic.to_owned()));
     let topic = CreatableTopic::default().with_name(name).with_num_partitions(partitions).with_replication_factor(1);
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);

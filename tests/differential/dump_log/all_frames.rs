@@ -11,7 +11,7 @@ use tidemark_server::{
 };
 use uuid::Uuid;
 
-use crate::agreement::agreed;
+use super::agreement::agreed;
 
 fn append(log: &mut Log, builder: BatchBuilder, epoch: i32) {
     let mut builder = builder;

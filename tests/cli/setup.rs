@@ -1,23 +1,4 @@
-//! Runs the real binary's commands against a real broker, and on the files of a stopped one.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "tests use real clocks, files and processes"
-)]
-
-mod addresses;
-mod consume;
-mod log_tools;
-mod missed;
-mod produce;
-mod results;
-mod server;
-mod settings;
-mod starts;
-mod topic;
-mod txn;
+//! How the tests of this suite start their brokers and use them.
 
 use std::{
     io::Write,
@@ -26,20 +7,20 @@ use std::{
 
 use harness::Broker;
 
-fn broker() -> harness::BrokerOptions {
+pub(super) fn broker() -> harness::BrokerOptions {
     harness::BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
 }
 
 /// The output and exit code of a command.
 #[derive(Debug)]
-struct Outcome {
-    code: Option<i32>,
-    out: String,
-    err: String,
+pub(super) struct Outcome {
+    pub(super) code: Option<i32>,
+    pub(super) out: String,
+    pub(super) err: String,
 }
 
 impl Outcome {
-    fn of(output: Output) -> Self {
+    pub(super) fn of(output: Output) -> Self {
         Self {
             code: output.status.code(),
             out: String::from_utf8(output.stdout).expect("UTF-8"),
@@ -48,19 +29,19 @@ impl Outcome {
     }
 
     /// Asserts success and returns stdout.
-    fn success(self) -> String {
+    pub(super) fn success(self) -> String {
         assert_eq!(self.code, Some(0), "{self:?}");
         self.out
     }
 
     /// Asserts exit code 1 and returns stderr.
-    fn failed(self) -> String {
+    pub(super) fn failed(self) -> String {
         assert_eq!(self.code, Some(1), "{self:?}");
         self.err
     }
 }
 
-fn command(arguments: &[&str]) -> Command {
+pub(super) fn command(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
     command.args(arguments).env_remove("TIDEMARK_BOOTSTRAP").env_remove("TIDEMARK_LOG");
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -68,18 +49,18 @@ fn command(arguments: &[&str]) -> Command {
 }
 
 /// Runs a command that needs no broker.
-fn without_broker(arguments: &[&str]) -> Outcome {
+pub(super) fn without_broker(arguments: &[&str]) -> Outcome {
     Outcome::of(command(arguments).output().expect("the binary"))
 }
 
 /// Runs a client command against a broker.
-fn tidemark(broker: &Broker, arguments: &[&str]) -> Outcome {
+pub(super) fn tidemark(broker: &Broker, arguments: &[&str]) -> Outcome {
     let address = broker.kafka().to_string();
     Outcome::of(command(arguments).env("TIDEMARK_BOOTSTRAP", address).output().expect("the binary"))
 }
 
 /// Runs a client command with the given input.
-fn tidemark_with(broker: &Broker, arguments: &[&str], stdin: &str) -> Outcome {
+pub(super) fn tidemark_with(broker: &Broker, arguments: &[&str], stdin: &str) -> Outcome {
     let mut command = command(arguments);
     command.env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).stdin(Stdio::piped());
     let mut child = command.spawn().expect("the binary");

@@ -3,13 +3,6 @@
 //! A run is configured by `FAULTS_SEED`, `FAULTS_SECONDS`, `FAULTS_DISK` (`cut` makes `kill -9` a power cut) and
 //! `FAULTS_RATE` (records per second for each of four producers; lower it for parallel runs). The history and report
 //! are kept if the test fails, or in `FAULTS_DIR` if that is set.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "tests use the real clock, disk and network"
-)]
 
 mod one_broker;
 mod run;

@@ -1,14 +1,6 @@
 //! Short scenarios with several real brokers and the command line. The `faults` suite covers faults under load.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "tests use the real clock, disk and network"
-)]
 
 mod availability;
-mod brokers;
 mod cancelled_moves;
 mod changes;
 mod coordinated;

@@ -1,0 +1,16 @@
+//! Runs the real binary's commands against a real broker, and on the files of a stopped one.
+
+mod addresses;
+mod consume;
+mod log_tools;
+mod missed;
+mod produce;
+mod results;
+mod server;
+mod settings;
+mod setup;
+mod starts;
+mod topic;
+mod txn;
+
+use setup::{Outcome, broker, command, tidemark, tidemark_with, without_broker};

@@ -1,0 +1,24 @@
+//! All suites that need only Rust, in one program: it is linked once, and tests that wait overlap with those that
+//! compute. `cargo test --workspace --test suites -- bridge::` runs one suite.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    reason = "tests use the real clock, disk and network"
+)]
+
+mod architecture;
+mod bridge;
+mod brokers;
+mod cli;
+mod compaction;
+mod damage;
+mod faults;
+mod groups;
+mod mirror;
+mod mirror_maker;
+mod replication;
+mod security;
+mod single_broker;
+mod wire;
