@@ -3,14 +3,13 @@
 use std::{
     fs::File,
     io::Write,
-    net::Ipv4Addr,
     os::unix::fs::MetadataExt,
     path::PathBuf,
     process::{Child, Command, Output, Stdio},
     thread,
 };
 
-use harness::{Broker, BrokerOptions, StartingBroker, eventually, free_ports, wait::TIMEOUT};
+use harness::{Broker, BrokerOptions, StartingBroker, eventually, free_address, rig::Fleet, voters, wait::TIMEOUT};
 use tempfile::TempDir;
 
 pub const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
@@ -33,6 +32,12 @@ impl CommandOutput {
     pub fn success(self) -> String {
         assert_eq!(self.code, Some(0), "{self:?}");
         self.out
+    }
+
+    /// Stderr of a command that must have failed.
+    pub fn error(self) -> String {
+        assert_eq!(self.code, Some(1), "{self:?}");
+        self.err
     }
 
     /// The combined output of a command that must have failed.
@@ -63,16 +68,9 @@ pub fn ended(mut child: Child) -> CommandOutput {
     CommandOutput::of(child.wait_with_output().expect("the binary"))
 }
 
-/// `1@127.0.0.1:PORT,…`
-pub fn voters(ports: &[u16]) -> String {
-    let voters = (1..).zip(ports).map(|(id, port): (i32, _)| format!("{id}@127.0.0.1:{port}"));
-    voters.collect::<Vec<_>>().join(",")
-}
-
 /// Brokers 1, 2 and 3.
 pub struct ThreeBrokers {
-    brokers: Vec<Option<Broker>>,
-    options: Vec<BrokerOptions>,
+    fleet: Fleet,
     /// The options without the cluster settings.
     plain: Vec<BrokerOptions>,
     pub voters: String,
@@ -87,24 +85,20 @@ impl ThreeBrokers {
     /// Starts the brokers with options that depend on their ids.
     pub fn start_with(with: impl Fn(u16, BrokerOptions) -> BrokerOptions) -> Self {
         let mut three = Self::of_none();
-        let options = (1..=3).zip(&three.plain).map(|(id, plain): (u16, _)| {
-            let arguments = ["--node-id", &id.to_string(), "--voters", &three.voters];
-            with(id, arguments.into_iter().fold(plain.clone(), BrokerOptions::argument))
-        });
-        three.options = options.collect();
+        for id in 1..=3 {
+            three.fleet.set_options(id - 1, with(id as u16, three.plain[id - 1].clone().member(id, &three.voters)));
+        }
         three.start_again(&[1, 2, 3]);
         three
     }
 
     /// Prepares three brokers without starting them. Use [`Self::start_as`] for each.
     pub fn of_none() -> Self {
-        let (home, ports) = (tempfile::tempdir().unwrap(), free_ports(6));
-        let plain = (1..=3).map(|id: u16| {
-            let (data, listen) = (home.path().join(id.to_string()), ports[usize::from(id) + 2]);
-            BrokerOptions::new(BINARY).data(data).listen((Ipv4Addr::LOCALHOST, listen).into())
-        });
-        let (plain, voters): (Vec<_>, _) = (plain.collect(), voters(&ports[..3]));
-        Self { brokers: vec![None, None, None], options: plain.clone(), plain, voters, home }
+        let home = tempfile::tempdir().unwrap();
+        let data = (1..=3).map(|id: u16| home.path().join(id.to_string())).collect();
+        let fleet = Fleet::plan(vec![BrokerOptions::new(BINARY); 3], data);
+        let plain = (0..3).map(|node| fleet.options(node).clone()).collect();
+        Self { fleet, plain, voters: voters([(); 3].map(|()| free_address())), home }
     }
 
     /// Returns a broker's entry in the list of voters.
@@ -120,14 +114,14 @@ impl ThreeBrokers {
     /// Starts these with the same arguments; they wait for each other.
     pub fn start_all_as(&mut self, ids: &[usize], arguments: &[&str]) {
         for id in ids {
-            self.options[id - 1] = self.options_as(*id, arguments);
+            self.fleet.set_options(id - 1, self.options_as(*id, arguments));
         }
         self.start_again(ids);
     }
 
     /// Changes the options with which a broker starts next.
     pub fn change(&mut self, id: usize, change: impl FnOnce(BrokerOptions) -> BrokerOptions) {
-        self.options[id - 1] = change(self.options[id - 1].clone());
+        self.fleet.set_options(id - 1, change(self.fleet.options(id - 1).clone()));
     }
 
     /// Starts one broker with these arguments without waiting for it.
@@ -156,35 +150,26 @@ impl ThreeBrokers {
 
     /// Starts these; they wait for each other.
     pub fn start_again(&mut self, ids: &[usize]) {
-        let starting: Vec<_> = ids
-            .iter()
-            .map(|id| {
-                let options = self.options[id - 1].clone();
-                thread::spawn(move || options.start())
-            })
-            .collect();
-        for (id, broker) in ids.iter().zip(starting) {
-            self.brokers[id - 1] = Some(broker.join().expect("a broker that starts"));
-        }
+        self.fleet.start_all_again(&ids.iter().map(|id| id - 1).collect::<Vec<_>>());
         eventually("all running brokers are found", TIMEOUT, || {
             let status = self.run(&["cluster", "status"]).success();
             let up = status.lines().filter(|line| line.contains(" up ")).count();
-            (up == self.brokers.iter().flatten().count()).then_some(())
+            (up == self.all_running().count()).then_some(())
         });
     }
 
     /// Starts a broker without waiting for it to listen.
     pub fn begin(&self, id: usize) -> StartingBroker {
-        self.options[id - 1].clone().begin()
+        self.fleet.options(id - 1).clone().begin()
     }
 
     pub fn kill(&mut self, id: usize) {
-        self.brokers[id - 1].take().expect("it runs").kill();
+        self.fleet.take(id - 1).expect("it runs").kill();
     }
 
     /// Stops a broker with SIGTERM and returns its output.
     pub fn stop(&mut self, id: usize) -> String {
-        let mut broker = self.brokers[id - 1].take().expect("it runs");
+        let mut broker = self.fleet.take(id - 1).expect("it runs");
         let ended = broker.terminate();
         assert!(ended.success(), "{ended}");
         broker.printed()
@@ -195,24 +180,26 @@ impl ThreeBrokers {
     }
 
     pub fn running(&self, id: usize) -> Option<&Broker> {
-        self.brokers[id - 1].as_ref()
+        self.fleet.broker(id - 1)
     }
 
     /// The running brokers.
     pub fn all_running(&self) -> impl Iterator<Item = &Broker> {
-        self.brokers.iter().flatten()
+        (1..=3).filter_map(|id| self.running(id))
     }
 
     pub fn data(&self, id: usize) -> PathBuf {
         self.home.path().join(id.to_string())
     }
 
+    /// The addresses of the running brokers.
+    pub fn bootstrap(&self) -> String {
+        self.all_running().map(|broker| broker.kafka().to_string()).collect::<Vec<_>>().join(",")
+    }
+
     /// Runs a client command with all running brokers as bootstrap servers.
     pub fn run(&self, arguments: &[&str]) -> CommandOutput {
-        let addresses: Vec<_> = self.all_running().map(|broker| broker.kafka().to_string()).collect();
-        CommandOutput::of(
-            command(arguments).env("TIDEMARK_BOOTSTRAP", addresses.join(",")).output().expect("the binary"),
-        )
+        CommandOutput::of(command(arguments).env("TIDEMARK_BOOTSTRAP", self.bootstrap()).output().expect("the binary"))
     }
 
     /// Produces lines with one broker as the bootstrap server.

@@ -9,6 +9,7 @@
 )]
 
 mod architecture;
+mod assembly;
 mod bridge;
 mod brokers;
 mod cli;

@@ -52,9 +52,8 @@ pub(super) fn command(kind: Kind, program: &Path, nodes: &[Node], place: usize) 
         // Match the setting in `kafka.sh`.
         command.arg("--data").arg(&node.dir).args(["--set", "group.initial.rebalance.delay.ms=0"]);
         if nodes.len() > 1 {
-            let voter = |(place, node): (usize, &Node)| format!("{}@127.0.0.1:{}", place + 1, node.peer_port);
-            let voters: Vec<_> = nodes.iter().enumerate().map(voter).collect();
-            command.args(["--node-id", &(place + 1).to_string(), "--voters", &voters.join(",")]);
+            let voters = harness::voters(nodes.iter().map(|node| ([127, 0, 0, 1], node.peer_port).into()));
+            command.args(["--node-id", &(place + 1).to_string(), "--voters", &voters]);
         }
         return Ok(command);
     }
@@ -93,14 +92,6 @@ fn kafka_settings(nodes: &[Node]) -> String {
         );
     }
     settings
-}
-
-/// Assigns consecutive ports, as `kafka.sh` does.
-pub(super) fn follow_on(nodes: &mut [Node]) {
-    let first = nodes.first().map_or(0, |node| node.port);
-    for (node, port) in nodes.iter_mut().zip(first..) {
-        node.port = port;
-    }
 }
 
 fn kafka_sh(dir: &Path, nodes: &[Node], args: &[&str]) -> Result<(), Failure> {

@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    net::{Ipv4Addr, TcpListener, TcpStream},
+    net::{Ipv4Addr, TcpStream},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
@@ -74,17 +74,23 @@ impl Server {
             std::io::ErrorKind::NotFound => Ok(()),
             _ => Err(error),
         })?;
-        let ports = free_ports(nodes * 2)?;
-        let node = |(place, ports): (usize, &[u16])| {
+        // `kafka.sh` gives its nodes consecutive ports, and their controllers those 100 above.
+        let ports = harness::free_ports(100 + nodes as u16);
+        let node = |place: usize| {
             let dir = dir.join((place + 1).to_string());
             fs::create_dir_all(&dir)?;
             let keystore = keystore.map(Path::to_path_buf);
-            Ok(Node { port: ports[0], peer_port: ports[1], dir, keystore, command: Vec::new(), pid: 0, child: None })
+            Ok(Node {
+                port: ports[place],
+                peer_port: ports[nodes + place],
+                dir,
+                keystore,
+                command: Vec::new(),
+                pid: 0,
+                child: None,
+            })
         };
-        let mut nodes = ports.chunks(2).enumerate().map(node).collect::<Result<Vec<_>, Failure>>()?;
-        if kind == Kind::Kafka {
-            program::follow_on(&mut nodes);
-        }
+        let nodes = (0..nodes).map(node).collect::<Result<Vec<_>, Failure>>()?;
         let program = options.program.clone();
         let mut server = Self { kind, started_in: Duration::ZERO, nodes, dir, program };
         server.launch()?;
@@ -235,11 +241,4 @@ impl Drop for Server {
 
 fn log_of(node: &Node) -> PathBuf {
     machine::data_dir().join(format!("{}.log", node.port))
-}
-
-/// Finds distinct free ports by holding them all open at once.
-fn free_ports(count: usize) -> Result<Vec<u16>, Failure> {
-    let bound = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
-    let listeners = (0..count).map(|_| bound()).collect::<Result<Vec<_>, _>>()?;
-    listeners.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
 }

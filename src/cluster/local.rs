@@ -6,7 +6,10 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use tidemark_server::os::disk::{Disk, RealDisk};
+use tidemark_server::os::{
+    disk::{Disk, RealDisk},
+    network::port_to_try,
+};
 
 use crate::failure::Failure;
 
@@ -185,16 +188,25 @@ fn broker_of(data: &Path) -> Result<i32, Failure> {
 fn on_free_ports(ids: impl Iterator<Item = i32>, secure: bool) -> Result<Vec<LocalNode>, Failure> {
     // The listeners stay open until all ports are chosen, so that no port is chosen twice.
     let mut held = Vec::new();
-    let mut free = || -> Result<u16, Failure> {
-        let taken = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))
+    let mut free = |id: i32, place| -> Result<u16, Failure> {
+        let taken = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, port_to_try(id as u16 % 10 * 4 + place))))
             .and_then(|listener| Ok((listener.local_addr()?.port(), listener)));
         let (port, listener) = taken.map_err(|cause| Failure::new(format!("no free port: {cause}")))?;
         held.push(listener);
         Ok(port)
     };
     ids.map(|id| {
-        let sasl = secure.then(&mut free).transpose()?;
-        Ok(LocalNode { id, kafka: free()?, http: free()?, raft: free()?, sasl, data: None, voter: true, pid: 0 })
+        let sasl = secure.then(|| free(id, 3)).transpose()?;
+        Ok(LocalNode {
+            id,
+            kafka: free(id, 0)?,
+            http: free(id, 1)?,
+            raft: free(id, 2)?,
+            sasl,
+            data: None,
+            voter: true,
+            pid: 0,
+        })
     })
     .collect()
 }

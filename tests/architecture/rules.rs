@@ -2,7 +2,7 @@
 
 use super::{
     lexer::{self, NamedPath, Token},
-    tables::{BANNED, CONFINED, EMPTY_NAMES, EXCEPTIONS, MODULES, PACKAGES, PRODUCTION_LINES_MAX},
+    tables::{BANNED, CONFINED, EMPTY_NAMES, EXCEPTIONS, LAYERS, MODULES, PACKAGES, PRODUCTION_LINES_MAX},
 };
 
 /// All findings for one file.
@@ -28,6 +28,7 @@ pub fn judge(path: &str, text: &str) -> Vec<String> {
         third_parties(path, &found, &mut findings);
         packages(path, &found, &mut findings);
         modules(path, &found, &mut findings);
+        layers(path, &found, &mut findings);
     }
     findings
 }
@@ -49,7 +50,7 @@ pub fn resolved_paths(path: &str, text: &str) -> Vec<String> {
 }
 
 fn module_of(path: &str) -> Option<Vec<&str>> {
-    let inside = path.strip_prefix("server/src/")?.strip_suffix(".rs")?;
+    let inside = path.split_once("src/")?.1.strip_suffix(".rs")?;
     let mut module: Vec<_> = inside.split('/').collect();
     if module.len() > 1 {
         module.pop_if(|last| *last == "mod");
@@ -78,7 +79,11 @@ fn resolve(path: &str, found: &NamedPath) -> Option<String> {
 }
 
 fn modules(path: &str, found: &[NamedPath], findings: &mut Vec<String>) {
-    let Some(module) = module_of(path).and_then(|module| module.first().copied()) else { return };
+    let Some(module) =
+        module_of(path).filter(|_| path.starts_with("server/src/")).and_then(|module| module.first().copied())
+    else {
+        return;
+    };
     let Some((_, allowed)) = MODULES.iter().find(|(name, _)| *name == module) else {
         findings.push(format!("{path}: the module `{module}` is not in the table: add its row to tests/architecture/tables.rs, or move the file"));
         return;
@@ -92,6 +97,32 @@ fn modules(path: &str, found: &[NamedPath], findings: &mut Vec<String>) {
                 target.split("::").take(if target.starts_with("os::") { 2 } else { 1 }).collect::<Vec<_>>().join("::");
             findings.push(format!(
                 "{path}:{}: `{module}` must not import `{shown}` (`{target}`); it may import {allowed:?}: pass in what it needs, or move the code",
+                named.line
+            ));
+        }
+    }
+}
+
+fn layers(path: &str, found: &[NamedPath], findings: &mut Vec<String>) {
+    let Some((_, lib, rows)) = LAYERS.iter().find(|(root, ..)| path.starts_with(root)) else { return };
+    let Some(module) = module_of(path).map(|module| module[0]) else { return };
+    let row_of = |name: &str| rows.iter().position(|row| row.split(' ').any(|known| known == name));
+    let Some(own) = row_of(module) else {
+        return findings.push(format!(
+            "{path}: the module `{module}` is not in the table: add it to tests/architecture/tables.rs"
+        ));
+    };
+    let exports = lexer::paths(&lexer::tokens(lib));
+    for named in found {
+        let Some(target) = resolve(path, named) else { continue };
+        let first = target.split("::").next().unwrap_or_default();
+        let export = exports
+            .iter()
+            .find(|export| row_of(first).is_none() && export.segments.last().is_some_and(|last| last == first));
+        let home = export.map_or(first, |export| &export.segments[0]);
+        if home != module && row_of(home).is_some_and(|row| row <= own) {
+            findings.push(format!(
+                "{path}:{}: `{module}` must not import `{home}` (`{target}`), which is not below it: pass in what it needs, or move the code",
                 named.line
             ));
         }

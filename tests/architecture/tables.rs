@@ -62,6 +62,69 @@ const EVERY_MODULE: &[&str] = &[
     "node",
 ];
 
+/// The modules of the other crates, from the top down. A module may import only those in later rows. The text of
+/// `lib.rs` says where the names are from that the crate exports.
+pub const LAYERS: &[(&str, &str, &[&str])] = &[
+    (
+        "src",
+        include_str!("../../src/lib.rs"),
+        &[
+            "lib main",
+            "command",
+            "produce server",
+            "clock",
+            "acl assembly cluster quota",
+            "cert consume group mirror partition topic txn user",
+            "connect log",
+            "completion logging report signals",
+            "client_file failure json position",
+            "address key_value output progress runtime separator time usage",
+        ],
+    ),
+    (
+        "bridge-http/src",
+        include_str!("../../bridge-http/src/lib.rs"),
+        &["lib", "server", "console durable rest streams", "upload", "bridge", "records", "config", "http"],
+    ),
+    (
+        "mirror/src",
+        include_str!("../../mirror/src/lib.rs"),
+        &[
+            "lib",
+            "failover",
+            "mm2 verify",
+            "flow status",
+            "relay",
+            "exact",
+            "retention",
+            "config discovery fetch_size hold settings store",
+            "backoff bandwidth fingerprint history lookup metrics pace permission report selection",
+        ],
+    ),
+    (
+        "client/src",
+        include_str!("../../client/src/lib.rs"),
+        &[
+            "lib",
+            "append",
+            "producer",
+            "consumer",
+            "reader",
+            "admin fake_broker",
+            "mirror_link",
+            "client coordinator",
+            "cluster",
+            "connection",
+            "config",
+            "connector",
+            "security",
+            "retry",
+            "error",
+            "hidden_bytes isolation kafka_error record stream tasks timestamp",
+        ],
+    ),
+];
+
 /// Each exception has a file, the path that it may import despite the rules, and the reason.
 pub const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("server/src/log/mod.rs", "journal::LogEnd", "the journal writes the log's checkpoint type"),
@@ -81,25 +144,27 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ("client/tls", &["tidemark-properties"]),
     ("client", &["tidemark-system", "tidemark-properties", "tidemark-record", "tidemark-tls", "tidemark-wire"]),
     ("server", &["tidemark-system", "tidemark-properties", "tidemark-record", "tidemark-tls", "tidemark-wire"]),
-    ("bridge-http", &["tidemark-system", "tidemark-client", "tidemark-record"]),
+    ("client/gateway", &["tidemark-client", "tidemark-record", "tidemark-system"]),
+    ("bridge-http", &["tidemark-gateway", "tidemark-system", "tidemark-client", "tidemark-record"]),
     ("mirror", &["tidemark-system", "tidemark-client", "tidemark-properties", "tidemark-record"]),
     ("tests", &["tidemark-system", "tidemark-client", "tidemark-record"]),
 ];
 
 /// Third-party crates that may be used only under these path prefixes.
 pub const CONFINED: &[(&str, &[&str])] = &[
-    ("kafka_protocol", &["client/", "server/src/api/", "tests/", "benches/"]),
+    ("kafka_protocol", &["client/src/", "client/wire/", "server/src/api/", "tests/", "benches/"]),
     ("openraft", &["server/src/raft/"]),
     ("memmap2", &["server/src/os/"]),
     ("crc32c", &["server/src/os/checksum.rs", "client/record/src/batch.rs"]),
     ("rustls", &["server/src/os/network/", "client/", "src/cert/", "tests/", "benches/"]),
     ("x509_parser", &["server/src/auth/", "client/", "src/cert/", "tests/"]),
     ("axum", &["bridge-http/"]),
+    ("httparse", &["bridge-http/src/http/guard/"]),
 ];
 
 /// Third-party crates that must not be used under these path prefixes.
 pub const BANNED: &[(&str, &[&str])] =
-    &[("tokio", &["server/src/log/", "server/src/journal/", "server/src/metadata/"])];
+    &[("hyper", &["client/gateway/"]), ("tokio", &["server/src/log/", "server/src/journal/", "server/src/metadata/"])];
 
 /// Vague words that may not be a file name or its last part.
 pub const EMPTY_NAMES: &[&str] = &["util", "utils", "helper", "helpers", "common", "manager", "types", "misc"];

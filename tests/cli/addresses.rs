@@ -9,7 +9,7 @@ fn connecting_to_the_http_port_fails_at_once() {
     let broker = broker().http().start();
     let http = broker.http().unwrap().to_string();
     for command in [&["topic", "list"][..], &["cluster", "status"], &["consume", "t"]] {
-        let printed = without_broker(&[command, &["--bootstrap", &http]].concat()).failed();
+        let printed = without_broker(&[command, &["--bootstrap", &http]].concat()).error();
         assert!(
             printed.contains("an HTTP server answers there") && printed.contains("name the Kafka port"),
             "{printed}"
@@ -40,14 +40,14 @@ fn a_host_needs_no_port_and_a_url_is_no_host() {
     // The first address responds, so the second is parsed but never contacted.
     let broker = broker().start();
     without_broker(&["topic", "list", "--bootstrap", &format!("{},localhost", broker.kafka())]).success();
-    let printed = without_broker(&["topic", "list", "--bootstrap", "http://localhost:8080"]).failed();
+    let printed = without_broker(&["topic", "list", "--bootstrap", "http://localhost:8080"]).error();
     assert!(printed.contains("is a URL: write HOST:PORT"), "{printed}");
 }
 
 #[test]
 fn a_broker_that_is_not_there_cannot_be_drained() {
     let broker = broker().start();
-    let printed = tidemark(&broker, &["cluster", "drain", "9"]).failed();
+    let printed = tidemark(&broker, &["cluster", "drain", "9"]).error();
     assert!(printed.contains("the cluster has no broker 9") && printed.contains("it has 1"), "{printed}");
     let printed = tidemark(&broker, &["cluster", "drain", "1"]).success();
     assert_eq!(printed, "broker 1 holds nothing\n");

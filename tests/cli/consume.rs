@@ -190,12 +190,12 @@ fn a_closed_pipe_is_not_a_failure() {
 #[test]
 fn invalid_reads_are_reported() {
     let broker = ten();
-    let run = |options: &[&str]| tidemark(&broker, &[&["consume", "t"], options].concat()).failed();
+    let run = |options: &[&str]| tidemark(&broker, &[&["consume", "t"], options].concat()).error();
     assert!(run(&["--from", "yesterday"]).contains("@2026-11-23T10:00:00Z"));
     assert!(run(&["-p", "4"]).contains("no partition 4"));
     assert!(run(&["--follow", "--reverse"]).contains("cannot be used with"));
     assert!(run(&["--follow", "--to", "latest"]).contains("--to must be"));
-    assert!(tidemark(&broker, &["consume", "nope"]).failed().contains("topic list"));
+    assert!(tidemark(&broker, &["consume", "nope"]).error().contains("topic list"));
     let gone = tidemark(&broker, &["consume", "t", "--from", "50"]);
     assert!(gone.err.contains("ends at offset 10"), "{gone:?}");
     assert_eq!(gone.success(), "");

@@ -30,7 +30,7 @@ fn tools_refuse_a_running_broker_and_verify_its_files_after_any_exit() {
     let mut broker = filled(&data);
     let data = data.to_str().unwrap();
     for words in [&["log", "verify", data][..], &["log", "dump", data], &["log", "repair", data, "--yes"]] {
-        assert!(without_broker(words).failed().contains("in use by a running broker"), "{words:?}");
+        assert!(without_broker(words).error().contains("in use by a running broker"), "{words:?}");
     }
     broker.kill();
     let printed = without_broker(&["log", "verify", data]).success();
@@ -69,9 +69,9 @@ fn damage_is_reported_and_dropped_only_on_request() {
     flip(&segment, 500_000);
     let printed = without_broker(&["log", "verify", data]);
     assert!(printed.out.contains("BAD 00000000000000000000.log at "), "{printed:?}");
-    assert!(printed.failed().contains("log repair"));
+    assert!(printed.error().contains("log repair"));
     let before = std::fs::read(&segment).unwrap();
-    assert_eq!(without_broker(&["log", "repair", data, "--yes"]).failed(), "tidemark: some damage remains\n");
+    assert_eq!(without_broker(&["log", "repair", data, "--yes"]).error(), "tidemark: some damage remains\n");
     assert!(without_broker(&["log", "repair", data, "--drop-damaged"]).success().contains("nothing was changed"));
     assert!(std::fs::read(&segment).unwrap() == before, "nothing may change without confirmation");
     without_broker(&["log", "repair", data, "--drop-damaged", "--yes"]).success();
@@ -92,7 +92,7 @@ fn a_lost_index_is_rebuilt_without_data_loss() {
     filled(&data).terminate();
     std::fs::remove_file(data.join("t-0/00000000000000000000.index")).unwrap();
     let data = data.to_str().unwrap();
-    assert!(without_broker(&["log", "verify", data]).failed().contains("is damaged"));
+    assert!(without_broker(&["log", "verify", data]).error().contains("is damaged"));
     assert!(without_broker(&["log", "repair", data, "--yes"]).success().contains("is rebuilt"));
     assert!(without_broker(&["log", "verify", data]).success().contains("60000 records"));
     let broker = broker().data(data).start();
@@ -118,7 +118,7 @@ fn a_copy_with_a_torn_tail_is_cut() {
     last.set_len(last.metadata().unwrap().len() - 5).unwrap();
     let copy = copy.to_str().unwrap();
     assert!(without_broker(&["log", "verify", copy]).out.contains("after the last good frame"));
-    let part = without_broker(&["log", "repair", data.join("t-0").to_str().unwrap()]).failed();
+    let part = without_broker(&["log", "repair", data.join("t-0").to_str().unwrap()]).error();
     assert!(part.contains("part of a data directory"), "{part}");
     without_broker(&["log", "repair", copy, "--yes"]).success();
     let printed = without_broker(&["log", "verify", copy]).success();

@@ -35,7 +35,7 @@ fn the_gap_of_a_copy_is_reported_to_a_user_who_may_only_read_the_topic() {
     let (_edge, core) = copy_with_gap(&options.set("allow.everyone.if.no.acl.found", "true"));
     tidemark(&core, &["acl", "allow", "*", "read", "t"]).success();
     tidemark(&core, &["acl", "deny", "*", "all", "__mirror_state", "--cluster"]).success();
-    assert!(tidemark(&core, &["consume", "__mirror_state"]).failed().contains("AUTHORIZATION"));
+    assert!(tidemark(&core, &["consume", "__mirror_state"]).error().contains("AUTHORIZATION"));
     for (options, code, values, gap) in [
         ("", 1, "0 1 5 6", "offsets 2 to 4"),
         ("--allow-missed", 0, "0 1 5 6", "offsets 2 to 4"),

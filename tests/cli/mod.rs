@@ -13,4 +13,6 @@ mod starts;
 mod topic;
 mod txn;
 
-use setup::{Outcome, broker, command, tidemark, tidemark_with, without_broker};
+use setup::{broker, tidemark, tidemark_with, without_broker};
+
+use crate::brokers::command;

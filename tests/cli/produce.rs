@@ -41,7 +41,7 @@ fn a_bad_line_stops_it_and_the_lines_before_are_written() {
     let broker = broker().start();
     let printed = tidemark_with(&broker, &["produce", "t", "-k", ":"], "a:1\nb:2\nc\nd:4\n");
     assert!(printed.out.starts_with("2 records written to t\n"), "{printed:?}");
-    assert!(printed.failed().contains("line 3"));
+    assert!(printed.error().contains("line 3"));
     assert_eq!(tidemark(&broker, &["consume", "t"]).success(), "1\n2\n");
 }
 
@@ -51,7 +51,7 @@ fn a_rejected_line_does_not_fail_other_lines() {
     tidemark(&broker, &["topic", "create", "small", "--config", "max.message.bytes=200"]).success();
     let printed = tidemark_with(&broker, &["produce", "small"], &format!("a\n{}\nb\n", "x".repeat(500)));
     assert!(printed.out.starts_with("2 records written to small\n"), "{printed:?}");
-    let printed = printed.failed();
+    let printed = printed.error();
     assert!(printed.contains("line 2: ") && printed.contains("continue after line 3;"), "{printed}");
     assert_eq!(tidemark(&broker, &["consume", "small"]).success(), "a\nb\n");
 }
@@ -60,11 +60,11 @@ fn a_rejected_line_does_not_fail_other_lines() {
 fn a_rejected_record_is_reported_with_its_line() {
     let broker = broker().start();
     tidemark(&broker, &["topic", "create", "small", "--config", "max.message.bytes=100"]).success();
-    let printed = tidemark_with(&broker, &["produce", "small"], &"x".repeat(500)).failed();
+    let printed = tidemark_with(&broker, &["produce", "small"], &"x".repeat(500)).error();
     assert!(printed.contains("line 1") && printed.contains("MESSAGE_TOO_LARGE"), "{printed}");
-    let printed = tidemark_with(&broker, &["produce", "small", "-p", "7"], "x\n").failed();
+    let printed = tidemark_with(&broker, &["produce", "small", "-p", "7"], "x\n").error();
     assert!(printed.contains("no partition 7"), "{printed}");
-    let printed = tidemark_with(&broker, &["produce", "nope", "--no-create"], "x\n").failed();
+    let printed = tidemark_with(&broker, &["produce", "nope", "--no-create"], "x\n").error();
     assert!(printed.contains("nope") && printed.contains("topic list"), "{printed}");
 }
 
@@ -73,7 +73,7 @@ fn a_record_above_the_limit_is_reported_with_the_limit_it_needs() {
     let broker = broker().start();
     tidemark(&broker, &["topic", "create", "small", "--config", "max.message.bytes=1000"]).success();
     let line = "x".repeat(5000);
-    let printed = tidemark_with(&broker, &["produce", "small"], &line).failed();
+    let printed = tidemark_with(&broker, &["produce", "small"], &line).error();
     let command =
         printed.split('`').find(|part| part.starts_with("tidemark topic config set small ")).expect("a command");
     let words: Vec<_> = command.split(' ').skip(1).collect();
@@ -122,10 +122,10 @@ fn files_from_other_systems_are_read() {
 #[test]
 fn times_in_another_unit_are_refused_and_old_ones_are_warned_of() {
     let broker = broker().start();
-    let printed = tidemark(&broker, &["produce", "t", "x", "--timestamp", "1795428000"]).failed();
+    let printed = tidemark(&broker, &["produce", "t", "x", "--timestamp", "1795428000"]).error();
     assert!(printed.contains("milliseconds since 1970: write 1795428000000"), "{printed}");
     let line = r#"{"value":"x","timestamp":1795428000}"#;
-    let printed = tidemark_with(&broker, &["produce", "t", "--json"], line).failed();
+    let printed = tidemark_with(&broker, &["produce", "t", "--json"], line).error();
     assert!(
         printed.contains("line 1: ") && printed.contains("milliseconds since 1970: write 1795428000000"),
         "{printed}"

@@ -87,6 +87,6 @@ fn completion_scripts_are_generated() {
         let script = without_broker(&["completion", shell]).success();
         assert!(script.contains(part) && script.contains("replication-factor"), "{shell}: {script}");
     }
-    let printed = without_broker(&["completion", "tcsh"]).failed();
+    let printed = without_broker(&["completion", "tcsh"]).error();
     assert!(printed.contains("bash, zsh, fish"), "{printed}");
 }

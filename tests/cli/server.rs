@@ -21,19 +21,19 @@ fn a_failed_start_gives_the_cause_and_the_next_step() {
     let (address, data) = (running.kafka().to_string(), running.data().to_string_lossy().into_owned());
     let other = tempfile::tempdir().unwrap();
     let other = other.path().join("data").to_string_lossy().into_owned();
-    let port = without_broker(&["server", "--no-http", "--data", &other, "--listen", &address]).failed();
+    let port = without_broker(&["server", "--no-http", "--data", &other, "--listen", &address]).error();
     assert!(port.contains(&address) && port.contains("--listen"), "{port}");
     assert!(!std::path::Path::new(&other).exists(), "a port in use must leave the disk alone");
-    let dir = without_broker(&["server", "--no-http", "--data", &data, "--listen", "127.0.0.1:0"]).failed();
+    let dir = without_broker(&["server", "--no-http", "--data", &data, "--listen", "127.0.0.1:0"]).error();
     assert!(dir.contains(&data) && dir.contains("in use"), "{dir}");
-    let open = without_broker(&["server", "--no-http", "--data", &other, "--listen", "0.0.0.0:0"]).failed();
+    let open = without_broker(&["server", "--no-http", "--data", &other, "--listen", "0.0.0.0:0"]).error();
     assert!(open.contains("--allow-plaintext"), "{open}");
     let options = ["server", "--no-http", "--data", &other, "--listen", "0.0.0.0:0", "--allow-plaintext"];
-    let nowhere = without_broker(&options).failed();
+    let nowhere = without_broker(&options).error();
     assert!(nowhere.contains("--advertise"), "{nowhere}");
-    let value = without_broker(&["server", "--set", "num.partitions=many"]).failed();
+    let value = without_broker(&["server", "--set", "num.partitions=many"]).error();
     assert!(value.contains("num.partitions"), "{value}");
-    let file = without_broker(&["server", "--config", "/no/such/file"]).failed();
+    let file = without_broker(&["server", "--config", "/no/such/file"]).error();
     assert!(file.contains("/no/such/file"), "{file}");
 }
 
@@ -52,7 +52,7 @@ fn unknown_settings_are_named_once_each_and_known_ones_act() {
 fn help_succeeds_and_wrong_usage_fails() {
     assert!(without_broker(&["--help"]).success().contains("First steps"));
     assert!(without_broker(&["consume", "--help"]).success().contains("--from -1h"));
-    assert!(without_broker(&["server", "--bogus"]).failed().contains("--bogus"));
+    assert!(without_broker(&["server", "--bogus"]).error().contains("--bogus"));
 }
 
 /// Starts a broker with this settings file.
@@ -89,7 +89,7 @@ fn a_wrong_value_in_a_file_is_named_with_its_line_and_what_is_allowed() {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         std::io::Write::write_all(&mut file, format!("# first\r\n\r\n{line}\r\n").as_bytes()).unwrap();
         let path = file.path().to_string_lossy().into_owned();
-        let printed = without_broker(&["server", "--no-http", "--config", &path]).failed();
+        let printed = without_broker(&["server", "--no-http", "--config", &path]).error();
         assert!(printed.contains(&format!("{path}, line 3: ")) && printed.contains(allowed), "{line}: {printed}");
     };
     refused("auto.create.topics.enable=maybe", "true or false");

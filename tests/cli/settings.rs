@@ -35,7 +35,7 @@ fn a_released_directory_starts_with_an_unsafe_setting_and_says_so_until_it_is_go
     assert!(warned.printed().lines().any(|line| line.contains("ERROR") && line.contains(POLICY)));
     let status = tidemark(&warned, &["cluster", "status"]).success();
     assert!(status.contains(&format!("error: broker 1: {POLICY}")) && status.contains("made.up"), "{status}");
-    assert!(tidemark(&warned, &["cluster", "upgrade"]).failed().contains(POLICY));
+    assert!(tidemark(&warned, &["cluster", "upgrade"]).error().contains(POLICY));
     warned.terminate();
     let mut mended = options.clone().start();
     tidemark(&mended, &["cluster", "upgrade"]).success();
@@ -48,9 +48,9 @@ fn a_topic_is_refused_if_its_partitions_would_exceed_the_limit_of_open_files() {
     let broker = broker().start();
     let limit = Rlimit { current: Some(128), maximum: Some(128) };
     prlimit(Pid::from_raw(broker.id().cast_signed()), Resource::Nofile, limit).unwrap();
-    let refused = tidemark(&broker, &["topic", "create", "wide", "-p", "150"]).failed();
+    let refused = tidemark(&broker, &["topic", "create", "wide", "-p", "150"]).error();
     assert!(refused.contains("limit of open files allows 32") && refused.contains("ulimit -n"), "{refused}");
     tidemark(&broker, &["topic", "create", "wide", "-p", "32"]).success();
     tidemark(&broker, &["produce", "wide", "1", "--partition", "31"]).success();
-    assert!(tidemark(&broker, &["topic", "create", "more"]).failed().contains("would hold 33 partitions"));
+    assert!(tidemark(&broker, &["topic", "create", "more"]).error().contains("would hold 33 partitions"));
 }

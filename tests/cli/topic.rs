@@ -11,7 +11,7 @@ fn a_topic_lives_from_create_to_delete() {
         created,
         "topic a created: partitions 3, replication factor 1\ntopic b created: partitions 3, replication factor 1\n"
     );
-    assert!(run(&["topic", "create", "a"]).failed().contains("TOPIC_ALREADY_EXISTS"));
+    assert!(run(&["topic", "create", "a"]).error().contains("TOPIC_ALREADY_EXISTS"));
     assert_eq!(run(&["topic", "create", "a", "--if-not-exists"]).success(), "topic a exists already\n");
     assert!(run(&["topic", "create", "c", "--dry-run"]).success().contains("could be created"));
     assert_eq!(run(&["topic", "list"]).success(), "TOPIC  PARTITIONS\na      3\nb      3\n");
@@ -20,8 +20,8 @@ fn a_topic_lives_from_create_to_delete() {
     run(&["topic", "config", "unset", "a", "retention.ms"]).success();
     assert_eq!(run(&["topic", "config", "get", "a"]).success(), "segment.bytes=1048576  (topic)\n");
     assert_eq!(run(&["topic", "config", "get", "a", "retention.ms"]).success(), "retention.ms=604800000  (default)\n");
-    assert!(run(&["topic", "config", "get", "a", "no.such"]).failed().contains("no setting no.such"));
-    assert!(run(&["topic", "config", "set", "a", "no.such=1"]).failed().contains("no.such"));
+    assert!(run(&["topic", "config", "get", "a", "no.such"]).error().contains("no setting no.such"));
+    assert!(run(&["topic", "config", "set", "a", "no.such=1"]).error().contains("no.such"));
 
     run(&["topic", "alter", "a", "-p", "4"]).success();
     let described = run(&["topic", "describe", "a", "--json"]).success();
@@ -42,14 +42,14 @@ fn a_name_that_is_given_twice_is_answered_twice() {
     run(&["topic", "create", "a"]).success();
     let described = run(&["topic", "describe", "a", "a"]).success();
     assert_eq!(described.matches("topic a, id ").count(), 2, "{described}");
-    let twice = run(&["topic", "create", "b", "b"]).failed();
+    let twice = run(&["topic", "create", "b", "b"]).error();
     assert_eq!(twice.matches("topic b: INVALID_REQUEST").count(), 2, "{twice}");
     assert_eq!(run(&["topic", "delete", "a", "a"]).success(), "topic a deleted\ntopic a deleted\n");
 }
 
 #[test]
 fn more_replicas_than_brokers_are_refused_with_a_way_out() {
-    let printed = tidemark(&broker().start(), &["topic", "create", "t", "--replication-factor", "3"]).failed();
+    let printed = tidemark(&broker().start(), &["topic", "create", "t", "--replication-factor", "3"]).error();
     assert!(printed.contains("INVALID_REPLICATION_FACTOR") && printed.contains("next: "), "{printed}");
     assert!(printed.contains("--replication-factor 1") && printed.contains("start more brokers"), "{printed}");
 }
@@ -79,7 +79,7 @@ fn without_a_broker_the_next_step_is_named() {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let address = socket.local_addr().unwrap().to_string();
-    let printed = without_broker(&["topic", "list", "--bootstrap", &address]).failed();
+    let printed = without_broker(&["topic", "list", "--bootstrap", &address]).error();
     assert!(
         printed.contains(&format!("cannot connect to {address}")) && printed.contains("`tidemark server`"),
         "{printed}"

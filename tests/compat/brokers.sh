@@ -10,16 +10,28 @@ tidemark=${TIDEMARK:-${CARGO_TARGET_DIR:-$root/target}/debug/tidemark}
 kafka_home=${KAFKA_HOME:-$HOME/.cache/apache-kafka}
 kafka_runs= server=
 
-# Below those that the system gives away: a client that knocks while nobody listens could else meet itself. Apache Kafka's
-# controller has the one 100 above.
+# The ports are below those that the system gives away, and above those of tests/harness/ports.rs. A script owns a block
+# of them while it holds the block's lock, and its file counts the ports that it has used. Apache Kafka has the first,
+# and its controller the one 100 above.
+for first_port in $(seq 25000 250 32000); do
+  lock=/tmp/tidemark-ports-$first_port.lock
+  [ -e "$lock" ] || : > "$lock"
+  exec {block}< "$lock"
+  flock -n "$block" && break
+  exec {block}<&-
+done
+used=$(mktemp)
+exec {used_ports}>> "$used"
+rm "$used"
 free_port() {
   local port
   while :; do
-    port=$((20000 + RANDOM % 10000))
-    (echo > "/dev/tcp/127.0.0.1/$port" || echo > "/dev/tcp/127.0.0.1/$((port + 100))") 2> /dev/null || { echo "$port"; return; }
+    echo >&"$used_ports"
+    port=$((first_port + 110 + $(stat -L -c %s "/dev/fd/$used_ports") % 140))
+    (echo > "/dev/tcp/127.0.0.1/$port") 2> /dev/null || { echo "$port"; return; }
   done
 }
-export KAFKA_PORT=${KAFKA_PORT:-$(free_port)}
+export KAFKA_PORT=${KAFKA_PORT:-$first_port}
 
 kafka() {
   # beside a broker that may be running: its jars, but data and a port of our own

@@ -9,16 +9,15 @@ use harness::{
     rig::{Fault, Fleet, Network, Volume},
 };
 
-use super::run::{LONG_TIMEOUT, Run, SHORT_TIMEOUT, alone};
+use super::run::{LONG_TIMEOUT, Run, SHORT_TIMEOUT};
 
 /// The size of a fillable disk, enough for the journal and a short run.
 const VOLUME_BYTES: u64 = 320 << 20;
 
 fn prepare(name: &'static str) -> Run {
-    let alone = alone();
     let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"));
     // The id that a broker has if none is set.
-    Run::prepare(name, Fleet::start(vec![broker]), None, vec![1], LONG_TIMEOUT, alone)
+    Run::prepare(name, Fleet::start(vec![broker]), None, vec![1], LONG_TIMEOUT)
 }
 
 /// No acknowledged record is lost, duplicated or reordered, and no phantom record is read.
@@ -34,12 +33,12 @@ fn kills_and_stops_of_one_broker_show_no_anomaly() {
 
 /// A slow or full disk blocks producers, which continue on their own once it recovers.
 #[test]
-fn slow_and_full_disks_show_no_anomaly() {
-    let alone = alone();
-    let Some(volume) = Volume::mount(VOLUME_BYTES) else { return };
+#[ignore = "needs root to mount and to trace"]
+fn as_root_slow_and_full_disks_show_no_anomaly() {
+    let volume = Volume::mount(VOLUME_BYTES);
     let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"));
     let fleet = Fleet::start_over(vec![broker], vec![volume.path().join("data")]);
-    let mut run = Run::prepare("disks", fleet, None, vec![1], LONG_TIMEOUT, alone);
+    let mut run = Run::prepare("disks", fleet, None, vec![1], LONG_TIMEOUT);
     run.cluster.volumes = vec![Some(volume)];
     let faults = run.faults(&[(Fault::FullDisk, 2), (Fault::SlowDisk, 1), (Fault::AllKill, 1)], 7, 1_000);
     let report = run.judge(Duration::from_secs(120), Verdict::Valid);
@@ -49,7 +48,6 @@ fn slow_and_full_disks_show_no_anomaly() {
 /// Disconnected clients time out without knowing whether their records were written.
 #[test]
 fn cuts_between_clients_and_the_broker_show_no_anomaly() {
-    let alone = alone();
     let network = Network::start();
     let front = network.front(0);
     let advertised = format!("PLAINTEXT://{}", front.address());
@@ -57,7 +55,7 @@ fn cuts_between_clients_and_the_broker_show_no_anomaly() {
     let mut fleet = Fleet::start(vec![broker]);
     front.set_target(fleet.address(0));
     fleet.reach_at(0, front.address());
-    let mut run = Run::prepare("cut-off", fleet, Some(network), vec![1], SHORT_TIMEOUT, alone);
+    let mut run = Run::prepare("cut-off", fleet, Some(network), vec![1], SHORT_TIMEOUT);
     let faults = run.faults(&[(Fault::Cut, 1), (Fault::CutOneWay, 2)], 9, 2_000);
     let report = run.judge(Duration::from_secs(120), Verdict::Valid);
     assert!(faults >= 2 && report.faults.len() == faults, "{report}");
@@ -88,9 +86,8 @@ fn a_broker_that_goes_back_in_time_is_found() {
 /// Losing all unsynced data must not lose any acknowledged record.
 #[test]
 fn power_cuts_of_one_broker_show_no_anomaly() {
-    let alone = alone();
     let fleet = Fleet::start(vec![without_power()]);
-    let mut run = Run::prepare("one-power", fleet, None, vec![1], LONG_TIMEOUT, alone);
+    let mut run = Run::prepare("one-power", fleet, None, vec![1], LONG_TIMEOUT);
     run.cluster.loses_power = true;
     let faults = run.faults(&[(Fault::PowerCutAll, 1)], 8, 1_000);
     let report = run.judge(Duration::from_secs(120), Verdict::Valid);
@@ -104,11 +101,10 @@ fn without_power() -> BrokerOptions {
 
 /// A run on a disk that starts skipping its syncs at some point.
 fn lied_to(name: &'static str, lie: &str, acks: u64) {
-    let alone = alone();
     let home = tempfile::tempdir().unwrap();
     let lies = home.path().join("lies");
     let fleet = Fleet::start(vec![without_power().environment("TIDEMARK_TEST_LIES", &lies)]);
-    let mut run = Run::prepare(name, fleet, None, vec![1], LONG_TIMEOUT, alone);
+    let mut run = Run::prepare(name, fleet, None, vec![1], LONG_TIMEOUT);
     let workload = run.load();
     std::fs::write(&lies, lie).unwrap();
     run.await_acks(acks);

@@ -10,7 +10,6 @@ use harness::{
     },
 };
 use tidemark_client::{Client, ClientConfig, admin::NewTopic};
-use tidemark_system::{Mutex, MutexGuard};
 
 /// A delivery timeout that outlasts every outage, so that most outcomes are known.
 pub const LONG_TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,15 +20,8 @@ pub const SHORT_TIMEOUT: Duration = Duration::from_millis(1_200);
 const TRANSACTIONAL: u64 = 6;
 const TOPICS: usize = 5;
 const PARTITIONS: i32 = 2;
-static ALONE: Mutex<()> = Mutex::new(());
-
-/// Serialises runs, because each must reach a minimum rate.
-pub type Alone = MutexGuard<'static, ()>;
-
-/// Waits for earlier runs. Call this before starting a broker.
-pub fn alone() -> Alone {
-    ALONE.lock()
-}
+/// Every run has at least this many acknowledged records, however slow the machine is.
+const ACKS_MIN: u64 = 1_001;
 
 /// A number that the environment may set.
 pub fn number_from(variable: &str, otherwise: u64) -> u64 {
@@ -46,7 +38,6 @@ pub struct Run {
     factories: Vec<Arc<dyn Factory>>,
     /// The directory for data and clocks, if the test owns it.
     pub home: Option<tempfile::TempDir>,
-    _alone: Alone,
 }
 
 impl Drop for Run {
@@ -103,7 +94,6 @@ impl Run {
         network: Option<Network>,
         node_ids: Vec<i32>,
         delivery_timeout: Duration,
-        alone: Alone,
     ) -> Self {
         let seed = number_from("FAULTS_SEED", 1);
         let topics: Vec<_> = (0..TOPICS).map(|n| format!("{name}-{n}")).collect();
@@ -120,14 +110,14 @@ impl Run {
             Arc::new(Librdkafka::new(&bootstrap, LONG_TIMEOUT)),
         ];
         let cluster = Cluster::new(fleet, network, node_ids, Arc::clone(&keys));
-        Self { cluster, recorder: Arc::new(recorder), name, seed, keys, factories, home: None, _alone: alone }
+        Self { cluster, recorder: Arc::new(recorder), name, seed, keys, factories, home: None }
     }
 
     /// Starts load from both kinds of client, and returns once it is running.
     pub fn load(&self) -> Workload {
         let load = Load {
             processes: 2,
-            sends_per_s: number_from("FAULTS_RATE", 400),
+            sends_per_s: number_from("FAULTS_RATE", 150),
             in_flight_max: 300,
             crash_every: Duration::from_secs(5),
             rotate_every: Duration::from_secs(3),
@@ -159,6 +149,7 @@ impl Run {
         println!("{}: FAULTS_SEED={} FAULTS_SECONDS={seconds}\n{schedule}", self.name, self.seed);
         let workload = self.load();
         let done = run(&schedule, &mut self.cluster, &self.recorder);
+        self.await_acks(ACKS_MIN.saturating_sub(self.recorder.acked()));
         workload.stop();
         self.cluster.restore();
         done

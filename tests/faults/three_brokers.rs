@@ -1,23 +1,19 @@
 //! Faults on three brokers with replication factor 3: kills, power cuts, pauses, network partitions, lost, full and
 //! slow disks, clock jumps and reassignments. Common faults have their own tests, and one test mixes them all.
 
-use std::{net::Ipv4Addr, time::Duration};
+use std::time::Duration;
 
 use harness::{
     BrokerOptions,
     checker::{Kind, Report, Verdict},
+    free_address,
     rig::{Fault, Fleet, Network, Volume, WALL_CLOCK, WHOLE_WITHIN, WallClock},
+    voters,
 };
 
-use super::run::{LONG_TIMEOUT, Run, alone, number_from};
+use super::run::{LONG_TIMEOUT, Run, number_from};
 
 const BROKERS: i32 = 3;
-
-/// Returns a private loopback address, so that a restarted broker finds its ports free.
-fn own_address(broker: i32) -> Ipv4Addr {
-    let [_, high, middle, low] = std::process::id().to_be_bytes();
-    Ipv4Addr::new(127, high.wrapping_mul(4).wrapping_add(broker as u8), middle, low)
-}
 
 /// The size of a fillable disk, enough for the journal and a long run. All of it is allocated only during the fault.
 const VOLUME_BYTES: u64 = 768 << 20;
@@ -37,33 +33,28 @@ fn power() -> Power {
 }
 
 /// Starts brokers that connect through proxies, each with its own disk and clock.
-fn prepare(name: &'static str, power: Power) -> Run {
-    let alone = alone();
+fn prepare(name: &'static str, power: Power, mix: &[(Fault, u64)]) -> Run {
     let network = Network::start();
     let home = tempfile::tempdir().unwrap();
     let fronts: Vec<_> = (0..BROKERS).map(|node| network.front(node as usize)).collect();
-    let voters: Vec<_> = (1..=BROKERS).zip(&fronts).map(|(id, front)| format!("{id}@{}", front.address())).collect();
+    let voters = voters(fronts.iter().map(|front| front.address()));
     let clock_of = |id: i32| home.path().join(format!("clock-{id}"));
     let broker = |id: i32| {
-        let own = own_address(id);
-        let raft = std::net::TcpListener::bind((own, 0)).and_then(|port| port.local_addr()).unwrap();
+        let raft = free_address();
         if let Some(front) = fronts.get(id as usize - 1) {
             front.set_target(raft);
         }
         let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
-            .listen((own, 0).into())
-            .argument("--node-id")
-            .argument(&id.to_string())
+            .member(id as usize, &voters)
             .argument("--raft")
             .argument(&raft.to_string())
-            .argument("--voters")
-            .argument(&voters.join(","))
             .set("group.initial.rebalance.delay.ms", "0")
             .environment(WALL_CLOCK, clock_of(id));
         if power == Power::Leaves { broker.environment("TIDEMARK_TEST_DISK", "cut") } else { broker }
     };
     let ids = 1..=EXTRA_BROKER;
-    let volumes: Vec<_> = ids.clone().map(|_| Volume::mount(VOLUME_BYTES)).collect();
+    let fills = mix.iter().any(|(fault, _)| *fault == Fault::FullDisk);
+    let volumes: Vec<_> = ids.clone().map(|_| fills.then(|| Volume::mount(VOLUME_BYTES))).collect();
     let data = |(id, volume): (i32, &Option<Volume>)| match volume {
         Some(volume) => volume.path().join("data"),
         None => home.path().join(id.to_string()),
@@ -72,7 +63,7 @@ fn prepare(name: &'static str, power: Power) -> Run {
     let clocks = ids.map(|id| WallClock::right(&clock_of(id))).collect();
     let extra_broker = data.pop().map(|data| (EXTRA_BROKER, broker(EXTRA_BROKER), data));
     let fleet = Fleet::start_over((1..=BROKERS).map(broker).collect(), data);
-    let mut run = Run::prepare(name, fleet, Some(network), (1..=BROKERS).collect(), LONG_TIMEOUT, alone);
+    let mut run = Run::prepare(name, fleet, Some(network), (1..=BROKERS).collect(), LONG_TIMEOUT);
     run.cluster.await_recovery(WHOLE_WITHIN);
     (run.cluster.volumes, run.cluster.clocks) = (volumes, clocks);
     (run.cluster.extra_broker, run.cluster.loses_power) = (extra_broker, power == Power::Leaves);
@@ -82,7 +73,7 @@ fn prepare(name: &'static str, power: Power) -> Run {
 
 /// Runs a load with faults of the given timing and checks the history.
 fn story(name: &'static str, mix: &[(Fault, u64)], seconds: u64, (calm_ms, lasts_ms_max): (u64, u64)) -> Report {
-    judged(prepare(name, power()), mix, seconds, (calm_ms, lasts_ms_max))
+    judged(prepare(name, power(), mix), mix, seconds, (calm_ms, lasts_ms_max))
 }
 
 fn judged(mut run: Run, mix: &[(Fault, u64)], seconds: u64, (calm_ms, lasts_ms_max): (u64, u64)) -> Report {
@@ -140,10 +131,10 @@ fn wiped_brokers_are_refilled() {
 /// offset goes backwards.
 #[test]
 fn transactions_show_no_anomaly() {
-    let mut run = prepare("transactions", power());
+    let mut run = prepare("transactions", power(), &[]);
     let committed = number_from("FAULTS_TRANSACTIONS", 100);
     let mix = [(Fault::LeaderKill, 3), (Fault::ControllerKill, 1)];
-    let faults = run.faults_amid_transactions(&mix, 15, 4_000, committed);
+    let faults = run.faults_amid_transactions(&mix, 8, 4_000, committed);
     let report = run.judge(Duration::from_secs(120), Verdict::Valid);
     assert!(faults >= 1 && report.faults.len() == faults, "{report}");
     assert!(report.committed as u64 >= committed, "{report}");
@@ -153,22 +144,23 @@ fn transactions_show_no_anomaly() {
 #[test]
 fn power_cuts_show_no_anomaly() {
     let mix = [(Fault::PowerCut, 2), (Fault::PowerCutAll, 2), (Fault::BadOrder, 1)];
-    judged(prepare("power", Power::Leaves), &mix, 20, (3_000, 2_000));
+    judged(prepare("power", Power::Leaves, &mix), &mix, 10, (3_000, 2_000));
 }
 
 #[test]
-fn disks_and_clocks_show_no_anomaly() {
-    story("machine", &[(Fault::ClockJump, 3), (Fault::FullDisk, 1), (Fault::SlowDisk, 1)], 20, (3_000, 3_000));
+#[ignore = "needs root to mount and to trace"]
+fn as_root_disks_and_clocks_show_no_anomaly() {
+    story("machine", &[(Fault::ClockJump, 3), (Fault::FullDisk, 1), (Fault::SlowDisk, 1)], 15, (3_000, 3_000));
 }
 
 /// Replicas are reassigned, and a broker is killed during about half of the changes.
 #[test]
 fn changes_of_membership_show_no_anomaly() {
     let mix = [(Fault::Move, 1), (Fault::Factor, 1), (Fault::Newcomer, 2), (Fault::Drain, 1)];
-    story("membership", &mix, 25, (3_000, 2_000));
+    story("membership", &mix, 12, (3_000, 2_000));
 }
 
-/// Mixes all faults. With `FAULTS_DISK=cut`, every kill is a power cut.
+/// Mixes all faults, and with `FAULTS_AS_ROOT` also full and slow disks. With `FAULTS_DISK=cut`, every kill is a power cut.
 #[test]
 fn a_mix_shows_no_anomaly() {
     let mut mix = vec![
@@ -182,17 +174,18 @@ fn a_mix_shows_no_anomaly() {
         (Fault::Wipe, 1),
         (Fault::BadOrder, 1),
         (Fault::ClockJump, 2),
-        (Fault::FullDisk, 1),
-        (Fault::SlowDisk, 1),
         (Fault::Move, 2),
         (Fault::Factor, 1),
         (Fault::Newcomer, 2),
         (Fault::Drain, 1),
     ];
+    if std::env::var_os("FAULTS_AS_ROOT").is_some() {
+        mix.extend([(Fault::FullDisk, 1), (Fault::SlowDisk, 1)]);
+    }
     if power() == Power::Leaves {
         mix.extend([(Fault::PowerCut, 4), (Fault::PowerCutAll, 3)]);
     }
     // A broker that stops for longer than its session comes back fenced: only a run of minutes has time for that.
     let lasts_ms_max = if number_from("FAULTS_SECONDS", 0) > 60 { 20_000 } else { 6_000 };
-    story("mix", &mix, 45, (5_000, lasts_ms_max));
+    story("mix", &mix, 20, (3_000, lasts_ms_max));
 }

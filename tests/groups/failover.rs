@@ -1,79 +1,33 @@
 //! Three brokers: the one that coordinates a group is killed, and the group continues.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    net::Ipv4Addr,
-    thread,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use harness::{
-    Broker, BrokerOptions, free_ports,
-    wait::{TIMEOUT, eventually},
-};
+use harness::wait::{TIMEOUT, eventually};
 use kafka_protocol::messages::{
     FindCoordinatorRequest, MetadataRequest, TopicName, metadata_request::MetadataRequestTopic,
 };
-use tempfile::TempDir;
 
 use super::{
     consumer::{CONSUMER_PROTOCOL, Event, Member, await_shares, write},
-    options,
     raw::{Group, text},
+    setup::for_groups,
 };
+use crate::brokers::ThreeBrokers;
 
-/// Brokers 1, 2 and 3.
-pub struct ThreeBrokers {
-    brokers: Vec<Option<Broker>>,
-    options: Vec<BrokerOptions>,
-    _home: TempDir,
+/// Starts three brokers with the settings of this suite.
+pub fn start() -> ThreeBrokers {
+    ThreeBrokers::start_with(|_, options| for_groups(options))
 }
 
 impl ThreeBrokers {
-    pub fn start() -> Self {
-        let (home, ports) = (tempfile::tempdir().unwrap(), free_ports(6));
-        let voters: Vec<_> =
-            (1..).zip(&ports[..3]).map(|(id, port): (i32, _)| format!("{id}@127.0.0.1:{port}")).collect();
-        let voters = voters.join(",");
-        let each = |id: usize| {
-            let arguments = ["--node-id", &id.to_string(), "--voters", &voters];
-            let plain =
-                options().data(home.path().join(id.to_string())).listen((Ipv4Addr::LOCALHOST, ports[id + 2]).into());
-            arguments.into_iter().fold(plain, BrokerOptions::argument)
-        };
-        let options: Vec<_> = (1..=3).map(each).collect();
-        let starting: Vec<_> = options.iter().cloned().map(|options| thread::spawn(move || options.start())).collect();
-        let brokers = starting.into_iter().map(|broker| Some(broker.join().expect("a broker that starts"))).collect();
-        Self { brokers, options, _home: home }
-    }
-
-    fn running(&self) -> impl Iterator<Item = &Broker> {
-        self.brokers.iter().flatten()
-    }
-
-    pub fn bootstrap(&self) -> String {
-        self.running().map(|broker| broker.kafka().to_string()).collect::<Vec<_>>().join(",")
-    }
-
     /// The id of a group's coordinator according to the running brokers.
-    pub fn coordinator(&self, group: &str) -> usize {
+    pub(super) fn coordinator(&self, group: &str) -> usize {
         eventually("the group has a coordinator", TIMEOUT, || {
             let request = FindCoordinatorRequest::default().with_key(text(group));
-            let found = self.running().next()?.connect().ask(&request, 3);
+            let found = self.all_running().next()?.connect().ask(&request, 3);
             let id = usize::try_from(found.node_id.0).ok()?;
-            (found.error_code == 0 && self.brokers.get(id - 1)?.is_some()).then_some(id)
+            (found.error_code == 0 && self.running(id).is_some()).then_some(id)
         })
-    }
-
-    pub fn broker(&self, id: usize) -> &Broker {
-        self.brokers[id - 1].as_ref().expect("it runs")
-    }
-
-    pub fn kill(&mut self, id: usize) {
-        self.brokers[id - 1].take().expect("it runs").kill();
-    }
-
-    pub fn start_again(&mut self, id: usize) {
-        self.brokers[id - 1] = Some(self.options[id - 1].clone().start());
     }
 }
 
@@ -83,7 +37,7 @@ pub fn create(three: &ThreeBrokers, topic: &str, partitions: i32) {
     let topic = CreatableTopic::default().with_name(name).with_num_partitions(partitions).with_replication_factor(3);
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
     eventually("the topic is created", TIMEOUT, || {
-        let created = three.running().next()?.connect().ask(&request, 7);
+        let created = three.all_running().next()?.connect().ask(&request, 7);
         matches!(created.topics[0].error_code, 0 | 36).then_some(())
     });
 }
@@ -113,7 +67,7 @@ fn a_consumer_group_continues_when_its_coordinator_is_killed_and_no_offset_goes_
 }
 
 fn continues(settings: &[(&str, &str)]) {
-    let mut three = ThreeBrokers::start();
+    let mut three = start();
     create(&three, "t", 4);
     let bootstrap = three.bootstrap();
     let each = 30;
@@ -141,21 +95,21 @@ fn continues(settings: &[(&str, &str)]) {
         });
         let now = three.coordinator("group");
         assert_ne!(now, coordinator, "another broker coordinates it");
-        let committed = Group::of(three.brokers[now - 1].as_ref().unwrap(), "group").committed("t", 4);
+        let committed = Group::of(three.broker(now), "group").committed("t", 4);
         for (partition, offset) in before {
             assert!(committed[partition as usize] >= offset, "partition {partition}: {committed:?} below {offset}");
         }
         assert_eq!(committed, [end; 4]);
-        three.start_again(coordinator);
+        three.start_again(&[coordinator]);
     }
 }
 
 #[test]
 fn the_offsets_topic_is_created_on_demand_with_three_replicas() {
-    let three = ThreeBrokers::start();
+    let three = start();
     let named = MetadataRequestTopic::default().with_name(Some(TopicName(text("__consumer_offsets"))));
     let request = MetadataRequest::default().with_topics(Some(vec![named])).with_allow_auto_topic_creation(false);
-    let mut connection = three.running().next().unwrap().connect();
+    let mut connection = three.all_running().next().unwrap().connect();
     assert_eq!(connection.ask(&request, 9).topics[0].error_code, 3, "the topic was not needed yet");
     three.coordinator("group");
     let topic = eventually("the topic exists", TIMEOUT, || {
@@ -168,7 +122,7 @@ fn the_offsets_topic_is_created_on_demand_with_three_replicas() {
     let keys: Vec<_> = (0..40).map(|n| text(&format!("group-{n}"))).collect();
     let request = FindCoordinatorRequest::default().with_coordinator_keys(keys);
     eventually("all brokers agree on the coordinators", TIMEOUT, || {
-        let reported = three.running().map(|broker| broker.connect().ask(&request, 4).coordinators);
+        let reported = three.all_running().map(|broker| broker.connect().ask(&request, 4).coordinators);
         let reported: Vec<_> =
             reported.map(|all| all.iter().map(|one| (one.error_code, one.node_id.0)).collect()).collect();
         let all_led = |one: &Vec<(i16, i32)>| one.iter().all(|(code, id)| *code == 0 && *id > 0);

@@ -13,7 +13,7 @@ use super::{
     broker_with,
     cli::{failed, success, tidemark},
     consumer::{Member, write},
-    failover::{ThreeBrokers, create},
+    failover::{self, create},
     raw::Group,
 };
 
@@ -101,7 +101,7 @@ fn two_readers_and_another_client_share_a_topic_and_one_is_killed() {
 
 #[test]
 fn readers_continue_when_a_broker_is_killed_and_nothing_is_missed() {
-    let mut three = ThreeBrokers::start();
+    let mut three = failover::start();
     create(&three, "t", 4);
     let bootstrap = three.bootstrap();
     let mut readers = [(); 2].map(|()| Reader::start(&bootstrap, "20s"));
@@ -118,7 +118,7 @@ fn readers_continue_when_a_broker_is_killed_and_nothing_is_missed() {
     three.kill(killed);
     write(&bootstrap, "t", (0..40).map(|n| n % 4));
     read_all(&readers, 20);
-    three.start_again(killed);
+    three.start_again(&[killed]);
     readers.iter_mut().for_each(|reader| drop(reader.end(Signal::INT)));
     let coordinator = three.coordinator("group");
     let broker = three.broker(coordinator);

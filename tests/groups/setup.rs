@@ -6,9 +6,13 @@ use kafka_protocol::{
     protocol::StrBytes,
 };
 
-/// Options for a broker without an initial rebalance delay, and with short sessions and frequent heartbeats.
 pub(super) fn options() -> BrokerOptions {
-    BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
+    for_groups(BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")))
+}
+
+/// Options for a broker without an initial rebalance delay, and with short sessions and frequent heartbeats.
+pub(super) fn for_groups(options: BrokerOptions) -> BrokerOptions {
+    options
         .set("group.initial.rebalance.delay.ms", "0")
         .set("group.min.session.timeout.ms", "100")
         .set("group.consumer.min.heartbeat.interval.ms", "100")

@@ -1,7 +1,7 @@
 //! Runs Apache Kafka through `tests/kafka/kafka.sh`. Tests share the jars, but have their own ports and data.
 
 use std::{
-    net::{Ipv4Addr, SocketAddr, TcpListener},
+    net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::{Command, Output},
 };
@@ -50,7 +50,7 @@ impl Apache {
                 std::os::unix::fs::symlink(entry.path(), home.path().join(name)).expect("a link to the jars");
             }
         }
-        let port = free_port();
+        let port = crate::free_ports(CONTROLLER_PORT_OFFSET + 1)[0];
         let settings: Vec<_> = settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let mut command = bash(&script, &["up", "1"]);
         command.env("KAFKA_HOME", home.path()).env("KAFKA_PORT", port.to_string()).env("KAFKA_HEAP", HEAP);
@@ -116,14 +116,4 @@ fn installed_jars(script: &Path) -> PathBuf {
     );
     let home = std::env::var_os("KAFKA_HOME").map(PathBuf::from);
     home.unwrap_or_else(|| PathBuf::from(std::env::var_os("HOME").expect("HOME")).join(".cache/apache-kafka"))
-}
-
-/// A port that is free together with the controller's above it.
-fn free_port() -> u16 {
-    let bind = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-    let pairs = (0..100).filter_map(|_| {
-        let port = crate::free_ports(1)[0];
-        bind(port.checked_add(CONTROLLER_PORT_OFFSET)?).ok().map(|_| port)
-    });
-    pairs.into_iter().next().expect("two free ports")
 }

@@ -1,6 +1,6 @@
 //! Runs the real binary as a process, on free ports and a temporary directory.
 //!
-//! The ports are read from the banner line `listening kafka=HOST:PORT http=HOST:PORT`, so tests need no fixed ports.
+//! The addresses are read from the banner line `listening kafka=HOST:PORT http=HOST:PORT`.
 
 use std::{
     io::{Read, Write},
@@ -13,13 +13,19 @@ use std::{
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::{connection::Connection, process::Process, wait::TIMEOUT};
+use crate::{connection::Connection, free_address, process::Process, wait::TIMEOUT};
+
+/// Returns the list of voters in which brokers 1, 2 and so on have these addresses.
+pub fn voters(addresses: impl IntoIterator<Item = SocketAddr>) -> String {
+    (1..).zip(addresses).map(|(id, address): (i32, _)| format!("{id}@{address}")).collect::<Vec<_>>().join(",")
+}
 
 /// How to start a broker.
 #[derive(Debug, Clone)]
 pub struct BrokerOptions {
     binary: PathBuf,
-    listen: SocketAddr,
+    /// Without an address, each start takes a new port.
+    listen: Option<SocketAddr>,
     http: bool,
     data: Option<PathBuf>,
     arguments: Vec<String>,
@@ -29,9 +35,8 @@ pub struct BrokerOptions {
 impl BrokerOptions {
     /// `binary` is `env!("CARGO_BIN_EXE_tidemark")`, which exists only in the root package's tests.
     pub fn new(binary: impl Into<PathBuf>) -> Self {
-        let listen = SocketAddr::from(([127, 0, 0, 1], 0));
         let (arguments, environment) = (Vec::new(), Vec::new());
-        Self { binary: binary.into(), listen, http: false, data: None, arguments, environment }
+        Self { binary: binary.into(), listen: None, http: false, data: None, arguments, environment }
     }
 
     /// Opens HTTP too.
@@ -44,7 +49,7 @@ impl BrokerOptions {
     /// Listens for Kafka clients on this address.
     #[must_use]
     pub fn listen(mut self, address: SocketAddr) -> Self {
-        self.listen = address;
+        self.listen = Some(address);
         self
     }
 
@@ -66,6 +71,12 @@ impl BrokerOptions {
     pub fn argument(mut self, argument: &str) -> Self {
         self.arguments.push(argument.to_owned());
         self
+    }
+
+    /// Makes the broker a member of the cluster with these [`voters`].
+    #[must_use]
+    pub fn member(self, id: usize, voters: &str) -> Self {
+        ["--node-id", &id.to_string(), "--voters", voters].into_iter().fold(self, Self::argument)
     }
 
     /// Sets a variable of its environment.
@@ -121,7 +132,12 @@ impl BrokerOptions {
 
     fn begin_over(self, data: PathBuf, temporary: Option<Arc<TempDir>>) -> StartingBroker {
         let mut command = Command::new(&self.binary);
-        command.arg("server").arg("--data").arg(&data).arg("--listen").arg(self.listen.to_string());
+        command
+            .arg("server")
+            .arg("--data")
+            .arg(&data)
+            .arg("--listen")
+            .arg(self.listen.unwrap_or_else(free_address).to_string());
         if self.http {
             command.args(["--http", "127.0.0.1:0"]);
         } else {
@@ -274,8 +290,7 @@ impl Broker {
     /// Starts a new process over the same data, on a new port; a process that still runs is killed first.
     #[must_use]
     pub fn restart(self) -> Self {
-        let listen = SocketAddr::from(([127, 0, 0, 1], 0));
-        self.start_again(listen)
+        self.start_again(free_address())
     }
 
     /// Restarts on the same port, so that clients can reconnect.
@@ -289,7 +304,7 @@ impl Broker {
         if self.process.is_running() {
             self.kill();
         }
-        let options = BrokerOptions { listen, ..self.options.clone() };
+        let options = self.options.clone().listen(listen);
         let started = options.launch(self.data.clone(), self.temporary.clone());
         started.unwrap_or_else(|output| panic!("the broker did not restart; it printed:\n{output}"))
     }

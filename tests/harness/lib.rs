@@ -29,9 +29,9 @@ pub mod transactions;
 pub mod wait;
 
 pub use apache::Apache;
-pub use broker::{Broker, BrokerOptions, StartingBroker};
+pub use broker::{Broker, BrokerOptions, StartingBroker, voters};
 pub use connection::{Connection, encode_request, frame};
 pub use files::{copy_dir, copy_unnoticed};
-pub use ports::free_ports;
+pub use ports::{free_address, free_ports};
 pub use process::Process;
 pub use wait::eventually;

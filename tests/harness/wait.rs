@@ -10,12 +10,13 @@ pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// # Panics
 /// Panics after `limit`, with `what` in the message.
 pub fn eventually<T>(what: &str, limit: Duration, mut ask: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + limit;
+    let began = Instant::now();
     loop {
         if let Some(response) = ask() {
             return response;
         }
-        assert!(Instant::now() < end, "timed out after {limit:?} while waiting for this: {what}");
-        std::thread::sleep(Duration::from_millis(5));
+        assert!(began.elapsed() < limit, "timed out after {limit:?} while waiting for this: {what}");
+        // Many conditions start a process, so a long wait must leave the cores to what it waits for.
+        std::thread::sleep((began.elapsed() / 4).clamp(Duration::from_millis(5), Duration::from_millis(150)));
     }
 }

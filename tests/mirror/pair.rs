@@ -1,12 +1,8 @@
 //! An edge, a core, and the mirror between them.
 
-use std::{
-    io::Write,
-    net::{Ipv4Addr, SocketAddr},
-    process::Stdio,
-};
+use std::{io::Write, process::Stdio};
 
-use harness::{Broker, BrokerOptions, Process, eventually, free_ports, wait::TIMEOUT};
+use harness::{Broker, BrokerOptions, Process, eventually, wait::TIMEOUT};
 use serde_json::Value;
 use tidemark_client::{Client, ClientConfig};
 
@@ -20,13 +16,9 @@ pub struct Pair {
 
 impl Pair {
     pub fn start() -> Self {
-        let start = |port: u16| {
-            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-            // Some test records have timestamps that are years old.
-            BrokerOptions::new(BINARY).listen(address).set("log.retention.ms", "-1").start()
-        };
-        let ports = free_ports(2);
-        Self { edge: start(ports[0]), core: start(ports[1]) }
+        // Some test records have timestamps that are years old.
+        let start = || BrokerOptions::new(BINARY).set("log.retention.ms", "-1").start();
+        Self { edge: start(), core: start() }
     }
 
     /// Mirrors topics under `copy.`, and waits until it has begun.

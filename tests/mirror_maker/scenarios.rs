@@ -11,13 +11,11 @@ use super::{
     setup::{Setup, await_log, start, stop},
 };
 
-#[cfg(feature = "differential")]
 type Scenario = fn(&Setup);
 
 macro_rules! scenarios {
     ($($name:ident),* $(,)?) => {
-        #[cfg(feature = "differential")]
-        pub const ALL: &[(&str, Scenario)] = &[$((stringify!($name), $name)),*];
+                pub const ALL: &[(&str, Scenario)] = &[$((stringify!($name), $name)),*];
 
         mod between_tidemarks {
             $(#[test] fn $name() { super::$name(&super::Setup::start()) })*

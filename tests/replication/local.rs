@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use crate::brokers::{CommandOutput, command};
 
 /// A cluster from `cluster up` that is stopped on drop.
-pub struct LocalCluster(tempfile::TempDir);
+pub struct LocalCluster(tempfile::TempDir, u16);
 
 impl LocalCluster {
     /// None of its brokers runs yet.
     pub fn new() -> Self {
-        Self(tempfile::tempdir().unwrap())
+        Self(tempfile::tempdir().unwrap(), harness::free_ports(40)[0])
     }
 
     pub fn dir(&self) -> &Path {
@@ -25,6 +25,7 @@ impl LocalCluster {
     /// Runs `tidemark cluster …` on this cluster.
     pub fn cluster(&self, arguments: &[&str]) -> CommandOutput {
         let mut command = command(&["cluster"]);
+        command.env("TIDEMARK_TEST_PORTS", self.1.to_string());
         CommandOutput::of(command.args(arguments).arg("--dir").arg(self.place()).output().expect("the binary"))
     }
 

@@ -2,9 +2,9 @@
 
 use std::{process::Child, time::Duration};
 
-use harness::{BrokerOptions, eventually, free_ports, wait::TIMEOUT};
+use harness::{BrokerOptions, eventually, free_address, voters, wait::TIMEOUT};
 
-use crate::brokers::{BINARY, CommandOutput, ThreeBrokers, command, ended, voters};
+use crate::brokers::{BINARY, CommandOutput, ThreeBrokers, command, ended};
 
 /// Starts a separate broker process for a test that waits for its exit.
 fn server(id: &str, data: &std::path::Path, raft: &str, voters: &str) -> Child {
@@ -38,8 +38,7 @@ fn data_of_another_cluster_do_not_join_one() {
     let output = refused("4", &standalone);
     assert!(output.contains("holds the data of cluster") && output.contains("belongs to cluster"), "{output}");
     // The directory of another cluster's broker.
-    let (grown, ports) = (home.path().join("grown"), free_ports(1));
-    let own = format!("5@127.0.0.1:{}", ports[0]);
+    let (grown, own) = (home.path().join("grown"), format!("5@{}", free_address()));
     let options = BrokerOptions::new(BINARY).data(&grown).argument("--node-id").argument("5");
     options.argument("--voters").argument(&own).start().kill();
     let output = refused("5", &grown);
@@ -88,12 +87,9 @@ fn refused_with(three: &ThreeBrokers, topic: &str) -> String {
 
 #[test]
 fn voters_that_were_given_other_lists_do_not_form_a_cluster() {
-    let (home, ports) = (tempfile::tempdir().unwrap(), free_ports(4));
-    let address = |place: usize| format!("127.0.0.1:{}", ports[place]);
-    let right = voters(&ports[..3]);
-    let wrong = voters(&[ports[0], ports[1], ports[3]]);
-    let mut first = server("1", &home.path().join("1"), &address(0), &right);
-    let mut second = server("2", &home.path().join("2"), &address(1), &wrong);
+    let (home, [one, two, three, other]) = (tempfile::tempdir().unwrap(), [(); 4].map(|()| free_address()));
+    let mut first = server("1", &home.path().join("1"), &one.to_string(), &voters([one, two, three]));
+    let mut second = server("2", &home.path().join("2"), &two.to_string(), &voters([one, two, other]));
     // The broker that sees the conflicting list first exits, and the other then has no peer.
     let first_ended = eventually("one of them ends", TIMEOUT, || {
         let ended = [&mut first, &mut second]

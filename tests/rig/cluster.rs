@@ -1,6 +1,6 @@
 //! Injects faults into one or more broker processes and heals them again.
 //!
-//! Faults that need more brokers or privileges than are available are skipped. `schedule` decides the timing, and
+//! Faults that need more brokers than are available are skipped. `schedule` decides the timing, and
 //! `membership` handles reassignments.
 
 use std::{
@@ -281,7 +281,7 @@ impl Cluster {
                 let with_volume: Vec<_> = alive.into_iter().filter(|node| self.volume(*node).is_some()).collect();
                 step.pick(&with_volume).map(Action::Fill)
             }
-            Fault::SlowDisk if SlowDisk::is_possible() => {
+            Fault::SlowDisk => {
                 let sync_ms = Random::seeded(step.pick).between(SYNC_MS.0, SYNC_MS.1);
                 Some(Action::SlowDisk(any, sync_ms))
             }
@@ -298,7 +298,6 @@ impl Cluster {
             Fault::Wipe
             | Fault::Cut
             | Fault::CutOneWay
-            | Fault::SlowDisk
             | Fault::ClockJump
             | Fault::PowerCut
             | Fault::PowerCutAll
@@ -383,7 +382,7 @@ impl Faults for Cluster {
             (Some(Action::Fill(node)), _) => self.volume(*node).into_iter().for_each(Volume::fill),
             (Some(Action::SlowDisk(node, sync_ms)), _) => {
                 let process = self.fleet.process_id(*node);
-                self.slow_disk = process.and_then(|process| SlowDisk::hold(process, *sync_ms));
+                self.slow_disk = process.map(|process| SlowDisk::hold(process, *sync_ms).expect("strace may attach"));
             }
             (Some(Action::Isolate(node)), Some(network)) => network.isolate(*node, self.others(*node)),
             (Some(Action::CutOneWay(from, to)), Some(network)) => network.set(*from, *to, Condition::Cut),

@@ -6,12 +6,12 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     process::ExitStatus,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use rustix::process::Signal;
 
-use crate::{Broker, BrokerOptions, StartingBroker, wait::TIMEOUT};
+use crate::{Broker, BrokerOptions, StartingBroker, free_address, voters};
 
 struct Node {
     /// The options, including the data directory and, after the first start, the port.
@@ -50,19 +50,39 @@ impl Fleet {
     /// # Panics
     /// As [`Self::start`].
     pub fn start_over(options: Vec<BrokerOptions>, data: Vec<PathBuf>) -> Self {
-        let begin = |(options, data): (BrokerOptions, PathBuf)| {
-            let options = options.data(&data);
-            (options.clone().begin(), options, data)
+        let mut fleet = Self::plan(options, data);
+        fleet.start_all_again(&Vec::from_iter(0..fleet.len()));
+        fleet
+    }
+
+    /// Starts a cluster of voters with the same options.
+    pub fn start_cluster(count: usize, options: &BrokerOptions) -> Self {
+        let voters = voters((0..count).map(|_| free_address()));
+        Self::start((1..=count).map(|id| options.clone().member(id, &voters)).collect())
+    }
+
+    /// Gives each broker its directory and an address that stays, and starts none.
+    pub fn plan(options: Vec<BrokerOptions>, data: Vec<PathBuf>) -> Self {
+        let node = |(options, data): (BrokerOptions, PathBuf)| {
+            let address = free_address();
+            Node { options: options.data(&data).listen(address), data, address, reached_at: address, broker: None }
         };
-        let begun: Vec<_> = options.into_iter().zip(data).map(begin).collect();
-        let node = |(starting, options, data): (StartingBroker, BrokerOptions, PathBuf)| {
-            let broker =
-                starting.listening().unwrap_or_else(|printed| panic!("a broker did not start; it printed:\n{printed}"));
-            let address = broker.kafka();
-            // Reuse this address on every restart.
-            Node { options: options.listen(address), data, address, reached_at: address, broker: Some(broker) }
-        };
-        Self { nodes: begun.into_iter().map(node).collect(), output: None, home: None }
+        Self { nodes: options.into_iter().zip(data).map(node).collect(), output: None, home: None }
+    }
+
+    /// Returns a broker that has a process.
+    pub fn broker(&self, node: usize) -> Option<&Broker> {
+        self.nodes[node].broker.as_ref()
+    }
+
+    /// Takes the process of a broker out of the fleet, which then counts it as dead.
+    pub fn take(&mut self, node: usize) -> Option<Broker> {
+        self.nodes[node].broker.take()
+    }
+
+    /// Replaces the options with which a broker starts next.
+    pub fn set_options(&mut self, node: usize, options: BrokerOptions) {
+        self.nodes[node].options = options;
     }
 
     /// The number of brokers, including dead ones.
@@ -225,18 +245,11 @@ impl Fleet {
         self.start_all_again(late);
     }
 
-    fn await_start(&mut self, mut starting: Vec<(usize, StartingBroker)>) {
-        let end = Instant::now() + TIMEOUT;
-        while let Some((node, begun)) = starting.pop() {
-            match begun.listening() {
-                Ok(broker) => self.nodes[node].broker = Some(broker),
-                // A client that looked for the broker may hold its port for a moment.
-                Err(output) if output.contains("in use") && Instant::now() < end => {
-                    std::thread::sleep(Duration::from_millis(50));
-                    starting.push((node, self.nodes[node].options.clone().begin()));
-                }
-                Err(output) => panic!("broker {node} did not restart; it printed:\n{output}"),
-            }
+    fn await_start(&mut self, starting: Vec<(usize, StartingBroker)>) {
+        for (node, begun) in starting {
+            let broker = begun.listening();
+            self.nodes[node].broker =
+                Some(broker.unwrap_or_else(|output| panic!("broker {node} did not start; it printed:\n{output}")));
         }
     }
 

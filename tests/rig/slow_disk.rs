@@ -17,14 +17,6 @@ pub struct SlowDisk {
 }
 
 impl SlowDisk {
-    /// Whether this machine has strace, and lets it hold a process that it did not start.
-    pub fn is_possible() -> bool {
-        let Ok(mut other) = Command::new("sleep").arg("60").spawn() else { return false };
-        let held = Self::hold(other.id(), 0).is_some();
-        let _ = (other.kill(), other.wait());
-        held
-    }
-
     /// Delays every later sync of a process by `delay_ms`. Returns `None` if strace cannot attach.
     pub fn hold(pid: u32, delay_ms: u64) -> Option<Self> {
         let syncs = "fsync,fdatasync,sync_file_range,syncfs,msync";
@@ -84,10 +76,9 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_is_held_back() {
-        if SlowDisk::is_possible() {
-            let dir = tempfile::tempdir().unwrap();
-            assert!(sync_takes(dir.path()) >= Duration::from_millis(400));
-        }
+    #[ignore = "needs root to trace"]
+    fn as_root_a_sync_is_held_back() {
+        let dir = tempfile::tempdir().unwrap();
+        assert!(sync_takes(dir.path()) >= Duration::from_millis(400));
     }
 }

@@ -1,5 +1,5 @@
 //! A small tmpfs that can be filled without affecting the machine. Like a disk, it outlives the broker processes.
-//! Mounting needs root, so other users skip this fault.
+//! Mounting needs root.
 
 use std::{
     fs::File,
@@ -20,16 +20,17 @@ pub struct Volume {
 }
 
 impl Volume {
-    /// Mounts a volume of `bytes`. Returns `None` if that is not permitted.
+    /// Mounts a volume of `bytes`.
     ///
     /// # Panics
-    /// Panics if no temporary directory can be created.
-    pub fn mount(bytes: u64) -> Option<Self> {
+    /// Panics if that is not permitted.
+    pub fn mount(bytes: u64) -> Self {
         let mounted_at = tempfile::tempdir().expect("a temporary directory");
         let mut command = Command::new("mount");
         command.args(["-t", "tmpfs", "-o", &format!("size={bytes}"), "tidemark-rig"]).arg(mounted_at.path());
         let status = command.stdout(Stdio::null()).stderr(Stdio::null()).status();
-        status.is_ok_and(|status| status.success()).then_some(Self { mounted_at })
+        assert!(status.is_ok_and(|status| status.success()), "this test needs permission to mount a tmpfs");
+        Self { mounted_at }
     }
 
     /// The mount point.
@@ -76,8 +77,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_volume_takes_nothing_until_it_is_freed() {
-        let Some(volume) = Volume::mount(1 << 20) else { return };
+    #[ignore = "needs root to mount"]
+    fn as_root_a_full_volume_takes_nothing_until_it_is_freed() {
+        let volume = Volume::mount(1 << 20);
         let path = volume.path().join("data");
         let mut file = File::create(&path).unwrap();
         file.write_all(&[1; 5000]).unwrap();

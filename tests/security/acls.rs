@@ -1,12 +1,10 @@
 //! ACLs and credentials over time and across brokers, their settings, and the audit log.
 
-use std::{
-    net::{Ipv4Addr, SocketAddr, TcpListener},
-    path::Path,
-};
+use std::net::{Ipv4Addr, SocketAddr};
 
 use harness::{
-    Broker, BrokerOptions, Connection, connection::decode_response, encode_request, eventually, frame, wait::TIMEOUT,
+    BrokerOptions, Connection, connection::decode_response, encode_request, eventually, frame, rig::Fleet,
+    wait::TIMEOUT,
 };
 use kafka_protocol::messages::*;
 use tidemark_client::wire::scram::Mechanism;
@@ -69,24 +67,10 @@ fn produce_error(connection: &mut Connection) -> i16 {
     connection.ask(&produce(1), 9).responses[0].partition_responses[0].error_code
 }
 
-fn three_brokers(home: &Path) -> Vec<Broker> {
-    // No other test uses these addresses, so the ports stay free until the brokers bind them.
-    let free_port = |id| TcpListener::bind((Ipv4Addr::new(127, 3, 0, id), 0)).unwrap().local_addr().unwrap();
-    let voters: Vec<_> = (1..=3).map(|id| format!("{id}@{}", free_port(id))).collect();
-    let begin = |id: i32| {
-        options()
-            .data(home.join(id.to_string()))
-            .set("node.id", &id.to_string())
-            .set("controller.quorum.voters", &voters.join(","))
-            .begin()
-    };
-    [1, 2, 3].map(begin).map(|starting| starting.listening().unwrap()).into()
-}
-
 #[test]
 fn the_controller_applies_the_acls_and_quotas_of_the_original_client() {
-    let home = tempfile::tempdir().unwrap();
-    let brokers = three_brokers(home.path());
+    let fleet = Fleet::start_cluster(3, &options());
+    let brokers: Vec<_> = (0..3).filter_map(|node| fleet.broker(node)).collect();
     let mut admins: Vec<_> = brokers.iter().map(|broker| log_in(broker.kafka(), "admin")).collect();
     eventually("three brokers", TIMEOUT, || {
         (admins[0].ask(&MetadataRequest::default(), 12).brokers.len() == 3).then_some(())

@@ -42,6 +42,8 @@ impl Output {
 /// A temporary working directory. Command lines are split at spaces.
 pub struct Workspace {
     dir: TempDir,
+    /// The first of the ports for `tidemark cluster`, or 0.
+    pub first_port: u16,
     /// The value of `TIDEMARK_CLIENT_CONFIG`.
     pub client_config: &'static str,
     /// Everything that the commands have printed.
@@ -50,7 +52,7 @@ pub struct Workspace {
 
 impl Workspace {
     pub fn new() -> Self {
-        Self { dir: tempfile::tempdir().unwrap(), client_config: "", transcript: Mutex::default() }
+        Self { dir: tempfile::tempdir().unwrap(), first_port: 0, client_config: "", transcript: Mutex::default() }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -69,7 +71,9 @@ impl Workspace {
         let mut command = Command::new(BINARY);
         command.args(line.split_whitespace()).current_dir(self.dir.path());
         command.env_remove("TIDEMARK_BOOTSTRAP").env_remove("TIDEMARK_LOG");
-        command.env("TIDEMARK_CLIENT_CONFIG", self.client_config);
+        command
+            .env("TIDEMARK_CLIENT_CONFIG", self.client_config)
+            .env("TIDEMARK_TEST_PORTS", self.first_port.to_string());
         command
     }
 

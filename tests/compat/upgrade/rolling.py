@@ -6,7 +6,6 @@ acknowledged record must arrive, and no aborted one.
 
 import itertools
 import json
-import socket
 import subprocess
 import sys
 import tempfile
@@ -18,20 +17,9 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaException, Producer
 
-OLD, NEW = sys.argv[1:]
+OLD, NEW = sys.argv[1:3]
 QUIET = {"log_level": 0}
-
-
-def free_port():
-    """Returns a port below those that the system gives to clients, so that it stays free during a restart."""
-    for port in PORTS:
-        with socket.socket() as probe:
-            if probe.connect_ex(("127.0.0.1", port)) != 0:
-                return port
-    raise RuntimeError("no port is free")
-
-
-PORTS = iter(range(21000 + int(time.time()) % 400 * 20, 30000))
+PORTS = iter(sys.argv[3:])
 
 
 def eventually(what, ask, seconds=120):
@@ -43,7 +31,7 @@ def eventually(what, ask, seconds=120):
 
 class Broker:
     def __init__(self, home, name):
-        self.kafka, self.http, self.raft = (f"127.0.0.1:{free_port()}" for _ in range(3))
+        self.kafka, self.http, self.raft = (f"127.0.0.1:{next(PORTS)}" for _ in range(3))
         self.data, self.log = home / name, home / f"{name}.log"
         self.arguments, self.process = [], None
 

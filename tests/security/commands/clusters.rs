@@ -1,18 +1,10 @@
 //! The walkthroughs of `docs/security.md`, with three brokers that use the generated files unchanged.
 
-use std::net::TcpListener;
-
-use harness::{Process, eventually, wait::TIMEOUT};
+use harness::{Process, eventually, free_ports, wait::TIMEOUT};
 use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::security::fixture::{Workspace, fill_in};
-
-/// Finds 30 consecutive free ports. They are below the range that the system assigns, so no other test takes them.
-pub fn free_ports(from: u16) -> u16 {
-    let is_free = |first: &u16| (*first..first + 30).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
-    (from..).step_by(30).skip(std::process::id() as usize % 100).find(is_free).unwrap()
-}
 
 /// Runs `cert init` and returns the command line of each broker.
 fn init(workspace: &Workspace, arguments: &str) -> Vec<String> {
@@ -63,7 +55,7 @@ fn add_alice(workspace: &Workspace, certs: &str, records: usize) -> String {
 fn a_new_cluster_starts_from_the_generated_files() {
     let mut workspace = Workspace::new();
     let nodes = "--node localhost --node 127.0.0.1 --node 127.0.0.1";
-    let _brokers = start(&workspace, &init(&workspace, &format!("{nodes} --first-port {}", free_ports(10_000))));
+    let _brokers = start(&workspace, &init(&workspace, &format!("{nodes} --first-port {}", free_ports(30)[0])));
     workspace.client_config = "certs/admin/client.properties";
     create_topic(&workspace, "");
     workspace.run("cert renew certs").success();
@@ -72,7 +64,7 @@ fn a_new_cluster_starts_from_the_generated_files() {
 
 #[test]
 fn a_running_cluster_is_secured_by_rolling_restarts() {
-    let (mut workspace, first_port) = (Workspace::new(), free_ports(15_000));
+    let (mut workspace, first_port) = (Workspace::new(), free_ports(30)[0]);
     let address = |offset| format!("127.0.0.1:{}", first_port + offset);
     let voters = format!("1@{},2@{},3@{}", address(4), address(5), address(6));
     let line = |id| format!("server --node-id {id} --data d{id} --listen {} --no-http --voters {voters}", address(id));
@@ -106,6 +98,7 @@ impl Drop for Trial {
 #[test]
 fn a_secure_trial_cluster_accepts_users_and_another_broker() {
     let Trial(workspace) = &mut Trial(Workspace::new());
+    workspace.first_port = free_ports(40)[0];
     let printed = workspace.run("cluster up --nodes 3 --secure").success();
     workspace.run("cluster status").success();
     workspace.client_config = "tidemark-cluster/certs/admin/client.properties";

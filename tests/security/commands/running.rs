@@ -1,6 +1,6 @@
 //! What `tidemark cert init --bootstrap` takes over from a running broker, and what it says about the rest.
 
-use harness::{Process, wait::TIMEOUT};
+use harness::{Process, free_ports, wait::TIMEOUT};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tidemark_client::{
@@ -8,7 +8,6 @@ use tidemark_client::{
     admin::{ConfigChange, ConfigOp, ConfigResource},
 };
 
-use super::clusters::free_ports;
 use crate::security::fixture::{SecureBroker, Workspace};
 
 /// Returns the words of the output that are paths in the workspace.
@@ -55,7 +54,7 @@ fn a_secured_broker_keeps_its_host_names_and_only_written_files_are_named() {
 
 #[test]
 fn the_new_file_has_every_setting_or_the_user_is_told() {
-    let (mut workspace, port) = (Workspace::new(), free_ports(20_000));
+    let (mut workspace, port) = (Workspace::new(), free_ports(30)[0]);
     workspace.write("secrets.properties", "partitions=3");
     let kept = [
         "log.retention.ms=5000000",

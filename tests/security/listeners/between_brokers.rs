@@ -1,12 +1,9 @@
 //! Mutual TLS between brokers, the switch to it by rolling restart, and the listeners of a cluster.
 
-use std::{
-    net::{SocketAddr, TcpListener},
-    process::Command,
-};
+use std::process::Command;
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
-use harness::{eventually, http::Http, wait::TIMEOUT};
+use harness::{eventually, free_address, http::Http, wait::TIMEOUT};
 use rustix::process::Signal;
 use rustls::version::{TLS12, TLS13};
 use tidemark_server::os::checksum::crc32c;
@@ -34,11 +31,6 @@ fn certify(dir: &Directory, brokers: &Authority, id: usize, cluster_id: &str) {
     dir.write("peer-ca.pem", &brokers.pem);
 }
 
-/// Each test has its own loopback address, so that no other socket takes a port while a broker restarts.
-fn free_addresses<const N: usize>(host: &str) -> [SocketAddr; N] {
-    [(); N].map(|()| TcpListener::bind((host, 0)).unwrap()).map(|listener| listener.local_addr().unwrap())
-}
-
 fn cluster_id(server: &Server) -> String {
     server.connect("kafka").metadata().unwrap().cluster_id.unwrap().to_string()
 }
@@ -55,7 +47,7 @@ fn is_admitted(mut client: Client, is_tunnel: bool) -> bool {
 
 #[test]
 fn the_port_for_brokers_admits_only_the_broker_that_the_certificate_names() {
-    let (dir, brokers, [port]) = (Directory::new(), Authority::new("brokers"), free_addresses("127.0.19.1"));
+    let (dir, brokers, port) = (Directory::new(), Authority::new("brokers"), free_address());
     certify(&dir, &brokers, 1, CLUSTER);
     let server = dir.start(&[STORES, &format!("controller.quorum.voters=1@{port}")]);
     assert_eq!(cluster_id(&server), CLUSTER);
@@ -82,7 +74,7 @@ fn the_port_for_brokers_admits_only_the_broker_that_the_certificate_names() {
 
 #[test]
 fn a_broker_refuses_to_start_with_the_certificate_of_another_broker_or_cluster() {
-    let (dir, brokers, [port]) = (Directory::new(), Authority::new("brokers"), free_addresses("127.0.19.2"));
+    let (dir, brokers, port) = (Directory::new(), Authority::new("brokers"), free_address());
     certify(&dir, &brokers, 1, CLUSTER);
     assert_eq!(cluster_id(&dir.start(&[STORES])), CLUSTER, "a single broker takes the id, too");
     for (id, cluster, reason) in
@@ -129,7 +121,7 @@ fn append(server: &Server, topic: &str, partition: usize) -> u64 {
 
 #[test]
 fn a_running_cluster_gains_a_tls_listener_and_switches_to_mutual_tls() {
-    let (dirs, ports) = ([(); 3].map(|()| Directory::new()), free_addresses::<9>("127.0.19.3"));
+    let (dirs, ports) = ([(); 3].map(|()| Directory::new()), [(); 9].map(|()| free_address()));
     let start = |index: usize, mode: &str| {
         let tls_listener = if mode == "off" { String::new() } else { format!(",SSL://{}", ports[6 + index]) };
         dirs[index].start(&[

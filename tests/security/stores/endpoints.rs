@@ -1,6 +1,6 @@
 //! The same stores on the other ports and connections: HTTPS, the bridge, between brokers, and identity providers.
 
-use std::{net::TcpListener, process::Command};
+use std::process::Command;
 
 use harness::{Process, eventually, wait::TIMEOUT};
 use rcgen::{BasicConstraints, ExtendedKeyUsagePurpose, IsCa};
@@ -86,7 +86,7 @@ fn brokers_with_self_signed_certificates_form_a_cluster_once_they_are_usable() {
         })
     };
     let keystores = [keystore(1, &[]), keystore(2, &[ExtendedKeyUsagePurpose::ServerAuth]), keystore(2, &[])];
-    let ports = [(); 2].map(|()| TcpListener::bind("127.0.19.4:0").unwrap()).map(|own| own.local_addr().unwrap());
+    let ports = [(); 2].map(|()| harness::free_address());
     let dirs = [(); 2].map(|()| Directory::new());
     let servers = [0, 1].map(|index| {
         dirs[index].write("peer.key", split(&keystores[index]).0);

@@ -216,7 +216,7 @@ impl Cluster {
 
 async fn taken(transport: &Transport) -> i32 {
     let mut taken = transport.id_taken();
-    match taken.wait_for(Option::is_some).await {
+    match taken.wait_for(Option::is_some).await.map(|taken| *taken) {
         Ok(taken) => taken.map_or(-1, |taken| taken.reported_by),
         Err(_) => std::future::pending().await,
     }

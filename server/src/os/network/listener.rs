@@ -42,6 +42,13 @@ pub fn in_process() -> (Listener, InProcessConnector) {
     (Listener::InProcess(receiver), InProcessConnector(sender))
 }
 
+/// Returns the port that a local cluster should bind as its `place`th: 0 for any, unless a test has reserved some.
+#[doc(hidden)]
+pub fn port_to_try(place: u16) -> u16 {
+    let first = cfg!(feature = "test-hooks").then(|| std::env::var("TIDEMARK_TEST_PORTS").ok()?.parse::<u16>().ok());
+    first.flatten().map_or(0, |first| first + place)
+}
+
 /// Returns the two ends of a connection inside the process.
 pub fn in_process_pair() -> (DuplexStream, DuplexStream) {
     tokio::io::duplex(IN_PROCESS_BUFFER_BYTES)

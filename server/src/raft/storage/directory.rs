@@ -388,8 +388,8 @@ impl Storage {
     /// Resolves with the reason when a write or sync has failed and the broker must stop.
     pub async fn failed(&self) -> Arc<str> {
         let mut failure = self.shared.failure.subscribe();
-        match failure.wait_for(Option::is_some).await {
-            Ok(reason) => reason.clone().unwrap_or_default(),
+        match failure.wait_for(Option::is_some).await.map(|reason| reason.clone()) {
+            Ok(reason) => reason.unwrap_or_default(),
             Err(_) => std::future::pending().await,
         }
     }
