@@ -1,72 +1,11 @@
 //! Three brokers on free ports over temporary directories, and the command line against them.
 
-use std::{
-    fs::File,
-    io::Write,
-    os::unix::fs::MetadataExt,
-    path::PathBuf,
-    process::{Child, Command, Output, Stdio},
-    thread,
-};
+use std::{fs::File, os::unix::fs::MetadataExt, path::PathBuf};
 
 use harness::{Broker, BrokerOptions, StartingBroker, eventually, free_address, rig::Fleet, voters, wait::TIMEOUT};
 use tempfile::TempDir;
 
-pub const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
-
-/// How a command ended, and what it printed.
-#[derive(Debug)]
-pub struct CommandOutput {
-    pub code: Option<i32>,
-    pub out: String,
-    pub err: String,
-}
-
-impl CommandOutput {
-    pub fn of(output: Output) -> Self {
-        let text = |bytes| String::from_utf8(bytes).expect("UTF-8");
-        Self { code: output.status.code(), out: text(output.stdout), err: text(output.stderr) }
-    }
-
-    /// Stdout of a command that must have worked.
-    pub fn success(self) -> String {
-        assert_eq!(self.code, Some(0), "{self:?}");
-        self.out
-    }
-
-    /// Stderr of a command that must have failed.
-    pub fn error(self) -> String {
-        assert_eq!(self.code, Some(1), "{self:?}");
-        self.err
-    }
-
-    /// The combined output of a command that must have failed.
-    pub fn failed(self) -> String {
-        assert_eq!(self.code, Some(1), "{self:?}");
-        self.out + &self.err
-    }
-}
-
-pub fn command(arguments: &[&str]) -> Command {
-    let mut command = Command::new(BINARY);
-    command.args(arguments).env_remove("TIDEMARK_BOOTSTRAP").env_remove("TIDEMARK_LOG");
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    command
-}
-
-/// Waits for the end of a process that should end by itself.
-pub fn ended(mut child: Child) -> CommandOutput {
-    let what = "the process ends by itself";
-    let end = std::time::Instant::now() + TIMEOUT;
-    while child.try_wait().expect("the process is a child of this test").is_none() {
-        if std::time::Instant::now() > end {
-            child.kill().expect("the process is a child of this test");
-            panic!("{what}: {:?}", child.wait_with_output());
-        }
-        thread::sleep(std::time::Duration::from_millis(5));
-    }
-    CommandOutput::of(child.wait_with_output().expect("the binary"))
-}
+use crate::program::{BINARY, CommandOutput, against, tidemark, tidemark_with};
 
 /// Brokers 1, 2 and 3.
 pub struct ThreeBrokers {
@@ -199,25 +138,18 @@ impl ThreeBrokers {
 
     /// Runs a client command with all running brokers as bootstrap servers.
     pub fn run(&self, arguments: &[&str]) -> CommandOutput {
-        CommandOutput::of(command(arguments).env("TIDEMARK_BOOTSTRAP", self.bootstrap()).output().expect("the binary"))
+        CommandOutput::of(against(self.bootstrap(), arguments).output().expect("the binary"))
     }
 
     /// Produces lines with one broker as the bootstrap server.
     pub fn write(&self, by: usize, topic: &str, lines: std::ops::Range<usize>) {
-        let address = self.broker(by).kafka().to_string();
-        let mut command = command(&["produce", topic, "--bootstrap", &address]);
-        let mut child = command.stdin(Stdio::piped()).spawn().expect("the binary");
-        let mut pipe = child.stdin.take().expect("piped");
-        lines.for_each(|line| writeln!(pipe, "{line}").unwrap());
-        drop(pipe);
-        CommandOutput::of(child.wait_with_output().expect("the binary")).success();
+        let lines: String = lines.map(|line| format!("{line}\n")).collect();
+        tidemark_with(self.broker(by), &["produce", topic], &lines).success();
     }
 
     /// Consumes a topic with one broker as the bootstrap server, and sorts the lines.
     pub fn read(&self, by: usize, topic: &str) -> Vec<usize> {
-        let address = self.broker(by).kafka().to_string();
-        let output =
-            CommandOutput::of(command(&["consume", topic, "--bootstrap", &address]).output().expect("the binary"));
+        let output = tidemark(self.broker(by), &["consume", topic]);
         let mut lines: Vec<usize> = output.success().lines().map(|line| line.parse().unwrap()).collect();
         lines.sort_unstable();
         lines

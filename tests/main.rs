@@ -19,6 +19,7 @@ mod faults;
 mod groups;
 mod mirror;
 mod mirror_maker;
+mod program;
 mod replication;
 mod security;
 mod single_broker;

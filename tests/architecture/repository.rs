@@ -87,18 +87,18 @@ fn each_rule_finds_what_it_forbids() {
     let broken: &[(&str, &str, &str)] = &[
         (
             "server/src/log/x.rs",
-            "//! x\nuse super::{os::clock, partition::Partition};",
+            "//! x\nuse crate::{os::clock, partition::Partition};",
             "x.rs:2: `log` must not import `partition`",
         ),
         (
             "server/src/log/x.rs",
-            "//! x\nfn f() {\n    super::api::dispatch();\n}",
+            "//! x\nfn f() {\n    crate::api::dispatch();\n}",
             "x.rs:3: `log` must not import `api`",
         ),
         ("server/src/os/x.rs", "//! x\nuse super::super::journal::Lsn;", "`os` must not import `journal`"),
-        ("server/src/api/x.rs", "//! x\nuse super::os::disk::SharedDisk;", "`api` must not import `os::disk`"),
-        ("server/src/net/x.rs", "//! x\nuse super::log::Log;", "`net` must not import `log`"),
-        ("server/src/attic/x.rs", "//! x\nuse super::os::clock;", "`attic` is not in the table"),
+        ("server/src/api/x.rs", "//! x\nuse crate::os::disk::SharedDisk;", "`api` must not import `os::disk`"),
+        ("server/src/net/x.rs", "//! x\nuse crate::log::Log;", "`net` must not import `log`"),
+        ("server/src/attic/x.rs", "//! x\nuse crate::os::clock;", "`attic` is not in the table"),
         ("bridge-http/src/rest/x.rs", "//! x\nuse crate::streams::produce;", "`rest` must not import `streams`"),
         ("bridge-http/src/http/x.rs", "//! x\nuse crate::BridgeConfig;", "`http` must not import `config`"),
         ("bridge-http/src/attic.rs", "//! x", "`attic` is not in the table"),
@@ -142,18 +142,18 @@ fn allowed_code_has_no_findings() {
     let fine: &[(&str, &str)] = &[
         (
             "server/src/log/x.rs",
-            "//! super::api\n// use super::api;\nconst A: &str = \"super::api\";\nconst B: &str = r#\"super::\"api\"#;",
+            "//! crate::api\n// use crate::api;\nconst A: &str = \"crate::api\";\nconst B: &str = r#\"crate::\"api\"#;",
         ),
-        ("server/src/log/x.rs", "//! x\nfn f<'a>(c: char) -> bool { c == '\"' || c == '\\'' }\nuse super::os::disk;"),
-        ("server/src/log/x.rs", "//! x\n#[cfg(test)]\nmod tests {\n    use super::partition::Partition;\n}"),
-        ("server/src/log/tests.rs", "//! x\nuse super::partition::Partition;"),
+        ("server/src/log/x.rs", "//! x\nfn f<'a>(c: char) -> bool { c == '\"' || c == '\\'' }\nuse crate::os::disk;"),
+        ("server/src/log/x.rs", "//! x\n#[cfg(test)]\nmod tests {\n    use crate::partition::Partition;\n}"),
+        ("server/src/log/tests.rs", "//! x\nuse crate::partition::Partition;"),
         (
             "server/src/log/mod.rs",
             "//! x\n#![allow(x)]\n#[cfg(test)]\nmod tests;\npub(crate) mod a;\npub use a::{B, c::D};",
         ),
         ("server/src/raft/x.rs", "//! x\nuse openraft::Raft;\nuse super::super::log::Log;"),
         ("server/src/api/x.rs", "//! x\nuse tidemark_wire::shape;\nuse tidemark_record::BatchHeader;"),
-        ("mirror/src/x.rs", "//! x\nuse tidemark_client::Producer;"),
+        ("mirror/src/relay/x.rs", "//! x\nuse tidemark_client::Producer;"),
         ("server/src/config/x.rs", "//! x\nfn f() { settings.tidemark_value::<u32>(KEY); }"),
         ("server/src/log/x.rs", &long_tests),
     ];

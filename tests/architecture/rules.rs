@@ -58,7 +58,7 @@ fn module_of(path: &str) -> Option<Vec<&str>> {
     Some(module)
 }
 
-/// Resolves `super::a::b`, `super::b` and `self::b` to `a::b`. Returns `None` for paths into other crates.
+/// Resolves `crate::a::b`, `super::b` and `self::b` to `a::b`. Returns `None` for paths into other crates.
 fn resolve(path: &str, found: &NamedPath) -> Option<String> {
     let mut base = module_of(path)?;
     let segments: Vec<_> = found.segments.iter().map(String::as_str).collect();

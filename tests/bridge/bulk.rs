@@ -10,7 +10,7 @@ use rdkafka::Message;
 use serde_json::json;
 use tidemark_client::{Compression, admin::NewTopic};
 
-use super::{broker, client, with_topic};
+use super::{broker, with_topic};
 
 pub(crate) const TARGET: &str = "POST /v1/streams/t/records:bulk";
 pub(crate) const NDJSON: (&str, &str) = ("Content-Type", "application/x-ndjson");
@@ -50,7 +50,7 @@ fn a_bad_line_does_not_stop_the_others() {
 async fn a_record_that_the_topic_rejects_does_not_stop_the_others() {
     let broker = broker().start();
     let topic = NewTopic::new("t").config("cleanup.policy", "compact").config("max.message.bytes", "2000");
-    client(&broker).await.admin().create_topics(&[topic], false).await.unwrap();
+    broker.client().await.admin().create_topics(&[topic], false).await.unwrap();
     let lines = [
         json!({"key": "a", "value": "1"}),
         json!({"value": "no key"}),

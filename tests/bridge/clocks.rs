@@ -1,8 +1,8 @@
 //! Writes of devices and brokers whose clocks are wrong.
 
-use std::{os::unix::fs::FileExt, time::UNIX_EPOCH};
+use std::os::unix::fs::FileExt;
 
-use harness::{Broker, http::Http, rest::Rest};
+use harness::{Broker, http::Http, now_ms, rest::Rest};
 use serde_json::json;
 
 use super::{
@@ -13,10 +13,6 @@ use super::{
 
 const YEAR_2000: (&str, &str) = ("Record-Timestamp", "2000-01-01T00:00:00Z");
 const DAY_MS: i64 = 86_400_000;
-
-fn now_ms() -> i64 {
-    UNIX_EPOCH.elapsed().unwrap().as_millis() as i64
-}
 
 #[test]
 fn the_sender_of_an_expired_record_is_warned_on_every_route() {

@@ -5,7 +5,7 @@ use harness::http::{Http, HttpResponse};
 use serde_json::json;
 use tidemark_client::{FetchLimits, Producer, ProducerConfig, ProducerRecord};
 
-use super::{broker, client, with_topic};
+use super::{broker, with_topic};
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 
@@ -48,7 +48,7 @@ fn producers_and_the_closed_state_survive_a_kill() {
 #[tokio::test]
 async fn kafka_clients_read_and_write_the_same_messages() {
     let broker = broker().start();
-    let (mut http, client) = (Http::open(&broker), client(&broker).await);
+    let (mut http, client) = (Http::open(&broker), broker.client().await);
     let created = call(&mut http, "PUT", "s", &[JSON], r#"[{"price":21.50}, [2]]"#);
     let records = client.fetch_once("ds.s", 0, 0, &FetchLimits::default()).await.unwrap().into_records().unwrap();
     let values: Vec<_> = records.into_iter().filter_map(|record| record.value).collect();
@@ -72,7 +72,7 @@ async fn a_deleted_source_lasts_as_long_as_its_fork_and_other_topics_are_out_of_
     assert_eq!(http.get("/v1/ds/fork").json(), json!([1, 2, 3]));
     assert_eq!(call(&mut http, "DELETE", "fork", &[], "").status, 204);
     assert_eq!(call(&mut http, "DELETE", "t", &[], "").status, 404);
-    let topics = client(&broker).await.admin().list_topics().await.unwrap();
+    let topics = broker.client().await.admin().list_topics().await.unwrap();
     let names: Vec<_> = topics.into_iter().filter(|topic| !topic.internal).map(|topic| topic.name).collect();
     assert_eq!(names, ["t"]);
 }

@@ -8,7 +8,7 @@ use std::{
 use harness::{Broker, http::Http, wait::TIMEOUT};
 use serde_json::Value;
 
-use super::{client, plain, with_topic};
+use super::{plain, with_topic};
 
 const RECORDS: &str = "/v1/streams/t/records";
 
@@ -137,7 +137,7 @@ async fn one_partition_can_be_followed() {
 async fn a_stream_that_cannot_begin_has_a_status() {
     let (broker, mut http) = with_topic(2).await;
     (0..4).for_each(|at| post(&mut http, at % 2, "x"));
-    let deleted = client(&broker).await.admin().delete_records(&[("t", 1, 2)]).await;
+    let deleted = broker.client().await.admin().delete_records(&[("t", 1, 2)]).await;
     assert!(matches!(deleted[0].2, Ok(2)), "{deleted:?}");
     let one = "/v1/streams/t/partitions/1/records";
     for (path, id, status) in [

@@ -114,10 +114,8 @@ async fn get_writes_only_with_the_secret_of_the_topic_and_never_shows_it() {
         assert_eq!(request.await_response().unwrap(), 405);
     }
     assert_eq!(stored(&broker), 2);
-    let settings = format!(
-        "{:?}",
-        super::client(&broker).await.admin().describe_configs(&[ConfigResource::Broker(Some(1))]).await
-    );
+    let settings =
+        format!("{:?}", broker.client().await.admin().describe_configs(&[ConfigResource::Broker(Some(1))]).await);
     assert!(settings.contains("report.secrets") && broker.printed().contains("refused a write with GET"), "{settings}");
     for text in [shown, settings, broker.printed(), broker.metrics()] {
         assert!(!text.contains(SECRET), "{text}");

@@ -22,6 +22,6 @@ fn start(settings: &[(&str, &str)]) -> (Broker, Rest) {
 
 /// Returns the offset that the group `g` has committed for partition 0, as a Kafka client sees it.
 async fn committed(broker: &Broker) -> Option<i64> {
-    let offsets = super::client(broker).await.admin().group_offsets("g").await.unwrap();
+    let offsets = broker.client().await.admin().group_offsets("g").await.unwrap();
     offsets.iter().find(|offset| offset.partition == 0).map(|offset| offset.offset)
 }

@@ -1,7 +1,5 @@
 //! A reader gets every record of its range, or is told what it missed, on every route.
 
-use std::process::Command;
-
 use harness::{
     Broker, copy_dir,
     http::{Http, HttpResponse},
@@ -178,9 +176,7 @@ fn a_cursor_of_the_source_continues_in_its_copy_as_far_as_it_was_copied() {
     let (late, mut http) = (page(&mut at_edge, RECORDS).1, Http::open(&core));
     assert_eq!(page(&mut http, &format!("{RECORDS}?cursor={early}")).0, "b");
 
-    let mut promote = Command::new(broker().binary());
-    let promoted = promote.args(["mirror", "promote", "t", "--now", "--to", &core.kafka().to_string()]).output();
-    assert!(promoted.as_ref().unwrap().status.success(), "{promoted:?}");
+    crate::program::without_broker(&["mirror", "promote", "t", "--now", "--to", &core.kafka().to_string()]).success();
     write(&core, 0, &["x", "y"]);
     assert_eq!(page(&mut http, &format!("{RECORDS}?cursor={early}")).0, "b x y");
     let (missed, next) = gone(&http.get(&format!("{RECORDS}?cursor={late}")));

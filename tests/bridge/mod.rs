@@ -25,4 +25,4 @@ mod survive;
 mod topic_replay;
 mod upload_status;
 
-use setup::{broker, client, plain, run, standalone, stored, with_topic};
+use setup::{broker, plain, run, standalone, stored, with_topic};

@@ -35,7 +35,8 @@ async fn another_file_is_noticed_after_the_first_one_has_left_the_table() {
     let longer = numbered(&broker, TEXT, "gw7", 0, "time,t\n1,20\n2,21\n3,22\n");
     assert_eq!((statuses(&longer), &longer.lines[1]["offset"]), (vec![200, 200, 200, 201], &json!(1)));
     // Nothing shows any more whether these lines are repeats.
-    super::client(&broker)
+    broker
+        .client()
         .await
         .admin()
         .delete_records(&[("t", 0, 3)])

@@ -2,7 +2,7 @@
 
 use harness::http_retries::Upload;
 
-use super::{client, with_topic};
+use super::with_topic;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_closed_range_keeps_its_tag_while_the_log_grows() {
@@ -39,7 +39,7 @@ async fn group_offsets_change_only_if_the_precondition_holds() {
     });
     statuses.sort_unstable();
     assert_eq!(statuses, [204, 412, 412, 412]);
-    assert_eq!(client(&broker).await.admin().group_offsets("g").await.unwrap()[0].offset, 5);
+    assert_eq!(broker.client().await.admin().group_offsets("g").await.unwrap()[0].offset, 5);
     assert_eq!(http.get(OFFSET).header("etag"), Some("\"5\""));
     assert_eq!(change("DELETE", &[("If-Match", "\"1\"")], ""), 412);
     assert_eq!([204, 404], [(); 2].map(|()| change("DELETE", &[], "")));

@@ -4,7 +4,7 @@ use harness::http::Http;
 use serde_json::json;
 use tidemark_client::{Header, Reader, ReaderConfig, Start, admin::NewTopic};
 
-use super::{broker, client};
+use super::broker;
 
 /// Topic and query, headers, bytes of the value; status, problem.
 type Case = (&'static str, &'static [(&'static str, &'static str)], usize, u16, &'static str);
@@ -31,7 +31,7 @@ async fn a_kafka_client_reads_what_was_posted() {
     assert_eq!((minimal.status, minimal.header("record-position")), (204, Some("0:1")));
     assert_eq!(http.post("made", &[], b"").json()["offset"], 2);
 
-    let client = client(&broker).await;
+    let client = broker.client().await;
     let mut reader = Reader::open(client, "made", 0, Start::Earliest, ReaderConfig::default()).await.unwrap();
     let mut records = Vec::new();
     while records.len() < 3 {
@@ -57,7 +57,7 @@ async fn a_kafka_client_reads_what_was_posted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rejection_by_the_broker_has_its_reason() {
     let broker = broker().set("auto.create.topics.enable", "false").start();
-    let admin = client(&broker).await.admin();
+    let admin = broker.client().await.admin();
     let topics = [
         NewTopic::new("plain").partitions(2),
         NewTopic::new("compact").config("cleanup.policy", "compact"),

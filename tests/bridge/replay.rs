@@ -11,7 +11,7 @@ use harness::{
 use serde_json::Value;
 use tidemark_client::Compression;
 
-use super::{broker, client};
+use super::broker;
 
 const RECORDS: &str = "/v1/streams/t/partitions/0/records";
 
@@ -110,7 +110,7 @@ async fn every_start_position_works() {
     assert_eq!(http.get("/v1/streams/t/partitions/1/records").problem(), "unknown-partition");
     assert_eq!(http.get("/v1/streams/absent/partitions/0/records").problem(), "unknown-topic");
 
-    let deleted = client(&broker).await.admin().delete_records(&[("t", 0, 2)]).await;
+    let deleted = broker.client().await.admin().delete_records(&[("t", 0, 2)]).await;
     assert!(matches!(deleted[0].2, Ok(2)), "{deleted:?}");
     let gone = http.get(&format!("{RECORDS}?offset=1"));
     assert_eq!((gone.status, gone.problem().as_str()), (410, "offset-gone"));

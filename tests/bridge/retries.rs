@@ -7,7 +7,7 @@ use harness::{
 use serde_json::json;
 use tidemark_client::{ConditionalAppend, ProducerRecord};
 
-use super::{client, with_topic};
+use super::with_topic;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_gives_the_same_position_before_and_after_a_restart() {
@@ -106,7 +106,7 @@ async fn a_killed_broker_loses_and_duplicates_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conditional_append_writes_only_at_the_expected_offset() {
     let (broker, _) = with_topic(1).await;
-    let (client, records) = (client(&broker).await, vec![ProducerRecord::new("t").value("x"); 2]);
+    let (client, records) = (broker.client().await, vec![ProducerRecord::new("t").value("x"); 2]);
     let elsewhere = ConditionalAppend::EndsElsewhere { log_end_offset: 2 };
     let appended = |next_offset| ConditionalAppend::Appended { next_offset };
     for (expected_end, outcome) in

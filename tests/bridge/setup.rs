@@ -1,44 +1,35 @@
 //! How the tests of this suite start their brokers and use them.
 
-use std::{net::SocketAddr, process::Command};
+use std::net::SocketAddr;
 
 use harness::{Broker, Process, http::Http, wait::TIMEOUT};
-use tidemark_client::{Client, ClientConfig, Cursor, admin::NewTopic};
+use tidemark_client::Cursor;
+
+use crate::program;
 
 /// The binary under test, with HTTP.
 pub(super) fn broker() -> harness::BrokerOptions {
-    harness::BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).http()
-}
-
-/// Connects a Kafka client to the broker.
-pub(super) async fn client(broker: &Broker) -> Client {
-    Client::connect(ClientConfig::new([broker.kafka().to_string()])).await.unwrap()
+    program::broker().http()
 }
 
 /// A broker with the topic `t`, and a connection to its bridge.
 pub(super) async fn with_topic(partitions: i32) -> (Broker, Http) {
     let broker = broker().start();
-    let created =
-        client(&broker).await.admin().create_topics(&[NewTopic::new("t").partitions(partitions)], false).await;
-    created.unwrap().into_iter().for_each(|(_, created)| _ = created.unwrap());
+    harness::topics::create(&broker, partitions);
     let http = Http::open(&broker);
     (broker, http)
 }
 
 /// Starts `tidemark bridge` in front of a broker.
 pub(super) fn standalone(broker: &Broker) -> (Process, SocketAddr) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
-    command.args(["bridge", "--http", "127.0.0.1:0", "--json", "--bootstrap", &broker.kafka().to_string()]);
-    let process = Process::start(command);
+    let process = program::start(&format!("bridge --http 127.0.0.1:0 --json --bootstrap {}", broker.kafka()));
     let banner: serde_json::Value = process.await_line(TIMEOUT, |line| serde_json::from_str(line).ok()).unwrap();
     (process, banner["http"].as_str().unwrap().parse().unwrap())
 }
 
 /// Runs a command of the program against a broker.
 pub(super) fn run(broker: &Broker, line: &str) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
-    let output = command.args(line.split(' ')).args(["--bootstrap", &broker.kafka().to_string()]).output().unwrap();
-    assert!(output.status.success(), "{line}: {output:?}");
+    program::cli(broker, line).success();
 }
 
 /// Returns the number of records that were written to the topic `t`.

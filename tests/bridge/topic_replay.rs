@@ -5,7 +5,7 @@ use std::time::Duration;
 use harness::{http::Http, wait::TIMEOUT};
 use serde_json::Value;
 
-use super::{client, plain, with_topic};
+use super::{plain, with_topic};
 
 const RECORDS: &str = "/v1/streams/t/records";
 
@@ -98,7 +98,7 @@ async fn invalid_positions_are_reported() {
     }
     assert_eq!(http.get(&format!("{RECORDS}?cursor=1:9")).status, 416);
     assert_eq!(http.get("/v1/streams/absent/records").problem(), "unknown-topic");
-    let deleted = client(&broker).await.admin().delete_records(&[("t", 1, 2)]).await;
+    let deleted = broker.client().await.admin().delete_records(&[("t", 1, 2)]).await;
     assert!(matches!(deleted[0].2, Ok(2)), "{deleted:?}");
     let gone = http.get(&format!("{RECORDS}?cursor=0:1,1:0"));
     assert_eq!((gone.status, gone.json()["partition"].as_i64()), (410, Some(1)));

@@ -1,8 +1,8 @@
 //! `tidemark log` on the intact and damaged files of a stopped broker.
 
-use std::{fs::OpenOptions, os::unix::fs::FileExt, path::Path};
+use std::{fs::OpenOptions, path::Path};
 
-use harness::Broker;
+use harness::{Broker, flip};
 use serde_json::Value;
 
 use super::{broker, tidemark, tidemark_with, without_broker};
@@ -14,13 +14,6 @@ fn filled(data: &Path) -> Broker {
     let lines: String = (0..60_000).map(|i| format!("record number {i:>20}\n")).collect();
     tidemark_with(&broker, &["produce", "t"], &lines).success();
     broker
-}
-
-fn flip(path: &Path, position: u64) {
-    let file = OpenOptions::new().read(true).write(true).open(path).unwrap();
-    let mut byte = [0];
-    file.read_exact_at(&mut byte, position).unwrap();
-    file.write_all_at(&[byte[0] ^ 1], position).unwrap();
 }
 
 #[test]

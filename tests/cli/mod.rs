@@ -8,11 +8,8 @@ mod produce;
 mod results;
 mod server;
 mod settings;
-mod setup;
 mod starts;
 mod topic;
 mod txn;
 
-use setup::{broker, tidemark, tidemark_with, without_broker};
-
-use crate::brokers::command;
+use crate::program::{broker, command, tidemark, tidemark_with, without_broker};

@@ -140,8 +140,7 @@ fn a_closed_stdout_does_not_hide_lines_that_were_not_written() {
     let broker = broker().start();
     for (arguments, code) in [(["--partition", "7"], 1), (["--key-separator", ":"], 1), (["--partition", "0"], 0)] {
         let (_, closed) = std::io::pipe().unwrap();
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_tidemark"));
-        command.args(["produce", "t", "x", "--bootstrap", &broker.kafka().to_string()]).args(arguments);
+        let mut command = crate::program::against(broker.kafka(), &[&["produce", "t", "x"], &arguments[..]].concat());
         assert_eq!(command.stdout(closed).output().unwrap().status.code(), Some(code), "{arguments:?}");
     }
 }

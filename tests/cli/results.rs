@@ -7,7 +7,7 @@ use harness::{Broker, documented::hold};
 
 use super::{broker, tidemark, tidemark_with, without_broker};
 
-const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
+use crate::program::BINARY;
 
 /// Runs a command with `--json` and compares the output with its help. The first `words` arguments name the command.
 fn check(broker: &Broker, words: usize, arguments: &[&str]) -> String {

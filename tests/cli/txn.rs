@@ -1,13 +1,13 @@
 //! `tidemark txn` with a live transactional producer.
 
 use harness::Broker;
-use tidemark_client::{Client, ClientConfig, Producer, ProducerConfig, ProducerRecord};
+use tidemark_client::{Producer, ProducerConfig, ProducerRecord};
 use tokio::runtime::Runtime;
 
 use super::{broker, tidemark};
 
 async fn producer(broker: &Broker) -> Producer {
-    let client = Client::connect(ClientConfig::new([broker.kafka().to_string()])).await.unwrap();
+    let client = broker.client().await;
     Producer::new(client, ProducerConfig { transactional_id: Some("billing".to_owned()), ..ProducerConfig::default() })
 }
 

@@ -1,16 +1,17 @@
 //! Compaction on a single broker.
 
-use harness::{BrokerOptions, eventually, wait::TIMEOUT};
+use harness::{BrokerOptions, block_on, eventually, wait::TIMEOUT};
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer},
 };
 use tidemark_client::{Client, Producer, ProducerConfig, ProducerRecord};
 
-use super::keyed::{KeyedTopic, block_on, create};
+use super::keyed::{KeyedTopic, create};
+use crate::program;
 
 fn broker() -> BrokerOptions {
-    BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).set("log.cleaner.backoff.ms", "50").http()
+    program::broker().set("log.cleaner.backoff.ms", "50").http()
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, path::Path};
 
-use harness::{BrokerOptions, eventually, wait::TIMEOUT};
+use harness::{eventually, wait::TIMEOUT};
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
     consumer::{BaseConsumer, CommitMode, Consumer},
@@ -10,6 +10,7 @@ use rdkafka::{
 };
 
 use super::keyed::{KeyedTopic, create};
+use crate::program;
 
 const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 /// The minimum segment size.
@@ -81,8 +82,7 @@ fn topics_of_coordinators_are_kept_small_and_hold_what_a_start_needs() {
     let home = tempfile::tempdir().unwrap();
     let data = home.path().join("data");
     let options = || {
-        let options =
-            BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).data(&data).set("log.cleaner.backoff.ms", "20");
+        let options = program::broker().data(&data).set("log.cleaner.backoff.ms", "20");
         ["offsets.topic", "transaction.state.log"].iter().fold(options, |options, topic| {
             options.set(&format!("{topic}.num.partitions"), "1").set(&format!("{topic}.segment.bytes"), SEGMENT_BYTES)
         })

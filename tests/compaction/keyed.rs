@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, net::SocketAddr, path::Path, time::Duration};
 
+use harness::block_on;
 use tidemark_client::{
     Client, ClientConfig, Compression, Producer, ProducerConfig, ProducerRecord, Reader, ReaderConfig, Start,
     admin::NewTopic,
@@ -16,10 +17,6 @@ pub struct KeyedTopic {
     pub topic: &'static str,
     pub state: BTreeMap<String, Option<String>>,
     pub written: usize,
-}
-
-pub fn block_on<T>(story: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(story)
 }
 
 async fn client(addresses: &[SocketAddr]) -> Client {

@@ -1,15 +1,16 @@
 //! Kills the broker during a compaction pass.
 
-use harness::{BrokerOptions, eventually, wait::TIMEOUT};
+use harness::{eventually, wait::TIMEOUT};
 
 use super::keyed::{KeyedTopic, create};
+use crate::program;
 
 #[test]
 fn a_kill_in_the_middle_of_a_pass_changes_nothing_for_readers() {
     let home = tempfile::tempdir().unwrap();
     let data = home.path().join("data");
     let options = || {
-        let options = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).data(&data);
+        let options = program::broker().data(&data);
         options.set("log.cleaner.backoff.ms", "20")
     };
     // Throttle the cleaner, so that every kill hits a running pass.

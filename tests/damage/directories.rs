@@ -2,12 +2,12 @@
 
 use std::{fs, path::Path, time::Duration};
 
-use harness::{Broker, eventually};
+use harness::{Broker, block_on, eventually};
 use tidemark_client::{Producer, ProducerConfig, ProducerRecord, Start, admin::NewTopic};
 
 use super::{
     broker,
-    records::{TOPIC, block_on, check_all, client, read, write},
+    records::{TOPIC, check_all, client, read, write},
 };
 
 fn create(broker: &Broker, topic: &str) {

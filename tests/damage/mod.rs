@@ -6,6 +6,5 @@ mod exits;
 mod records;
 mod refused;
 mod served;
-mod setup;
 
-use setup::broker;
+use crate::program::broker;

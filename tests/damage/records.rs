@@ -2,13 +2,9 @@
 
 use std::{path::Path, time::Duration};
 
-use harness::Broker;
-use kafka_protocol::{
-    messages::{
-        BrokerId, FetchRequest, TopicName,
-        fetch_request::{FetchPartition, FetchTopic},
-    },
-    protocol::StrBytes,
+use harness::{
+    Broker, block_on,
+    requests::{fetch_request, from},
 };
 use tidemark_client::{
     Client, ClientConfig, ProduceError, Producer, ProducerConfig, ProducerRecord, ReadError, Reader, ReaderConfig,
@@ -17,11 +13,6 @@ use tidemark_client::{
 
 /// The topic of these tests. It is created automatically with one partition.
 pub const TOPIC: &str = "readings";
-
-/// Runs to the end on a runtime of its own.
-pub fn block_on<T>(story: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(story)
-}
 
 /// Connects a client that reports errors quickly.
 pub async fn client(broker: &Broker) -> Client {
@@ -78,11 +69,7 @@ pub fn read(broker: &Broker, start: Start) -> Result<Vec<i64>, ReadError> {
 
 /// The error that a fetch from an offset is answered with.
 pub fn fetch_error(broker: &Broker, offset: i64, version: i16) -> i16 {
-    let partition = FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(1 << 20);
-    let topic =
-        FetchTopic::default().with_topic(TopicName(StrBytes::from_static_str(TOPIC))).with_partitions(vec![partition]);
-    let request = FetchRequest::default().with_replica_id(BrokerId(-1)).with_max_bytes(1 << 20);
-    let request = request.with_session_epoch(if version < 7 { 0 } else { -1 }).with_topics(vec![topic]);
+    let request = fetch_request(TOPIC, vec![from(offset)]).with_session_epoch(if version < 7 { 0 } else { -1 });
     broker.connect().ask(&request, version).responses[0].partitions[0].error_code
 }
 
@@ -91,13 +78,6 @@ pub fn check_all(broker: &Broker, count: i64) {
     assert_eq!(read(broker, Start::Earliest).unwrap(), (0..count).collect::<Vec<_>>());
     let middle = count / 2;
     assert_eq!(read(broker, Start::Timestamp(middle * 1000)).unwrap(), (middle..count).collect::<Vec<_>>());
-}
-
-/// Flips bits of a file in place.
-pub fn flip(path: &Path, place: usize) {
-    let mut bytes = std::fs::read(path).unwrap();
-    bytes[place] ^= 0x41;
-    std::fs::write(path, bytes).unwrap();
 }
 
 /// The files in a directory with this suffix, sorted by name.

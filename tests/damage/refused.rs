@@ -3,11 +3,11 @@
 
 use std::{fs, path::Path};
 
-use harness::copy_dir;
+use harness::{copy_dir, flip};
 
 use super::{
     broker,
-    records::{check_all, files, flip, write},
+    records::{check_all, files, write},
 };
 
 const RECORDS: i64 = 20;

@@ -1,13 +1,13 @@
 //! Damage that the broker tolerates: in derived files, the journal's tail or part of a segment, and a full disk.
 
-use std::{fs, os::unix::fs::FileExt, path::Path, time::Duration};
+use std::{fs, time::Duration};
 
-use harness::{Broker, eventually};
+use harness::{Broker, eventually, flip};
 use tidemark_client::Start;
 
 use super::{
     broker,
-    records::{TOPIC, check_all, fetch_error, files, flip, read, write, write_once},
+    records::{TOPIC, check_all, fetch_error, files, read, write, write_once},
 };
 
 /// KAFKA_STORAGE_ERROR.
@@ -136,14 +136,6 @@ fn a_disk_without_space_refuses_writes_and_serves_reads() {
     check_all(&with_space, 12);
 }
 
-/// Flips bits of a file that others have open.
-fn corrupt_byte(path: &Path, place: u64) {
-    let file = fs::OpenOptions::new().read(true).write(true).open(path).unwrap();
-    let mut byte = [0];
-    file.read_exact_at(&mut byte, place).unwrap();
-    file.write_all_at(&[byte[0] ^ 0x41], place).unwrap();
-}
-
 #[test]
 fn corruption_in_a_closed_segment_is_found_by_the_running_broker() {
     let small = || broker().set("log.roll.ms", "20000");
@@ -153,7 +145,7 @@ fn corruption_in_a_closed_segment_is_found_by_the_running_broker() {
     let base = |place: usize| segments[place].file_stem().unwrap().to_str().unwrap().parse::<i64>().unwrap();
     assert!(first.metrics().contains("\ntidemark_log_damages 0\n"));
     // In the middle of some record's value.
-    corrupt_byte(&segments[2], fs::metadata(&segments[2]).unwrap().len() / 2);
+    flip(&segments[2], fs::metadata(&segments[2]).unwrap().len() as usize / 2);
     eventually("the scrubber finds the corruption", Duration::from_secs(30), || {
         first.printed().contains("corruption in a sealed segment").then_some(())
     });

@@ -17,6 +17,7 @@ use crate::{
     },
     compare, lines,
     peer::{Peer, TIMEOUT},
+    program,
 };
 
 /// The host of the ACLs that are only stored and listed.
@@ -25,7 +26,7 @@ const HOST: Ipv4Addr = Ipv4Addr::new(127, 2, 0, 1);
 #[test]
 fn permissions_are_checked_as_in_kafka() {
     let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[KAFKA_SETTINGS, scenario::SETTINGS].concat());
-    let options = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"));
+    let options = program::broker();
     let broker = scenario::SETTINGS.iter().fold(options, |options, (key, value)| options.set(key, value)).start();
     let ((ours, _), (theirs, unexpected)) = (record(broker.kafka()), record(kafka.kafka()));
     let (left, _) = compare::judge(&compare::differences(&ours, &theirs), allowed::ALLOWED);

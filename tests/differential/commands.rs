@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use harness::Apache;
+use harness::{Apache, requests::text};
 use kafka_protocol::{
     messages::{
         AlterClientQuotasRequest, GroupId, ShareGroupHeartbeatRequest, TopicName,
@@ -15,10 +15,6 @@ use crate::hanging::tidemark;
 
 /// Short quota windows, so that throttling starts and ends quickly.
 const WINDOWS: &[(&str, &str)] = &[("quota.window.num", "2"), ("controller.quota.window.num", "2")];
-
-fn text(text: &str) -> StrBytes {
-    StrBytes::from_string(text.to_owned())
-}
 
 /// Limits everything that the command line does.
 fn limit(kafka: &Apache, quotas: &[(&str, f64)]) {

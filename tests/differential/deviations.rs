@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use harness::requests::text;
 use kafka_protocol::messages::{
     CreatePartitionsRequest, IncrementalAlterConfigsRequest, MetadataRequest,
     create_partitions_request::CreatePartitionsTopic, incremental_alter_configs_request as incremental,
@@ -16,7 +17,7 @@ use crate::{
     peer::Peer,
     stories::{
         coordinated,
-        producing::{self, T0, batch, packed, text, to_partition, with_header},
+        producing::{self, T0, batch, packed, to_partition, with_header},
         raw::with,
     },
     tree::Leaves,

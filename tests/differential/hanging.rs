@@ -11,14 +11,13 @@ use harness::{
     transactions::{UNVERIFIED, produce, within},
 };
 
+use crate::program::{CommandOutput, against};
+
 /// What a command that must have worked printed on stdout and stderr.
 pub fn tidemark(kafka: &Apache, arguments: &[&str]) -> (String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
-    command.args(arguments).env("TIDEMARK_BOOTSTRAP", kafka.kafka().to_string()).env_remove("TIDEMARK_LOG");
-    let output = command.stdin(Stdio::null()).output().expect("the binary");
-    let printed = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
-    assert!(output.status.success(), "{arguments:?}: {printed:?}");
-    printed
+    let output = CommandOutput::of(against(kafka.kafka(), arguments).output().expect("the binary"));
+    let err = output.err.clone();
+    (output.success(), err)
 }
 
 #[test]

@@ -21,6 +21,9 @@ mod deviations;
 mod dump_log;
 mod hanging;
 mod peer;
+#[path = "../program.rs"]
+#[allow(dead_code, reason = "the other suites use the rest")]
+mod program;
 mod stories;
 mod transactions;
 mod tree;
@@ -67,7 +70,7 @@ fn kafka_agrees_with_itself_and_a_planted_difference_is_found() {
 #[test]
 fn tidemark_answers_as_kafka_does() {
     let kafka = kafka();
-    let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
+    let broker = program::broker()
         .argument("--node-id")
         .argument("1")
         .set("num.partitions", "1")
@@ -105,7 +108,7 @@ fn tidemark_answers_as_kafka_does() {
 fn transactions_are_as_in_kafka() {
     let (key, value) = harness::transactions::UNVERIFIED;
     let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[KAFKA_SETTINGS, &[(key, value)]].concat());
-    let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).set(key, value).start();
+    let broker = program::broker().set(key, value).start();
     let prefix = unique("f-");
     let (mut ours, mut theirs) = (Peer::new(broker.kafka(), &prefix), Peer::new(kafka.kafka(), &prefix));
     stories::transactions::run(&mut theirs);
@@ -121,7 +124,7 @@ fn a_static_member_returns_to_a_full_group_although_kafka_refuses_it() {
     const GROUP_MAX_SIZE_REACHED: i16 = 81;
     let (key, value) = ("group.consumer.max.size", "1");
     let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[KAFKA_SETTINGS, &[(key, value)]].concat());
-    let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).set(key, value).start();
+    let broker = program::broker().set(key, value).start();
     let codes = |address| stories::consumer_groups::full_group(&mut Peer::new(address, &unique("s-")));
     assert_eq!(codes(kafka.kafka()), [GROUP_MAX_SIZE_REACHED; 2]);
     assert_eq!(codes(broker.kafka()), [GROUP_MAX_SIZE_REACHED, 0]);
@@ -133,11 +136,7 @@ fn transactions_are_coordinated_as_in_kafka() {
     // Both brokers must map a group to the same partition.
     let partitions = ("offsets.topic.num.partitions", "4");
     let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[KAFKA_SETTINGS, &[partitions]].concat());
-    let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
-        .argument("--node-id")
-        .argument("1")
-        .set(partitions.0, partitions.1)
-        .start();
+    let broker = program::broker().argument("--node-id").argument("1").set(partitions.0, partitions.1).start();
     let prefix = unique("g-");
     let (mut ours, mut theirs) = (Peer::new(broker.kafka(), &prefix), Peer::new(kafka.kafka(), &prefix));
     stories::coordinated::run(&mut theirs);
@@ -152,7 +151,7 @@ fn transactions_are_coordinated_as_in_kafka() {
 fn retention_leaves_what_kafka_leaves() {
     let often = ("log.retention.check.interval.ms", "100");
     let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[often, ("log.initial.task.delay.ms", "0")]);
-    let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).set(often.0, often.1).start();
+    let broker = program::broker().set(often.0, often.1).start();
     for address in [kafka.kafka(), broker.kafka()] {
         stories::retention::run(&mut Peer::new(address, &unique("r-")));
     }

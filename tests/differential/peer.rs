@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use harness::{Connection, encode_request};
+use harness::{Connection, encode_request, now_ms};
 use kafka_protocol::{
     messages::{
         ApiKey, ApiVersionsRequest, BrokerId, DescribeGroupsRequest, FindCoordinatorRequest, GroupId,
@@ -300,12 +300,6 @@ pub struct PendingRequest<R> {
     connection: Connection,
     version: i16,
     request: std::marker::PhantomData<R>,
-}
-
-/// Wall time.
-pub fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("a clock past 1970");
-    i64::try_from(since.as_millis()).expect("a clock before year 292 million")
 }
 
 fn connect(address: SocketAddr) -> Connection {

@@ -10,12 +10,13 @@ use harness::{
 };
 
 use super::run::{LONG_TIMEOUT, Run, SHORT_TIMEOUT};
+use crate::program;
 
 /// The size of a fillable disk, enough for the journal and a short run.
 const VOLUME_BYTES: u64 = 320 << 20;
 
 fn prepare(name: &'static str) -> Run {
-    let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"));
+    let broker = program::broker();
     // The id that a broker has if none is set.
     Run::prepare(name, Fleet::start(vec![broker]), None, vec![1], LONG_TIMEOUT)
 }
@@ -36,7 +37,7 @@ fn kills_and_stops_of_one_broker_show_no_anomaly() {
 #[ignore = "needs root to mount and to trace"]
 fn as_root_slow_and_full_disks_show_no_anomaly() {
     let volume = Volume::mount(VOLUME_BYTES);
-    let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"));
+    let broker = program::broker();
     let fleet = Fleet::start_over(vec![broker], vec![volume.path().join("data")]);
     let mut run = Run::prepare("disks", fleet, None, vec![1], LONG_TIMEOUT);
     run.cluster.volumes = vec![Some(volume)];
@@ -51,7 +52,7 @@ fn cuts_between_clients_and_the_broker_show_no_anomaly() {
     let network = Network::start();
     let front = network.front(0);
     let advertised = format!("PLAINTEXT://{}", front.address());
-    let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).set("advertised.listeners", &advertised);
+    let broker = program::broker().set("advertised.listeners", &advertised);
     let mut fleet = Fleet::start(vec![broker]);
     front.set_target(fleet.address(0));
     fleet.reach_at(0, front.address());
@@ -96,7 +97,7 @@ fn power_cuts_of_one_broker_show_no_anomaly() {
 
 /// A disk that loses what is not synced when its broker is killed.
 fn without_power() -> BrokerOptions {
-    BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).environment("TIDEMARK_TEST_DISK", "cut")
+    program::broker().environment("TIDEMARK_TEST_DISK", "cut")
 }
 
 /// A run on a disk that starts skipping its syncs at some point.

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use harness::{
-    BrokerOptions,
     checker::{Kind, Report, Verdict},
     free_address,
     rig::{Fault, Fleet, Network, Volume, WALL_CLOCK, WHOLE_WITHIN, WallClock},
@@ -12,6 +11,7 @@ use harness::{
 };
 
 use super::run::{LONG_TIMEOUT, Run, number_from};
+use crate::program;
 
 const BROKERS: i32 = 3;
 
@@ -44,7 +44,7 @@ fn prepare(name: &'static str, power: Power, mix: &[(Fault, u64)]) -> Run {
         if let Some(front) = fronts.get(id as usize - 1) {
             front.set_target(raft);
         }
-        let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
+        let broker = program::broker()
             .member(id as usize, &voters)
             .argument("--raft")
             .argument(&raft.to_string())

@@ -6,17 +6,12 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use kafka_protocol::{
-    messages::{
-        ApiVersionsRequest, BrokerId, CreateTopicsRequest, FetchRequest, ListOffsetsRequest, MetadataRequest,
-        ProduceRequest, TopicName,
-        create_topics_request::{CreatableTopic, CreatableTopicConfig},
-        fetch_request::{FetchPartition, FetchTopic},
-        list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic},
-        metadata_request::MetadataRequestTopic,
-        produce_request::{PartitionProduceData, TopicProduceData},
-    },
-    protocol::StrBytes,
+use harness::requests::{create_request, fetch_request, produce_request, text};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, ListOffsetsRequest, MetadataRequest, TopicName,
+    fetch_request::FetchPartition,
+    list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic},
+    metadata_request::MetadataRequestTopic,
 };
 use tidemark_client::wire::frame::FrameReader;
 use tidemark_record::{BatchBuilder, BatchHeader, Compression};
@@ -71,29 +66,13 @@ fn frames() -> Vec<Vec<u8>> {
     requests.iter().map(|request| harness::frame(request)).chain([together]).collect()
 }
 
-fn text(text: &'static str) -> StrBytes {
-    StrBytes::from_static_str(text)
-}
-
 fn requests() -> Vec<Vec<u8>> {
     let name = TopicName(text("topic"));
     let topics = vec![MetadataRequestTopic::default().with_name(Some(name.clone()))];
     let metadata = MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(true);
-    let config = CreatableTopicConfig::default().with_name(text("retention.ms")).with_value(Some(text("1000")));
-    let create = CreateTopicsRequest::default().with_topics(vec![
-        CreatableTopic::default()
-            .with_name(name.clone())
-            .with_num_partitions(3)
-            .with_replication_factor(1)
-            .with_configs(vec![config]),
-    ]);
-    let data = PartitionProduceData::default().with_records(Some(batches().remove(0).into()));
-    let produce = ProduceRequest::default()
-        .with_acks(-1)
-        .with_topic_data(vec![TopicProduceData::default().with_name(name.clone()).with_partition_data(vec![data])]);
-    let fetch = FetchRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![
-        FetchTopic::default().with_topic(name.clone()).with_partitions(vec![FetchPartition::default(); 3]),
-    ]);
+    let create = create_request("topic", 3, 1, &[("retention.ms", "1000")]);
+    let produce = produce_request("topic", 0, Some(batches().remove(0).into()));
+    let fetch = fetch_request("topic", vec![FetchPartition::default(); 3]);
     let list = ListOffsetsRequest::default().with_topics(vec![
         ListOffsetsTopic::default().with_name(name).with_partitions(vec![ListOffsetsPartition::default(); 2]),
     ]);

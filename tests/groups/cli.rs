@@ -1,7 +1,5 @@
 //! `tidemark group` as a person uses it.
 
-use std::process::{Command, Output, Stdio};
-
 use harness::{
     Broker,
     wait::{TIMEOUT, eventually},
@@ -11,31 +9,21 @@ use super::{
     broker_with,
     consumer::{Member, await_shares, write},
 };
-
-pub fn tidemark(broker: &Broker, arguments: &[&str]) -> (Option<i32>, String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
-    command.args(arguments).env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).env_remove("TIDEMARK_LOG");
-    let Output { status, stdout, stderr } = command.stdin(Stdio::null()).output().expect("the binary");
-    (status.code(), String::from_utf8(stdout).expect("UTF-8"), String::from_utf8(stderr).expect("UTF-8"))
-}
+use crate::program::{CommandOutput, tidemark};
 
 pub fn success(broker: &Broker, arguments: &[&str]) -> String {
-    let (code, out, err) = tidemark(broker, arguments);
-    assert_eq!(code, Some(0), "{arguments:?}: {out}{err}");
-    out
+    tidemark(broker, arguments).success()
 }
 
 pub fn failed(broker: &Broker, arguments: &[&str]) -> String {
-    let (code, out, err) = tidemark(broker, arguments);
-    assert_eq!(code, Some(1), "{arguments:?}: {out}{err}");
-    err
+    tidemark(broker, arguments).error()
 }
 
 #[test]
 fn a_group_is_seen_reset_and_deleted() {
     let broker = broker_with("t", 2);
     let bootstrap = broker.kafka().to_string();
-    assert!(tidemark(&broker, &["group", "list"]).2.contains("no groups"));
+    assert!(tidemark(&broker, &["group", "list"]).err.contains("no groups"));
     write(&bootstrap, "t", (0..20).map(|n| n % 2));
     let member = Member::join(&bootstrap, "readers", "t", true, &[("client.id", "someone")]);
     await_shares(&[&member], &[2]);
@@ -62,10 +50,11 @@ fn a_group_is_seen_reset_and_deleted() {
     assert!(failed(&broker, &["group", "delete", "readers"]).contains("NON_EMPTY_GROUP"));
     member.leave();
 
-    let (_, shown, hint) = tidemark(&broker, &["group", "reset", "readers", "--to", "earliest"]);
+    let CommandOutput { out: shown, err: hint, .. } =
+        tidemark(&broker, &["group", "reset", "readers", "--to", "earliest"]);
     assert_eq!(shown, "TOPIC  PARTITION  FROM  TO\nt      0          10    0\nt      1          10    0\n");
     assert!(hint.contains("add --yes"), "{hint}");
-    let (_, _, hint) = tidemark(&broker, &["group", "reset", "readers", "--to", "1790000000"]);
+    let hint = tidemark(&broker, &["group", "reset", "readers", "--to", "1790000000"]).err;
     assert!(hint.contains("a time is written @1790000000"), "{hint}");
     let plan = success(&broker, &["group", "reset", "readers", "--to", "4", "-t", "t", "-p", "1", "--json"]);
     assert_eq!(plan, "{\"topic\":\"t\",\"partition\":1,\"from\":10,\"to\":4,\"done\":false}\n", "nothing was changed");

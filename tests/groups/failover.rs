@@ -2,14 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness::wait::{TIMEOUT, eventually};
+use harness::{
+    requests::{create_request, text},
+    wait::{TIMEOUT, eventually},
+};
 use kafka_protocol::messages::{
     FindCoordinatorRequest, MetadataRequest, TopicName, metadata_request::MetadataRequestTopic,
 };
 
 use super::{
     consumer::{CONSUMER_PROTOCOL, Event, Member, await_shares, write},
-    raw::{Group, text},
+    raw::Group,
     setup::for_groups,
 };
 use crate::brokers::ThreeBrokers;
@@ -32,10 +35,7 @@ impl ThreeBrokers {
 }
 
 pub fn create(three: &ThreeBrokers, topic: &str, partitions: i32) {
-    use kafka_protocol::messages::{CreateTopicsRequest, create_topics_request::CreatableTopic};
-    let name = TopicName(text(topic));
-    let topic = CreatableTopic::default().with_name(name).with_num_partitions(partitions).with_replication_factor(3);
-    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
+    let request = create_request(topic, partitions, 3, &[]);
     eventually("the topic is created", TIMEOUT, || {
         let created = three.all_running().next()?.connect().ask(&request, 7);
         matches!(created.topics[0].error_code, 0 | 36).then_some(())
@@ -43,7 +43,7 @@ pub fn create(three: &ThreeBrokers, topic: &str, partitions: i32) {
 }
 
 /// The highest offset of each partition that was acknowledged to any of them.
-fn acknowledged(members: &[&Member]) -> BTreeMap<i32, i64> {
+pub fn acknowledged(members: &[&Member]) -> BTreeMap<i32, i64> {
     let mut last: BTreeMap<i32, i64> = BTreeMap::new();
     for event in members.iter().flat_map(|member| member.events()) {
         if let Event::Committed(offsets) = event {

@@ -7,22 +7,15 @@ use kafka_protocol::messages::{DeleteTopicsRequest, TopicName};
 
 use super::{
     broker_with,
-    consumer::{Event, Member, await_shares, write},
+    consumer::{Member, await_shares, write},
     create,
     raw::{Group, NO_OFFSET},
 };
 
 /// The last offset of each partition that the broker has answered a commit for.
 fn acknowledged(members: &[&Member], partitions: usize) -> Vec<i64> {
-    let mut last = vec![0; partitions];
-    for event in members.iter().flat_map(|member| member.events()) {
-        if let Event::Committed(offsets) = event {
-            offsets
-                .iter()
-                .for_each(|(partition, offset)| last[*partition as usize] = last[*partition as usize].max(*offset));
-        }
-    }
-    last
+    let last = super::failover::acknowledged(members);
+    (0..partitions as i32).map(|partition| last.get(&partition).copied().unwrap_or(0)).collect()
 }
 
 #[test]

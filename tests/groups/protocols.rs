@@ -1,9 +1,10 @@
 //! Tests the consumer protocol, and groups with members of both protocols.
 
-use std::{collections::BTreeSet, process::Command};
+use std::collections::BTreeSet;
 
 use harness::{
     Broker,
+    requests::text,
     wait::{TIMEOUT, eventually},
 };
 use kafka_protocol::messages::{
@@ -16,7 +17,7 @@ use super::{
     broker_with,
     consumer::{CONSUMER_PROTOCOL, Event, Member, await_shares, write},
     create, options,
-    raw::{Group, text},
+    raw::Group,
 };
 
 const GROUP: &str = "group";
@@ -25,10 +26,7 @@ const OLD: &[(&str, &str)] = &[("partition.assignment.strategy", "cooperative-st
 
 /// The group's type according to `tidemark group list`.
 fn group_type(broker: &Broker) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
-    let listed = command.args(["group", "list", "--json"]).env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string());
-    let listed: serde_json::Value = serde_json::from_slice(&listed.output().expect("the binary").stdout).unwrap();
-    listed["type"].as_str().unwrap().to_owned()
+    crate::program::cli(broker, "group list --json").json()["type"].as_str().unwrap().to_owned()
 }
 
 /// A member's first heartbeat.

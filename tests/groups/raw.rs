@@ -2,13 +2,14 @@
 
 use harness::{
     Broker, Connection,
+    requests::{name, text},
     wait::{TIMEOUT, eventually},
 };
 use kafka_protocol::{
     messages::{
         DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest, GroupId, HeartbeatRequest,
         JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, OffsetCommitRequest, OffsetDeleteRequest,
-        OffsetFetchRequest, SyncGroupRequest, SyncGroupResponse, TopicName, TransactionalId, TxnOffsetCommitRequest,
+        OffsetFetchRequest, SyncGroupRequest, SyncGroupResponse, TransactionalId, TxnOffsetCommitRequest,
         describe_groups_response::DescribedGroup,
         join_group_request::JoinGroupRequestProtocol,
         leave_group_request::MemberIdentity,
@@ -23,14 +24,6 @@ use kafka_protocol::{
 };
 
 pub const NO_OFFSET: i64 = -1;
-
-pub fn text(text: &str) -> StrBytes {
-    StrBytes::from_string(text.to_owned())
-}
-
-fn topic_name(topic: &str) -> TopicName {
-    TopicName(text(topic))
-}
 
 /// A member, as requests name it.
 #[derive(Debug, Clone, Default)]
@@ -157,8 +150,7 @@ impl Group {
                 .with_committed_offset(*offset)
                 .with_committed_metadata(note.map(text))
         });
-        let topic =
-            OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions.collect());
+        let topic = OffsetCommitRequestTopic::default().with_name(name(topic)).with_partitions(partitions.collect());
         let request = OffsetCommitRequest::default()
             .with_group_id(self.id())
             .with_generation_id_or_member_epoch(member.generation)
@@ -194,7 +186,7 @@ impl Group {
                 .with_committed_metadata(Some(text("note")))
         };
         let topic = TxnOffsetCommitRequestTopic::default()
-            .with_name(topic_name(topic))
+            .with_name(name(topic))
             .with_partitions(offsets.iter().map(partition).collect());
         TxnOffsetCommitRequest::default()
             .with_transactional_id(TransactionalId(text("id")))
@@ -208,7 +200,7 @@ impl Group {
 
     /// The stable offset of partition 0, or the error code.
     pub fn stable(&mut self, topic: &str) -> Result<i64, i16> {
-        let topic = OffsetFetchRequestTopics::default().with_name(topic_name(topic)).with_partition_indexes(vec![0]);
+        let topic = OffsetFetchRequestTopics::default().with_name(name(topic)).with_partition_indexes(vec![0]);
         let group = OffsetFetchRequestGroup::default().with_group_id(self.id()).with_topics(Some(vec![topic]));
         let request = OffsetFetchRequest::default().with_groups(vec![group]).with_require_stable(true);
         let partition = self.connection.ask(&request, 8).groups[0].topics[0].partitions[0].clone();
@@ -219,7 +211,7 @@ impl Group {
     pub fn fetch(&mut self, topics: Option<&[(&str, i32)]>) -> OffsetFetchResponseGroup {
         let topic = |(topic, partitions): &(&str, i32)| {
             let indexes = (0..*partitions).collect();
-            OffsetFetchRequestTopics::default().with_name(topic_name(topic)).with_partition_indexes(indexes)
+            OffsetFetchRequestTopics::default().with_name(name(topic)).with_partition_indexes(indexes)
         };
         let topics = topics.map(|topics| topics.iter().map(topic).collect());
         let group = OffsetFetchRequestGroup::default().with_group_id(self.id()).with_topics(topics);
@@ -254,7 +246,7 @@ impl Group {
     pub fn delete_offsets(&mut self, topic: &str, partitions: &[i32]) -> (i16, Vec<i16>) {
         let partition = |index: &i32| OffsetDeleteRequestPartition::default().with_partition_index(*index);
         let topic = OffsetDeleteRequestTopic::default()
-            .with_name(topic_name(topic))
+            .with_name(name(topic))
             .with_partitions(partitions.iter().map(partition).collect());
         let request = OffsetDeleteRequest::default().with_group_id(self.id()).with_topics(vec![topic]);
         let response = self.connection.ask(&request, 0);

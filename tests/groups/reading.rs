@@ -1,6 +1,6 @@
 //! Tests `tidemark consume --group` with other clients in the group, with kills, and from committed offsets.
 
-use std::{collections::BTreeSet, process::Command};
+use std::collections::BTreeSet;
 
 use harness::{
     Broker, Process,
@@ -11,21 +11,20 @@ use serde_json::Value;
 
 use super::{
     broker_with,
-    cli::{failed, success, tidemark},
+    cli::{failed, success},
     consumer::{Member, write},
     failover::{self, create},
     raw::Group,
 };
+use crate::program::{against, tidemark};
 
 /// A `tidemark consume` process.
 struct Reader(Process);
 
 impl Reader {
     fn start(bootstrap: &str, session_timeout: &str) -> Self {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
-        command.args(["consume", "t", "--group", "group", "--json", "--session-timeout", session_timeout]);
-        command.env("TIDEMARK_BOOTSTRAP", bootstrap).env_remove("TIDEMARK_LOG");
-        Self(Process::start(command))
+        let arguments = ["consume", "t", "--group", "group", "--json", "--session-timeout", session_timeout];
+        Self(Process::start(against(bootstrap, &arguments)))
     }
 
     /// Partitions and offsets, in the order printed.
@@ -52,7 +51,7 @@ fn all(partitions: i32, records: i64) -> BTreeSet<(i32, i64)> {
 /// Waits until the group's members have the given numbers of partitions.
 fn await_members(broker: &Broker, shares: &[usize]) {
     eventually("the partitions are assigned", TIMEOUT, || {
-        let described = tidemark(broker, &["group", "describe", "group", "--json"]).1;
+        let described = tidemark(broker, &["group", "describe", "group", "--json"]).out;
         let described: Value = serde_json::from_str(&described).ok()?;
         let members = described["members"].as_array()?.iter();
         let held = members.map(|member| member["partitions"].as_array().map_or(0, Vec::len));

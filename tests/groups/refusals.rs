@@ -1,5 +1,6 @@
 //! One test case for each error code of the group APIs.
 
+use harness::requests::text;
 use kafka_protocol::messages::{
     DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest, GroupId, JoinGroupRequest, ListGroupsRequest,
     SyncGroupRequest, join_group_request::JoinGroupRequestProtocol,
@@ -7,7 +8,7 @@ use kafka_protocol::messages::{
 
 use super::{
     broker_with,
-    raw::{Group, MemberRef, text},
+    raw::{Group, MemberRef},
 };
 
 #[test]

@@ -12,6 +12,7 @@ use std::{
 
 use rustix::process::Signal;
 use tempfile::TempDir;
+use tidemark_client::{Client, ClientConfig};
 
 use crate::{connection::Connection, free_address, process::Process, wait::TIMEOUT};
 
@@ -227,6 +228,11 @@ impl Broker {
     /// The data directory.
     pub fn data(&self) -> &Path {
         &self.data
+    }
+
+    /// Connects Tidemark's client.
+    pub async fn client(&self) -> Client {
+        Client::connect(ClientConfig::new([self.kafka().to_string()])).await.unwrap()
     }
 
     /// A raw Kafka connection.

@@ -1,6 +1,6 @@
-//! Copies data directories, so that tests can restore an earlier state.
+//! Copies and damages the files of a broker.
 
-use std::path::Path;
+use std::{os::unix::fs::FileExt, path::Path};
 
 /// Copies all that is in a directory.
 ///
@@ -28,4 +28,11 @@ pub fn copy_unnoticed(from: &Path, to: &Path) {
     let kept: String = boot.split_inclusive('\n').filter(|line| !line.starts_with("directory.id=")).collect();
     std::fs::write(to.join("boot.properties"), kept).unwrap();
     let _ = std::fs::remove_file(to.join("clock.properties"));
+}
+
+/// Flips bits of one byte in place, so that a process that has the file open sees it.
+pub fn flip(path: &Path, position: usize) {
+    let (file, mut byte) = (std::fs::File::options().read(true).write(true).open(path).unwrap(), [0]);
+    file.read_exact_at(&mut byte, position as u64).unwrap();
+    file.write_all_at(&[byte[0] ^ 0x41], position as u64).unwrap();
 }

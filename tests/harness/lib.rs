@@ -21,6 +21,7 @@ pub mod http;
 pub mod http_retries;
 mod ports;
 pub mod process;
+pub mod requests;
 pub mod rest;
 #[path = "../rig/mod.rs"]
 pub mod rig;
@@ -31,7 +32,7 @@ pub mod wait;
 pub use apache::Apache;
 pub use broker::{Broker, BrokerOptions, StartingBroker, voters};
 pub use connection::{Connection, encode_request, frame};
-pub use files::{copy_dir, copy_unnoticed};
+pub use files::{copy_dir, copy_unnoticed, flip};
 pub use ports::{free_address, free_ports};
 pub use process::Process;
-pub use wait::eventually;
+pub use wait::{block_on, eventually, now_ms};

@@ -1,32 +1,21 @@
 //! Changes a topic under its readers: writes batches of an exact shape, deletes records and topics, and lets a mirror
 //! leave a gap.
 
-use std::{process::Command, time::UNIX_EPOCH};
+use std::process::Command;
 
 use bytes::Bytes;
-use kafka_protocol::{
-    messages::{
-        ProduceRequest, TopicName,
-        produce_request::{PartitionProduceData, TopicProduceData},
-    },
-    protocol::StrBytes,
-};
+use kafka_protocol::messages::produce_request::PartitionProduceData;
 use tidemark_client::{
-    Client, ClientConfig,
+    Client,
     admin::{NewTopic, OffsetSpec},
 };
 use tidemark_record::{BatchBuilder, Compression};
 
-use crate::{Broker, BrokerOptions, Process, eventually, wait::TIMEOUT};
+use crate::{Broker, BrokerOptions, Process, block_on, eventually, now_ms, requests::produce_request, wait::TIMEOUT};
 
 /// Runs on a thread of its own, so that both plain and asynchronous tests can call it.
 fn with_client<T: Send>(broker: &Broker, work: impl AsyncFnOnce(Client) -> T + Send) -> T {
-    let config = ClientConfig::new([broker.kafka().to_string()]);
-    let run = || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(async { work(Client::connect(config).await.unwrap()).await })
-    };
-    std::thread::scope(|scope| scope.spawn(run).join().unwrap())
+    std::thread::scope(|scope| scope.spawn(|| block_on(async { work(broker.client().await).await })).join().unwrap())
 }
 
 /// Creates the topic `t`.
@@ -62,10 +51,8 @@ pub fn batch(codec: Compression, records: impl IntoIterator<Item = (i64, impl As
 /// Appends one batch to each of the given partitions of `t`.
 pub fn append(broker: &Broker, batches: impl IntoIterator<Item = (i32, Bytes)>) {
     let data = |(index, batch)| PartitionProduceData::default().with_index(index).with_records(Some(batch));
-    let topic = TopicProduceData::default()
-        .with_name(TopicName(StrBytes::from_static_str("t")))
-        .with_partition_data(batches.into_iter().map(data).collect());
-    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![topic]);
+    let mut request = produce_request("t", 0, Bytes::new());
+    request.topic_data[0].partition_data = batches.into_iter().map(data).collect();
     let response = broker.connect().ask(&request, 9);
     assert!(response.responses[0].partition_responses.iter().all(|it| it.error_code == 0), "{response:?}");
 }
@@ -73,8 +60,7 @@ pub fn append(broker: &Broker, batches: impl IntoIterator<Item = (i32, Bytes)>) 
 /// Appends each value to a partition of `t` as a batch of its own.
 pub fn write(broker: &Broker, partition: i32, values: &[&str]) {
     for value in values {
-        let now_ms = UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
-        append(broker, [(partition, batch(Compression::None, [(now_ms, value)]))]);
+        append(broker, [(partition, batch(Compression::None, [(now_ms(), value)]))]);
     }
 }
 

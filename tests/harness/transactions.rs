@@ -2,29 +2,21 @@
 //! this needs `transaction.partition.verification.enable=false`.
 
 use bytes::Bytes;
-use kafka_protocol::{
-    messages::{
-        BrokerId, DescribeProducersRequest, FetchRequest, ListOffsetsRequest, ProduceRequest, TopicName,
-        TransactionalId, WriteTxnMarkersRequest,
-        describe_producers_request::TopicRequest,
-        fetch_request::{FetchPartition, FetchTopic},
-        fetch_response::PartitionData,
-        list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic},
-        produce_request::{PartitionProduceData, TopicProduceData},
-        write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic},
-    },
-    protocol::StrBytes,
+use kafka_protocol::messages::{
+    DescribeProducersRequest, TransactionalId, WriteTxnMarkersRequest,
+    describe_producers_request::TopicRequest,
+    fetch_response::PartitionData,
+    write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic},
 };
 use tidemark_record::BatchBuilder;
 
-use crate::connection::Connection;
+use crate::{
+    connection::Connection,
+    requests::{LATEST, fetch_request, fetched, from, lookup_request, name, produce_request, produced, text},
+};
 
 /// The broker setting that these functions require.
 pub const UNVERIFIED: (&str, &str) = ("transaction.partition.verification.enable", "false");
-
-fn name(topic: &str) -> TopicName {
-    TopicName(StrBytes::from_string(topic.to_owned()))
-}
 
 /// One record of a producer.
 pub fn batch(producer_id: i64, epoch: i16, sequence: i32, value: &str) -> BatchBuilder {
@@ -40,14 +32,8 @@ pub fn within(producer_id: i64, sequence: i32, value: &str) -> Bytes {
 
 /// Produces a transactional batch, and returns the error code and offset.
 pub fn produce(connection: &mut Connection, topic: &str, batch: Bytes) -> (i16, i64) {
-    let data = PartitionProduceData::default().with_records(Some(batch));
-    let topic = TopicProduceData::default().with_name(name(topic)).with_partition_data(vec![data]);
-    let request = ProduceRequest::default()
-        .with_acks(-1)
-        .with_timeout_ms(30_000)
-        .with_transactional_id(Some(TransactionalId(StrBytes::from_static_str("id"))))
-        .with_topic_data(vec![topic]);
-    let response = connection.ask(&request, 9).responses[0].partition_responses[0].clone();
+    let request = produce_request(topic, 0, batch).with_transactional_id(Some(TransactionalId(text("id"))));
+    let response = produced(connection, &request);
     (response.error_code, response.base_offset)
 }
 
@@ -79,21 +65,8 @@ pub fn fetch(
     committed: bool,
     (min_bytes, wait): (i32, i32),
 ) -> PartitionData {
-    let partition = FetchPartition::default()
-        .with_fetch_offset(offset)
-        .with_partition_max_bytes(1 << 20)
-        .with_current_leader_epoch(-1)
-        .with_last_fetched_epoch(-1);
-    let topic = FetchTopic::default().with_topic(name(topic)).with_partitions(vec![partition]);
-    let request = FetchRequest::default()
-        .with_replica_id(BrokerId(-1))
-        .with_max_bytes(1 << 20)
-        .with_session_epoch(-1)
-        .with_isolation_level(i8::from(committed))
-        .with_min_bytes(min_bytes)
-        .with_max_wait_ms(wait)
-        .with_topics(vec![topic]);
-    connection.ask(&request, 11).responses[0].partitions[0].clone()
+    let request = fetch_request(topic, vec![from(offset)]).with_isolation_level(i8::from(committed));
+    fetched(connection, &request.with_min_bytes(min_bytes).with_max_wait_ms(wait))
 }
 
 /// Aborted transactions as (producer, first offset).
@@ -104,12 +77,7 @@ pub fn aborted(data: &PartitionData) -> Option<Vec<(i64, i64)>> {
 
 /// The latest offset at the given isolation level.
 pub fn latest(connection: &mut Connection, topic: &str, committed: bool) -> i64 {
-    let partition = ListOffsetsPartition::default().with_timestamp(-1).with_current_leader_epoch(-1);
-    let topic = ListOffsetsTopic::default().with_name(name(topic)).with_partitions(vec![partition]);
-    let request = ListOffsetsRequest::default()
-        .with_replica_id(BrokerId(-1))
-        .with_isolation_level(i8::from(committed))
-        .with_topics(vec![topic]);
+    let request = lookup_request(topic, LATEST).with_isolation_level(i8::from(committed));
     connection.ask(&request, 7).topics[0].partitions[0].offset
 }
 

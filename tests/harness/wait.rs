@@ -1,6 +1,6 @@
-//! Polls for conditions that no socket or pipe signals.
+//! Waits for futures, and for conditions that no socket or pipe signals.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// How long a test waits for something that should take a moment; generous, for a loaded machine of two cores.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
@@ -19,4 +19,14 @@ pub fn eventually<T>(what: &str, limit: Duration, mut ask: impl FnMut() -> Optio
         // Many conditions start a process, so a long wait must leave the cores to what it waits for.
         std::thread::sleep((began.elapsed() / 4).clamp(Duration::from_millis(5), Duration::from_millis(150)));
     }
+}
+
+/// Runs a future to its end on a runtime of its own.
+pub fn block_on<T>(future: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
+}
+
+/// Returns the wall time.
+pub fn now_ms() -> i64 {
+    UNIX_EPOCH.elapsed().unwrap().as_millis() as i64
 }

@@ -1,10 +1,9 @@
 //! Wrong clocks of brokers and of devices lose no records unnoticed, at the edge or in the core.
 
-use std::time::UNIX_EPOCH;
-
 use harness::{
     Broker, BrokerOptions, eventually,
     http::Http,
+    now_ms,
     rig::{WALL_CLOCK, WallClock},
     transactions::{latest, produce},
     wait::TIMEOUT,
@@ -12,13 +11,9 @@ use harness::{
 use tidemark_record::BatchBuilder;
 
 use super::pair::{Pair, cli, json, values};
-use crate::brokers::BINARY;
+use crate::program::BINARY;
 
 pub const DAY_MS: i64 = 86_400_000;
-
-pub fn now_ms() -> i64 {
-    UNIX_EPOCH.elapsed().unwrap().as_millis() as i64
-}
 
 fn eager() -> BrokerOptions {
     BrokerOptions::new(BINARY).http().set("log.retention.check.interval.ms", "50")

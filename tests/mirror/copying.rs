@@ -3,7 +3,7 @@
 use harness::{Process, eventually, wait::TIMEOUT};
 
 use super::pair::{Pair, await_equal, cli, metric, mirror, numbers, run, write};
-use crate::brokers::{ThreeBrokers, command};
+use crate::{brokers::ThreeBrokers, program::command};
 
 #[test]
 fn copies_have_their_sources_records_settings_and_partitions() {
@@ -46,7 +46,7 @@ fn copies_have_their_sources_records_settings_and_partitions() {
 #[test]
 fn a_replicated_core_keeps_copies_while_leaders_fail() {
     let mut core = ThreeBrokers::start_with(|_, options| options.set("default.replication.factor", "3"));
-    let edge = harness::BrokerOptions::new(crate::brokers::BINARY).start();
+    let edge = harness::BrokerOptions::new(crate::program::BINARY).start();
     run(&edge, &["topic", "create", "a", "-p", "2"]).success();
     write(&edge, &["a"], numbers(0..2000)).success();
     let to: Vec<String> = core.all_running().map(|broker| broker.kafka().to_string()).collect();
@@ -76,10 +76,10 @@ fn clusters_that_do_not_fit_together_are_named() {
 
 #[test]
 fn a_broker_mirrors_itself_without_an_open_port_at_the_edge() {
-    let core = harness::BrokerOptions::new(crate::brokers::BINARY).start();
+    let core = harness::BrokerOptions::new(crate::program::BINARY).start();
     let to = core.kafka().to_string();
     let arguments = ["--mirror-to", &to, "--mirror-topics", "a.*", "--mirror-prefix", "copy."];
-    let options = harness::BrokerOptions::new(crate::brokers::BINARY);
+    let options = harness::BrokerOptions::new(crate::program::BINARY);
     let edge = arguments.into_iter().fold(options, harness::BrokerOptions::argument).http().start();
     write(&edge, &["a1"], numbers(0..1000)).success();
     write(&edge, &["b"], numbers(0..10)).success();
@@ -96,7 +96,7 @@ fn a_broker_mirrors_itself_without_an_open_port_at_the_edge() {
 #[test]
 fn a_compacted_topic_is_equal_by_its_latest_records_though_each_side_compacts_alone() {
     let compacting = || {
-        let options = harness::BrokerOptions::new(crate::brokers::BINARY);
+        let options = harness::BrokerOptions::new(crate::program::BINARY);
         options.set("log.cleaner.backoff.ms", "100").set("log.retention.ms", "-1").start()
     };
     let (edge, core) = (compacting(), compacting());

@@ -13,10 +13,10 @@ use tidemark_system::Mutex;
 use tokio::{runtime::Runtime, sync::Notify};
 
 use super::{
-    pair::{Pair, cli, connect, json, numbers, start, values, write},
+    pair::{Pair, cli, json, numbers, start, values, write},
     transactions::committed,
 };
-use crate::brokers::BINARY;
+use crate::program::BINARY;
 
 pub const COMPACTED: &str = "--config cleanup.policy=compact --config segment.bytes=1048576 \
                          --config delete.retention.ms=0 --config min.cleanable.dirty.ratio=0";
@@ -142,7 +142,7 @@ fn a_reversal_that_is_interrupted_at_each_progress_message_loses_nothing() {
     // Dropping the runtime ends all tasks and connections, like a kill but at a known point.
     let attempt = || {
         Runtime::new().unwrap().block_on(async {
-            let (core, edge, interrupt) = (connect(&pair.core).await, connect(&pair.edge).await, Notify::new());
+            let (core, edge, interrupt) = (pair.core.client().await, pair.edge.client().await, Notify::new());
             let progress = |line: &str| {
                 if seen.lock().insert(line.to_owned()) {
                     interrupt.notify_one();
@@ -210,7 +210,7 @@ fn a_promotion_without_the_source_waits_for_a_new_report_without_lag() {
         }
     };
     let options = Promotion { source: None, now: false, timeout: TIMEOUT };
-    let promotion = async { promote(&connect(&pair.core).await, "copy.a", &options, &progress).await };
+    let promotion = async { promote(&pair.core.client().await, "copy.a", &options, &progress).await };
     let groups = Runtime::new().unwrap().block_on(promotion).unwrap();
     assert_eq!(mirrors.lock().len(), 2, "the promotion has waited through a report with lag");
     assert_eq!(groups[0].offsets, [(0, 15)]);

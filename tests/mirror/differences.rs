@@ -13,7 +13,7 @@ use super::{
     faults::core_behind,
     pair::{Pair, cli, verify},
 };
-use crate::brokers::BINARY;
+use crate::program::BINARY;
 
 fn record(offset: i64, number: i64) -> Bytes {
     batch(-1, -1, -1, &format!("record {number:03} {}", "x".repeat(20_000))).base_offset(offset).build().unwrap()

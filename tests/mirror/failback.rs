@@ -4,7 +4,7 @@ use harness::{Broker, BrokerOptions, eventually, wait::TIMEOUT};
 use serde_json::json;
 
 use super::pair::{Pair, await_equal, cli, json, mirror, numbers, start, values, write};
-use crate::brokers::{BINARY, ThreeBrokers};
+use crate::{brokers::ThreeBrokers, program::BINARY};
 
 fn commit(broker: &Broker, group: &str, topic: &str, offset: i64) {
     cli(broker, &format!("group reset {group} --to {offset} --topic {topic} --yes")).success();

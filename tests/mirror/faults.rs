@@ -16,7 +16,7 @@ use super::{
     sources::delete_below,
     transactions::committed,
 };
-use crate::brokers::{BINARY, CommandOutput, command};
+use crate::program::{BINARY, CommandOutput, command};
 
 const CORE: usize = 0;
 

@@ -14,7 +14,7 @@ use std::{
 use rustix::process::Signal;
 
 use super::pair::Pair;
-use crate::brokers::{CommandOutput, command};
+use crate::program::{CommandOutput, command};
 
 #[test]
 fn edge_core_and_mirror_are_killed_while_records_flow_and_the_copy_is_equal() {

@@ -9,7 +9,7 @@ use harness::{
 use kafka_protocol::error::ResponseError;
 
 use super::pair::{Pair, cli, json, metric, write};
-use crate::brokers::{BINARY, command};
+use crate::program::{BINARY, command};
 
 const HOLD: &str = "--config tidemark.hold.until.mirrored=true";
 

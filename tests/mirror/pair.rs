@@ -1,12 +1,11 @@
 //! An edge, a core, and the mirror between them.
 
-use std::{io::Write, process::Stdio};
-
 use harness::{Broker, BrokerOptions, Process, eventually, wait::TIMEOUT};
 use serde_json::Value;
-use tidemark_client::{Client, ClientConfig};
 
-use crate::brokers::{BINARY, CommandOutput, command};
+use crate::program::{BINARY, CommandOutput, command, tidemark_with, without_broker};
+
+pub use crate::program::{cli, start, tidemark as run};
 
 /// Two single-broker clusters.
 pub struct Pair {
@@ -45,18 +44,8 @@ impl Pair {
 
     pub fn status(&self, topic: &str) -> Value {
         let to = self.core.kafka().to_string();
-        let output = CommandOutput::of(command(&["mirror", "status", topic, "--to", &to, "--json"]).output().unwrap());
-        serde_json::from_str(&output.success()).unwrap()
+        serde_json::from_str(&without_broker(&["mirror", "status", topic, "--to", &to, "--json"]).success()).unwrap()
     }
-}
-
-/// Starts a command whose line is split at spaces.
-pub fn start(line: &str) -> Process {
-    Process::start(command(&line.split(' ').collect::<Vec<_>>()))
-}
-
-pub async fn connect(broker: &Broker) -> Client {
-    Client::connect(ClientConfig::new([broker.kafka().to_string()])).await.unwrap()
 }
 
 pub fn mirror(from: &str, to: &str, topics: &str) -> Process {
@@ -68,7 +57,7 @@ pub fn mirror(from: &str, to: &str, topics: &str) -> Process {
 
 pub fn verify(from: &str, to: &str, topics: &str) -> CommandOutput {
     let arguments = ["mirror", "verify", "--from", from, "--to", to, "--topics", topics, "--prefix", "copy.", "--json"];
-    CommandOutput::of(command(&arguments).output().unwrap())
+    without_broker(&arguments)
 }
 
 pub fn await_equal(from: &str, to: &str, topics: &str) -> Value {
@@ -81,16 +70,6 @@ pub fn await_equal(from: &str, to: &str, topics: &str) -> Value {
         last = Some(found);
         done.then(|| last.take()).flatten()
     })
-}
-
-/// A client command against one broker.
-pub fn run(broker: &Broker, arguments: &[&str]) -> CommandOutput {
-    CommandOutput::of(command(arguments).env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).output().unwrap())
-}
-
-/// Like [`run`], for a command line that is split at spaces.
-pub fn cli(broker: &Broker, line: &str) -> CommandOutput {
-    run(broker, &line.split_whitespace().collect::<Vec<_>>())
 }
 
 /// Runs a command with `--json` and parses its output.
@@ -111,18 +90,8 @@ pub fn metric(page: &str, name: &str, copy: &str) -> Option<f64> {
 
 /// Writes lines; a line `key=value` has a key with `--key-separator =`.
 pub fn write(broker: &Broker, arguments: &[&str], lines: impl IntoIterator<Item = String>) -> CommandOutput {
-    let mut command = command(&[&["produce"], arguments].concat());
-    command.env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).stdin(Stdio::piped());
-    let mut child = command.spawn().unwrap();
-    let mut pipe = child.stdin.take().unwrap();
-    for line in lines {
-        // A producer that fails closes its pipe.
-        if writeln!(pipe, "{line}").is_err() {
-            break;
-        }
-    }
-    drop(pipe);
-    CommandOutput::of(child.wait_with_output().unwrap())
+    let input: String = lines.into_iter().map(|line| line + "\n").collect();
+    tidemark_with(broker, &[&["produce"], arguments].concat(), &input)
 }
 
 pub fn numbers(range: std::ops::Range<usize>) -> impl Iterator<Item = String> {

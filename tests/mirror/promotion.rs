@@ -10,7 +10,7 @@ use super::{
     pair::{Pair, numbers, run, verify, write},
     transactions::{committed, unverified, write as write_transactions},
 };
-use crate::brokers::{CommandOutput, command};
+use crate::program::{CommandOutput, command};
 
 fn promote(pair: &Pair, arguments: &[&str]) -> CommandOutput {
     let to = pair.core.kafka().to_string();

@@ -16,9 +16,9 @@ use tokio::runtime::Runtime;
 
 use super::{
     data_loss::{await_compaction_of, mirror_once, put, roll},
-    pair::{Pair, cli, connect, json, numbers, start, values, verify, write},
+    pair::{Pair, cli, json, numbers, start, values, verify, write},
 };
-use crate::brokers::BINARY;
+use crate::program::BINARY;
 
 /// Runs a mirror in this process, with a twenty-fifth of the usual intervals. It ends with the runtime.
 fn quick_mirror(from: &str, to: &str) -> Runtime {
@@ -77,7 +77,7 @@ fn records_that_the_target_has_deleted_are_named_by_every_command() {
     let newer = std::sync::OnceLock::new();
     let progress = |_: &str| _ = newer.get_or_init(|| pair.mirror("a"));
     let options = Promotion { source: None, now: false, timeout: TIMEOUT };
-    let by_report = async { tidemark_mirror::promote(&connect(&pair.core).await, "copy.a", &options, &progress).await };
+    let by_report = async { tidemark_mirror::promote(&pair.core.client().await, "copy.a", &options, &progress).await };
     assert!(Runtime::new().unwrap().block_on(by_report).unwrap_err().to_string().contains("lacks offsets 0 to 9"));
     assert!(cli(&pair.core, &format!("{promote} --allow-shorter-history")).success().contains("lacks offsets 0 to 9"));
     let audited = |line: &str| ["audit", "copy promoted", "copy.a"].iter().all(|word| line.contains(word));
@@ -165,9 +165,9 @@ fn a_topic_that_got_a_record_while_it_was_being_taken_is_given_back_and_relayed(
     write(&pair.edge, &["a"], numbers(1..10)).success();
     write(&pair.core, &["copy.a"], numbers(0..1)).success();
     Runtime::new().unwrap().block_on(async {
-        let cluster_id = connect(&pair.edge).await.admin().describe_cluster().await.unwrap().cluster_id;
+        let cluster_id = pair.edge.client().await.admin().describe_cluster().await.unwrap().cluster_id;
         let source = tidemark_client::admin::MirrorSource { cluster_id, topic_id: None, topic: "a".to_owned() };
-        connect(&pair.core).await.admin().begin_reversal("copy.a", &source).await.unwrap();
+        pair.core.client().await.admin().begin_reversal("copy.a", &source).await.unwrap();
     });
     let _mirror = pair.quick_mirror();
     pair.await_status("the topic is relayed", |now| now["mode"] == "relay" && now["lag_records"] == 0);

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tidemark_record::BatchBuilder;
 
 use super::pair::{cli, start};
-use crate::brokers::BINARY;
+use crate::program::BINARY;
 
 const SLOW: LinkShape = LinkShape { bits_per_second: 1.5e6, round_trip: Duration::from_millis(20) };
 

@@ -10,7 +10,7 @@ use super::{
     pair::{Pair, cli, numbers, run, start, values, write},
     transactions::unverified,
 };
-use crate::brokers::BINARY;
+use crate::program::BINARY;
 
 fn await_output(mirror: &Process, words: &str) {
     mirror

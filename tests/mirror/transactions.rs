@@ -1,41 +1,17 @@
 //! `read_committed` consumers see the same records in a copy as at its source.
 
-use std::time::Duration;
-
 use harness::{
     Broker, eventually,
     transactions::{UNVERIFIED, aborted, batch, end, fetch, latest, produce, producers, within},
     wait::TIMEOUT,
 };
-use rdkafka::{
-    ClientConfig, Message, Offset, TopicPartitionList,
-    consumer::{BaseConsumer, Consumer},
-};
 
 use super::pair::{Pair, run};
-use crate::brokers::BINARY;
+use crate::program::BINARY;
 
 /// Reads with librdkafka and `read_committed` up to the value `last`.
 pub fn committed(broker: &Broker, topic: &str, last: &str) -> Vec<(i64, String)> {
-    let consumer: BaseConsumer = ClientConfig::new()
-        .set("bootstrap.servers", broker.kafka().to_string())
-        .set("group.id", "unused")
-        .set("enable.auto.commit", "false")
-        .set("isolation.level", "read_committed")
-        .create()
-        .unwrap();
-    let mut list = TopicPartitionList::new();
-    list.add_partition_offset(topic, 0, Offset::Beginning).unwrap();
-    consumer.assign(&list).unwrap();
-    let mut read = Vec::new();
-    eventually("all records are read", TIMEOUT, || {
-        if let Some(message) = consumer.poll(Duration::from_millis(100)) {
-            let message = message.expect("a record");
-            read.push((message.offset(), String::from_utf8(message.payload().unwrap().to_vec()).unwrap()));
-        }
-        read.last().is_some_and(|(_, value)| value == last).then_some(())
-    });
-    read
+    crate::single_broker::transactions::read_topic(broker, topic, "read_committed", last)
 }
 
 /// Starts a pair whose edge accepts transactional batches without a coordinator.

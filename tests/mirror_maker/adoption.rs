@@ -8,6 +8,7 @@ use super::{
     formats::partition_key,
     setup::{Setup, await_log, stop, tidemark},
 };
+use crate::program::parsed;
 
 /// The source has 100 records, the copy has `copied` of them, and the stored offset says 20.
 fn crashed(copied: impl Iterator<Item = usize>) -> Setup {
@@ -15,7 +16,7 @@ fn crashed(copied: impl Iterator<Item = usize>) -> Setup {
     let Setup { source, target, copy, .. } = &setup;
     source.create("t", 1, &[]);
     source.write("t", 0, 0..100);
-    tidemark(&["mirror", "adopt", &setup.file("")]).failed_with("no topic mm2-offsets.a-t.internal");
+    tidemark(&["mirror", "adopt", &setup.file("")]).fails_with("no topic mm2-offsets.a-t.internal");
     target.create(copy, 1, &[]);
     let records = source.records("t", 0);
     target.send(
@@ -40,11 +41,11 @@ fn adopt_continues_after_the_last_copied_record_and_not_at_the_stored_offset() {
     await_log(&mirror, "tidemark mirror adopt");
     stop(mirror);
 
-    let run = |verb| tidemark(&["mirror", verb, &setup.file(""), "--json"]).succeeded();
-    assert_eq!(run("plan").json()["topics"][0]["action"], "adopt");
-    let adopted = run("adopt").json();
+    let run = |verb| tidemark(&["mirror", verb, &setup.file(""), "--json"]).success();
+    assert_eq!(parsed(&run("plan"))["topics"][0]["action"], "adopt");
+    let adopted = parsed(&run("adopt"));
     assert_eq!((&adopted["stored_offset"], &adopted["next_offset"]), (&json!(20), &json!(65)));
-    assert_eq!(run("adopt").out, "");
+    assert_eq!(run("adopt"), "");
     let _mirror = setup.mirror("");
     setup.target.await_numbers(&setup.copy, 0, copied().map(|index| index as i64).chain(65..100));
     setup.commit_and_await("t", 20, 30);
@@ -55,7 +56,7 @@ fn adopt_continues_after_the_last_copied_record_and_not_at_the_stored_offset() {
 fn adopt_does_not_guess_when_the_copy_has_other_records() {
     let setup = crashed(0..20);
     setup.target.write(&setup.copy, 0, 500..501);
-    tidemark(&["mirror", "adopt", &setup.file("")]).failed_with("offset 20 of a-t.t-0 is not in the source");
-    let adopted = tidemark(&["mirror", "adopt", &setup.file(""), "--trust-stored-offsets", "--json"]).succeeded();
-    assert_eq!(adopted.json()["next_offset"], 20);
+    tidemark(&["mirror", "adopt", &setup.file("")]).fails_with("offset 20 of a-t.t-0 is not in the source");
+    let adopted = tidemark(&["mirror", "adopt", &setup.file(""), "--trust-stored-offsets", "--json"]).success();
+    assert_eq!(parsed(&adopted)["next_offset"], 20);
 }

@@ -96,14 +96,14 @@ fn adopt_after_a_kill(lines: &str, has_stored_offsets: bool) {
     until("MirrorMaker 2 has settled", || !setup.checkpoints("t", 0).is_empty());
     write(1450, 1500);
     await_copied(1500);
-    tidemark(&["mirror", "adopt", &file]).failed_with("still running");
+    tidemark(&["mirror", "adopt", &file]).fails_with("still running");
     drop(mirror_maker);
     write(1500, 2000);
     let mut adopted = None;
     until("the killed worker has left its group", || {
         !adopted.insert(tidemark(&["mirror", "adopt", &file, "--json"])).err.contains("still running")
     });
-    let adopted = adopted.unwrap().succeeded().out;
+    let adopted = adopted.unwrap().success();
     assert_eq!(adopted.matches(r#""next_offset":1500"#).count(), 2, "{adopted}");
     assert_eq!(adopted.contains(r#""stored_offset":1500"#), has_stored_offsets, "{adopted}");
     let _mirror = setup.mirror(&lines);

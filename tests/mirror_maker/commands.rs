@@ -9,8 +9,7 @@ use super::{
 
 #[test]
 fn check_explains_keys_resolves_providers_and_prints_no_secret() {
-    tidemark(&["mirror", "check", concat!(env!("CARGO_MANIFEST_DIR"), "/examples/mirror-maker.properties")])
-        .succeeded();
+    tidemark(&["mirror", "check", concat!(env!("CARGO_MANIFEST_DIR"), "/examples/mirror-maker.properties")]).success();
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {
         std::fs::write(dir.path().join(name), text).unwrap();
@@ -25,14 +24,16 @@ fn check_explains_keys_resolves_providers_and_prints_no_secret() {
          A.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \\\n\
          username=\"u\" password=\"${{file:{secrets}:password}}\";\n"
     );
-    let checked = tidemark(&["mirror", "check", &write("good", &text)]).succeeded();
-    assert!(checked.out.contains("flows: A->B") && !checked.out.contains("hunter2"), "{checked:?}");
+    let checked = tidemark(&["mirror", "check", &write("good", &text)]).success();
+    assert!(checked.contains("flows: A->B") && !checked.contains("hunter2"), "{checked:?}");
     let checked = tidemark(&["mirror", "check", &write("typo", &format!("{text}topcs=a")), "--json"]);
-    assert!(checked.code == 1 && checked.out.contains(r#"{"line":11,"key":"topcs","status":"unknown""#), "{checked:?}");
-    tidemark(&["mirror", "run", &write("regex", &format!("{text}topics=a(b"))])
-        .failed_with("regex:11: topics: \"a(b\"");
-    tidemark(&["mirror", "run", &write("secret", &text.replace(":port", ":other"))]).failed_with("has no key other");
-    tidemark(&["mirror", "run", &write("empty", "")]).failed_with("clusters: the key is missing");
+    assert!(
+        checked.code == Some(1) && checked.out.contains(r#"{"line":11,"key":"topcs","status":"unknown""#),
+        "{checked:?}"
+    );
+    tidemark(&["mirror", "run", &write("regex", &format!("{text}topics=a(b"))]).fails_with("regex:11: topics: \"a(b\"");
+    tidemark(&["mirror", "run", &write("secret", &text.replace(":port", ":other"))]).fails_with("has no key other");
+    tidemark(&["mirror", "run", &write("empty", "")]).fails_with("clusters: the key is missing");
 }
 
 #[test]
@@ -49,11 +50,12 @@ fn plan_lists_the_changes_and_writes_nothing() {
         { "topic": "t2", "copy": "a-t.t2", "action": "create", "partitions_before": 0, "partitions": 1,
           "settings": { "cleanup.policy": "compact" } },
     ]);
-    assert_eq!(tidemark(&["mirror", "plan", &setup.file(""), "--json"]).succeeded().json()["topics"], expected);
+    let plan = tidemark(&["mirror", "plan", &setup.file(""), "--json"]);
+    assert_eq!((plan.code, &plan.json()["topics"]), (Some(0), &expected));
     assert_eq!((setup.source.topics(), setup.target.topics()), topics);
     assert_eq!(setup.target.partitions("a-t.t"), 1);
     setup.brokers[1].kill();
-    tidemark(&["mirror", "plan", &setup.file("")]).failed_with("cluster b-t: ");
+    tidemark(&["mirror", "plan", &setup.file("")]).fails_with("cluster b-t: ");
 }
 
 #[test]
@@ -65,10 +67,10 @@ fn verify_accepts_retention_at_the_source_and_finds_a_foreign_record() {
     let _mirror = setup.mirror("");
     assert_eq!(setup.await_equal()["offsets"], 40);
     target.delete_records(copy, 3);
-    assert_eq!(setup.verify().code, 1);
-    setup.on_both(&["verify", "--topics", "t", "--prefix", "a-t.", "--allow-shorter-history"]).succeeded();
+    assert_eq!(setup.verify().code, Some(1));
+    setup.on_both(&["verify", "--topics", "t", "--prefix", "a-t.", "--allow-shorter-history"]).success();
     source.delete_records("t", 8);
-    setup.verify().succeeded();
+    setup.verify().success();
 
     target.send([numbered(copy, 1, 7).value("changed")]);
     source.write("t", 1, 20..30);

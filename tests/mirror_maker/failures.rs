@@ -145,7 +145,7 @@ fn a_recreated_source_stops_the_copy_until_the_copy_is_deleted() {
     source.create("t", 1, &[]);
     source.write("t", 0, 100..130);
     until("the copy has stopped", || setup.status(copy)["reason"].to_string().contains("created again"));
-    assert_eq!(setup.verify().code, 1);
+    assert_eq!(setup.verify().code, Some(1));
     target.await_numbers(copy, 0, 0..10);
     target.delete(copy);
     target.await_numbers(copy, 0, 100..130);
@@ -215,7 +215,7 @@ fn held_records_are_released_once_the_bandwidth_limit_lets_them_be_copied() {
     source.write("t", 0, 100..200);
     until("status shows the backlog", || setup.status(copy)["lag_records"].as_i64() > Some(0));
     assert_eq!((log_start(), target.records(copy, 0).len()), (100, 100));
-    tidemark(&["mirror", "limit", "none", "--to", &target.address]).succeeded();
+    tidemark(&["mirror", "limit", "none", "--to", &target.address]).success();
     target.await_numbers(copy, 0, 0..200);
     until("all records are released", || log_start() == 200);
 }

@@ -45,9 +45,9 @@ fn records_that_the_target_deletes_are_announced_and_named() {
     assert_eq!(setup.status(copy)["deleted"], json!([{ "partition": 0, "from": 0, "to": 10 }]));
     let lost =
         json!([{ "topic": copy, "partition": 0, "side": "source", "from": 0, "to": 10, "cause": "deleted_at_target" }]);
-    assert_eq!((setup.verify().code, &setup.verify().json()["one_sided"]), (1, &lost));
+    assert_eq!((setup.verify().code, &setup.verify().json()["one_sided"]), (Some(1), &lost));
     source.delete_records("t", 10);
-    setup.verify().succeeded();
+    setup.verify().success();
     until("the loss is over", || setup.status(copy)["deleted"] == json!([]));
 }
 
@@ -65,7 +65,7 @@ fn verify_finds_foreign_records_after_the_last_copied_one_and_names_those_before
     assert_eq!(setup.await_equal()["one_sided"], earlier);
     (0..2).for_each(|partition| target.write(copy, partition, 200..201));
     let found = setup.verify();
-    assert_eq!((found.code, found.json()["differences"].as_array().unwrap().len()), (1, 2), "{found:?}");
+    assert_eq!((found.code, found.json()["differences"].as_array().unwrap().len()), (Some(1), 2), "{found:?}");
 }
 
 #[test]

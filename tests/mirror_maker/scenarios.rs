@@ -244,11 +244,11 @@ fn seek_copies_exactly_the_chosen_records_again(setup: &Setup) {
     source.write(topic, 0, 0..20);
     let mirror = setup.mirror("session.timeout.ms=1000");
     setup.await_equal();
-    setup.on_both(&["seek", copy, "--offset", "21"]).failed_with("from 0 to 20");
-    setup.on_both(&["seek", copy, "--offset", "15"]).succeeded();
+    setup.on_both(&["seek", copy, "--offset", "21"]).fails_with("from 0 to 20");
+    setup.on_both(&["seek", copy, "--offset", "15"]).success();
     target.await_numbers(copy, 0, (0..20).chain(15..20));
     stop(mirror);
-    setup.on_both(&["seek", copy, "--offset", "earliest"]).succeeded();
+    setup.on_both(&["seek", copy, "--offset", "earliest"]).success();
     let _mirror = setup.mirror("");
     target.await_numbers(copy, 0, (0..20).chain(15..20).chain(0..20));
     setup.await_equal();

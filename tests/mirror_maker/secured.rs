@@ -38,10 +38,10 @@ fn a_flow_logs_in_names_missing_permissions_and_copies_acls_without_write_access
     }
 
     let run = |lines: &str| tidemark(&["mirror", "run", &setup.file(lines)]);
-    run(&lines.replace("correct-horse", "wrong")).failed_with("cluster b-t");
-    run(&lines).failed_with("topic mm2-positions.a-t.internal");
+    run(&lines.replace("correct-horse", "wrong")).fails_with("cluster b-t");
+    run(&lines).fails_with("topic mm2-positions.a-t.internal");
     acl(&b, "allow mirror create,read,write mm2- --prefix");
-    run(&lines).failed_with("transactional id mm2-positions.a-t.internal");
+    run(&lines).fails_with("transactional id mm2-positions.a-t.internal");
     acl(&b, "allow mirror write --transactional-id mm2-positions.a-t.internal");
     acl(&b, "allow mirror create,read,write,alter,alter-configs a-t. --prefix");
     acl(&b, "allow mirror alter --cluster");

@@ -1,15 +1,14 @@
 //! A source, a target and a properties file. All names carry a tag, so that several tests can share two clusters.
 
-use std::process::Command;
-
 use harness::{Broker, BrokerOptions, Process, wait::TIMEOUT};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::cluster::{Cluster, until};
+use crate::program::command;
 
-pub const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
+pub use crate::program::{BINARY, CommandOutput, without_broker as tidemark};
 
 /// Short intervals, and only the test's own topics and groups. `{a}`, `{b}` and `{t}` stand for aliases and topic.
 const FILE: &str = "clusters = {a}, {b}
@@ -30,12 +29,6 @@ pub fn broker_options() -> BrokerOptions {
         .set("transaction.state.log.num.partitions", "1")
 }
 
-fn command(arguments: &[&str]) -> Command {
-    let mut command = Command::new(BINARY);
-    command.args(arguments).env_remove("TIDEMARK_LOG");
-    command
-}
-
 pub fn start(arguments: &[&str]) -> Process {
     Process::start(command(arguments))
 }
@@ -48,34 +41,6 @@ pub fn stop(mut mirror: Process) {
 
 pub fn await_log(process: &Process, text: &str) {
     process.await_line(TIMEOUT, |line| line.contains(text).then_some(())).unwrap();
-}
-
-#[derive(Debug)]
-pub struct Output {
-    pub code: i32,
-    pub out: String,
-    pub err: String,
-}
-
-impl Output {
-    pub fn json(&self) -> Value {
-        serde_json::from_str(&self.out).unwrap_or_default()
-    }
-
-    pub fn succeeded(self) -> Self {
-        assert_eq!(self.code, 0, "{self:?}");
-        self
-    }
-
-    pub fn failed_with(self, text: &str) {
-        assert!(self.code == 1 && self.err.contains(text), "{self:?}");
-    }
-}
-
-pub fn tidemark(arguments: &[&str]) -> Output {
-    let output = command(arguments).output().unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    Output { code: output.status.code().unwrap(), out: text(output.stdout), err: text(output.stderr) }
 }
 
 pub struct Setup {
@@ -122,7 +87,7 @@ impl Setup {
     }
 
     /// Runs a mirror command with `--from` and `--to`.
-    pub fn on_both(&self, arguments: &[&str]) -> Output {
+    pub fn on_both(&self, arguments: &[&str]) -> CommandOutput {
         tidemark(&[&["mirror"], arguments, &["--from", &self.source.address, "--to", &self.target.address]].concat())
     }
 
@@ -130,7 +95,7 @@ impl Setup {
         tidemark(&["mirror", "status", copy, "--to", &self.target.address, "--json"]).json()
     }
 
-    pub fn verify(&self) -> Output {
+    pub fn verify(&self) -> CommandOutput {
         self.on_both(&["verify", "--topics", &self.topic, "--prefix", &self.name("{a}."), "--json"])
     }
 
@@ -140,6 +105,6 @@ impl Setup {
             let result = self.verify().json();
             result["to_come"] == 0 && result["partitions"] == self.source.partitions(&self.topic)
         });
-        self.verify().succeeded().json()
+        serde_json::from_str(&self.verify().success()).unwrap()
     }
 }

@@ -1,13 +1,9 @@
 //! A cluster survives the loss of one broker, and recovers after all have stopped.
 
-use harness::{eventually, wait::TIMEOUT};
-use kafka_protocol::{
-    messages::{
-        FetchRequest, ProduceRequest, TopicName,
-        fetch_request::{FetchPartition, FetchTopic},
-        produce_request::{PartitionProduceData, TopicProduceData},
-    },
-    protocol::StrBytes,
+use harness::{
+    eventually,
+    requests::{fetch_request, from, produce_request, produced},
+    wait::TIMEOUT,
 };
 use rdkafka::{
     ClientConfig,
@@ -74,11 +70,8 @@ fn a_follower_serves_what_is_committed() {
     three.write(1, "t", 0..10);
     let row = &three.partitions("t")[0];
     let leader = row["leader"].as_u64().unwrap() as usize;
-    let topic = TopicName(StrBytes::from_static_str("t"));
+    let request = fetch_request("t", vec![from(0)]);
     for broker in (1..=3).filter(|broker| *broker != leader) {
-        let partition = FetchPartition::default().with_partition(0).with_partition_max_bytes(1 << 20);
-        let requested = FetchTopic::default().with_topic(topic.clone()).with_partitions(vec![partition]);
-        let request = FetchRequest::default().with_topics(vec![requested]).with_max_bytes(1 << 20);
         let mut connection = three.broker(broker).connect();
         eventually("a follower has all records", TIMEOUT, || {
             let response = connection.ask(&request, 11);
@@ -99,13 +92,8 @@ fn produce(three: &ThreeBrokers, topic: &'static str, timeout_ms: i32) -> Option
     let leader = three.partitions(topic)[0]["leader"].as_u64()? as usize;
     let mut builder = BatchBuilder::new();
     builder.append_plain(0, None, Some(b"1000"));
-    let data = PartitionProduceData::default().with_records(Some(builder.build().unwrap()));
-    let topic = TopicProduceData::default()
-        .with_name(TopicName(StrBytes::from_static_str(topic)))
-        .with_partition_data(vec![data]);
-    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(timeout_ms).with_topic_data(vec![topic]);
-    let response = three.running(leader)?.connect().ask(&request, 9);
-    Some(response.responses[0].partition_responses[0].error_code)
+    let request = produce_request(topic, 0, builder.build().unwrap()).with_timeout_ms(timeout_ms);
+    Some(produced(&mut three.running(leader)?.connect(), &request).error_code)
 }
 
 #[test]

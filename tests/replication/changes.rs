@@ -3,7 +3,7 @@
 use harness::BrokerOptions;
 
 use super::local::LocalCluster;
-use crate::brokers::{BINARY, CommandOutput, command};
+use crate::program::{BINARY, CommandOutput, command};
 
 #[test]
 fn a_cluster_grows_and_shrinks_while_its_records_stay() {

@@ -1,13 +1,14 @@
 //! A new partition is led by its preferred replica from the start.
 
-use harness::{Broker, eventually, wait::TIMEOUT};
+use harness::{
+    Broker, eventually,
+    requests::{create_request, produce_request, produced},
+    wait::TIMEOUT,
+};
 use kafka_protocol::{
     messages::{
-        CreateTopicsRequest, MetadataRequest, ProduceRequest, TopicName,
-        create_topics_request::CreatableTopic,
-        metadata_request::MetadataRequestTopic,
+        MetadataRequest, TopicName, metadata_request::MetadataRequestTopic,
         metadata_response::MetadataResponsePartition,
-        produce_request::{PartitionProduceData, TopicProduceData},
     },
     protocol::StrBytes,
 };
@@ -29,19 +30,14 @@ fn partitions(broker: &Broker, topic: &TopicName) -> Vec<MetadataResponsePartiti
 fn produce(leader: &Broker, topic: &TopicName, partition: i32) -> i16 {
     let mut builder = BatchBuilder::new();
     builder.append_plain(1_700_000_000_000, None, Some(b"value"));
-    let data = PartitionProduceData::default().with_index(partition).with_records(Some(builder.build().unwrap()));
-    let data = TopicProduceData::default().with_name(topic.clone()).with_partition_data(vec![data]);
-    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![data]);
-    leader.connect().ask(&request, 9).responses[0].partition_responses[0].error_code
+    produced(&mut leader.connect(), &produce_request(topic, partition, builder.build().unwrap())).error_code
 }
 
 #[test]
 fn the_preferred_replica_leads_as_soon_as_the_topic_is_visible() {
     let three = ThreeBrokers::start();
     let topic = TopicName(StrBytes::from_static_str("t"));
-    let created = CreatableTopic::default().with_name(topic.clone()).with_num_partitions(24).with_replication_factor(3);
-    let request = CreateTopicsRequest::default().with_topics(vec![created]).with_timeout_ms(30_000);
-    let response = three.broker(1).connect().ask(&request, 5);
+    let response = three.broker(1).connect().ask(&create_request("t", 24, 3, &[]), 5);
     assert_eq!(response.topics[0].error_code, 0, "{response:?}");
     for broker in three.all_running() {
         for partition in partitions(broker, &topic) {

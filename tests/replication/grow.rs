@@ -2,18 +2,20 @@
 
 use std::time::Duration;
 
-use harness::{eventually, wait::TIMEOUT};
+use harness::{eventually, requests::produce_request, wait::TIMEOUT};
 use kafka_protocol::{
     messages::{
-        IncrementalAlterConfigsRequest, InitProducerIdRequest, ProduceRequest, TopicName,
+        IncrementalAlterConfigsRequest, InitProducerIdRequest,
         incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig},
-        produce_request::{PartitionProduceData, TopicProduceData},
     },
     protocol::StrBytes,
 };
 use tidemark_record::BatchBuilder;
 
-use crate::brokers::{CommandOutput, ThreeBrokers, command};
+use crate::{
+    brokers::ThreeBrokers,
+    program::{CommandOutput, command},
+};
 
 /// A producer with manually chosen sequences.
 struct SequencedProducer {
@@ -33,11 +35,7 @@ impl SequencedProducer {
     fn send(&self, three: &ThreeBrokers, topic: &'static str, sequence: i32) -> Result<i64, i16> {
         let mut batch = BatchBuilder::new().producer(self.id, self.epoch, sequence);
         batch.append_plain(1_700_000_000_000, None, Some(format!("{}", 1_000_000 + sequence).as_bytes()));
-        let partition = PartitionProduceData::default().with_records(Some(batch.build().unwrap()));
-        let topic = TopicProduceData::default()
-            .with_name(TopicName(StrBytes::from_static_str(topic)))
-            .with_partition_data(vec![partition]);
-        let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(10_000).with_topic_data(vec![topic]);
+        let request = produce_request(topic, 0, batch.build().unwrap()).with_timeout_ms(10_000);
         eventually("somebody leads", TIMEOUT, || {
             let responses = three.all_running().map(|broker| broker.connect().ask(&request, 9));
             let mut reported = responses.map(|response| {

@@ -1,17 +1,14 @@
 //! A replicated partition accepts the largest batch, and keeps working after it rejects a larger one.
 
 use bytes::Bytes;
-use harness::{BrokerOptions, eventually, wait::TIMEOUT};
-use kafka_protocol::{
-    messages::{
-        ProduceRequest, TopicName,
-        produce_request::{PartitionProduceData, TopicProduceData},
-    },
-    protocol::StrBytes,
+use harness::{
+    BrokerOptions, eventually,
+    requests::{produce_request, produced},
+    wait::TIMEOUT,
 };
 use tidemark_record::BatchBuilder;
 
-use crate::brokers::{BINARY, ThreeBrokers};
+use crate::{brokers::ThreeBrokers, program::BINARY};
 
 const LARGEST: usize = 64 << 20;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
@@ -30,15 +27,10 @@ fn batch(size: usize, sequence: i32) -> Bytes {
 
 /// Produces a batch with `acks=all`, and returns its offset or the error code.
 fn produce(three: &ThreeBrokers, records: Bytes) -> Result<i64, i16> {
-    let partition = PartitionProduceData::default().with_records(Some(records));
-    let topic = TopicProduceData::default()
-        .with_name(TopicName(StrBytes::from_static_str("t")))
-        .with_partition_data(vec![partition]);
-    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(vec![topic]);
+    let request = produce_request("t", 0, records).with_timeout_ms(60_000);
     // On a busy machine, a batch of this size can delay the heartbeats until another replica is elected.
     eventually("a leader responds", TIMEOUT * 2, || {
-        let response = three.broker(three.leader("t")).connect().ask(&request, 9);
-        let response = &response.responses[0].partition_responses[0];
+        let response = produced(&mut three.broker(three.leader("t")).connect(), &request);
         match response.error_code {
             0 => Some(Ok(response.base_offset)),
             NOT_LEADER_OR_FOLLOWER => None,

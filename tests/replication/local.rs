@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::brokers::{CommandOutput, command};
+use crate::program::{CommandOutput, command};
 
 /// A cluster from `cluster up` that is stopped on drop.
 pub struct LocalCluster(tempfile::TempDir, u16);

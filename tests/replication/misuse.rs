@@ -4,7 +4,10 @@ use std::{process::Child, time::Duration};
 
 use harness::{BrokerOptions, eventually, free_address, voters, wait::TIMEOUT};
 
-use crate::brokers::{BINARY, CommandOutput, ThreeBrokers, command, ended};
+use crate::{
+    brokers::ThreeBrokers,
+    program::{BINARY, CommandOutput, command, ended},
+};
 
 /// Starts a separate broker process for a test that waits for its exit.
 fn server(id: &str, data: &std::path::Path, raft: &str, voters: &str) -> Child {

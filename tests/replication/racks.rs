@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
-use harness::{Broker, eventually, wait::TIMEOUT};
-use kafka_protocol::{
-    messages::{
-        FetchRequest, TopicName,
-        fetch_request::{FetchPartition, FetchTopic},
-        fetch_response::PartitionData,
-    },
-    protocol::StrBytes,
+use harness::{
+    Broker, eventually,
+    requests::{fetch_request, fetched, from, text},
+    wait::TIMEOUT,
 };
+use kafka_protocol::messages::fetch_response::PartitionData;
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer},
@@ -29,13 +26,7 @@ fn fetches(broker: &Broker) -> u64 {
 
 /// What a broker answers to a fetch from a rack.
 fn fetch(broker: &Broker, rack: &str, offset: i64) -> PartitionData {
-    let partition = FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(1 << 20);
-    let partition = partition.with_current_leader_epoch(-1);
-    let topic = TopicName(StrBytes::from_static_str("t"));
-    let topic = FetchTopic::default().with_topic(topic).with_partitions(vec![partition]);
-    let rack = StrBytes::from_string(rack.to_owned());
-    let request = FetchRequest::default().with_topics(vec![topic]).with_max_bytes(1 << 20).with_rack_id(rack);
-    broker.connect().ask(&request, 11).responses[0].partitions[0].clone()
+    fetched(&mut broker.connect(), &fetch_request("t", vec![from(offset)]).with_rack_id(text(rack)))
 }
 
 #[test]

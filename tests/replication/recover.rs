@@ -2,17 +2,14 @@
 
 use std::{path::Path, time::Instant};
 
-use harness::{copy_dir, eventually, wait::TIMEOUT};
-use kafka_protocol::{
-    messages::{
-        FetchRequest, TopicName,
-        fetch_request::{FetchPartition, FetchTopic},
-    },
-    protocol::StrBytes,
-};
+use harness::{copy_dir, eventually, requests::fetch_request, wait::TIMEOUT};
+use kafka_protocol::messages::fetch_request::FetchPartition;
 
 use super::power::{cut_power, damaged};
-use crate::brokers::{CommandOutput, ThreeBrokers, command};
+use crate::{
+    brokers::ThreeBrokers,
+    program::{CommandOutput, command},
+};
 
 /// `tidemark cluster recover` over these brokers' directories.
 fn recover(three: &ThreeBrokers, brokers: &[usize], more: &[&str]) -> CommandOutput {
@@ -29,10 +26,7 @@ fn holds(three: &ThreeBrokers, broker: usize, topic: &'static str, records: i64)
     let mut connection = three.broker(broker).connect();
     eventually("the broker has all records", TIMEOUT, || {
         let partition = |index| FetchPartition::default().with_partition(index).with_partition_max_bytes(1);
-        let requested = FetchTopic::default()
-            .with_topic(TopicName(StrBytes::from_static_str(topic)))
-            .with_partitions((0..3).map(partition).collect());
-        let response = connection.ask(&FetchRequest::default().with_topics(vec![requested]).with_max_bytes(1), 11);
+        let response = connection.ask(&fetch_request(topic, (0..3).map(partition).collect()).with_max_bytes(1), 11);
         let known: i64 =
             response.responses.iter().flat_map(|topic| &topic.partitions).map(|one| one.high_watermark).sum();
         (known == records).then_some(())

@@ -5,7 +5,7 @@ use std::path::Path;
 use harness::documented::hold;
 
 use super::local::LocalCluster;
-use crate::brokers::BINARY;
+use crate::program::BINARY;
 
 #[test]
 fn a_stopped_cluster_is_reported_at_once() {
@@ -40,7 +40,7 @@ fn a_move_says_for_which_broker_it_waits() {
     local.run(&["topic", "create", "t", "--replication-factor", "1"]).success();
     local.run(&["partition", "move", "t", "0", "--to", "1"]).success();
     local.cluster(&["kill", "3"]).success();
-    let mut command = crate::brokers::command(&["partition", "move", "t", "0", "--to", "3"]);
+    let mut command = crate::program::command(&["partition", "move", "t", "0", "--to", "3"]);
     command.env("TIDEMARK_BOOTSTRAP", format!("127.0.0.1:{}", local.nodes()[0]["kafka"]));
     let mut child = command.spawn().unwrap();
     let lines = std::io::BufRead::lines(std::io::BufReader::new(child.stdout.take().unwrap()));

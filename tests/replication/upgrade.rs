@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use harness::{BrokerOptions, documented, eventually, wait::TIMEOUT};
 
-use crate::brokers::{BINARY, ThreeBrokers};
+use crate::{brokers::ThreeBrokers, program::BINARY};
 
 fn meta_properties(data: &Path) -> String {
     fs::read_to_string(data.join("meta.properties")).unwrap()

@@ -18,6 +18,7 @@ use super::{
     permissions::prepared_broker,
     quotas::{assert_muted, fetch, produce, set_quota},
 };
+use crate::program;
 
 const CLIENT: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 const PASSWORD: &str = "correct-horse";
@@ -25,7 +26,7 @@ const PASSWORD: &str = "correct-horse";
 fn options() -> BrokerOptions {
     let account =
         format!("org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"{PASSWORD}\";");
-    BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
+    program::broker()
         .set(SETTINGS[0].0, SETTINGS[0].1)
         .set("super.users", "User:CN=a,O=b; User:admin")
         .set("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT")

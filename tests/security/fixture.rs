@@ -2,10 +2,9 @@
 
 use std::{
     fs,
-    io::Write,
     net::SocketAddr,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Command,
 };
 
 use harness::{Process, wait::TIMEOUT};
@@ -14,30 +13,7 @@ use tempfile::TempDir;
 use tidemark_client::{ClientConfig, Login};
 use tidemark_system::Mutex;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
-
-/// The result of a command.
-#[derive(Debug)]
-pub struct Output {
-    code: Option<i32>,
-    stdout: String,
-    stderr: String,
-}
-
-impl Output {
-    /// Asserts that the command succeeded, and returns its stdout.
-    #[track_caller]
-    pub fn success(self) -> String {
-        assert_eq!(self.code, Some(0), "{self:?}");
-        self.stdout
-    }
-
-    /// Asserts that the command failed with a message that contains `text`.
-    #[track_caller]
-    pub fn fails_with(self, text: &str) {
-        assert!(self.code == Some(1) && self.stderr.contains(text), "expected `{text}`: {self:?}");
-    }
-}
+use crate::program::{BINARY, CommandOutput, command, with_input};
 
 /// A temporary working directory. Command lines are split at spaces.
 pub struct Workspace {
@@ -68,33 +44,27 @@ impl Workspace {
     }
 
     pub fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(BINARY);
-        command.args(line.split_whitespace()).current_dir(self.dir.path());
-        command.env_remove("TIDEMARK_BOOTSTRAP").env_remove("TIDEMARK_LOG");
+        let mut command = command(&line.split_whitespace().collect::<Vec<_>>());
         command
+            .current_dir(self.dir.path())
             .env("TIDEMARK_CLIENT_CONFIG", self.client_config)
             .env("TIDEMARK_TEST_PORTS", self.first_port.to_string());
         command
     }
 
-    pub fn run(&self, line: &str) -> Output {
+    pub fn run(&self, line: &str) -> CommandOutput {
         self.run_with_input(line, "")
     }
 
     /// Runs a command. If it succeeds with `--json`, the output must have the form that its help shows.
-    pub fn run_with_input(&self, line: &str, input: &str) -> Output {
-        let mut command = self.command(line);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        // A command that fails may not read its input.
-        let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
-        let output = child.wait_with_output().unwrap();
-        let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
-        self.transcript.lock().extend([stdout.as_str(), &stderr]);
+    pub fn run_with_input(&self, line: &str, input: &str) -> CommandOutput {
+        let output = with_input(self.command(line), input);
+        self.transcript.lock().extend([output.out.as_str(), &output.err]);
         let words: Vec<_> = line.split_whitespace().collect();
-        if ["cert", "user", "acl", "quota"].contains(&words[0]) && words.contains(&"--json") && !stdout.is_empty() {
-            harness::documented::hold(Path::new(BINARY), &words[..2], &stdout);
+        if ["cert", "user", "acl", "quota"].contains(&words[0]) && words.contains(&"--json") && !output.out.is_empty() {
+            harness::documented::hold(Path::new(BINARY), &words[..2], &output.out);
         }
-        Output { code: output.status.code(), stdout, stderr }
+        output
     }
 
     /// Reads a `client.properties` for the client library.
@@ -154,7 +124,7 @@ impl SecureBroker {
         self.banner["http"].as_str().unwrap().parse().unwrap()
     }
 
-    pub fn run(&self, line: &str) -> Output {
+    pub fn run(&self, line: &str) -> CommandOutput {
         self.workspace.run(line)
     }
 

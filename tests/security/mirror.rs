@@ -1,12 +1,13 @@
 //! A mirror that logs in to a secured target.
 
-use harness::{BrokerOptions, Process, eventually, wait::TIMEOUT};
+use harness::{Process, eventually, wait::TIMEOUT};
 
 use super::fixture::{SecureBroker, Workspace};
+use crate::program;
 
 #[test]
 fn a_mirror_names_each_missing_permission_and_continues_once_it_is_granted() {
-    let (core, edge) = (SecureBroker::start(""), BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).start());
+    let (core, edge) = (SecureBroker::start(""), program::broker().start());
     Workspace::new().run_with_input(&format!("produce a -b {}", edge.kafka()), "21.5\n").success();
     core.add_user("plant", "a long enough password");
     let target = format!("--to {} --to-config plant.properties", core.address("SASL_SSL"));

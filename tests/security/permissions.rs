@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use harness::{Broker, BrokerOptions, Connection};
+use harness::{Broker, Connection};
 use tidemark_client::wire::{
     append::*,
     broker::DescribeBrokerRequest,
@@ -13,13 +13,14 @@ use tidemark_client::wire::{
 use uuid::Uuid;
 
 use super::api_cases::{case::*, scenario};
+use crate::program;
 
 /// A topic that is a mirror's copy.
 const COPY: Resource = (2, "replica");
 
 /// Starts a broker with ACLs on, and with the resources of [`scenario::prepare`].
 pub fn prepared_broker() -> (Broker, Uuid) {
-    let options = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).http();
+    let options = program::broker().http();
     let broker = scenario::SETTINGS.iter().fold(options, |options, (key, value)| options.set(key, value)).start();
     let topic_id = scenario::prepare(&mut broker.connect());
     (broker, topic_id)

@@ -6,9 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness::{
-    Broker, BrokerOptions, Connection, encode_request, eventually, frame, transactions::latest, wait::TIMEOUT,
-};
+use harness::{Broker, Connection, encode_request, eventually, frame, transactions::latest, wait::TIMEOUT};
 use kafka_protocol::messages::*;
 use tidemark_client::wire::{
     append::{ConditionalAppendRequest, IdempotentAppendRequest},
@@ -20,12 +18,13 @@ use super::{
     api_cases::{admin::new_topic, case::*, scenario},
     permissions::prepared_broker,
 };
+use crate::program;
 
 const USER: (&str, Option<&str>) = ("user", Some("ANONYMOUS"));
 const THROTTLING_QUOTA_EXCEEDED: i16 = 89;
 
 fn broker() -> Broker {
-    let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).start();
+    let broker = program::broker().start();
     assert_eq!(broker.connect().ask(&new_topic(TOPIC.1), 7).topics[0].error_code, 0);
     broker
 }
@@ -199,7 +198,7 @@ fn an_address_that_connects_too_often_is_disconnected() {
 
 #[test]
 fn a_listener_delays_connections_above_its_own_rate() {
-    let options = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"));
+    let options = program::broker();
     let broker = options.set("listener.name.plaintext.max.connection.creation.rate", "2").start();
     let start = Instant::now();
     for _ in 0..22 {

@@ -6,7 +6,7 @@ use harness::{BrokerOptions, http::Http, wait::TIMEOUT};
 
 use super::fixture::{SecureBroker, Workspace};
 
-const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
+use crate::program::BINARY;
 
 #[test]
 fn a_placeholder_is_filled_in_or_refused_and_is_never_the_password() {

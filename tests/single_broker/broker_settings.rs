@@ -114,7 +114,7 @@ fn the_cleaner_backoff_is_applied() {
     let mut connection = broker.connect();
     let eager = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("segment.bytes", "1048576")];
     requests::create(&mut connection, "compacted", 1, &eager);
-    let now_ms = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+    let now_ms = harness::now_ms();
     for _ in 0..30 {
         let mut builder = BatchBuilder::new();
         // Use current timestamps, because tombstones do not expire while the clock disagrees with the records.

@@ -8,10 +8,9 @@ mod crash;
 mod librdkafka;
 mod own;
 mod produce_fetch;
-mod requests;
 mod retention;
-mod setup;
 mod topic_rules;
-mod transactions;
+pub mod transactions;
 
-use setup::broker;
+use crate::program::broker;
+use harness::requests;

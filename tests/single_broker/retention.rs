@@ -21,7 +21,7 @@ fn batch(value: &str, timestamp_ms: i64) -> bytes::Bytes {
 
 /// Returns a time that is old enough to expire but does not look like a clock jump.
 fn ten_minutes_ago() -> i64 {
-    std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64 - 600_000
+    harness::now_ms() - 600_000
 }
 
 fn fill(connection: &mut Connection, topic: &str, records: usize) {
@@ -104,9 +104,8 @@ fn volatile_topics_forget_and_cached_ones_do_not() {
     requests::create(&mut connection, "volatile", 1, &[("tidemark.storage", "volatile")]);
     requests::create(&mut connection, "cached", 1, &[("write.caching", "true")]);
     for change in ["volatile tidemark.storage=durable", "cached tidemark.storage=volatile"] {
-        let line = format!("topic config set {change} --bootstrap {}", broker.kafka());
-        let output = std::process::Command::new(env!("CARGO_BIN_EXE_tidemark")).args(line.split(' ')).output().unwrap();
-        assert!(String::from_utf8_lossy(&output.stderr).contains("cannot change after a topic is created"), "{change}");
+        crate::program::cli(&broker, &format!("topic config set {change}"))
+            .fails_with("cannot change after a topic is created");
     }
     for topic in ["volatile", "cached"] {
         fill(&mut connection, topic, 20);

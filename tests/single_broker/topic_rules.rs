@@ -1,5 +1,6 @@
 //! Tests the topic configs for timestamps, compression and batch size.
 
+use harness::now_ms;
 use kafka_protocol::error::ResponseError;
 use tidemark_record::{BatchBuilder, Compression, TimestampType};
 
@@ -17,10 +18,6 @@ fn batch(codec: Compression, records: usize) -> bytes::Bytes {
         builder.append_plain(T0 + n as i64, Some(b"key"), Some(format!("value {n}").as_bytes()));
     }
     builder.build().unwrap()
-}
-
-fn now_ms() -> i64 {
-    std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64
 }
 
 #[test]

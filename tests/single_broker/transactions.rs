@@ -23,8 +23,13 @@ fn start() -> Broker {
     broker().set(UNVERIFIED.0, UNVERIFIED.1).start()
 }
 
-/// Values that librdkafka gives a reader, up to `end` of the partition.
+/// Values that librdkafka gives a reader, up to the value `last`.
 pub fn read(broker: &Broker, isolation: &str, last: &str) -> Vec<String> {
+    read_topic(broker, TOPIC, isolation, last).into_iter().map(|(_, value)| value).collect()
+}
+
+/// Like [`read`], for any topic and with the offsets.
+pub fn read_topic(broker: &Broker, topic: &str, isolation: &str, last: &str) -> Vec<(i64, String)> {
     let consumer: BaseConsumer = ClientConfig::new()
         .set("bootstrap.servers", broker.kafka().to_string())
         .set("group.id", "unused")
@@ -34,14 +39,15 @@ pub fn read(broker: &Broker, isolation: &str, last: &str) -> Vec<String> {
         .create()
         .unwrap();
     let mut list = TopicPartitionList::new();
-    list.add_partition_offset(TOPIC, 0, Offset::Beginning).unwrap();
+    list.add_partition_offset(topic, 0, Offset::Beginning).unwrap();
     consumer.assign(&list).unwrap();
-    let mut values: Vec<String> = Vec::new();
+    let mut values = Vec::new();
     eventually("all records are read", TIMEOUT, || {
         if let Some(message) = consumer.poll(Duration::from_millis(100)) {
-            values.push(String::from_utf8(message.expect("a record").payload().unwrap().to_vec()).unwrap());
+            let message = message.expect("a record");
+            values.push((message.offset(), String::from_utf8(message.payload().unwrap().to_vec()).unwrap()));
         }
-        values.last().is_some_and(|value| value == last).then_some(())
+        values.last().is_some_and(|(_, value)| value == last).then_some(())
     });
     values
 }

@@ -1,18 +1,15 @@
 //! Sends hostile counts, lengths and nesting in every supported request.
 
 use bytes::Bytes;
-use harness::Connection;
-use kafka_protocol::messages::{
-    ApiVersionsRequest, ProduceRequest, TopicName,
-    produce_request::{PartitionProduceData, TopicProduceData},
+use harness::{
+    Connection,
+    requests::{produce_request, produced},
 };
+use kafka_protocol::messages::ApiVersionsRequest;
 use tidemark_record::{BatchBuilder, BatchHeader, HEADER_LEN, builder::sealed};
 use tidemark_system::Random;
 
-use super::{
-    bystander::{TargetBroker, text},
-    frames::request,
-};
+use super::{bystander::TargetBroker, frames::request};
 
 /// Every API and version that the broker says it serves.
 fn served(connection: &mut Connection) -> Vec<(i16, i16)> {
@@ -111,10 +108,7 @@ fn counts_inside_records_are_validated() {
 }
 
 fn produce(connection: &mut Connection, topic: &str, records: Bytes) -> i16 {
-    let data = PartitionProduceData::default().with_index(0).with_records(Some(records));
-    let topic = TopicProduceData::default().with_name(TopicName(text(topic))).with_partition_data(vec![data]);
-    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(1000).with_topic_data(vec![topic]);
-    connection.ask(&request, 9).responses[0].partition_responses[0].error_code
+    produced(connection, &produce_request(topic, 0, records).with_timeout_ms(1000)).error_code
 }
 
 #[test]

@@ -1,22 +1,24 @@
 //! Rows K11–K23: requests that are well formed and wrong. Each has its exact error.
 
 use bytes::Bytes;
-use harness::{Connection, eventually, wait::TIMEOUT};
+use harness::{
+    Connection, eventually,
+    requests::{fetch_request, produce_request, text},
+    wait::TIMEOUT,
+};
 use kafka_protocol::{
     error::ResponseError::{
         self, CorruptMessage, InvalidConfig, InvalidPartitions, InvalidProducerEpoch, InvalidRecord,
     },
     messages::{
-        BrokerId, CreateTopicsRequest, FetchRequest, FindCoordinatorRequest, ProduceRequest, TopicName,
-        TransactionalId,
+        CreateTopicsRequest, FetchRequest, FindCoordinatorRequest, ProduceRequest, TopicName, TransactionalId,
         create_topics_request::{CreatableTopic, CreatableTopicConfig},
-        fetch_request::{FetchPartition, FetchTopic},
-        produce_request::{PartitionProduceData, TopicProduceData},
+        fetch_request::FetchPartition,
     },
 };
 use tidemark_record::{BatchBuilder, Compression};
 
-use super::bystander::{TargetBroker, text};
+use super::bystander::TargetBroker;
 
 const T0: i64 = 1_700_000_000_000;
 
@@ -55,9 +57,7 @@ fn with_byte(batch: &Bytes, at: usize, byte: u8) -> Bytes {
 }
 
 fn request(topic: &str, acks: i16, timeout_ms: i32, records: Bytes) -> ProduceRequest {
-    let data = PartitionProduceData::default().with_index(0).with_records(Some(records));
-    let topic = TopicProduceData::default().with_name(TopicName(text(topic))).with_partition_data(vec![data]);
-    ProduceRequest::default().with_acks(acks).with_timeout_ms(timeout_ms).with_topic_data(vec![topic])
+    produce_request(topic, 0, records).with_acks(acks).with_timeout_ms(timeout_ms)
 }
 
 fn produce(connection: &mut Connection, topic: &str, acks: i16, timeout_ms: i32, records: Bytes) -> (i16, i64) {
@@ -230,9 +230,7 @@ fn invalid_topics_are_rejected() {
 }
 
 fn fetch(topic: &str, partitions: Vec<FetchPartition>) -> FetchRequest {
-    let topic = FetchTopic::default().with_topic(TopicName(text(topic))).with_partitions(partitions);
-    let request = FetchRequest::default().with_replica_id(BrokerId(-1)).with_max_bytes(1 << 24).with_session_epoch(-1);
-    request.with_topics(vec![topic])
+    fetch_request(topic, partitions).with_max_bytes(1 << 24)
 }
 
 fn from(index: i32, offset: i64) -> FetchPartition {

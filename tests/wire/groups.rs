@@ -1,7 +1,7 @@
 //! Rows K24 and K25: invalid or oversized member data in groups of either protocol.
 
 use bytes::Bytes;
-use harness::{Connection, eventually, wait::TIMEOUT};
+use harness::{Connection, eventually, requests::text, wait::TIMEOUT};
 use kafka_protocol::{
     error::ResponseError::{self, *},
     messages::{
@@ -14,7 +14,7 @@ use kafka_protocol::{
     },
 };
 
-use super::bystander::{TargetBroker, text};
+use super::bystander::TargetBroker;
 
 const MIB: usize = 1 << 20;
 

@@ -1,16 +1,12 @@
 //! Confluent's dialect, served by `tidemark bridge` in front of a broker.
 
-use std::process::Command;
-
 use harness::{Process, rest::Rest, wait::TIMEOUT};
 use serde_json::{Value, json};
 
 use super::{committed, start};
 
 fn bridge(arguments: &str) -> Process {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
-    command.arg("bridge").args(arguments.split(' '));
-    Process::start(command)
+    crate::program::start(&format!("bridge {arguments}"))
 }
 
 #[tokio::test]

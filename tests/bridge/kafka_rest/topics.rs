@@ -22,7 +22,7 @@ async fn a_kafka_client_reads_the_bytes_of_each_format() {
         assert_eq!(response.json(), json!({"offsets": [{"partition": 1, "offset": offset}]}));
         assert_eq!(response.header("content-type"), Some("application/vnd.kafka.v2+json"));
     }
-    let fetched = crate::bridge::client(&broker).await.fetch_once("t", 1, 0, &FetchLimits::default()).await.unwrap();
+    let fetched = broker.client().await.fetch_once("t", 1, 0, &FetchLimits::default()).await.unwrap();
     let stored = fetched.into_records().unwrap();
     let values: Vec<_> = stored.iter().map(|record| record.value.as_deref()).collect();
     assert_eq!(values, [Some(&br#"{"t":1.10}"#[..]), Some(b"\0\xff"), Some("ä\n".as_bytes()), None]);

@@ -27,11 +27,8 @@ pub fn agreed(dir: &Path) -> Vec<Value> {
 }
 
 fn dumped(dir: &Path) -> Vec<Value> {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
-    command.args(["log", "dump", "--internal", "--records", "--json"]).arg(dir).stdin(Stdio::null());
-    let output = command.output().expect("the binary");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let text = String::from_utf8(output.stdout).expect("UTF-8");
+    let arguments = ["log", "dump", "--internal", "--records", "--json", dir.to_str().expect("UTF-8")];
+    let text = crate::program::without_broker(&arguments).success();
     text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
 }
 

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, process::ExitStatus};
 
-use harness::Broker;
+use harness::{Broker, block_on};
 use serde_json::Value;
 use tidemark_client::{
     Client, ClientConfig, Compression, Header, Producer, ProducerConfig, ProducerRecord,
@@ -11,17 +11,10 @@ use tidemark_client::{
 };
 
 use super::agreement::agreed;
+use crate::program;
 
 const T0: i64 = 1_700_000_000_000;
 const HOUR_MS: i64 = 3_600_000;
-
-fn block_on<T>(story: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(story)
-}
-
-async fn client(broker: &Broker) -> Client {
-    Client::connect(ClientConfig::new([broker.kafka().to_string()])).await.unwrap()
-}
 
 fn record(topic: &str, number: i64, timestamp_ms: i64) -> ProducerRecord {
     let header =
@@ -78,10 +71,10 @@ async fn create(admin: &Admin, topic: &str, configs: &[(&str, &str)]) {
 
 #[test]
 fn both_tools_agree_on_a_brokers_segments() {
-    let mut broker = harness::BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).start();
+    let mut broker = program::broker().start();
     let small = [("segment.bytes", "1048576"), ("segment.ms", "600000"), ("retention.ms", "-1")];
     block_on(async {
-        let client = client(&broker).await;
+        let client = broker.client().await;
         let admin = client.admin();
         create(&admin, "created", &small).await;
         let stamped = [&small[..], &[("message.timestamp.type", "LogAppendTime")]].concat();
@@ -93,7 +86,7 @@ fn both_tools_agree_on_a_brokers_segments() {
         ending(&mut broker);
         broker = broker.restart();
         block_on(async {
-            let client = client(&broker).await;
+            let client = broker.client().await;
             for topic in ["created", "appended"] {
                 write_all_kinds(&client, topic, hour).await;
                 write_much(&client, topic, hour).await;

@@ -2,7 +2,11 @@
 
 use std::path::Path;
 
-use harness::{BrokerOptions, Connection, apache, eventually, wait::TIMEOUT};
+use harness::{
+    BrokerOptions, Connection, apache, eventually,
+    requests::{create, text},
+    wait::TIMEOUT,
+};
 use kafka_protocol::{
     messages::{
         AddPartitionsToTxnRequest, CreateTopicsRequest, DescribeTransactionsRequest, EndTxnRequest,
@@ -14,9 +18,7 @@ use kafka_protocol::{
 };
 use serde_json::json;
 
-fn text(text: &'static str) -> StrBytes {
-    StrBytes::from_static_str(text)
-}
+use crate::program;
 
 fn id() -> TransactionalId {
     TransactionalId(text("x"))
@@ -32,9 +34,7 @@ fn await_state(connection: &mut Connection, state: &str) {
 
 /// Runs one committed transaction and one without records.
 fn live(connection: &mut Connection) {
-    let topic =
-        CreatableTopic::default().with_name(TopicName(text("t"))).with_num_partitions(2).with_replication_factor(1);
-    connection.ask(&CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000), 7);
+    create(connection, "t", 2, &[]);
     let find = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![text("x")]);
     assert_eq!(connection.ask(&find, 4).coordinators[0].error_code, 0);
     let init = InitProducerIdRequest::default()
@@ -65,7 +65,7 @@ fn live(connection: &mut Connection) {
 
 #[test]
 fn kafkas_tool_reads_what_the_transaction_coordinator_writes() {
-    let mut broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).start();
+    let mut broker = program::broker().start();
     live(&mut broker.connect());
     assert!(broker.terminate().success());
     // The partition of `x`, of eight.

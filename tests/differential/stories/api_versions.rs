@@ -1,8 +1,8 @@
 //! ApiVersions in all current and future versions and with invalid client names, DescribeCluster, and unknown API keys.
 
+use harness::requests::text;
 use kafka_protocol::messages::{ApiVersionsRequest, DescribeClusterRequest};
 
-use super::producing::text;
 use crate::peer::Peer;
 
 pub fn run(peer: &mut Peer) {

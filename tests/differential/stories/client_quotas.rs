@@ -1,6 +1,7 @@
 //! DescribeClientQuotas, AlterClientQuotas, ListConfigResources and AlterReplicaLogDirs. This runs only once per
 //! broker, because the results are not scoped by a topic prefix.
 
+use harness::requests::text;
 use kafka_protocol::messages::{
     AlterClientQuotasRequest, AlterReplicaLogDirsRequest, DescribeClientQuotasRequest, ListConfigResourcesRequest,
     TopicName,
@@ -9,7 +10,7 @@ use kafka_protocol::messages::{
     describe_client_quotas_request::ComponentData,
 };
 
-use super::producing::{create, text};
+use super::producing::create;
 use crate::peer::{Peer, TIMEOUT};
 
 type Entity<'a> = &'a [(&'a str, Option<&'a str>)];

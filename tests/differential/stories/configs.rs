@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use harness::requests::text;
 use kafka_protocol::messages::{
     AlterConfigsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest,
     alter_configs_request::{AlterConfigsResource, AlterableConfig},
@@ -9,7 +10,7 @@ use kafka_protocol::messages::{
     incremental_alter_configs_request as incremental,
 };
 
-use super::producing::{create, text};
+use super::producing::create;
 use crate::peer::Peer;
 
 const TOPIC: i8 = 2;

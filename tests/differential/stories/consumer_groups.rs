@@ -2,6 +2,7 @@
 //! members that speak the classic protocol beside others.
 
 use bytes::Bytes;
+use harness::requests::text;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, DeleteGroupsRequest,
     DescribeGroupsRequest, GroupId, JoinGroupRequest, OffsetFetchRequest, TopicName,
@@ -14,7 +15,7 @@ use uuid::Uuid;
 use super::{
     group_members::{Member, join as classic_join},
     group_offsets::commit,
-    producing::{create, text},
+    producing::create,
 };
 use crate::peer::Peer;
 

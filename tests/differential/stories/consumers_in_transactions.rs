@@ -1,5 +1,6 @@
 //! Offsets that a producer commits for members of a consumer group, while partitions move from one member to another.
 
+use harness::requests::text;
 use kafka_protocol::{
     messages::{
         AddOffsetsToTxnRequest, GroupId, InitProducerIdRequest, OffsetCommitRequest, ProducerId, TransactionalId,
@@ -13,7 +14,7 @@ use super::{
     consumer_groups::{ask, beat, join_topic, owning},
     group_members::Member,
     group_offsets::commit,
-    producing::{create, text},
+    producing::create,
 };
 use crate::peer::Peer;
 

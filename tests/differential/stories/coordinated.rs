@@ -1,6 +1,7 @@
 //! Valid and invalid transactions through the coordinator, for each protocol version. `transactions` writes markers
 //! directly.
 
+use harness::requests::text;
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest, GroupId,
     InitProducerIdRequest, ListTransactionsRequest, ProduceRequest, ProducerId, TransactionalId,
@@ -11,7 +12,7 @@ use kafka_protocol::messages::{
 };
 use tidemark_record::BatchBuilder;
 
-use super::producing::{create, filled, text, to_partition};
+use super::producing::{create, filled, to_partition};
 use crate::peer::{Peer, TIMEOUT};
 
 const TOPIC: &str = "coordinated";

@@ -1,8 +1,8 @@
 //! UpdateFeatures, of features that both brokers have.
 
+use harness::requests::text;
 use kafka_protocol::messages::{UpdateFeaturesRequest, update_features_request::FeatureUpdateKey};
 
-use super::producing::text;
 use crate::peer::Peer;
 
 const NAME: &str = "metadata.version";

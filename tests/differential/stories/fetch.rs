@@ -1,5 +1,6 @@
 //! Fetch without sessions, and OffsetForLeaderEpoch.
 
+use harness::requests::{fetch_request, text};
 use kafka_protocol::messages::{
     BrokerId, FetchRequest, OffsetForLeaderEpochRequest,
     fetch_request::{FetchPartition, FetchTopic},
@@ -8,7 +9,7 @@ use kafka_protocol::messages::{
 use tidemark_record::Compression;
 use uuid::Uuid;
 
-use super::producing::{append, batch, create, packed, text, to_partition};
+use super::producing::{append, batch, create, packed, to_partition};
 use crate::peer::Peer;
 
 /// A partition to read from an offset.
@@ -24,14 +25,7 @@ pub fn partition(index: i32, offset: i64) -> FetchPartition {
 
 /// A request for partitions of one topic, by name (below version 13), that does not wait.
 pub fn request(peer: &Peer, topic: &str, partitions: Vec<FetchPartition>) -> FetchRequest {
-    let topic = FetchTopic::default().with_topic(peer.topic(topic)).with_partitions(partitions);
-    FetchRequest::default()
-        .with_replica_id(BrokerId(-1))
-        .with_max_wait_ms(0)
-        .with_min_bytes(0)
-        .with_max_bytes(1 << 24)
-        .with_session_epoch(-1)
-        .with_topics(vec![topic])
+    fetch_request(&peer.topic(topic), partitions).with_max_bytes(1 << 24)
 }
 
 fn by_id(peer: &Peer, id: Uuid, partitions: Vec<FetchPartition>) -> FetchRequest {

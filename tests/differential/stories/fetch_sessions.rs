@@ -1,5 +1,6 @@
 //! Creating, updating and closing fetch sessions, and invalid use of them.
 
+use harness::requests::text;
 use kafka_protocol::messages::{
     FetchRequest,
     fetch_request::{FetchTopic, ForgottenTopic},
@@ -7,7 +8,7 @@ use kafka_protocol::messages::{
 
 use super::{
     fetch::{partition, request},
-    producing::{append, batch, create, text},
+    producing::{append, batch, create},
 };
 use crate::peer::Peer;
 

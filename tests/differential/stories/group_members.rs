@@ -1,15 +1,13 @@
 //! Members of groups: joins, assignments, heartbeats, leaving, under scripted orders.
 
+use harness::requests::text;
 use kafka_protocol::messages::{
     GroupId, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
     join_group_request::JoinGroupRequestProtocol, leave_group_request::MemberIdentity,
     sync_group_request::SyncGroupRequestAssignment,
 };
 
-use super::{
-    group_offsets::commit,
-    producing::{create, text},
-};
+use super::{group_offsets::commit, producing::create};
 use crate::peer::{Peer, TIMEOUT};
 
 const REBALANCE_IN_PROGRESS: i16 = 27;

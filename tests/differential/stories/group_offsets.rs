@@ -1,6 +1,7 @@
 //! OffsetCommit, OffsetFetch and OffsetDelete for active, empty and unknown groups.
 
 use bytes::{BufMut, BytesMut};
+use harness::requests::text;
 use kafka_protocol::messages::{
     GroupId, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
     offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
@@ -11,7 +12,7 @@ use uuid::Uuid;
 
 use super::{
     group_members::{Member, lead},
-    producing::{create, text},
+    producing::create,
 };
 use crate::peer::Peer;
 

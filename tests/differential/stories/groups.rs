@@ -1,5 +1,6 @@
 //! FindCoordinator, DescribeGroups, ListGroups and DeleteGroups in every version.
 
+use harness::requests::text;
 use kafka_protocol::messages::{
     DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest, GroupId, ListGroupsRequest,
 };
@@ -7,7 +8,7 @@ use kafka_protocol::messages::{
 use super::{
     group_members::{Member, join, lead},
     group_offsets::commit,
-    producing::{create, text},
+    producing::create,
 };
 use crate::peer::Peer;
 

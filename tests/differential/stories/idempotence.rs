@@ -1,13 +1,14 @@
 //! InitProducerId, sequence rules, DescribeProducers.
 
 use bytes::Bytes;
+use harness::requests::text;
 use kafka_protocol::messages::{
     DescribeProducersRequest, InitProducerIdRequest, ProducerId, TransactionalId,
     describe_producers_request::TopicRequest,
 };
 use tidemark_record::BatchBuilder;
 
-use super::producing::{append, batch, create, filled, text, to_partition, with_header};
+use super::producing::{append, batch, create, filled, to_partition, with_header};
 use crate::peer::{Peer, TIMEOUT};
 
 const NOT_ENOUGH_REPLICAS: i16 = 19;

@@ -1,5 +1,6 @@
 //! ListOffsets with special timestamps and with record timestamps inside compressed batches.
 
+use harness::requests::lookup_request;
 use kafka_protocol::messages::{
     BrokerId, ListOffsetsRequest,
     list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic},
@@ -11,10 +12,9 @@ use crate::peer::Peer;
 
 /// Asks for one timestamp of partition 0.
 pub fn request(peer: &Peer, topic: &str, timestamp: i64, current_leader_epoch: i32) -> ListOffsetsRequest {
-    let partition =
-        ListOffsetsPartition::default().with_timestamp(timestamp).with_current_leader_epoch(current_leader_epoch);
-    let topic = ListOffsetsTopic::default().with_name(peer.topic(topic)).with_partitions(vec![partition]);
-    ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic])
+    let mut request = lookup_request(&peer.topic(topic), timestamp);
+    request.topics[0].partitions[0].current_leader_epoch = current_leader_epoch;
+    request
 }
 
 pub fn run(peer: &mut Peer) {

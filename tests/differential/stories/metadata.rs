@@ -1,5 +1,6 @@
 //! Metadata, DescribeTopicPartitions, DescribeLogDirs.
 
+use harness::requests::text;
 use kafka_protocol::messages::{
     DescribeLogDirsRequest, DescribeTopicPartitionsRequest, MetadataRequest, TopicName,
     describe_log_dirs_request::DescribableLogDirTopic,
@@ -8,7 +9,7 @@ use kafka_protocol::messages::{
 };
 use uuid::Uuid;
 
-use super::producing::{append, batch, create, text};
+use super::producing::{append, batch, create};
 use crate::peer::Peer;
 
 /// The requests that list all topics, including those of other scenarios.

@@ -1,12 +1,12 @@
 //! Settings of groups and of subscriptions to clients' metrics, and which of them are listed.
 
+use harness::requests::text;
 use kafka_protocol::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
     describe_configs_request::DescribeConfigsResource,
     incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig},
 };
 
-use super::producing::text;
 use crate::peer::Peer;
 
 const CLIENT_METRICS: i8 = 16;

@@ -1,6 +1,7 @@
 //! Produce: versions, acks, and every way in which a batch can be wrong.
 
 use bytes::Bytes;
+use harness::{now_ms, requests::text};
 use kafka_protocol::messages::{
     ProduceRequest, TransactionalId,
     produce_request::{PartitionProduceData, TopicProduceData},
@@ -10,9 +11,9 @@ use uuid::Uuid;
 
 use super::{
     fetch,
-    producing::{T0, append, batch, builder, create, filled, packed, text, to_partition, with_header},
+    producing::{T0, append, batch, builder, create, filled, packed, to_partition, with_header},
 };
-use crate::peer::{Peer, now_ms};
+use crate::peer::Peer;
 
 pub fn run(peer: &mut Peer) {
     let id = create(peer, "written", 2, &[]);

@@ -1,6 +1,7 @@
 //! Topics, batches and produce requests that several scenarios share.
 
 use bytes::Bytes;
+use harness::requests::{create_request, produce_request, text};
 use kafka_protocol::{
     messages::{
         CreateTopicsRequest, ProduceRequest, ProduceResponse,
@@ -17,22 +18,9 @@ use crate::peer::Peer;
 /// The first record's timestamp; the others follow second by second.
 pub const T0: i64 = 1_700_000_000_000;
 
-/// A string of the protocol.
-pub fn text(text: &str) -> StrBytes {
-    StrBytes::from_string(text.to_owned())
-}
-
 /// Creates a topic and waits until it serves.
 pub fn create(peer: &mut Peer, name: &str, partitions: i32, configs: &[(&str, &str)]) -> Uuid {
-    let configs = configs
-        .iter()
-        .map(|(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value))));
-    let topic = CreatableTopic::default()
-        .with_name(peer.topic(name))
-        .with_num_partitions(partitions)
-        .with_replication_factor(1)
-        .with_configs(configs.collect());
-    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
+    let request = create_request(&peer.topic(name), partitions, 1, configs);
     let created = peer.prepare(&request, 7);
     assert_eq!(created.topics[0].error_code, 0, "{name}: {:?}", created.topics[0].error_message);
     peer.await_topic(name, usize::try_from(partitions).expect("a count"))
@@ -72,9 +60,7 @@ pub fn with_header(batch: &Bytes, at: usize, bytes: &[u8]) -> Bytes {
 
 /// A request that writes to partition 0 of a topic, by name (below version 13).
 pub fn to_partition(peer: &Peer, topic: &str, partition: i32, records: Option<Bytes>) -> ProduceRequest {
-    let data = PartitionProduceData::default().with_index(partition).with_records(records);
-    let topic = TopicProduceData::default().with_name(peer.topic(topic)).with_partition_data(vec![data]);
-    ProduceRequest::default().with_acks(-1).with_timeout_ms(10_000).with_topic_data(vec![topic])
+    produce_request(&peer.topic(topic), partition, records).with_timeout_ms(10_000)
 }
 
 /// Produces a batch without comparing the response.

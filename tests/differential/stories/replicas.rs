@@ -1,6 +1,7 @@
 //! What one broker can be asked about replicas, leaders and brokers: ElectLeaders, AlterPartitionReassignments,
 //! ListPartitionReassignments, DescribeQuorum, UnregisterBroker.
 
+use harness::requests::text;
 use kafka_protocol::messages::{
     AddRaftVoterRequest, AlterPartitionReassignmentsRequest, BrokerId, DescribeQuorumRequest, ElectLeadersRequest,
     ListPartitionReassignmentsRequest, RemoveRaftVoterRequest, TopicName, UnregisterBrokerRequest,
@@ -11,7 +12,7 @@ use kafka_protocol::messages::{
     list_partition_reassignments_request::ListPartitionReassignmentsTopics,
 };
 
-use super::producing::{create, text};
+use super::producing::create;
 use crate::peer::Peer;
 
 pub fn run(peer: &mut Peer) {

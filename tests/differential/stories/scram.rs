@@ -1,10 +1,10 @@
 //! DescribeUserScramCredentials without any credentials.
 
+use harness::requests::text;
 use kafka_protocol::messages::{
     DescribeUserScramCredentialsRequest, describe_user_scram_credentials_request::UserName,
 };
 
-use super::producing::text;
 use crate::peer::Peer;
 
 pub fn run(peer: &mut Peer) {

@@ -1,5 +1,6 @@
 //! CreateTopics, DeleteTopics, CreatePartitions.
 
+use harness::requests::text;
 use kafka_protocol::messages::{
     BrokerId, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, TopicName,
     create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic},
@@ -8,7 +9,7 @@ use kafka_protocol::messages::{
 };
 use uuid::Uuid;
 
-use super::producing::{create, text};
+use super::producing::create;
 use crate::peer::Peer;
 
 fn topic(name: TopicName, partitions: i32, replication: i16) -> CreatableTopic {

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use harness::requests::text;
 use kafka_protocol::messages::{
     DescribeProducersRequest, ProducerId, TransactionalId, WriteTxnMarkersRequest,
     describe_producers_request::TopicRequest,
@@ -13,7 +14,7 @@ use tidemark_record::BatchBuilder;
 
 use super::{
     fetch, list_offsets,
-    producing::{T0, append, batch, create, filled, text, to_partition},
+    producing::{T0, append, batch, create, filled, to_partition},
 };
 use crate::peer::Peer;
 

@@ -14,7 +14,7 @@ use super::{
     request::{block, request},
     site::Door,
 };
-use crate::brokers::{CommandOutput, command};
+use crate::program::{CommandOutput, command};
 
 type Read = Box<dyn FnMut(&Book, &Door) -> Option<()>>;
 type Open = fn(&Door) -> Read;

@@ -14,7 +14,7 @@ use rdkafka::{ClientConfig, config::RDKafkaLogLevel};
 use tempfile::TempDir;
 use tidemark_system::Mutex;
 
-use crate::{brokers::BINARY, mirror::pair::cli};
+use crate::{mirror::pair::cli, program::BINARY};
 
 pub const EDGE: usize = 1;
 /// The core's place in the rig's network, and in the arrays of [`Site`].

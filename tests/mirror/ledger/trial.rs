@@ -10,7 +10,7 @@ use std::{
 };
 
 use harness::{
-    eventually,
+    eventually, now_ms,
     rig::{self, OUTSIDE, Random},
     topics::delete_below,
     wait::TIMEOUT,
@@ -22,10 +22,7 @@ use super::{
     site::{CORE, Door, EDGE, Site},
     writers::WAYS_IN,
 };
-use crate::mirror::{
-    clocks::now_ms,
-    pair::{await_equal, cli, json},
-};
+use crate::mirror::pair::{await_equal, cli, json};
 
 /// What happens to the broker of the writers, unless it names the core or the link.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use harness::now_ms;
 use rdkafka::{
     ClientContext,
     producer::{BaseProducer, BaseRecord, DeliveryResult, Producer, ProducerContext},
@@ -10,7 +11,7 @@ use serde_json::{Value, json};
 use tidemark_system::Mutex;
 
 use super::{book::Book, request::request, site::Door};
-use crate::mirror::clocks::{DAY_MS, now_ms};
+use crate::mirror::clocks::DAY_MS;
 
 type Write = fn(&Book, &Door) -> Option<Vec<u64>>;
 

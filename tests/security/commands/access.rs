@@ -1,6 +1,9 @@
 //! `tidemark user`, `acl` and `quota`, and their effect on clients.
 
-use crate::security::fixture::{SecureBroker, Workspace};
+use crate::{
+    program,
+    security::fixture::{SecureBroker, Workspace},
+};
 
 /// Returns the rows of a table without its header, with single spaces between the cells.
 fn rows(table: &str) -> Vec<String> {
@@ -94,7 +97,7 @@ fn quotas_are_set_listed_and_removed() {
 
 #[test]
 fn mistakes_are_reported_with_their_remedy() {
-    let broker = harness::BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).start();
+    let broker = program::broker().start();
     let workspace = Workspace::new();
     workspace.write("typo.properties", "# comment\nsecurity.protocol=TLS");
     workspace.write("jks.properties", "security.protocol=SSL\nssl.truststore.location=trust.jks");

@@ -1,12 +1,12 @@
 //! Basic, Bearer and client certificates, and requests without any of them.
 
-use harness::{BrokerOptions, http::Http, wait::TIMEOUT};
+use harness::{http::Http, wait::TIMEOUT};
 
 use super::{
     client::Https,
     setup::{PASSWORD, WRITE, embedded, standalone, start, token},
 };
-use crate::security::fixture::SecureBroker;
+use crate::{program, security::fixture::SecureBroker};
 
 #[test]
 fn passwords_and_tokens_name_the_principal_and_all_bad_ones_look_alike() {
@@ -82,6 +82,6 @@ fn without_acls_http_requires_a_login_if_all_listeners_do() {
 
 #[test]
 fn a_broker_without_security_ignores_credentials_that_were_meant_for_a_proxy() {
-    let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).http().start();
+    let broker = program::broker().http().start();
     assert_eq!(Http::open(&broker).post("t", &[("Authorization", "Basic YTpi")], b"1").status, 201);
 }

@@ -1,22 +1,18 @@
 //! Writes that are denied halfway or record by record, writes with GET, and many devices with one account.
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use harness::{BrokerOptions, Process, eventually, http::Http, http_retries::Upload, wait::TIMEOUT};
+use harness::{Process, eventually, http::Http, http_retries::Upload, wait::TIMEOUT};
 use serde_json::{Value, json};
 
 use super::setup::{PASSWORD, SECRET, WRITE, embedded, standalone, start};
-use crate::security::fixture::SecureBroker;
+use crate::{program, security::fixture::SecureBroker};
 
 #[test]
 fn an_anonymous_caller_gets_401_where_denials_are_reported_for_each_record() {
-    let options = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).http();
+    let options = program::broker().http();
     let options = options.set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     let broker = options.set("allow.everyone.if.no.acl.found", "true").start();
-    let run = |line: &str| {
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_tidemark"));
-        let output = command.args(line.split(' ')).args(["--bootstrap", &broker.kafka().to_string()]).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-    };
+    let run = |line: &str| program::cli(&broker, line).success();
     let mut http = Http::open(&broker);
     let cluster = http.get("/v3/clusters").json()["data"][0]["cluster_id"].take();
     let v3 = format!("POST /v3/clusters/{}/topics/t/records", cluster.as_str().unwrap());

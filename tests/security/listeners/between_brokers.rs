@@ -1,7 +1,5 @@
 //! Mutual TLS between brokers, the switch to it by rolling restart, and the listeners of a cluster.
 
-use std::process::Command;
-
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use harness::{eventually, free_address, http::Http, wait::TIMEOUT};
 use rustix::process::Signal;
@@ -12,7 +10,7 @@ use uuid::Uuid;
 use super::{
     authority::Authority,
     client::Client,
-    server::{BINARY, Directory, Server},
+    server::{Directory, Server},
 };
 
 const STORES: &str =
@@ -138,11 +136,8 @@ fn a_running_cluster_gains_a_tls_listener_and_switches_to_mutual_tls() {
         (servers[0].connect("kafka").metadata()?.brokers.len() == 3).then_some(())
     });
     for topic in ["replicated --partitions 1 --replication-factor 3", "spread --partitions 3 --replication-factor 1"] {
-        let output = Command::new(BINARY)
-            .args(format!("topic create {topic} --bootstrap {}", ports[3]).split(' '))
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "{output:?}");
+        let line = format!("topic create {topic} --bootstrap {}", ports[3]);
+        crate::program::without_broker(&line.split(' ').collect::<Vec<_>>()).success();
     }
     await_in_sync(&servers);
     let (brokers, cluster_id) = (Authority::new("brokers"), cluster_id(&servers[0]));

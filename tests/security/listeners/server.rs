@@ -7,7 +7,7 @@ use tempfile::{NamedTempFile, TempDir};
 
 use super::{authority::Authority, client::Client};
 
-pub const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
+pub use crate::program::BINARY;
 pub const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 /// Later lines of the file override these.

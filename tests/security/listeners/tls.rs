@@ -2,13 +2,14 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use harness::{eventually, http::Http, transactions::batch, wait::TIMEOUT};
-use kafka_protocol::messages::{
-    FetchRequest, MetadataRequest, ProduceRequest, TopicName,
-    fetch_request::{FetchPartition, FetchTopic},
-    metadata_request::MetadataRequestTopic,
-    produce_request::{PartitionProduceData, TopicProduceData},
+use harness::{
+    eventually,
+    http::Http,
+    requests::{fetch_request, from, produce_request},
+    transactions::batch,
+    wait::TIMEOUT,
 };
+use kafka_protocol::messages::{MetadataRequest, ProduceRequest, TopicName, metadata_request::MetadataRequestTopic};
 use rcgen::{DistinguishedName, DnType, DnValue, ExtendedKeyUsagePurpose, date_time_ymd};
 use rustls::version::{TLS12, TLS13};
 
@@ -42,22 +43,18 @@ fn pipelined_batches_of_all_sizes_are_fetched_unchanged() {
     let dir = Directory::new();
     let server = dir.start(&[SSL]);
     let (mut client, topic) = (Client::tls(server.address("SSL"), &dir.authority, None), TopicName("t".into()));
-    let create = MetadataRequest::default()
-        .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic.clone()))]));
+    let create =
+        MetadataRequest::default().with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic))]));
     eventually("the topic exists", TIMEOUT, || (client.call(&create, 12)?.topics[0].error_code == 0).then_some(()));
     let sizes = [1, 1600, 1700, 6500, 6600, 3].into_iter().chain([100_000; 8]);
     let batches: Vec<_> = sizes.map(|size| batch(-1, -1, -1, &"0123456789".repeat(size)).build().unwrap()).collect();
     for batch in &batches {
-        let partition = PartitionProduceData::default().with_records(Some(batch.clone()));
-        let data = TopicProduceData::default().with_name(topic.clone()).with_partition_data(vec![partition]);
-        client.send(&ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(vec![data]), 9);
+        client.send(&produce_request("t", 0, batch.clone()).with_timeout_ms(60_000), 9);
     }
     for _ in &batches {
         assert_eq!(client.receive::<ProduceRequest>(9).unwrap().responses[0].partition_responses[0].error_code, 0);
     }
-    let partition = FetchPartition::default().with_partition_max_bytes(i32::MAX);
-    let fetch = FetchRequest::default()
-        .with_topics(vec![FetchTopic::default().with_topic(topic).with_partitions(vec![partition])]);
+    let fetch = fetch_request("t", vec![from(0).with_partition_max_bytes(i32::MAX)]);
     let mut records = client.call(&fetch, 11).unwrap().responses[0].partitions[0].records.clone().unwrap();
     for batch in &batches {
         // The broker sets the offset and the leader epoch in the first 16 bytes.

@@ -5,9 +5,12 @@ use std::process::Command;
 use tidemark_client::{Client, ClientConfig, admin::ConfigResource};
 
 use super::setup::SSL;
-use crate::security::listeners::{
-    authority::{self_signed, split},
-    server::{BINARY, Directory},
+use crate::{
+    program::{CommandOutput, command},
+    security::listeners::{
+        authority::{self_signed, split},
+        server::{BINARY, Directory},
+    },
 };
 
 /// Returns a private key, and the values that a properties file may have for a secret.
@@ -27,9 +30,7 @@ fn assert_hidden(output: &str, key: &str) {
 }
 
 fn run(dir: &Directory, arguments: &[&str]) -> String {
-    let output = Command::new(BINARY).current_dir(dir.path()).args(arguments).output().unwrap();
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
-    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    CommandOutput::of(command(arguments).current_dir(dir.path()).output().unwrap()).failed()
 }
 
 #[test]

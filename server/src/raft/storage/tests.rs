@@ -20,7 +20,7 @@ use crate::{
             Disk, OpenMode, SharedDisk,
             sim::{Fault, SimDisk},
         },
-        random::Random,
+        random::{Random, seeds},
     },
     raft::*,
 };
@@ -35,13 +35,6 @@ mod leftovers;
 mod random;
 mod replayed;
 mod scrub;
-
-/// The seeds for a randomised test: `$SEEDS` of them (default `usual`), starting at `$SEEDS_FROM`.
-fn seeds(usual: u64) -> std::ops::Range<u64> {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let from = number("SEEDS_FROM").unwrap_or(0);
-    from..from + number("SEEDS").unwrap_or(usual)
-}
 
 const DIR: &str = "/data/broker";
 const KEY: ReplicaKey = (Uuid::from_u128(7), 0);

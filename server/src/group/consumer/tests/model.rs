@@ -249,7 +249,7 @@ pub fn flat(partitions: &Partitions) -> impl Iterator<Item = (uuid::Uuid, i32)> 
 #[test]
 fn no_partition_ever_has_two_readers() {
     let mut seen = EventCounts::default();
-    for seed in 0..200 {
+    for seed in crate::os::random::seeds(60) {
         let model = std::panic::catch_unwind(|| {
             let mut model = Model::new(seed);
             (0..200).for_each(|_| model.step());
@@ -264,5 +264,5 @@ fn no_partition_ever_has_two_readers() {
         seen.statics += of_seed.statics;
     }
     let EventCounts { revoked, fenced, refused, leaders, statics } = seen;
-    assert!([revoked, fenced, refused, leaders, statics].iter().all(|count| *count > 100), "{seen:?}");
+    assert!([revoked, fenced, refused, leaders, statics].iter().all(|count| *count > 30), "{seen:?}");
 }

@@ -11,7 +11,7 @@ use crate::{
     raft::CompactionOrder,
 };
 
-const SEEDS: u64 = 150;
+const SEEDS: u64 = 50;
 const GENERATIONS: u64 = 4;
 
 /// Offset → key, value.

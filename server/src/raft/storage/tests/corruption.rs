@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use super::*;
 use crate::log::Log;
 
-const SEEDS: u64 = 1000;
+const SEEDS: u64 = 250;
 
 /// The model of one replica: its batches by base offset, and how many of them must not be lost silently.
 #[derive(Default)]

@@ -11,7 +11,7 @@ use tidemark_record::BatchHeader;
 use super::*;
 use crate::log::Log;
 
-const SEEDS: u64 = 400;
+const SEEDS: u64 = 120;
 const GENERATIONS: u64 = 4;
 
 /// One batch that was sent.

@@ -1,7 +1,6 @@
-//! Requests that stories send raw: creating topics, writing a batch, deleting records, looking up offsets.
+//! Builds and sends the requests that many tests need raw: CreateTopics, Produce, Fetch, ListOffsets and DeleteRecords.
 
 use bytes::Bytes;
-use harness::Connection;
 use kafka_protocol::{
     messages::{
         BrokerId, CreateTopicsRequest, DeleteRecordsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
@@ -18,64 +17,90 @@ use kafka_protocol::{
 };
 use tidemark_record::{BatchHeader, HEADER_LEN, Records};
 
+use crate::Connection;
+
 /// Earliest offset, as a timestamp of ListOffsets.
 pub const EARLIEST: i64 = -2;
 /// Latest offset.
 pub const LATEST: i64 = -1;
 
-fn name(topic: &str) -> TopicName {
+/// The name of a topic in the protocol.
+pub fn name(topic: &str) -> TopicName {
     TopicName(text(topic))
 }
 
-fn text(text: &str) -> StrBytes {
+/// A string of the protocol.
+pub fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-/// Creates a topic.
-pub fn create(connection: &mut Connection, topic: &str, partitions: i32, configs: &[(&str, &str)]) {
+/// A request that creates one topic.
+pub fn create_request(topic: &str, partitions: i32, replicas: i16, configs: &[(&str, &str)]) -> CreateTopicsRequest {
     let configs = configs
         .iter()
         .map(|(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value))));
     let topic = CreatableTopic::default()
         .with_name(name(topic))
         .with_num_partitions(partitions)
-        .with_replication_factor(1)
+        .with_replication_factor(replicas)
         .with_configs(configs.collect());
-    let response = connection.ask(&CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000), 7);
+    CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000)
+}
+
+/// Creates a topic with one replica.
+pub fn create(connection: &mut Connection, topic: &str, partitions: i32, configs: &[(&str, &str)]) {
+    let response = connection.ask(&create_request(topic, partitions, 1, configs), 7);
     assert_eq!(response.topics[0].error_code, 0, "{:?}", response.topics[0].error_message);
+}
+
+/// A request that writes to one partition with `acks=all`.
+pub fn produce_request(topic: &str, partition: i32, records: impl Into<Option<Bytes>>) -> ProduceRequest {
+    let data = PartitionProduceData::default().with_index(partition).with_records(records.into());
+    let topic = TopicProduceData::default().with_name(name(topic)).with_partition_data(vec![data]);
+    ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![topic])
+}
+
+/// Sends such a request, and returns the partition's response.
+pub fn produced(connection: &mut Connection, request: &ProduceRequest) -> PartitionProduceResponse {
+    connection.ask(request, 9).responses[0].partition_responses[0].clone()
 }
 
 /// Writes one batch to partition 0.
 pub fn produce(connection: &mut Connection, topic: &str, acks: i16, batch: Bytes) -> PartitionProduceResponse {
-    let data = PartitionProduceData::default().with_index(0).with_records(Some(batch));
-    let topic = TopicProduceData::default().with_name(name(topic)).with_partition_data(vec![data]);
-    let request = ProduceRequest::default().with_acks(acks).with_timeout_ms(30_000).with_topic_data(vec![topic]);
-    connection.ask(&request, 9).responses[0].partition_responses[0].clone()
+    produced(connection, &produce_request(topic, 0, batch).with_acks(acks))
+}
+
+/// What to fetch of partition 0.
+pub fn from(offset: i64) -> FetchPartition {
+    FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(1 << 20)
+}
+
+/// A request for partitions of one topic that does not wait.
+pub fn fetch_request(topic: &str, partitions: Vec<FetchPartition>) -> FetchRequest {
+    let topic = FetchTopic::default().with_topic(name(topic)).with_partitions(partitions);
+    FetchRequest::default().with_topics(vec![topic])
+}
+
+/// Sends such a request, and returns the first partition's response.
+pub fn fetched(connection: &mut Connection, request: &FetchRequest) -> PartitionData {
+    connection.ask(request, 11).responses[0].partitions[0].clone()
 }
 
 /// Reads partition 0 from an offset, without waiting.
 pub fn fetch(connection: &mut Connection, topic: &str, offset: i64) -> PartitionData {
-    let partition = FetchPartition::default()
-        .with_fetch_offset(offset)
-        .with_partition_max_bytes(64 << 20)
-        .with_current_leader_epoch(-1)
-        .with_last_fetched_epoch(-1)
-        .with_log_start_offset(-1);
-    let topic = FetchTopic::default().with_topic(name(topic)).with_partitions(vec![partition]);
-    let request = FetchRequest::default()
-        .with_replica_id(BrokerId(-1))
-        .with_max_bytes(64 << 20)
-        .with_session_epoch(-1)
-        .with_topics(vec![topic]);
-    connection.ask(&request, 11).responses[0].partitions[0].clone()
+    fetched(connection, &fetch_request(topic, vec![from(offset).with_partition_max_bytes(64 << 20)]))
+}
+
+/// A request for one timestamp of partition 0.
+pub fn lookup_request(topic: &str, timestamp: i64) -> ListOffsetsRequest {
+    let partition = ListOffsetsPartition::default().with_timestamp(timestamp);
+    let topic = ListOffsetsTopic::default().with_name(name(topic)).with_partitions(vec![partition]);
+    ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic])
 }
 
 /// Offset and timestamp that ListOffsets finds in partition 0.
 pub fn lookup(connection: &mut Connection, topic: &str, timestamp: i64) -> (i64, i64) {
-    let partition = ListOffsetsPartition::default().with_timestamp(timestamp).with_current_leader_epoch(-1);
-    let topic = ListOffsetsTopic::default().with_name(name(topic)).with_partitions(vec![partition]);
-    let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
-    let found = connection.ask(&request, 7).topics[0].partitions[0].clone();
+    let found = connection.ask(&lookup_request(topic, timestamp), 7).topics[0].partitions[0].clone();
     assert_eq!(found.error_code, 0);
     (found.offset, found.timestamp)
 }
