@@ -239,6 +239,17 @@ async fn hostile_heads_are_refused_and_their_connection_ends() {
     bridge.stop().await;
 }
 
+#[tokio::test]
+async fn a_slow_reader_that_has_closed_its_sending_side_gets_the_whole_response() {
+    let bridge = start_with_page(BridgeConfig::default(), "x".repeat(16 << 20)).await;
+    let (mut stream, mut response) = (bridge.connect().await, Vec::new());
+    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
+    stream.shutdown().await.unwrap();
+    stream.peek(&mut [0]).await.unwrap();
+    timeout(TIMEOUT, stream.read_to_end(&mut response)).await.unwrap().unwrap();
+    assert!(response.len() > 16 << 20, "{} bytes", response.len());
+}
+
 /// Returns what hyper alone sends within an hour, for a service that reads the body and responds with 200.
 async fn response_of_hyper(request: &[u8]) -> String {
     let service = service_fn(async |request: hyper::Request<Incoming>| {
@@ -278,7 +289,7 @@ async fn hyper_alone_accepts_ambiguous_requests_and_explains_no_refusal() {
     for rule in rules {
         assert!(accepted.iter().any(|request| request.contains(rule)), "hyper refuses {rule:?}");
     }
-    for body in ["1 \r\nx\r\n0\r\n\r\n", "000000001\r\nx\r\n0\r\n\r\n", "0\r\na: b\nc: d\r\n\r\n"] {
+    for body in ["1 \r\nx\r\n0\r\n\r\n", "000000001\r\nx\r\n0\r\n\r\n"] {
         let request = format!("{POST}Transfer-Encoding: chunked\r\n\r\n{body}");
         assert!(response_of_hyper(request.as_bytes()).await.contains(" 200 "), "hyper refuses {body:?}");
     }

@@ -207,6 +207,10 @@ impl<S> GuardedStream<S> {
             self.exchange.end();
             return Poll::Pending;
         }
+        // The last part of the response may still be in hyper's buffer.
+        if self.write_by.is_some() {
+            return Poll::Pending;
+        }
         if matches!(self.phase, Phase::Head { .. }) && !self.buffer.is_empty() {
             self.refuse(Refusal::Malformed("an empty line is missing after the headers"));
         }
@@ -322,7 +326,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> GuardedStream<S> {
     /// Turns a wait for the client into an error once it lasts too long.
     fn watch<T>(&mut self, context: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if written.is_ready() {
-            self.write_by = None;
+            if self.write_by.take().is_some() && self.peer_ended {
+                context.waker().wake_by_ref();
+            }
             return written;
         }
         let timeout = self.limits.write_timeout;
