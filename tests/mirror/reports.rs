@@ -6,6 +6,7 @@ use harness::{
     Broker, BrokerOptions, copy_dir, eventually,
     rig::SlowLink,
     transactions::{batch, produce},
+    until,
     wait::TIMEOUT,
 };
 use rustix::process::Signal;
@@ -59,7 +60,7 @@ fn records_that_the_target_has_deleted_are_named_by_every_command() {
         assert_eq!(produce(&mut pair.edge.connect(), "a", batch(-1, -1, -1, "old").build().unwrap()).0, 0)
     });
     let mirror = pair.mirror("a");
-    mirror.await_line(TIMEOUT, |line| line.contains("will delete records of the copy").then_some(())).unwrap();
+    mirror.await_text("will delete records of the copy");
     let status = pair
         .await_status("the loss is shown", |now| now["deleted"] == json!([{ "partition": 0, "from": 0, "to": 10 }]));
     assert!(status["warning"].as_str().unwrap().contains("retention.ms=-1"), "{status}");
@@ -81,7 +82,7 @@ fn records_that_the_target_has_deleted_are_named_by_every_command() {
     assert!(Runtime::new().unwrap().block_on(by_report).unwrap_err().to_string().contains("lacks offsets 0 to 9"));
     assert!(cli(&pair.core, &format!("{promote} --allow-shorter-history")).success().contains("lacks offsets 0 to 9"));
     let audited = |line: &str| ["audit", "copy promoted", "copy.a"].iter().all(|word| line.contains(word));
-    eventually("the promotion is audited", TIMEOUT, || pair.core.printed().lines().any(audited).then_some(()));
+    until("the promotion is audited", || pair.core.printed().lines().any(audited));
 }
 
 #[test]
@@ -124,7 +125,7 @@ fn a_fenced_mirror_continues_when_the_newer_process_exits_or_dies() {
     pair.await_status("the mirror has claimed the copy", |now| now["state"] == "mirroring");
     for (signal, end) in [(Signal::TERM, 20), (Signal::KILL, 30)] {
         let mut newer = pair.mirror("a");
-        newer.await_line(TIMEOUT, |line| line.contains("the topic is mirrored").then_some(())).unwrap();
+        newer.await_text("the topic is mirrored");
         pair.await_status("the copy is fed", |now| now["state"] == "mirroring");
         newer.signal(signal);
         newer.wait(TIMEOUT);
@@ -148,13 +149,13 @@ fn a_topic_that_has_never_had_a_record_becomes_the_copy() {
     cli(&pair.core, "topic create copy.a -p 1 --config retention.ms=90000000").success();
     write(&pair.core, &["copy.b"], numbers(0..1)).success();
     let mirror = pair.mirror("a|b");
-    mirror.await_line(TIMEOUT, |line| line.contains("copied in relay mode").then_some(())).unwrap();
+    mirror.await_text("copied in relay mode");
     assert_eq!(pair.await_equal("a")["partitions"], 2);
     let settings = cli(&pair.core, "topic config get copy.a").success();
     assert!(settings.contains("segment.bytes=2000000") && settings.contains("retention.ms=90000000"), "{settings}");
-    eventually("both modes are shown", TIMEOUT, || {
+    until("both modes are shown", || {
         let table = cli(&pair.core, "mirror status").success();
-        table.lines().map(|line| line.split_whitespace().last().unwrap()).eq(["MODE", "exact", "relay"]).then_some(())
+        table.lines().map(|line| line.split_whitespace().last().unwrap()).eq(["MODE", "exact", "relay"])
     });
     assert_eq!(json(&pair.core, &format!("mirror promote copy.a {}", pair.forward()))["warnings"], json!([]));
 }
@@ -174,6 +175,25 @@ fn a_topic_that_got_a_record_while_it_was_being_taken_is_given_back_and_relayed(
     assert!(values(&pair.core, "copy.a").into_iter().eq(0..10));
 }
 
+#[tokio::test]
+async fn a_topic_that_the_mirror_sees_while_it_is_being_given_back_is_relayed() {
+    let pair = Pair::start();
+    for (broker, topic) in [(&pair.edge, "a"), (&pair.edge, "b"), (&pair.core, "copy.a"), (&pair.core, "copy.b")] {
+        write(broker, &[topic], numbers(0..1)).success();
+    }
+    let admin = pair.core.client().await.admin();
+    let nobody =
+        tidemark_client::admin::MirrorSource { cluster_id: String::new(), topic_id: None, topic: String::new() };
+    admin.begin_reversal("copy.a", &nobody).await.unwrap();
+    let epoch = admin.begin_promotion("copy.a").await.unwrap().epoch;
+    let mirror = pair.quick_mirror();
+    let await_relayed = |copy| until(copy, || values(&pair.core, copy).len() == 2);
+    await_relayed("copy.b");
+    admin.end_promotion("copy.a", epoch).await.unwrap();
+    await_relayed("copy.a");
+    mirror.shutdown_background();
+}
+
 #[test]
 fn the_target_is_asked_less_and_less_about_a_promoted_topic() {
     let link = SlowLink::start();
@@ -187,14 +207,14 @@ fn the_target_is_asked_less_and_less_about_a_promoted_topic() {
     cli(&pair.core, &format!("mirror promote copy.a {}", pair.forward())).success();
     let before = link.carried_bytes();
     let _mirror = quick_mirror(&pair.edge.kafka().to_string(), &link.address().to_string());
-    eventually("the mirror has begun", TIMEOUT, || (link.carried_bytes() > before).then_some(()));
+    until("the mirror has begun", || link.carried_bytes() > before);
     // A check at every refresh would never leave the link quiet for ten of them.
     let mut quiet = (link.carried_bytes(), std::time::Instant::now());
-    eventually("the link is quiet", TIMEOUT, || {
+    until("the link is quiet", || {
         if link.carried_bytes() != quiet.0 {
             quiet = (link.carried_bytes(), std::time::Instant::now());
         }
-        (quiet.1.elapsed() > Duration::from_secs(2)).then_some(())
+        quiet.1.elapsed() > Duration::from_secs(2)
     });
 }
 
@@ -204,7 +224,7 @@ fn a_restored_target_is_filled_again_although_its_source_is_idle() {
     let _mirror = quick_mirror(&edge.kafka().to_string(), &core.kafka().to_string());
     let await_copy = |core: &Broker, count| {
         let copied = || cli(core, "consume copy.a").out.lines().count();
-        eventually("the copy is complete", TIMEOUT, || (copied() == count).then_some(()));
+        until("the copy is complete", || copied() == count);
     };
     write(&edge, &["a"], numbers(0..10)).success();
     await_copy(&core, 10);

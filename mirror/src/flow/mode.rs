@@ -223,8 +223,8 @@ impl Router {
         let mut relayed = HashSet::new();
         for (topic, copy) in topics.into_iter().zip(&copies) {
             match (exact.iter().find(|exact| exact.topic == *copy), existing.get(copy)) {
-                // Exact mode may still have to give back a topic that it is taking.
-                (Some(exact), _) if exact.state == MirrorState::Reversing => {}
+                // Exact mode may still have to give back a topic that it is taking, or may be giving it back.
+                (Some(exact), _) if exact.state == MirrorState::Reversing || exact.source.topic.is_empty() => {}
                 (Some(_), _) => drop(settled.insert(topic)),
                 (None, Some(existing)) if was_written(target, existing).await? => {
                     // The records may be the first ones that exact mode has copied into an empty topic meanwhile.
