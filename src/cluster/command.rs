@@ -33,7 +33,7 @@ impl ClusterCommand {
             Self::Upgrade(upgrade) => connect::run(upgrade.run()),
             Self::Drain(drain) => connect::run(drain.run()),
             Self::Remove(remove) => connect::run(remove.run()),
-            Self::Kill(kill) => kill.run(),
+            Self::Kill(kill) => connect::run(kill.run()),
             Self::Start(start) => connect::run(start.run()),
             Self::Recover(recover) => recover.run(),
             Self::Down(down) => connect::run(down.run()),

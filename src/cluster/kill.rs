@@ -33,11 +33,13 @@ pub(crate) struct Kill {
 }
 
 impl Kill {
-    pub(super) fn run(self) -> Result<(), Failure> {
+    pub(super) async fn run(self) -> Result<(), Failure> {
         let dir = std::path::absolute(&self.dir).unwrap_or(self.dir);
         let mut cluster = LocalCluster::load(&dir)?;
         let node = cluster.node_mut(self.id)?.clone();
         let killed = node.signal(&cluster, Signal::KILL)?;
+        // The process keeps its ports and its lock for a moment, which would fail a start right after this command.
+        node.wait_for_exit(&cluster).await?;
         let text = format!("broker {} {}", self.id, if killed { "was killed" } else { "did not run" });
         Ok(output::result(self.json, &json!({ "broker": self.id, "killed": killed }), &text)?)
     }
