@@ -6,31 +6,31 @@ _default:
 # Check formatting and lints, and run the tests that need only Rust
 check:
     cargo fmt --all --check
-    cargo clippy --workspace --all-targets --features differential -- -D warnings
+    cargo clippy --workspace --all-targets --test differential -- -D warnings
     cargo test --workspace
 
-# Run one suite or test: `just test single_broker`, `just test wire bombs`
-test suite="architecture" name="":
-    cargo test --test {{suite}} {{name}}
+# Run one suite or test: `just test single_broker`, `just test wire::attacks`
+test name="architecture":
+    cargo test --workspace --test suites -- {{name}}
 
 # Compare the responses of Tidemark and Apache Kafka; STORY selects one scenario
 differential story="":
-    STORY={{story}} cargo test --features differential --test differential -- --nocapture
+    STORY={{story}} cargo test --workspace --test differential -- --nocapture
 
 # Compare Kafka's dump tool with Tidemark's on the same segments
 dump-log:
-    cargo test --features differential --test dump_log
+    cargo test --workspace --test differential -- dump_log
 
 # Kill and stop a broker while producers write
 crash seed="1" endings="60":
-    CRASH_SEED={{seed}} CRASH_ENDINGS={{endings}} cargo test --test single_broker -- crash::acknowledged --nocapture
+    CRASH_SEED={{seed}} CRASH_ENDINGS={{endings}} cargo test --workspace --test suites -- single_broker::crash::acknowledged --nocapture
 
 # Histories are kept in DIR. STORY can also be `one_broker`, or `three_brokers::transactions`, which runs until
 # FAULTS_TRANSACTIONS transactions are committed. With DISK `cut`, kill -9 acts like a power cut. FAULTS_RATE sets the
 # records per second of each of the four producers, and FAULTS_HOLD keeps the brokers of a failed run for that many seconds.
 # Inject faults into three brokers under load and check the history
 faults seconds="120" seed="1" dir="/tmp" story="three_brokers::a_mix" disk="kept":
-    FAULTS_SECONDS={{seconds}} FAULTS_SEED={{seed}} FAULTS_DIR={{dir}} FAULTS_DISK={{disk}} cargo test --test faults -- --include-ignored --nocapture {{story}}
+    FAULTS_SECONDS={{seconds}} FAULTS_SEED={{seed}} FAULTS_DIR={{dir}} FAULTS_DISK={{disk}} cargo test --workspace --test suites -- --include-ignored --nocapture faults::{{story}}
 
 # Check recorded histories
 verdict +histories:

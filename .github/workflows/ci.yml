@@ -1,0 +1,21 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    # The script installs Debian's packages. The tests of full disks mount file systems, which needs the privilege.
+    container:
+      image: rust:1-trixie
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v4
+      - run: bash .ci/run

@@ -1,0 +1,106 @@
+#!/usr/bin/env python3
+"""Compares the public Rust API with that of each release. It follows items that moved to another of our crates.
+
+  api.py list DOC      prints a line for each thing that a program can rely on; a release keeps them in NAME/api.txt.xz
+  api.py check DOC     exits with 1 and prints each released line that no longer holds
+
+DOC is the folder that `RUSTDOC=tests/released/rustdoc-json.sh cargo doc --workspace --no-deps --lib` fills.
+"""
+import json
+import lzma
+import re
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+CRATES = {path.stem: json.loads(path.read_text()) for path in Path(sys.argv[2]).glob("tidemark*.json")}
+DEFINED = {
+    (entry["kind"], *entry["path"]): (crate, number)
+    for crate in CRATES.values() for number, entry in crate["paths"].items() if number in crate["index"]
+}
+# The compiler implements these traits, and programs on stable Rust cannot name them.
+UNSTABLE = {"Freeze", "StructuralPartialEq", "UnsafeUnpin"}
+# ARCHITECTURE.md explains why the broker's crate may differ in these lines, and why 627f525 has none of its lines.
+EXCUSED = re.compile(r"^all .* tidemark_server::|PemSource|TlsError|Deduplicator::append")
+
+
+def text(crate: Any, node: Any) -> str:
+    """Writes a type, a bound or a signature. A named type appears without its module, so that it may move."""
+    if isinstance(node, list):
+        return " ".join(filter(None, (text(crate, part) for part in node)))
+    if not isinstance(node, dict):
+        return node if isinstance(node, str) and node != "none" else ""
+    if "id" in node:
+        name = crate["paths"].get(str(node["id"]), {"path": [node["path"]]})["path"][-1]
+        return f"{name}<{arguments}>" if (arguments := text(crate, node["args"])) else str(name)
+    if "inputs" in node and "is_c_variadic" in node:
+        return f"({', '.join(text(crate, kind) for _, kind in node['inputs'])}) -> {text(crate, node['output'])}"
+    if "self_type" in node:
+        return f"{text(crate, node['self_type'])}::{node['name']}"
+    if "borrowed_ref" in node:
+        return "&" + "mut " * node["borrowed_ref"]["is_mutable"] + text(crate, node["borrowed_ref"]["type"])
+    inner = text(crate, list(node.values()))
+    return f"[{inner}]" if "slice" in node or "array" in node else f"({inner})" if "tuple" in node else inner
+
+
+def members(crate: Any, numbers: list[int | None]) -> list[Any]:
+    return [crate["index"][str(number)] for number in numbers if str(number) in crate["index"]]
+
+
+def fields(crate: Any, path: str, kind: Any, is_open: bool) -> Iterator[str]:
+    """Lists the fields. A program can name all of them at once unless some are private or may be added."""
+    shape = next(iter(kind.values())) if isinstance(kind, dict) else []
+    numbers = shape["fields"] if isinstance(shape, dict) else shape
+    yield from (f"field {path}.{it['name']}: {text(crate, it['inner'])}" for it in members(crate, numbers))
+    if not (is_open or None in numbers or isinstance(shape, dict) and shape["has_stripped_fields"]):
+        yield f"all fields of {path}: {' '.join(sorted(it['name'] for it in members(crate, numbers)))}"
+
+
+def lines(crate: Any, number: str, path: str) -> Iterator[str]:
+    if number not in crate["index"]:
+        entry = crate["paths"][number]
+        if (entry["kind"], *entry["path"]) not in DEFINED:
+            yield f"{entry['kind']} {path}"
+            return
+        crate, number = DEFINED[entry["kind"], *entry["path"]]
+    item = crate["index"][number]
+    [(kind, inner)] = item["inner"].items()
+    if kind == "function":
+        signature = text(crate, inner["sig"])
+        if inner["header"]["is_async"]:
+            signature = "{} -> Future<Output {}>".format(*signature.rsplit(" -> ", 1))
+        yield f"{'unsafe ' * inner['header']['is_unsafe']}fn {path}{signature} {text(crate, inner['generics'])}"
+        yield from [f"const fn {path}"] * inner["header"]["is_const"]
+        return
+    yield f"{kind} {path} {text(crate, inner['type']) if 'type' in inner else ''}"
+    is_open = "non_exhaustive" in item["attrs"]
+    implementations = [it["inner"]["impl"] for it in members(crate, inner.get("impls", []))]
+    traits = [text(crate, it["trait"]) for it in implementations if not it["is_negative"] and not it["blanket_impl"]]
+    yield from (f"impl {name} for {path}" for name in traits if name and name not in UNSTABLE)
+    children = members(crate, inner.get("items", []) + inner.get("variants", []))
+    if kind in ("struct", "variant"):
+        # Settings that are built from `Default` may gain fields.
+        yield from fields(crate, path, inner["kind"], is_open or "Default" in traits)
+    elif kind in ("enum", "trait") and not is_open:
+        required = [it["name"] for it in children if not it["inner"].get("function", {}).get("has_body")]
+        yield f"all required members of {path}: {' '.join(sorted(required))}"
+    for child in children + members(crate, [n for it in implementations if not it["trait"] for n in it["items"]]):
+        if use := child["inner"].get("use"):
+            yield from lines(crate, str(use["id"]), path if use["is_glob"] else f"{path}::{use['name']}")
+        else:
+            yield from lines(crate, str(child["id"]), f"{path}::{child['name']}")
+
+
+now = {line.strip() for name, crate in CRATES.items() for line in lines(crate, str(crate["root"]), name)}
+if sys.argv[1] == "list":
+    print("\n".join(sorted(now)))
+else:
+    releases = sorted(Path(__file__).parent.glob("*/api.txt.xz"))
+    released = {
+        line: path.parent.name for path in releases
+        for line in lzma.decompress(path.read_bytes()).decode().splitlines() if not EXCUSED.search(line)
+    }
+    broken = [f"This line of release {name} no longer holds: {line}" for line, name in released.items() if line not in now]
+    print(*broken, f"{len(released) - len(broken)} of {len(released)} lines of {len(releases)} releases hold.", sep="\n")
+    sys.exit(bool(broken) or not releases)
