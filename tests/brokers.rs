@@ -2,7 +2,9 @@
 
 use std::{fs::File, os::unix::fs::MetadataExt, path::PathBuf};
 
-use harness::{Broker, BrokerOptions, StartingBroker, eventually, free_address, rig::Fleet, voters, wait::TIMEOUT};
+use harness::{
+    Broker, BrokerOptions, StartingBroker, eventually, free_address, rig::Fleet, until, voters, wait::TIMEOUT,
+};
 use tempfile::TempDir;
 
 use crate::program::{BINARY, CommandOutput, against, tidemark, tidemark_with};
@@ -90,10 +92,10 @@ impl ThreeBrokers {
     /// Starts these; they wait for each other.
     pub fn start_again(&mut self, ids: &[usize]) {
         self.fleet.start_all_again(&ids.iter().map(|id| id - 1).collect::<Vec<_>>());
-        eventually("all running brokers are found", TIMEOUT, || {
+        until("all running brokers are found", || {
             let status = self.run(&["cluster", "status"]).success();
             let up = status.lines().filter(|line| line.contains(" up ")).count();
-            (up == self.all_running().count()).then_some(())
+            up == self.all_running().count()
         });
     }
 
@@ -186,13 +188,11 @@ impl Place {
 
     /// Waits until the directory has been replaced and `replicas` replicas are in sync.
     pub fn await_refilled(&self, three: &ThreeBrokers, topic: &str, replicas: usize) {
-        eventually("the untrusted log is replaced", TIMEOUT, || {
-            (self.0.exists() && !self.is_as_it_was()).then_some(())
-        });
-        eventually("it is a member", TIMEOUT, || {
+        until("the untrusted log is replaced", || self.0.exists() && !self.is_as_it_was());
+        until("it is a member", || {
             let row = &three.partitions(topic)[0];
             let none = |key: &str| row[key].as_array().unwrap().is_empty();
-            (none("damaged") && none("offline") && row["isr"].as_array().unwrap().len() == replicas).then_some(())
+            none("damaged") && none("offline") && row["isr"].as_array().unwrap().len() == replicas
         });
     }
 }

@@ -22,3 +22,6 @@ pub mod raft;
 pub mod tasks;
 pub mod transport;
 pub mod txn;
+
+#[cfg(test)]
+mod tests;

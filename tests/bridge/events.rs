@@ -5,7 +5,7 @@ use std::{
     net::TcpStream,
 };
 
-use harness::{Broker, http::Http, wait::TIMEOUT};
+use harness::{Broker, http::Http, until, wait::TIMEOUT};
 use serde_json::Value;
 
 use super::{plain, with_topic};
@@ -162,10 +162,10 @@ async fn streams_end_with_the_broker_and_with_their_clients() {
     let mut events = Events::open(&broker, RECORDS, "");
     assert_eq!(events.values(1), ["x"]);
     drop(Events::open(&broker, RECORDS, ""));
-    harness::eventually("the other stream is gone", TIMEOUT, || {
+    until("the other stream is gone", || {
         post(&mut http, 0, "y");
         let page = String::from_utf8(http.get("/metrics").body).unwrap();
-        page.contains("\ntidemark_http_event_streams 1\n").then_some(())
+        page.contains("\ntidemark_http_event_streams 1\n")
     });
     let ended = broker.terminate();
     assert!(ended.success(), "{ended}: {}", broker.printed());

@@ -6,6 +6,7 @@ use harness::{
     rest::Rest,
     topics::{copy_with_gap, create, delete_below, mirror_until, recreate, write},
     transactions::{UNVERIFIED, end, produce, within},
+    until,
 };
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -157,11 +158,11 @@ fn every_route_reports_the_gap_of_a_copy() {
     let refused = rest.expect(400, &format!("{fetch}2"), "").to_string();
     assert!(refused.contains("offsets 2 to 4") && refused.contains("continue at offset 5"), "{refused}");
     let (poll, mut told, mut count) = (format!("GET {}/records?timeout=500", rest.subscribe("c", true)), Vec::new(), 0);
-    harness::eventually("the instance has all records", harness::wait::TIMEOUT, || {
+    until("the instance has all records", || {
         let response = rest.send_as("json", &poll, "");
         told.extend(response.header("missed-records").map(str::to_owned));
         count += response.json().as_array().unwrap().len();
-        (count == 4).then_some(())
+        count == 4
     });
     assert_eq!(told, [r#"gap;topic="t";partition=0;from=2;to=5"#]);
 }

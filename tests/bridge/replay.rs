@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use harness::{
     http::{Http, HttpResponse},
-    wait::TIMEOUT,
+    until,
 };
 use serde_json::Value;
 use tidemark_client::Compression;
@@ -158,9 +158,9 @@ fn a_reader_waits_for_the_next_record() {
     for reader in &mut waiting {
         reader.send("GET", &format!("{RECORDS}?offset=5"), &[("Prefer", "wait=60")], b"");
     }
-    harness::eventually("readers wait", TIMEOUT, || {
+    until("readers wait", || {
         let page = String::from_utf8(http.get("/metrics").body).unwrap();
-        page.contains("\ntidemark_http_readers_waiting 32\n").then_some(())
+        page.contains("\ntidemark_http_readers_waiting 32\n")
     });
     let started = Instant::now();
     assert_eq!(http.post("t", &[], b"late").status, 201);

@@ -1,6 +1,6 @@
 //! The bridge during a shutdown, after a kill, and under oversized or stalled requests.
 
-use harness::{http::Http, wait::TIMEOUT};
+use harness::{http::Http, until};
 
 use super::broker;
 
@@ -14,9 +14,9 @@ fn a_waiting_reader_is_answered_when_the_broker_stops() {
     assert_eq!(http.post("t", &[], b"x").status, 201);
     let mut reader = Http::open(&broker);
     reader.send("GET", &format!("{RECORDS}?offset=1&max_wait=60000"), &[], b"");
-    harness::eventually("a reader waits", TIMEOUT, || {
+    until("a reader waits", || {
         let page = String::from_utf8(http.get("/metrics").body).unwrap();
-        page.contains("\ntidemark_http_readers_waiting 1\n").then_some(())
+        page.contains("\ntidemark_http_readers_waiting 1\n")
     });
     let ended = broker.terminate();
     assert!(ended.success(), "{ended}: {}", broker.printed());
@@ -75,10 +75,10 @@ fn oversized_bodies_are_rejected_without_buffering() {
     for http in &mut stuck {
         http.send_part("/v1/streams/t/records", 1 << 20, &vec![0; (1 << 20) - 1]);
     }
-    harness::eventually("requests beyond the memory budget are refused", TIMEOUT, || {
+    until("requests beyond the memory budget are refused", || {
         let page = String::from_utf8(bystander.get("/metrics").body).unwrap();
         let line = page.lines().find_map(|line| line.strip_prefix(REFUSED)).unwrap_or("0");
-        (line.trim().parse::<usize>().unwrap() >= 60).then_some(())
+        line.trim().parse::<usize>().unwrap() >= 60
     });
     let grown = broker.resident_bytes_peak().saturating_sub(before);
     assert!(grown < 64 << 20, "{} MiB", grown >> 20);
@@ -103,9 +103,9 @@ fn unread_responses_share_one_memory_limit() {
         }
     }
     // Readers beyond the memory budget are rejected, and small ones get through.
-    harness::eventually("requests beyond the memory budget are refused", TIMEOUT, || {
+    until("requests beyond the memory budget are refused", || {
         let page = String::from_utf8(bystander.get("/metrics").body).unwrap();
-        page.contains("{method=\"GET\",status=\"503\"}").then_some(())
+        page.contains("{method=\"GET\",status=\"503\"}")
     });
     let response = bystander.get("/v1/streams/small/partitions/0/records?max_bytes=1000");
     assert_eq!((response.status, response.header("next-offset")), (200, Some("1")));

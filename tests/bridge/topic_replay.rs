@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use harness::{http::Http, wait::TIMEOUT};
+use harness::{http::Http, until};
 use serde_json::Value;
 
 use super::{plain, with_topic};
@@ -72,9 +72,9 @@ async fn a_reader_waits_for_any_partition() {
     let cursor = empty.header("next-cursor").unwrap().to_owned();
     let mut reader = Http::open(&broker);
     reader.send("GET", &format!("{RECORDS}?cursor={cursor}&max_wait=60000"), &[], b"");
-    harness::eventually("a reader waits", TIMEOUT, || {
+    until("a reader waits", || {
         let page = String::from_utf8(http.get("/metrics").body).unwrap();
-        page.contains("\ntidemark_http_readers_waiting 1\n").then_some(())
+        page.contains("\ntidemark_http_readers_waiting 1\n")
     });
     post(&mut http, 2, 1_000, "late");
     let response = reader.receive();

@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 
 use harness::{
-    Broker, eventually,
+    Broker,
     http::Http,
     http_retries::{Lines, Upload},
-    wait::TIMEOUT,
+    until,
 };
 use serde_json::json;
 
@@ -25,7 +25,7 @@ fn chunked(address: SocketAddr, target: &str, headers: &[(&str, &str)]) -> Uploa
 }
 
 fn await_stored(broker: &Broker, count: u64) {
-    eventually("the records are stored", TIMEOUT, || (stored(broker) == count).then_some(()));
+    until("the records are stored", || stored(broker) == count);
 }
 
 fn v3_target(broker: &Broker) -> String {

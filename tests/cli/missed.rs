@@ -1,9 +1,10 @@
 //! `tidemark consume` names the records that it cannot get, and only those.
 
 use harness::{
-    Broker, BrokerOptions, Process, eventually,
+    Broker, BrokerOptions, Process,
     topics::{copy_with_gap, create, delete_below, mirror_until, recreate, write},
     transactions::{UNVERIFIED, end, produce, within},
+    until,
     wait::TIMEOUT,
 };
 use rustix::process::Signal;
@@ -70,10 +71,10 @@ fn compaction_and_transactions_in_a_copy_are_not_reported() {
     let settings = ["cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0"];
     tidemark(&edge, &[&["topic", "config", "set", "t"][..], &settings].concat()).success();
     let mut end = 4;
-    eventually("the source is compacted", TIMEOUT, || {
+    until("the source is compacted", || {
         tidemark_with(&edge, &["produce", "t", "-k", ":"], &format!("key:{end}\n")).success();
         end += 1;
-        consume(&edge, "--from 4").1.split(' ').all(|value| value != "4").then_some(())
+        consume(&edge, "--from 4").1.split(' ').all(|value| value != "4")
     });
     mirror_until(&options, (&edge, &core), end);
     for options in ["", "--reverse"] {

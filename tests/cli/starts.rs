@@ -24,7 +24,7 @@ fn the_probes_respond_while_a_broker_waits_for_its_cluster() {
 #[test]
 fn a_broker_waits_for_its_own_name_and_can_be_stopped_meanwhile() {
     let mut waiting = Process::start(command(&["server", "--no-http", "--listen", "not-yet.invalid:0"]));
-    waiting.await_line(TIMEOUT, |line| line.contains("trying again").then_some(())).unwrap();
+    waiting.await_text("trying again");
     waiting.signal(Signal::TERM);
     assert_eq!(waiting.wait(TIMEOUT).code(), Some(0));
 }

@@ -1,6 +1,6 @@
 //! `tidemark txn` with a live transactional producer.
 
-use harness::Broker;
+use harness::{Broker, until};
 use tidemark_client::{Producer, ProducerConfig, ProducerRecord};
 use tokio::runtime::Runtime;
 
@@ -24,7 +24,7 @@ fn an_idle_producer_is_left_alone_and_an_open_transaction_is_aborted() {
         write(&producer).await;
         producer.commit().await.unwrap();
         let settled = || tidemark(&broker, &["txn", "describe", "billing"]).success().contains("CompleteCommit");
-        harness::eventually("the transaction's end", harness::wait::TIMEOUT, || settled().then_some(()));
+        until("the transaction's end", settled);
         let printed = tidemark(&broker, &["txn", "abort", "billing", "--yes"]).success();
         assert!(printed.ends_with("  nothing is open\n"), "{printed}");
         let printed = tidemark(&broker, &["txn", "abort", "billing", "--yes", "--json"]).success();

@@ -1,6 +1,6 @@
 //! Compaction on a single broker.
 
-use harness::{BrokerOptions, block_on, eventually, wait::TIMEOUT};
+use harness::{BrokerOptions, block_on, eventually, until, wait::TIMEOUT};
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer},
@@ -28,7 +28,7 @@ fn the_last_value_of_each_key_stays_and_tombstones_go_in_time() {
         (0..16).for_each(|_| keyed.write(&[address], 100));
     }
     for keyed in [&kept, &gone] {
-        eventually("the sealed part shrinks", TIMEOUT, || (keyed.bytes(broker.data()) < 1_300_000).then_some(()));
+        until("the sealed part shrinks", || keyed.bytes(broker.data()) < 1_300_000);
     }
     assert!(plain.bytes(broker.data()) > 2_500_000);
     let (records, tombstones) = kept.check(address);

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, path::Path};
 
-use harness::{eventually, wait::TIMEOUT};
+use harness::{eventually, until, wait::TIMEOUT};
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
     consumer::{BaseConsumer, CommitMode, Consumer},
@@ -103,7 +103,7 @@ fn topics_of_coordinators_are_kept_small_and_hold_what_a_start_needs() {
     let mut broker = options().listen(address).start();
     for (place, topic) in INTERNAL.iter().enumerate() {
         // The active segment stays as it is.
-        eventually(&format!("{topic} shrinks"), TIMEOUT, || (bytes(&data)[place] < 1_200_000).then_some(()));
+        until(&format!("{topic} shrinks"), || bytes(&data)[place] < 1_200_000);
     }
     broker.kill();
     let _broker = options().listen(address).start();

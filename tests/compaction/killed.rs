@@ -1,6 +1,6 @@
 //! Kills the broker during a compaction pass.
 
-use harness::{eventually, wait::TIMEOUT};
+use harness::until;
 
 use super::keyed::{KeyedTopic, create};
 use crate::program;
@@ -20,13 +20,13 @@ fn a_kill_in_the_middle_of_a_pass_changes_nothing_for_readers() {
     create(broker.kafka(), keyed.topic, 1, &[("delete.retention.ms", "100")]);
     for _ in 0..3 {
         (0..7).for_each(|_| keyed.write(&[broker.kafka()], 300));
-        eventually("a compaction pass is running", TIMEOUT, || keyed.is_being_compacted(&data).then_some(()));
+        until("a compaction pass is running", || keyed.is_being_compacted(&data));
         broker.kill();
         broker = slow();
         keyed.check(broker.kafka());
     }
     broker.kill();
     let fast = options().start();
-    eventually("a compaction pass completes", TIMEOUT, || (keyed.bytes(&data) < 1_900_000).then_some(()));
+    until("a compaction pass completes", || keyed.bytes(&data) < 1_900_000);
     keyed.check(fast.kafka());
 }

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use harness::{eventually, wait::TIMEOUT};
+use harness::until;
 
 use super::keyed::{KeyedTopic, create};
 use crate::brokers::ThreeBrokers;
@@ -13,14 +13,12 @@ fn addresses(three: &ThreeBrokers) -> Vec<SocketAddr> {
 
 fn await_compacted(three: &ThreeBrokers, keyed: &KeyedTopic, brokers: &[usize]) {
     for id in brokers {
-        eventually("every replica is compacted", TIMEOUT, || (keyed.bytes(&three.data(*id)) < 1_700_000).then_some(()));
+        until("every replica is compacted", || keyed.bytes(&three.data(*id)) < 1_700_000);
     }
 }
 
 fn in_sync(three: &ThreeBrokers, topic: &str, count: usize) {
-    eventually("all are in sync", TIMEOUT, || {
-        (three.partitions(topic)[0]["isr"].as_array().unwrap().len() == count).then_some(())
-    });
+    until("all are in sync", || three.partitions(topic)[0]["isr"].as_array().unwrap().len() == count);
 }
 
 #[test]

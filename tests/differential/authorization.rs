@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use harness::{Apache, BrokerOptions, Connection, eventually};
+use harness::{Apache, BrokerOptions, Connection, eventually, until};
 use kafka_protocol::messages::*;
 
 use crate::{
@@ -65,7 +65,7 @@ fn acls(peer: &mut Peer) {
     ];
     peer.ask("CreateAcls, valid and invalid", &CreateAclsRequest::default().with_creations(creations), 3);
     let all = any_acl().with_host_filter(Some(text(&HOST.to_string())));
-    eventually("the ACLs are listed", TIMEOUT, || (peer.prepare(&all, 3).resources.len() == 4).then_some(()));
+    until("the ACLs are listed", || peer.prepare(&all, 3).resources.len() == 4);
     for pattern in 1..=4 {
         for name in [None, Some("foo"), Some("f"), Some("*"), Some("fooa")] {
             let filter = all.clone().with_pattern_type_filter(pattern).with_resource_name_filter(name.map(text));

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use harness::{Apache, requests::text};
+use harness::{Apache, requests::text, until};
 use kafka_protocol::{
     messages::{
         AlterClientQuotasRequest, GroupId, ShareGroupHeartbeatRequest, TopicName,
@@ -59,9 +59,7 @@ fn a_share_group_is_described_like_any_other() {
             .with_member_epoch(epoch)
             .with_subscribed_topic_names(Some(vec![TopicName(text("t"))]))
     };
-    harness::eventually("the member has joined", harness::wait::TIMEOUT, || {
-        (connection.ask(&joins(0), 1).error_code == 0).then_some(())
-    });
+    until("the member has joined", || connection.ask(&joins(0), 1).error_code == 0);
     assert!(tidemark(&kafka, &["group", "list"]).0.contains("sharers"));
     let output = tidemark(&kafka, &["group", "describe", "sharers"]).0;
     assert!(output.starts_with("share group sharers: Stable, ") && output.contains("members 1"), "{output}");

@@ -30,7 +30,7 @@ mod tree;
 
 use std::path::Path;
 
-use harness::{Apache, BrokerOptions};
+use harness::{Apache, Broker, BrokerOptions};
 
 use crate::peer::Peer;
 
@@ -44,14 +44,24 @@ const KAFKA_SETTINGS: &[(&str, &str)] = &[
     ("log.initial.task.delay.ms", "3600000"),
 ];
 
-fn kafka() -> Apache {
-    Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), KAFKA_SETTINGS)
+fn kafka(settings: &[(&str, &str)]) -> Apache {
+    Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[KAFKA_SETTINGS, settings].concat())
+}
+
+/// Runs a story on both brokers, and compares their responses.
+fn assert_alike(broker: &Broker, kafka: &Apache, prefix: &str, story: fn(&mut Peer)) {
+    let (mut ours, mut theirs) = (Peer::new(broker.kafka(), prefix), Peer::new(kafka.kafka(), prefix));
+    story(&mut theirs);
+    story(&mut ours);
+    let (left, _) = compare::judge(&compare::differences(&ours, &theirs), allowed::ALLOWED);
+    println!("{} cases", theirs.responses.len());
+    assert!(left.is_empty(), "{} differences that no row allows:\n{}", left.len(), lines(&left));
 }
 
 /// Two peers use different topics on one Kafka. The comparison must find only a planted difference.
 #[test]
 fn kafka_agrees_with_itself_and_a_planted_difference_is_found() {
-    let kafka = kafka();
+    let kafka = kafka(&[]);
     let (mut one, mut two) = (Peer::new(kafka.kafka(), &unique("a-")), Peer::new(kafka.kafka(), &unique("b-")));
     let mut cases = 0;
     for story in stories::ALL.iter().filter(|story| story.repeatable) {
@@ -69,7 +79,7 @@ fn kafka_agrees_with_itself_and_a_planted_difference_is_found() {
 
 #[test]
 fn tidemark_answers_as_kafka_does() {
-    let kafka = kafka();
+    let kafka = kafka(&[]);
     let broker = program::broker()
         .argument("--node-id")
         .argument("1")
@@ -107,15 +117,9 @@ fn tidemark_answers_as_kafka_does() {
 #[test]
 fn transactions_are_as_in_kafka() {
     let (key, value) = harness::transactions::UNVERIFIED;
-    let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[KAFKA_SETTINGS, &[(key, value)]].concat());
+    let kafka = kafka(&[(key, value)]);
     let broker = program::broker().set(key, value).start();
-    let prefix = unique("f-");
-    let (mut ours, mut theirs) = (Peer::new(broker.kafka(), &prefix), Peer::new(kafka.kafka(), &prefix));
-    stories::transactions::run(&mut theirs);
-    stories::transactions::run(&mut ours);
-    let (left, _) = compare::judge(&compare::differences(&ours, &theirs), allowed::ALLOWED);
-    println!("{} cases", theirs.responses.len());
-    assert!(left.is_empty(), "{} differences that no row allows:\n{}", left.len(), lines(&left));
+    assert_alike(&broker, &kafka, &unique("f-"), stories::transactions::run);
 }
 
 /// This difference is intended: the member takes its own place, so the group does not grow.
@@ -123,7 +127,7 @@ fn transactions_are_as_in_kafka() {
 fn a_static_member_returns_to_a_full_group_although_kafka_refuses_it() {
     const GROUP_MAX_SIZE_REACHED: i16 = 81;
     let (key, value) = ("group.consumer.max.size", "1");
-    let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[KAFKA_SETTINGS, &[(key, value)]].concat());
+    let kafka = kafka(&[(key, value)]);
     let broker = program::broker().set(key, value).start();
     let codes = |address| stories::consumer_groups::full_group(&mut Peer::new(address, &unique("s-")));
     assert_eq!(codes(kafka.kafka()), [GROUP_MAX_SIZE_REACHED; 2]);
@@ -135,15 +139,9 @@ fn a_static_member_returns_to_a_full_group_although_kafka_refuses_it() {
 fn transactions_are_coordinated_as_in_kafka() {
     // Both brokers must map a group to the same partition.
     let partitions = ("offsets.topic.num.partitions", "4");
-    let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[KAFKA_SETTINGS, &[partitions]].concat());
+    let kafka = kafka(&[partitions]);
     let broker = program::broker().argument("--node-id").argument("1").set(partitions.0, partitions.1).start();
-    let prefix = unique("g-");
-    let (mut ours, mut theirs) = (Peer::new(broker.kafka(), &prefix), Peer::new(kafka.kafka(), &prefix));
-    stories::coordinated::run(&mut theirs);
-    stories::coordinated::run(&mut ours);
-    let (left, _) = compare::judge(&compare::differences(&ours, &theirs), allowed::ALLOWED);
-    println!("{} cases", theirs.responses.len());
-    assert!(left.is_empty(), "{} differences that no row allows:\n{}", left.len(), lines(&left));
+    assert_alike(&broker, &kafka, &unique("g-"), stories::coordinated::run);
 }
 
 /// Both brokers check retention frequently.

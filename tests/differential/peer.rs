@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use harness::{Connection, encode_request, now_ms};
+use harness::{Connection, encode_request, now_ms, until};
 use kafka_protocol::{
     messages::{
         ApiKey, ApiVersionsRequest, BrokerId, DescribeGroupsRequest, FindCoordinatorRequest, GroupId,
@@ -89,9 +89,9 @@ impl Peer {
         }
         let keys = vec![StrBytes::from_string(transactional_id.to_owned())];
         let request = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(keys);
-        harness::eventually("a coordinator", TIMEOUT, || {
+        until("a coordinator", || {
             let response = self.prepare(&request, 4);
-            response.coordinators.iter().all(|found| found.error_code == 0).then_some(())
+            response.coordinators.iter().all(|found| found.error_code == 0)
         });
     }
 
@@ -100,10 +100,9 @@ impl Peer {
         let (name, id) = (self.text(group), GroupId(self.text(group)));
         let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![name]);
         let describe = DescribeGroupsRequest::default().with_groups(vec![id]);
-        harness::eventually("a group's coordinator", TIMEOUT, || {
+        until("a group's coordinator", || {
             let found = self.prepare(&find, 4);
-            (found.coordinators[0].error_code == 0 && self.prepare(&describe, 5).groups[0].error_code == 0)
-                .then_some(())
+            found.coordinators[0].error_code == 0 && self.prepare(&describe, 5).groups[0].error_code == 0
         });
     }
 
@@ -232,9 +231,9 @@ impl Peer {
             .map(|index| ListOffsetsPartition::default().with_partition_index(index as i32).with_timestamp(-2));
         let requested = ListOffsetsTopic::default().with_name(self.topic(name)).with_partitions(requested.collect());
         let requested = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![requested]);
-        harness::eventually("the leader is ready", TIMEOUT, || {
+        until("the leader is ready", || {
             let response = self.connection.ask(&requested, 3);
-            response.topics[0].partitions.iter().all(|partition| partition.error_code == 0).then_some(())
+            response.topics[0].partitions.iter().all(|partition| partition.error_code == 0)
         });
         self.base_epoch = epoch;
         self.topic_names.insert(id.to_string(), name.to_owned());

@@ -99,8 +99,7 @@ impl Run {
         let topics: Vec<_> = (0..TOPICS).map(|n| format!("{name}-{n}")).collect();
         let bootstrap = fleet.bootstrap();
         let replication_factor = i16::try_from(fleet.len().min(3)).unwrap();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(create_topics(&bootstrap, &topics, replication_factor));
+        harness::block_on(create_topics(&bootstrap, &topics, replication_factor));
         let history = place(name, seed);
         fleet.keep_output(&history.with_extension("broker"));
         let recorder = Recorder::create(&history, Settings::default()).expect("a file for the history");

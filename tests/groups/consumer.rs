@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use harness::wait::{TIMEOUT, eventually};
+use harness::{until, wait::TIMEOUT};
 use rdkafka::{
     ClientConfig, ClientContext, Message, TopicPartitionList,
     consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance},
@@ -167,12 +167,12 @@ fn run(consumer: &BaseConsumer<Watch>, watch: &Watch, stop: &AtomicBool, commits
 /// Waits until the members hold disjoint sets of partitions of the given sizes.
 pub fn await_shares(members: &[&Member], shares: &[usize]) {
     let total: usize = shares.iter().sum();
-    eventually("the partitions are assigned", TIMEOUT, || {
+    until("the partitions are assigned", || {
         let held: Vec<_> = members.iter().map(|member| member.holds()).collect();
         let all: BTreeSet<i32> = held.iter().flatten().copied().collect();
         let mut counts: Vec<usize> = held.iter().map(BTreeSet::len).collect();
         counts.sort_unstable();
-        (all.len() == total && counts == shares).then_some(())
+        all.len() == total && counts == shares
     });
 }
 

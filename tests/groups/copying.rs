@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use harness::{Broker, BrokerOptions, eventually, wait::TIMEOUT};
+use harness::{Broker, BrokerOptions, eventually, until, wait::TIMEOUT};
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer},
@@ -103,9 +103,7 @@ fn a_member_that_was_too_slow_cannot_commit_offsets() {
         let broker = start(options(), 3);
         let mut slow = copier(broker.kafka(), "slow", SHORTLY);
         slow.copy("a", 3);
-        eventually("the consumer is no longer a member", TIMEOUT, || {
-            (Group::of(&broker, GROUP).state() == "Empty").then_some(())
-        });
+        until("the consumer is no longer a member", || Group::of(&broker, GROUP).state() == "Empty");
         let mut other = copier(broker.kafka(), "other", FOR_LONG);
         other.copy("b", 3);
         other.send_offsets().unwrap();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use harness::{
     requests::{create_request, text},
+    until,
     wait::{TIMEOUT, eventually},
 };
 use kafka_protocol::messages::{
@@ -76,9 +77,7 @@ fn continues(settings: &[(&str, &str)]) {
     let both: Vec<_> = members.iter().collect();
     await_shares(&both, &[2, 2]);
     for round in 1..=2_i64 {
-        eventually("something is committed", TIMEOUT, || {
-            (acknowledged(&both).values().sum::<i64>() > (round - 1) * 4 * each).then_some(())
-        });
+        until("something is committed", || acknowledged(&both).values().sum::<i64>() > (round - 1) * 4 * each);
         let coordinator = three.coordinator("group");
         three.kill(coordinator);
         let before = acknowledged(&both);
@@ -121,11 +120,11 @@ fn the_offsets_topic_is_created_on_demand_with_three_replicas() {
     // All brokers must name the same coordinator, once leaders have stopped moving.
     let keys: Vec<_> = (0..40).map(|n| text(&format!("group-{n}"))).collect();
     let request = FindCoordinatorRequest::default().with_coordinator_keys(keys);
-    eventually("all brokers agree on the coordinators", TIMEOUT, || {
+    until("all brokers agree on the coordinators", || {
         let reported = three.all_running().map(|broker| broker.connect().ask(&request, 4).coordinators);
         let reported: Vec<_> =
             reported.map(|all| all.iter().map(|one| (one.error_code, one.node_id.0)).collect()).collect();
         let all_led = |one: &Vec<(i16, i32)>| one.iter().all(|(code, id)| *code == 0 && *id > 0);
-        (reported.iter().all(all_led) && reported.windows(2).all(|two| two[0] == two[1])).then_some(())
+        reported.iter().all(all_led) && reported.windows(2).all(|two| two[0] == two[1])
     });
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use harness::wait::{TIMEOUT, eventually};
+use harness::until;
 use rdkafka::types::RDKafkaErrorCode;
 
 use super::{
@@ -31,7 +31,7 @@ fn partitions_are_reassigned_when_members_join_and_leave() {
     write(&bootstrap, "t", (0..40).map(|n| n % 4));
     let last: BTreeSet<(i32, i64)> =
         (0..4).flat_map(|partition| (20..30).map(move |offset| (partition, offset))).collect();
-    eventually("the remaining member reads all new records", TIMEOUT, || last.is_subset(&third.read()).then_some(()));
+    until("the remaining member reads all new records", || last.is_subset(&third.read()));
     // Each member resumes from the committed offsets, so only uncommitted records are read again.
     let again = third.read().iter().filter(|(_, offset)| *offset < 10).count();
     assert!(again < 40, "the last member has read all records again");
@@ -45,9 +45,9 @@ fn every_record_is_read_by_one_of_the_members() {
     let members: Vec<_> = (0..3).map(|_| Member::join(&bootstrap, GROUP, "t", true, &[])).collect();
     let all: BTreeSet<(i32, i64)> =
         (0..6).flat_map(|partition| (0..50).map(move |offset| (partition, offset))).collect();
-    eventually("every record is read", TIMEOUT, || {
+    until("every record is read", || {
         let read: BTreeSet<_> = members.iter().flat_map(Member::read).collect();
-        (read == all).then_some(())
+        read == all
     });
 }
 
@@ -80,13 +80,11 @@ fn a_returning_static_member_causes_no_rebalance() {
     // A static member does not send LeaveGroup when it closes.
     two.leave();
     let two = Member::join(&bootstrap, GROUP, "t", false, &name("two"));
-    eventually("the member has its previous assignment", TIMEOUT, || (two.holds() == held).then_some(()));
+    until("the member has its previous assignment", || two.holds() == held);
     assert_eq!(one.events(), events, "the other member saw no rebalance");
     // A second one of the same name takes its place.
     let impostor = Member::join(&bootstrap, GROUP, "t", false, &name("two"));
-    eventually("the new member has the old one's assignment", TIMEOUT, || (impostor.holds() == held).then_some(()));
-    eventually("the other is fenced", TIMEOUT, || {
-        two.events().contains(&Event::Fatal(RDKafkaErrorCode::FencedInstanceId)).then_some(())
-    });
+    until("the new member has the old one's assignment", || impostor.holds() == held);
+    until("the other is fenced", || two.events().contains(&Event::Fatal(RDKafkaErrorCode::FencedInstanceId)));
     assert_eq!(one.events(), events, "the first member saw no rebalance");
 }

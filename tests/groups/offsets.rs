@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use harness::wait::{TIMEOUT, eventually};
+use harness::until;
 use kafka_protocol::messages::{DeleteTopicsRequest, TopicName};
 
 use super::{
@@ -24,20 +24,20 @@ fn a_group_resumes_at_its_offsets_after_kill_9() {
     let bootstrap = broker.kafka().to_string();
     write(&bootstrap, "t", (0..40).map(|n| n % 2));
     let member = Member::join(&bootstrap, "group", "t", true, &[]);
-    eventually("all offsets are committed", TIMEOUT, || (acknowledged(&[&member], 2) == [20, 20]).then_some(()));
+    until("all offsets are committed", || acknowledged(&[&member], 2) == [20, 20]);
     let broker = broker.restart_in_place();
     let mut group = Group::of(&broker, "group");
     assert_eq!(group.committed("t", 2), [20, 20]);
     write(&bootstrap, "t", (0..10).map(|n| n % 2));
     let new: BTreeSet<_> = (0..2).flat_map(|partition| (20..25).map(move |offset| (partition, offset))).collect();
-    eventually("the member resumes by itself", TIMEOUT, || new.is_subset(&member.read()).then_some(()));
+    until("the member resumes by itself", || new.is_subset(&member.read()));
     drop(member);
     let another = Member::join(&bootstrap, "group", "t", false, &[]);
     await_shares(&[&another], &[2]);
     write(&bootstrap, "t", 0..2);
-    eventually("another member reads the new records", TIMEOUT, || {
+    until("another member reads the new records", || {
         let read = another.read();
-        (read.contains(&(0, 25)) && read.contains(&(1, 25))).then_some(())
+        read.contains(&(0, 25)) && read.contains(&(1, 25))
     });
     assert!(another.read().iter().all(|(_, offset)| *offset >= 20), "committed records are not read again");
 }
@@ -51,10 +51,10 @@ fn a_new_group_follows_auto_offset_reset() {
     let late = Member::join(&bootstrap, "late", "t", false, &[("auto.offset.reset", "latest")]);
     await_shares(&[&early], &[1]);
     await_shares(&[&late], &[1]);
-    eventually("one member reads all records", TIMEOUT, || (early.read().len() == 5).then_some(()));
-    eventually("the other member reads the new records", TIMEOUT, || {
+    until("one member reads all records", || early.read().len() == 5);
+    until("the other member reads the new records", || {
         write(&bootstrap, "t", 0..1);
-        (!late.read().is_empty()).then_some(())
+        !late.read().is_empty()
     });
     assert!(late.read().iter().all(|(_, offset)| *offset >= 5), "only the new records are read");
 }
@@ -86,9 +86,7 @@ fn offsets_are_deleted_with_their_topic() {
     assert_eq!((group.commit("t", &[(0, 7, None)]), group.commit("kept", &[(0, 8, None)])), (vec![0], vec![0]));
     let request = DeleteTopicsRequest::default().with_topic_names(vec![TopicName("t".into())]).with_timeout_ms(30_000);
     assert_eq!(broker.connect().ask(&request, 4).responses[0].error_code, 0);
-    eventually("the offsets are deleted", TIMEOUT, || {
-        (group.all_committed() == [("kept".to_owned(), 0, 8)]).then_some(())
-    });
+    until("the offsets are deleted", || group.all_committed() == [("kept".to_owned(), 0, 8)]);
     create(&broker, "t", 1);
     assert_eq!(group.committed("t", 1), [NO_OFFSET], "a new topic of that name has none");
 }

@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use harness::{
-    Broker,
-    wait::{TIMEOUT, eventually},
-};
+use harness::{Broker, until, wait::TIMEOUT};
 use tidemark_client::{
     Client, ClientConfig, ConsumeError, Consumer, ConsumerConfig, KafkaError, OffsetReset, Producer, ProducerConfig,
     admin::NewTopic,
@@ -45,7 +42,7 @@ async fn read(consumer: &mut Consumer, records: usize) -> Vec<(i32, i64)> {
 }
 
 fn await_empty(broker: &Broker) {
-    eventually("the group is empty", TIMEOUT, || (Group::of(broker, GROUP).state() == "Empty").then_some(()));
+    until("the group is empty", || Group::of(broker, GROUP).state() == "Empty");
 }
 
 fn written(partitions: i32, records: i32) -> Broker {

@@ -2,11 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use harness::{
-    Broker,
-    requests::text,
-    wait::{TIMEOUT, eventually},
-};
+use harness::{Broker, requests::text, until};
 use kafka_protocol::messages::{
     ConsumerGroupHeartbeatRequest, GroupId, IncrementalAlterConfigsRequest, TopicName, UpdateFeaturesRequest,
     incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig},
@@ -57,9 +53,9 @@ fn members_come_and_go_and_keep_what_is_not_taken_from_them() {
     assert_eq!(group_type(&broker), "consumer");
     write(&bootstrap, "t", (0..40).map(|n| n % 4));
     let both = [&first, &second];
-    eventually("every record is read", TIMEOUT, || {
+    until("every record is read", || {
         let read: BTreeSet<_> = both.iter().flat_map(|member| member.read()).collect();
-        (read == records(4, 0..20)).then_some(())
+        read == records(4, 0..20)
     });
     second.leave();
     await_shares(&[&first], &[4]);
@@ -69,9 +65,7 @@ fn members_come_and_go_and_keep_what_is_not_taken_from_them() {
     let late = Member::join(&bootstrap, GROUP, "t", true, NEW);
     await_shares(&[&late], &[4]);
     write(&bootstrap, "t", 0..4);
-    eventually("the member resumes at the group's offsets", TIMEOUT, || {
-        (late.read() == records(4, 20..21)).then_some(())
-    });
+    until("the member resumes at the group's offsets", || late.read() == records(4, 20..21));
 }
 
 #[test]
@@ -97,7 +91,7 @@ fn a_returning_static_member_keeps_its_assignment() {
     let (held, events) = (two.holds(), one.events());
     two.leave();
     let two = Member::join(&bootstrap, GROUP, "t", false, &name("two"));
-    eventually("the member has its previous assignment", TIMEOUT, || (two.holds() == held).then_some(()));
+    until("the member has its previous assignment", || two.holds() == held);
     assert_eq!(one.events(), events, "the other member saw no rebalance");
 }
 
@@ -108,10 +102,10 @@ fn topics_are_found_by_a_regular_expression_and_read_as_they_come() {
     create(&broker, "payments", 1);
     let member = Member::join(&bootstrap, GROUP, "^orders-.*", false, NEW);
     write(&bootstrap, "orders-eu", 0..1);
-    eventually("the topic is read", TIMEOUT, || (member.read().len() == 1).then_some(()));
+    until("the topic is read", || member.read().len() == 1);
     create(&broker, "orders-us", 2);
     write(&bootstrap, "orders-us", 1..2);
-    eventually("a new topic is read", TIMEOUT, || member.read().contains(&(1, 0)).then_some(()));
+    until("a new topic is read", || member.read().contains(&(1, 0)));
     assert_eq!(member.holds(), BTreeSet::from([0, 1]));
 }
 
@@ -130,17 +124,17 @@ fn a_group_goes_from_one_protocol_to_the_other_and_back_while_it_reads() {
     let second_old = Member::join(&bootstrap, GROUP, "t", true, OLD);
     await_shares(&[&old, &new, &second_old], &[1, 1, 2]);
     let mut seen = BTreeSet::new();
-    eventually("every record is read", TIMEOUT, || {
+    until("every record is read", || {
         seen.extend([&old, &new, &second_old].into_iter().flat_map(Member::read));
-        (seen == records(4, 0..20)).then_some(())
+        seen == records(4, 0..20)
     });
     new.leave();
     await_shares(&[&old, &second_old], &[2, 2]);
     assert_eq!(group_type(&broker), "classic");
     write(&bootstrap, "t", (0..40).map(|n| n % 4));
-    eventually("every record is read", TIMEOUT, || {
+    until("every record is read", || {
         seen.extend([&old, &second_old].into_iter().flat_map(Member::read));
-        (seen == records(4, 0..30)).then_some(())
+        seen == records(4, 0..30)
     });
 }
 

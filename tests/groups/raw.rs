@@ -3,7 +3,7 @@
 use harness::{
     Broker, Connection,
     requests::{name, text},
-    wait::{TIMEOUT, eventually},
+    until,
 };
 use kafka_protocol::{
     messages::{
@@ -58,10 +58,10 @@ impl Group {
     /// Waits until this broker coordinates the group.
     pub fn of(broker: &Broker, name: &str) -> Self {
         let mut group = Self { connection: broker.connect(), name: name.to_owned() };
-        eventually("the group has a coordinator that knows it", TIMEOUT, || {
+        until("the group has a coordinator that knows it", || {
             let request = FindCoordinatorRequest::default().with_key(text(name));
             let found = group.connection.ask(&request, 3);
-            (found.error_code == 0 && group.fetch(Some(&[])).error_code == 0).then_some(())
+            found.error_code == 0 && group.fetch(Some(&[])).error_code == 0
         });
         group
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use harness::{
-    Broker, Process,
+    Broker, Process, until,
     wait::{TIMEOUT, eventually},
 };
 use rustix::process::Signal;
@@ -77,22 +77,22 @@ fn two_readers_and_another_client_share_a_topic_and_one_is_killed() {
         written
     };
     write_to_all();
-    eventually("each of the three reads its share", TIMEOUT, || {
+    until("each of the three reads its share", || {
         let shares = [other.read().len(), readers[0].printed().len(), readers[1].printed().len()];
-        (shares == [20; 3]).then_some(())
+        shares == [20; 3]
     });
     let mut read: BTreeSet<_> = readers[0].end(Signal::KILL).into_iter().collect();
     let end = write_to_all();
-    eventually("the other members read the remaining records", TIMEOUT, || {
+    until("the other members read the remaining records", || {
         read.extend(other.read());
         read.extend(readers[1].printed());
-        (read == all(6, end)).then_some(())
+        read == all(6, end)
     });
     other.leave();
     let end = write_to_all();
-    eventually("the last one reads all", TIMEOUT, || {
+    until("the last one reads all", || {
         let last: BTreeSet<_> = readers[1].printed().into_iter().collect();
-        (0..6).all(|partition| last.contains(&(partition, end - 1))).then_some(())
+        (0..6).all(|partition| last.contains(&(partition, end - 1)))
     });
     readers[1].end(Signal::TERM);
     assert_eq!(committed(&broker, 6), [end; 6], "the printed records are committed at the end");

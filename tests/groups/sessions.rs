@@ -3,7 +3,7 @@
 use std::thread;
 
 use harness::{
-    Broker, encode_request,
+    Broker, encode_request, until,
     wait::{TIMEOUT, eventually},
 };
 use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
@@ -34,7 +34,7 @@ fn heartbeats_announce_a_rebalance_that_waits_for_all_members() {
     let leader = first.lead(&MemberRef::outside());
     assert_eq!((leader.generation, first.heartbeat(&leader), first.state()), (1, 0, "Stable".to_owned()));
     let second = join_in_background(&broker, &first, &MemberRef::outside(), 30_000);
-    eventually("the leader learns of the rebalance", TIMEOUT, || (first.heartbeat(&leader) == 27).then_some(()));
+    until("the leader learns of the rebalance", || first.heartbeat(&leader) == 27);
     assert_eq!(first.state(), "PreparingRebalance");
     assert_eq!(first.commit_as(&leader, "t", &[(0, 5, None)]), [0], "offsets may still be committed");
     let joined = first.join(&leader, 3);
@@ -73,7 +73,7 @@ fn a_member_without_heartbeats_is_removed() {
     let silent =
         MemberRef { member_id: joined.member_id.to_string(), generation: joined.generation_id, instance: None };
     assert_eq!(group.sync(&silent, &[(&silent.member_id, b"a")]).error_code, 0);
-    eventually("the group is empty", TIMEOUT, || (group.state() == "Empty").then_some(()));
+    until("the group is empty", || group.state() == "Empty");
     assert_eq!((group.heartbeat(&silent), group.commit_as(&silent, "t", &[(0, 1, None)])), (25, vec![25]));
     assert_eq!(group.commit("t", &[(0, 1, None)]), [0], "an empty group accepts offsets from any client");
 }
@@ -87,7 +87,7 @@ fn a_member_whose_connection_is_gone_is_waited_for_until_its_session_ends() {
     let mut gone = first.again(&broker);
     let request: JoinGroupRequest = gone.join_request(&MemberRef::outside(), 500);
     gone.connection.send(&harness::frame(&encode_request(&request, 3, 1))).unwrap();
-    eventually("the leader learns of the change", TIMEOUT, || (first.heartbeat(&leader) == 27).then_some(()));
+    until("the leader learns of the change", || first.heartbeat(&leader) == 27);
     drop(gone);
     let joined = first.join(&leader, 3);
     assert_eq!(joined.error_code, 0);

@@ -17,7 +17,7 @@ use rdkafka::{
 use serde_json::Value;
 use tidemark_system::Mutex;
 
-use crate::{eventually, http::Http, wait::TIMEOUT};
+use crate::{eventually, http::Http, until, wait::TIMEOUT};
 
 /// The number of partitions that the topic `t` must have for [`write_through_failure`].
 pub const PARTITIONS: i32 = 3;
@@ -195,7 +195,7 @@ impl Clients {
     }
 
     fn await_started(&self, count: usize) {
-        eventually("all clients are writing", TIMEOUT, || (self.started.load(SeqCst) >= count).then_some(()));
+        until("all clients are writing", || self.started.load(SeqCst) >= count);
     }
 
     /// Posts until after the failure, and then repeats every post.
@@ -205,7 +205,7 @@ impl Clients {
         while !self.recovered.load(SeqCst) && posted.len() < 1000 {
             posted.push(self.post(client, posted.len()));
         }
-        eventually("the failure is over", TIMEOUT, || self.recovered.load(SeqCst).then_some(()));
+        until("the failure is over", || self.recovered.load(SeqCst));
         posted.push(self.post(client, posted.len()));
         for (number, first) in posted.iter().enumerate() {
             assert_eq!(&self.post(client, number), first);
@@ -239,9 +239,9 @@ impl Clients {
         let (mut first, (start, rest)) = (begin().unwrap(), file.split_at(file.len() * 3 / 4));
         first.send(start);
         let (mut http, progress) = (Http::connect(self.bridge(client)), format!("/v1/streams/t/producers/{name}"));
-        eventually("the upload has written records", TIMEOUT, || (http.get(&progress).status == 200).then_some(()));
+        until("the upload has written records", || http.get(&progress).status == 200);
         self.started.fetch_add(1, SeqCst);
-        eventually("the failure is over", TIMEOUT, || self.recovered.load(SeqCst).then_some(()));
+        until("the failure is over", || self.recovered.load(SeqCst));
         let earlier = first.finish(rest).map_or(Vec::new(), |response| response.lines);
         let response = eventually("an upload completes", TIMEOUT, || {
             begin().ok()?.finish(&file).ok().filter(|response| response.status == 200 && response.complete)

@@ -35,4 +35,4 @@ pub use connection::{Connection, encode_request, frame};
 pub use files::{copy_dir, copy_unnoticed, flip};
 pub use ports::{free_address, free_ports};
 pub use process::Process;
-pub use wait::{block_on, eventually, now_ms};
+pub use wait::{block_on, eventually, now_ms, until};

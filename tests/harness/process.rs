@@ -60,6 +60,11 @@ impl Process {
         }
     }
 
+    /// Waits for a line that contains `text`.
+    pub fn await_text(&self, text: &str) {
+        self.await_line(super::wait::TIMEOUT, |line| line.contains(text).then_some(())).unwrap();
+    }
+
     /// The output so far.
     pub fn printed(&self) -> String {
         self.output.0.lock().lines.join("\n")

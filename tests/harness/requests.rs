@@ -141,3 +141,14 @@ pub fn values(records: &[u8]) -> Vec<(i64, String)> {
     }
     out
 }
+
+/// Changes bytes in a batch header and recomputes the checksum.
+pub fn changed(batch: &Bytes, edits: &[(usize, &[u8])]) -> Bytes {
+    let mut out = batch.to_vec();
+    for (at, bytes) in edits {
+        out[*at..*at + bytes.len()].copy_from_slice(bytes);
+    }
+    let crc = tidemark_record::batch::checksum(&out);
+    out[17..21].copy_from_slice(&crc.to_be_bytes());
+    out.into()
+}

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use crate::{
-    Broker, eventually,
+    Broker,
     http::{Http, HttpResponse},
-    wait::TIMEOUT,
+    until,
 };
 
 /// The address of a bridge.
@@ -72,9 +72,9 @@ impl Rest {
     /// Polls until at least `count` records have arrived.
     pub fn receive(self, instance: &str, count: usize) -> Vec<u64> {
         let mut numbers = Vec::new();
-        eventually("the records arrive", TIMEOUT, || {
+        until("the records arrive", || {
             numbers.extend(self.poll(instance, "timeout=500"));
-            (numbers.len() >= count).then_some(())
+            numbers.len() >= count
         });
         numbers
     }

@@ -21,6 +21,11 @@ pub fn eventually<T>(what: &str, limit: Duration, mut ask: impl FnMut() -> Optio
     }
 }
 
+/// Waits up to [`TIMEOUT`] until a condition holds.
+pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    eventually(what, TIMEOUT, || holds().then_some(()));
+}
+
 /// Runs a future to its end on a runtime of its own.
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)

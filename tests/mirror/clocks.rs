@@ -1,12 +1,12 @@
 //! Wrong clocks of brokers and of devices lose no records unnoticed, at the edge or in the core.
 
 use harness::{
-    Broker, BrokerOptions, eventually,
+    Broker, BrokerOptions,
     http::Http,
     now_ms,
     rig::{WALL_CLOCK, WallClock},
     transactions::{latest, produce},
-    wait::TIMEOUT,
+    until,
 };
 use tidemark_record::BatchBuilder;
 
@@ -30,9 +30,9 @@ fn await_retention(broker: &Broker) {
     cli(broker, "topic create control --config retention.bytes=0");
     for _ in 0..2 {
         cli(broker, "produce control 0").success();
-        eventually("retention has run", TIMEOUT, || {
+        until("retention has run", || {
             let partition = &json(broker, "topic describe control")["partitions"][0];
-            (partition["earliest"] == partition["latest"]).then_some(())
+            partition["earliest"] == partition["latest"]
         });
     }
 }

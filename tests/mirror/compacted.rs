@@ -3,6 +3,7 @@
 use harness::{
     Broker, copy_dir, copy_unnoticed, eventually,
     transactions::{end, fetch, latest},
+    until,
     wait::TIMEOUT,
 };
 use rustix::process::Signal;
@@ -55,7 +56,7 @@ fn a_restored_source_stops_its_copy_in_both_modes_even_if_compaction_has_removed
     assert!(promote.contains("has records at offset 5 that its source does not have"), "{promote}");
     topics.iter().for_each(|topic| put(&pair.edge, topic, "c2", "replaces offset 5"));
     roll(&pair.edge, "a");
-    eventually("compaction has removed offset 5", TIMEOUT, || (!has_batch_at(&pair.edge, 5)).then_some(()));
+    until("compaction has removed offset 5", || !has_batch_at(&pair.edge, 5));
     let _restarted = ["a", "relayed"].map(|topic| run(&pair, topic));
     paused.iter().for_each(|mirror| mirror.signal(Signal::CONT));
     for (topic, reason) in topics.into_iter().zip(["at offset 4", "at offset 5", "from offset 5", "from offset 5"]) {
@@ -82,14 +83,14 @@ fn an_aborted_record_stays_aborted_when_compaction_has_removed_its_marker() {
     put(&pair.edge, "a", "k", "new");
     roll(&pair.edge, "a");
     await_compaction_of(&pair.edge, "a", "aborted");
-    eventually("compaction has removed the marker", TIMEOUT, || {
+    until("compaction has removed the marker", || {
         roll(&pair.edge, "a");
-        (!has_batch_at(&pair.edge, 3)).then_some(())
+        !has_batch_at(&pair.edge, 3)
     });
     put(&pair.edge, "a", "end", "last");
     let _mirror = pair.mirror("a");
     let end = latest(&mut pair.edge.connect(), "a", false);
-    eventually("all is copied", TIMEOUT, || (latest(&mut pair.core.connect(), "copy.a", false) == end).then_some(()));
+    until("all is copied", || latest(&mut pair.core.connect(), "copy.a", false) == end);
     assert_eq!(read(&pair.core, "copy.a", "last"), ["replaced", "committed late", "committed", "new", "last"]);
     pair.await_equal("a");
 }

@@ -1,6 +1,6 @@
 //! Copies follow their sources: records, settings, new topics and partitions.
 
-use harness::{Process, eventually, wait::TIMEOUT};
+use harness::{Process, eventually, until, wait::TIMEOUT};
 
 use super::pair::{Pair, await_equal, cli, metric, mirror, numbers, run, write};
 use crate::{brokers::ThreeBrokers, program::command};
@@ -28,10 +28,10 @@ fn copies_have_their_sources_records_settings_and_partitions() {
     assert_eq!((compared["topics"].as_i64(), compared["partitions"].as_i64()), (Some(2), Some(6)), "{compared}");
     assert!(!run(&pair.core, &["topic", "list"]).success().contains("other"));
 
-    eventually("the changed settings follow", TIMEOUT, || {
+    until("the changed settings follow", || {
         let settings = cli(&pair.core, "topic config get copy.a").success();
         let settings = settings.split_whitespace().filter(|word| word.contains('='));
-        settings.eq(["max.message.bytes=3000000", "retention.bytes=900000000"]).then_some(())
+        settings.eq(["max.message.bytes=3000000", "retention.bytes=900000000"])
     });
 
     let refused = write(&pair.core, &["copy.a"], numbers(0..1)).failed();
@@ -71,7 +71,7 @@ fn clusters_that_do_not_fit_together_are_named() {
     assert_eq!(mirror.wait(TIMEOUT).code(), Some(1));
     assert!(mirror.printed().contains("source and target are the same cluster"), "{}", mirror.printed());
     let wrong = Process::start(command(&["mirror", "run", "--from", &edge, "--to", &edge, "--topics", "a("]));
-    wrong.await_line(TIMEOUT, |line| line.contains("is not a valid regular expression").then_some(())).unwrap();
+    wrong.await_text("is not a valid regular expression");
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn a_broker_mirrors_itself_without_an_open_port_at_the_edge() {
     write(&edge, &["b"], numbers(0..10)).success();
     await_equal(&edge.kafka().to_string(), &to, "a.*");
     let value = |name| metric(&edge.metrics(), name, "copy.a1");
-    eventually("the records are counted", TIMEOUT, || (value("record_count_total") == Some(1000.0)).then_some(()));
+    until("the records are counted", || value("record_count_total") == Some(1000.0));
     assert_eq!(value("gap_offsets_total"), Some(0.0));
     let edge = edge.restart();
     write(&edge, &["a1"], numbers(1000..2000)).success();
@@ -109,7 +109,7 @@ fn a_compacted_topic_is_equal_by_its_latest_records_though_each_side_compacts_al
     };
     write(&edge, &["a", "--key-separator", ":"], rounds(0)).success();
     let left = || run(&edge, &["consume", "a"]).success().lines().count();
-    eventually("the edge has compacted", TIMEOUT, || (left() < 6000).then_some(()));
+    until("the edge has compacted", || left() < 6000);
     let (from, to) = (edge.kafka().to_string(), core.kafka().to_string());
     let _mirror = mirror(&from, &to, "a");
     await_equal(&from, &to, "a");

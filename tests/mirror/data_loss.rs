@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use harness::{
     Broker, BrokerOptions, eventually,
     transactions::{UNVERIFIED, end, fetch, latest, produce},
+    until,
     wait::TIMEOUT,
 };
 use tidemark_mirror::{Promotion, promote, reverse};
@@ -182,7 +183,7 @@ fn a_hold_keeps_tombstones_and_markers_until_they_are_mirrored() {
     await_compaction_of(&pair.edge, "control", "deleted key");
     let _mirror = pair.mirror("a");
     let mut core = pair.core.connect();
-    eventually("the marker ends the transaction", TIMEOUT, || (latest(&mut core, "copy.a", true) == 6).then_some(()));
+    until("the marker ends the transaction", || latest(&mut core, "copy.a", true) == 6);
     let from_tombstone = fetch(&mut core, "copy.a", 2, false, (0, 0)).records.unwrap();
     assert!(String::from_utf8_lossy(&from_tombstone).contains("deleted key"));
     await_compaction_of(&pair.edge, "a", "deleted key");
@@ -194,7 +195,7 @@ fn a_promotion_without_the_source_waits_for_a_new_report_without_lag() {
     write(&pair.edge, &["a"], numbers(0..10)).success();
     let first = pair.mirror("a");
     pair.await_equal("a");
-    eventually("a report without lag", TIMEOUT, || (pair.status("copy.a")["lag_records"] == 0).then_some(()));
+    until("a report without lag", || pair.status("copy.a")["lag_records"] == 0);
     drop(first);
     // A throttled mirror copies only this large batch.
     put(&pair.edge, "a", &"x".repeat(100_000), "10");

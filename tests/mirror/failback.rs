@@ -1,6 +1,6 @@
 //! Failover with consumer groups, and the way back with `mirror reverse`.
 
-use harness::{Broker, BrokerOptions, eventually, wait::TIMEOUT};
+use harness::{Broker, BrokerOptions, until, wait::TIMEOUT};
 use serde_json::json;
 
 use super::pair::{Pair, await_equal, cli, json, mirror, numbers, start, values, write};
@@ -17,7 +17,7 @@ fn committed(broker: &Broker, group: &str) -> i64 {
 /// Mirrors `copy.a` back until the edge has everything, and promotes the edge's topic. Returns the command's output.
 fn fail_back(pair: &Pair) -> String {
     let mut reverse = start(&format!("mirror reverse copy.a {}", pair.backward()));
-    reverse.await_line(TIMEOUT, |line| line.contains("topic is mirrored").then_some(())).unwrap();
+    reverse.await_text("topic is mirrored");
     assert!(write(&pair.edge, &["a"], numbers(0..1)).failed().contains("copy of topic copy.a"));
     cli(&pair.edge, &format!("mirror promote a {}", pair.backward())).success();
     assert!(reverse.wait(TIMEOUT).success());
@@ -27,10 +27,7 @@ fn fail_back(pair: &Pair) -> String {
 #[test]
 fn group_offsets_are_committed_at_promotion_and_never_beyond_the_copied_end() {
     let mut pair = Pair::start();
-    write(&pair.edge, &["a"], numbers(0..100)).success();
-    let mirror = pair.mirror("a");
-    pair.await_equal("a");
-    drop(mirror);
+    drop(pair.copy(0..100));
     write(&pair.edge, &["a"], ["x".repeat(10_000)]).success();
     write(&pair.edge, &["a"], numbers(101..200)).success();
     commit(&pair.edge, "behind", "a", 40);
@@ -38,7 +35,7 @@ fn group_offsets_are_committed_at_promotion_and_never_beyond_the_copied_end() {
     commit(&pair.core, "behind", "copy.a", 7);
     // This limit lets only the next batch pass.
     let _mirror = start(&format!("mirror run {} --topics a --prefix copy. --bandwidth 1", pair.forward()));
-    eventually("the offsets are stored", TIMEOUT, || (pair.status("copy.a")["lag_records"] == 99).then_some(()));
+    until("the offsets are stored", || pair.status("copy.a")["lag_records"] == 99);
     pair.edge.kill();
     assert_eq!(committed(&pair.core, "behind"), 7, "the core's group is not touched before the promotion");
     let promoted = json(&pair.core, &format!("mirror promote copy.a --now --to {}", pair.core.kafka()));
@@ -99,10 +96,7 @@ fn a_planned_switchover_goes_to_the_core_and_back_and_the_mirror_then_continues(
 fn a_failback_moves_the_records_that_only_the_edge_has_to_another_topic() {
     let mut pair = Pair::start();
     cli(&pair.edge, "topic create a -p 1 --config retention.ms=90000000").success();
-    write(&pair.edge, &["a"], numbers(0..100)).success();
-    let mirror = pair.mirror("a");
-    pair.await_equal("a");
-    drop(mirror);
+    drop(pair.copy(0..100));
     write(&pair.edge, &["a"], numbers(1000..1050)).success();
     cli(&pair.core, &format!("mirror promote copy.a --now --to {}", pair.core.kafka())).success();
     write(&pair.core, &["copy.a"], numbers(100..200)).success();
@@ -125,7 +119,7 @@ fn a_replicated_edge_releases_held_records_and_is_rebuilt_for_a_failback() {
     write(edge, &["a.b"], numbers(0..10)).success();
     let forward = mirror(&from, &to, "a.b");
     let partition = || json(edge, "topic describe a.b")["partitions"][0].take();
-    eventually("the records are released", TIMEOUT, || (partition()["earliest"] == 10).then_some(()));
+    until("the records are released", || partition()["earliest"] == 10);
     cli(edge, "topic config set a.b retention.ms=-1").success();
     write(edge, &["a.b"], numbers(10..20)).success();
     await_equal(&from, &to, "a.b");

@@ -5,9 +5,10 @@
 use std::{collections::BTreeSet, io::Write, process::Stdio, sync::mpsc, thread, time::Duration};
 
 use harness::{
-    BrokerOptions, eventually,
+    BrokerOptions,
     rig::{Condition, Network, OUTSIDE, ProxyAddress, Random},
     transactions::{UNVERIFIED, end, latest, produce, within},
+    until,
     wait::TIMEOUT,
 };
 
@@ -116,7 +117,7 @@ fn inject(mut pair: Pair, network: &Network, fault: Fault, duration: Duration) -
         Fault::HalfOpen => {
             let calls = network.calls();
             network.set(CORE, OUTSIDE, Condition::Cut);
-            eventually("the mirror reconnects", TIMEOUT, || (network.calls() > calls).then_some(()));
+            until("the mirror reconnects", || network.calls() > calls);
         }
         Fault::KillCore => pair.core = pair.core.restart(),
         Fault::KillEdge => pair.edge = pair.edge.restart_in_place(),

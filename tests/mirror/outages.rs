@@ -4,6 +4,7 @@ use harness::{
     Broker, BrokerOptions, Process, eventually,
     http::Http,
     transactions::{batch, latest, produce},
+    until,
     wait::TIMEOUT,
 };
 use kafka_protocol::error::ResponseError;
@@ -40,22 +41,20 @@ fn expired_records_are_held_until_they_are_mirrored_and_a_full_hold_refuses_more
     fill(&pair.edge);
     for end in 1..3 {
         assert_eq!(produce_old(&pair.edge, "control"), 0);
-        eventually("retention has run", TIMEOUT, || (earliest(&pair.edge, "control") == end).then_some(()));
+        until("retention has run", || earliest(&pair.edge, "control") == end);
     }
     assert_eq!(earliest(&pair.edge, "held"), 0);
     let mirror = pair.mirror("held");
-    eventually("the records are released", TIMEOUT, || (earliest(&pair.edge, "held") == 10).then_some(()));
+    until("the records are released", || earliest(&pair.edge, "held") == 10);
     assert_eq!(cli(&pair.core, "consume copy.held").success().lines().count(), 10);
 
     // Records that are mirrored but not deleted do not count towards the limit, even after a restart.
     cli(&pair.edge, "topic config set held retention.ms=-1").success();
     for _ in 0..15 {
-        eventually("the hold has space", TIMEOUT, || (produce_old(&pair.edge, "held") == 0).then_some(()));
+        until("the hold has space", || produce_old(&pair.edge, "held") == 0);
     }
     let large = || batch(-1, -1, -1, &"x".repeat(900_000)).build().unwrap();
-    eventually("the hold is empty", TIMEOUT, || {
-        (produce(&mut pair.edge.connect(), "held", large()).0 == 0).then_some(())
-    });
+    until("the hold is empty", || produce(&mut pair.edge.connect(), "held", large()).0 == 0);
     drop(mirror);
     pair.edge = pair.edge.restart();
     assert_eq!(produce(&mut pair.edge.connect(), "held", batch(-1, -1, -1, "small").build().unwrap()).0, 0);
@@ -86,10 +85,10 @@ fn held_records_are_compacted_only_after_they_are_mirrored() {
             .success();
     }
     let count = |broker, topic| cli(broker, &format!("consume {topic}")).success().lines().count();
-    eventually("compaction has run", TIMEOUT, || (count(&pair.edge, "control") < 30).then_some(()));
+    until("compaction has run", || count(&pair.edge, "control") < 30);
     assert_eq!(count(&pair.edge, "held"), 30);
     let _mirror = pair.mirror("held");
-    eventually("the records are released", TIMEOUT, || (count(&pair.edge, "held") < 30).then_some(()));
+    until("the records are released", || count(&pair.edge, "held") < 30);
     pair.await_equal("held");
     assert_eq!(count(&pair.core, "copy.held"), 30);
 }
@@ -104,14 +103,14 @@ fn a_throttled_mirror_shows_its_lag_and_catches_up_when_the_limit_is_lifted() {
     let address = mirror.await_line(TIMEOUT, |line| line.split_once("http://")?.1.split_once('/')?.0.parse().ok());
     let address = address.unwrap();
     let value = |name| metric(&String::from_utf8(Http::connect(address).get("/metrics").body).unwrap(), name, "copy.a");
-    eventually("one batch is copied", TIMEOUT, || (value("record_count_total") == Some(1.0)).then_some(()));
+    until("one batch is copied", || value("record_count_total") == Some(1.0));
     let status = eventually("a report", TIMEOUT, || Some(pair.status("copy.a")).filter(|now| now["lag_records"] == 9));
     assert!((900_000..910_000).contains(&status["lag_bytes"].as_i64().unwrap()), "{status}");
     assert!(status["lag_ms"].as_i64() > Some(0), "{status}");
     assert_eq!((latest(&mut pair.core.connect(), "copy.a", false), value("lag_records")), (1, Some(9.0)));
     assert!(cli(&pair.core, "mirror limit 1MB --source nope").failed().contains("no copies from cluster nope"));
     assert_eq!(json(&pair.core, "mirror limit 80Mbit")["limit"], 10_000_000);
-    eventually("the rest is copied", TIMEOUT, || (value("record_count_total") == Some(10.0)).then_some(()));
+    until("the rest is copied", || value("record_count_total") == Some(10.0));
     for name in ["byte_count_total", "byte_rate", "record_rate", "record_age_ms_max", "replication_latency_ms_avg"] {
         assert!(value(name) > Some(0.0), "{name}");
     }

@@ -26,6 +26,14 @@ impl Pair {
         mirror(&from, &to, topics)
     }
 
+    /// Writes numbers to the topic `a`, and returns a mirror that has copied them.
+    pub fn copy(&self, range: std::ops::Range<usize>) -> Process {
+        write(&self.edge, &["a"], numbers(range)).success();
+        let mirror = self.mirror("a");
+        self.await_equal("a");
+        mirror
+    }
+
     /// Waits until everything is copied and equal, and returns the output of `tidemark mirror verify`.
     pub fn await_equal(&self, topics: &str) -> Value {
         let (from, to) = (self.edge.kafka().to_string(), self.core.kafka().to_string());
@@ -51,7 +59,7 @@ impl Pair {
 pub fn mirror(from: &str, to: &str, topics: &str) -> Process {
     let arguments = ["mirror", "run", "--from", from, "--to", to, "--topics", topics, "--prefix", "copy."];
     let process = Process::start(command(&arguments));
-    process.await_line(TIMEOUT, |line| line.contains("mirror has begun").then_some(())).unwrap();
+    process.await_text("mirror has begun");
     process
 }
 

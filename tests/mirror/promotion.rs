@@ -38,7 +38,7 @@ fn a_promoted_copy_takes_records_of_producers_that_have_the_ids_of_copied_ones()
     assert_eq!(read, ["committed", "plain", "committed later", "last", "new 1", "new 2", "new 3"]);
     // New records of the source are no longer copied.
     write(&pair.edge, &["t"], numbers(0..5)).success();
-    mirror.await_line(TIMEOUT, |line| line.contains("it was promoted").then_some(())).unwrap();
+    mirror.await_text("it was promoted");
     let (from, to) = (pair.edge.kafka().to_string(), pair.core.kafka().to_string());
     let compared = verify(&from, &to, "t");
     assert_eq!(compared.code, Some(1), "{compared:?}");
@@ -49,10 +49,7 @@ fn a_promoted_copy_takes_records_of_producers_that_have_the_ids_of_copied_ones()
 #[test]
 fn a_promotion_waits_for_the_last_record_or_does_without() {
     let pair = Pair::start();
-    write(&pair.edge, &["a"], numbers(0..100)).success();
-    let mirror = pair.mirror("a");
-    pair.await_equal("a");
-    drop(mirror);
+    drop(pair.copy(0..100));
     write(&pair.edge, &["a"], numbers(100..200)).success();
     let from = pair.edge.kafka().to_string();
     for arguments in [&["copy.a", "--timeout", "1s"][..], &["copy.a", "--timeout", "1s", "--from", &from]] {

@@ -7,6 +7,7 @@ use harness::{
     Broker, BrokerOptions, Process, eventually,
     rig::{LinkShape, SlowLink},
     transactions::{latest, produce},
+    until,
     wait::TIMEOUT,
 };
 use tempfile::TempDir;
@@ -82,7 +83,7 @@ impl Site {
     /// Waits until the copy has at least this many committed offsets.
     fn await_offsets(&self, offsets: i64) {
         let mut core = self.core.connect();
-        eventually("the records are copied", TIMEOUT, || (latest(&mut core, "copy.a", true) >= offsets).then_some(()));
+        until("the records are copied", || latest(&mut core, "copy.a", true) >= offsets);
     }
 
     fn committed_records(&self) -> usize {
@@ -121,16 +122,16 @@ fn both_modes_on_either_side_send_the_backlog_once() {
 fn a_slow_write_keeps_its_flow_and_is_split_if_no_transaction_may_last_long_enough() {
     let site = Site::start(Beside::Source, "4000");
     let older = site.mirror(true);
-    older.await_line(TIMEOUT, |line| line.contains("relaying the topic").then_some(())).unwrap();
+    older.await_text("relaying the topic");
     let newer = site.mirror(true);
-    older.await_line(TIMEOUT, |line| line.contains("on standby").then_some(())).unwrap();
+    older.await_text("on standby");
     site.link.set_shape(SLOW);
     site.write(&[50_000; 11]);
     site.await_offsets(11);
     assert!(!newer.printed().contains("on standby"), "{}", newer.printed());
     drop(older);
     site.write(&[50_000; 19]);
-    eventually("the first part is committed", TIMEOUT, || (site.committed_records() > 11).then_some(()));
+    until("the first part is committed", || site.committed_records() > 11);
     site.await_records(30);
 }
 
@@ -141,7 +142,7 @@ fn a_link_that_drops_everything_within_a_batch_is_noticed() {
         site.write(&[if is_relay && beside == Beside::Source { 200_000 } else { 1_000_000 }]);
         site.link.set_shape(SLOW);
         let (before, _mirror) = (site.link.carried_bytes(), site.mirror(is_relay));
-        eventually("the batch is on its way", TIMEOUT, || (site.link.carried_bytes() > before + 80_000).then_some(()));
+        until("the batch is on its way", || site.link.carried_bytes() > before + 80_000);
         site.link.strand_connections();
         site.await_records(1);
     };
@@ -159,9 +160,9 @@ fn strand_many_requests() {
     (0..300).for_each(|_| _ = site.write(&[5000]));
     let (mirror, mut core) = (site.mirror(true), site.core.connect());
     // The link becomes long only after the start, which has many round trips.
-    mirror.await_line(TIMEOUT, |line| line.contains("the flow is running").then_some(())).unwrap();
+    mirror.await_text("the flow is running");
     site.link.set_shape(LinkShape { bits_per_second: 8e6, round_trip: Duration::from_millis(120) });
-    eventually("many requests are in flight", TIMEOUT, || (latest(&mut core, "copy.a", false) > 100).then_some(()));
+    until("many requests are in flight", || latest(&mut core, "copy.a", false) > 100);
     site.link.strand_connections();
     site.await_records(300);
 }

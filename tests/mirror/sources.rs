@@ -3,6 +3,7 @@
 use harness::{
     BrokerOptions, Process, copy_dir, eventually,
     transactions::{latest, produce, within},
+    until,
     wait::TIMEOUT,
 };
 
@@ -73,9 +74,7 @@ pub fn delete_below(pair: &Pair, offset: i64) {
 #[test]
 fn a_recreated_topic_stops_its_copy_until_it_is_overwritten() {
     let pair = Pair::start();
-    write(&pair.edge, &["a"], numbers(0..100)).success();
-    let mirror = pair.mirror("a");
-    pair.await_equal("a");
+    let mirror = pair.copy(0..100);
     assert!(cli(&pair.core, "mirror resume copy.a --overwrite").failed().contains("is not stopped"));
     cli(&pair.core, "topic config set copy.a retention.ms=90000000").success();
     run(&pair.edge, &["topic", "delete", "a"]).success();
@@ -94,9 +93,7 @@ fn a_recreated_topic_stops_its_copy_until_it_is_overwritten() {
 #[test]
 fn a_replaced_disk_stops_the_copy_until_it_is_resumed_under_a_new_name() {
     let mut pair = Pair::start();
-    write(&pair.edge, &["a"], numbers(0..100)).success();
-    let mirror = pair.mirror("a");
-    pair.await_equal("a");
+    let mirror = pair.copy(0..100);
     pair.edge.kill();
     pair.edge = BrokerOptions::new(BINARY).listen(pair.edge.kafka()).start();
     write(&pair.edge, &["a"], numbers(500..510)).success();
@@ -147,9 +144,7 @@ fn a_source_that_lost_the_end_of_its_log_stops_its_copy() {
     assert!(pair.edge.terminate().success());
     pair.edge = edge_on(&earlier);
     await_output(&mirror, "mirroring has stopped");
-    eventually("the target has recorded the state", TIMEOUT, || {
-        (pair.status("copy.a")["state"] == "stopped").then_some(())
-    });
+    until("the target has recorded the state", || pair.status("copy.a")["state"] == "stopped");
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! `read_committed` consumers see the same records in a copy as at its source.
 
 use harness::{
-    Broker, eventually,
+    Broker,
     transactions::{UNVERIFIED, aborted, batch, end, fetch, latest, produce, producers, within},
-    wait::TIMEOUT,
+    until,
 };
 
 use super::pair::{Pair, run};
@@ -52,8 +52,6 @@ fn readers_of_committed_records_see_in_the_copy_what_they_see_at_the_source() {
     assert_eq!(latest(&mut core, "copy.t", true), 9, "a transaction is open");
     assert_eq!(producers(&mut core, "copy.t"), producers(&mut edge, "t"));
     assert_eq!(end(&mut edge, "t", (3, 0), true, 0), 0);
-    eventually("the transaction's marker is copied", TIMEOUT, || {
-        (latest(&mut core, "copy.t", true) == 11).then_some(())
-    });
+    until("the transaction's marker is copied", || latest(&mut core, "copy.t", true) == 11);
     assert_eq!(committed(&pair.core, "copy.t", "open").len(), 5);
 }

@@ -6,7 +6,7 @@ use tidemark_client::ProducerRecord;
 use super::{
     cluster::{number_of, numbered},
     formats::partition_key,
-    setup::{Setup, await_log, stop, tidemark},
+    setup::{Setup, stop, tidemark},
 };
 use crate::program::parsed;
 
@@ -38,7 +38,7 @@ fn adopt_continues_after_the_last_copied_record_and_not_at_the_stored_offset() {
     let value = [20_i64, 30].map(i64::to_be_bytes).concat();
     setup.source.send([ProducerRecord::new(syncs).key(partition_key("t", 0)).value(value)]);
     let mirror = setup.mirror("");
-    await_log(&mirror, "tidemark mirror adopt");
+    mirror.await_text("tidemark mirror adopt");
     stop(mirror);
 
     let run = |verb| tidemark(&["mirror", verb, &setup.file(""), "--json"]).success();

@@ -11,7 +11,7 @@ use tidemark_client::{ClientConfig, ProducerConfig, admin::OffsetSpec};
 
 use super::{
     cluster::{Cluster, block_on, numbered, send, until},
-    setup::{Setup, await_log, broker_options, start, stop, tidemark},
+    setup::{Setup, broker_options, start, stop, tidemark},
 };
 use crate::brokers::ThreeBrokers;
 
@@ -83,7 +83,7 @@ fn older_processes_stand_by_and_take_over_when_the_newest_dies() {
         setup.source.write("t", 0, end - 10..end);
         setup.target.await_numbers(&setup.copy, 0, 0..end);
     }
-    mirrors[..2].iter().for_each(|mirror| await_log(mirror, "on standby"));
+    mirrors[..2].iter().for_each(|mirror| mirror.await_text("on standby"));
     mirrors.pop();
     setup.source.write("t", 0, 30..40);
     setup.target.await_numbers(&setup.copy, 0, 0..40);
@@ -118,7 +118,7 @@ fn records_that_the_source_deleted_are_declared_as_a_gap() {
     source.write("t", 0, 10..50);
     source.delete_records("t", 30);
     let mirror = start(&["mirror", "run", &setup.file(""), "--metrics", "127.0.0.1:0"]);
-    await_log(&mirror, "deleted records before they were copied");
+    mirror.await_text("deleted records before they were copied");
     target.await_numbers(copy, 0, (0..10).chain(30..50));
     assert_eq!(setup.await_equal()["gaps"], json!([{ "topic": copy, "partition": 0, "from": 10, "to": 30 }]));
     assert_eq!(setup.status(copy)["gaps"][0]["to"], 30);

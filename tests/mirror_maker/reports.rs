@@ -5,7 +5,7 @@ use tidemark_client::ProducerConfig;
 
 use super::{
     cluster::{block_on, numbered, send, until},
-    setup::{Setup, await_log, start, stop},
+    setup::{Setup, start, stop},
 };
 
 #[test]
@@ -39,7 +39,7 @@ fn records_that_the_target_deletes_are_announced_and_named() {
     source.create("t", 1, &[]);
     source.send((0..10).map(|number| numbered("t", 0, number).timestamp_ms(1_700_000_000_000)));
     let mirror = setup.mirror("");
-    await_log(&mirror, "will delete records of the copy");
+    mirror.await_text("will delete records of the copy");
     target.await_numbers(copy, 0, 0..10);
     target.delete_records(copy, 10);
     assert_eq!(setup.status(copy)["deleted"], json!([{ "partition": 0, "from": 0, "to": 10 }]));

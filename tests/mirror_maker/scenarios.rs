@@ -8,7 +8,7 @@ use tidemark_record::HEADER_LEN;
 use super::{
     cluster::{Cluster, block_on, numbered, send, until},
     formats::string,
-    setup::{Setup, await_log, start, stop},
+    setup::{Setup, start, stop},
 };
 
 type Scenario = fn(&Setup);
@@ -272,5 +272,5 @@ fn flags_relay_into_a_topic_that_exists(setup: &Setup) {
     let mode = if block_on(target.admin.describe_mirrors(&[])).is_ok() { "exact" } else { "relay" };
     until("the new topic has its mode", || setup.status(&format!("{copy}-new"))["mode"] == mode);
     assert_eq!(setup.status(copy)["mode"], "relay");
-    await_log(&run(target, source, copy, &["--mode", "relay"]), "it is a copy from the target");
+    run(target, source, copy, &["--mode", "relay"]).await_text("it is a copy from the target");
 }

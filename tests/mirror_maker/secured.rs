@@ -4,7 +4,7 @@ use tidemark_client::admin::{AclFilter, AclOperation, AclPermission};
 
 use super::{
     cluster::{Cluster, until},
-    setup::{Setup, await_log, tidemark},
+    setup::{Setup, tidemark},
 };
 use crate::security::fixture::SecureBroker;
 
@@ -49,7 +49,7 @@ fn a_flow_logs_in_names_missing_permissions_and_copies_acls_without_write_access
     acl(&b, "deny mirror write a-t.t2");
 
     let mirror = setup.mirror(&lines);
-    await_log(&mirror, "TOPIC_AUTHORIZATION_FAILED");
+    mirror.await_text("TOPIC_AUTHORIZATION_FAILED");
     let copied = target.await_numbers("a-t.t", 0, 0..10);
     acl(&b, "remove mirror write a-t.t2 --deny");
     source.commit("t", "t", 0, 4);

@@ -39,10 +39,6 @@ pub fn stop(mut mirror: Process) {
     assert!(mirror.wait(TIMEOUT).success());
 }
 
-pub fn await_log(process: &Process, text: &str) {
-    process.await_line(TIMEOUT, |line| line.contains(text).then_some(())).unwrap();
-}
-
 pub struct Setup {
     pub source: Cluster,
     pub target: Cluster,
@@ -82,7 +78,7 @@ impl Setup {
 
     pub fn mirror(&self, lines: &str) -> Process {
         let mirror = start(&["mirror", "run", &self.file(lines)]);
-        await_log(&mirror, "the flow is running");
+        mirror.await_text("the flow is running");
         mirror
     }
 

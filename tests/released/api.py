@@ -39,7 +39,7 @@ def text(crate: Any, node: Any) -> str:
     if "self_type" in node:
         return f"{text(crate, node['self_type'])}::{node['name']}"
     if "borrowed_ref" in node:
-        return "&" + "mut " * node["borrowed_ref"]["is_mutable"] + text(crate, node["borrowed_ref"]["type"])
+        return ("&mut " if node["borrowed_ref"]["is_mutable"] else "&") + text(crate, node["borrowed_ref"]["type"])
     inner = text(crate, list(node.values()))
     return f"[{inner}]" if "slice" in node or "array" in node else f"({inner})" if "tuple" in node else inner
 

@@ -3,6 +3,7 @@
 use harness::{
     eventually,
     requests::{fetch_request, from, produce_request, produced},
+    until,
     wait::TIMEOUT,
 };
 use rdkafka::{
@@ -32,9 +33,9 @@ fn one_broker_may_die_and_all_may_die_and_every_record_is_kept() {
     three.write(others[0], "orders", 300..400);
     three.write(others[1], "orders", 400..500);
     assert_eq!(three.read(others[0], "orders"), (0..500).collect::<Vec<_>>());
-    eventually("the killed broker is reported as down", TIMEOUT, || {
+    until("the killed broker is reported as down", || {
         let status = three.run(&["cluster", "status"]).success();
-        status.lines().any(|line| line.starts_with(&format!("{leader} ")) && line.contains("fenced")).then_some(())
+        status.lines().any(|line| line.starts_with(&format!("{leader} ")) && line.contains("fenced"))
     });
     others.iter().for_each(|id| three.kill(*id));
     three.start_again(&[1, 2, 3]);
@@ -58,9 +59,7 @@ fn records_with_acks_0_are_delivered() {
         producer.send(BaseRecord::<(), str>::to("t").payload(&line.to_string())).unwrap();
     }
     producer.flush(TIMEOUT).unwrap();
-    eventually("all records have arrived", TIMEOUT, || {
-        (three.read(1, "t") == (0..5000).collect::<Vec<_>>()).then_some(())
-    });
+    until("all records have arrived", || three.read(1, "t") == (0..5000).collect::<Vec<_>>());
 }
 
 #[test]
@@ -73,13 +72,10 @@ fn a_follower_serves_what_is_committed() {
     let request = fetch_request("t", vec![from(0)]);
     for broker in (1..=3).filter(|broker| *broker != leader) {
         let mut connection = three.broker(broker).connect();
-        eventually("a follower has all records", TIMEOUT, || {
+        until("a follower has all records", || {
             let response = connection.ask(&request, 11);
             let found = &response.responses[0].partitions[0];
-            (found.error_code == 0
-                && found.high_watermark == 10
-                && found.records.as_ref().is_some_and(|r| !r.is_empty()))
-            .then_some(())
+            found.error_code == 0 && found.high_watermark == 10 && found.records.as_ref().is_some_and(|r| !r.is_empty())
         });
         // A client from before KIP-392 is sent to the leader.
         let response = connection.ask(&request, 10);
@@ -101,22 +97,20 @@ fn two_replicas_cannot_acknowledge_when_three_are_required() {
     let mut three = ThreeBrokers::start();
     for (topic, min) in [("all", "min.insync.replicas=3"), ("most", "min.insync.replicas=2")] {
         three.run(&["topic", "create", topic, "--replication-factor", "3", "--config", min]).success();
-        eventually("all are in sync", TIMEOUT, || (produce(&three, topic, 30_000) == Some(0)).then_some(()));
+        until("all are in sync", || produce(&three, topic, 30_000) == Some(0));
     }
     let leader = three.partitions("all")[0]["leader"].as_u64().unwrap() as usize;
     let dead = leader % 3 + 1;
     three.kill(dead);
     // The dead broker counts as in sync for a while, but must not count towards acknowledgements.
-    eventually("the replica is out of sync", TIMEOUT, || {
+    until("the replica is out of sync", || {
         let error = produce(&three, "all", 1000);
         assert_ne!(error, Some(0), "only two replicas have the record");
-        (error == Some(7)).then_some(())
+        error == Some(7)
     });
-    eventually("two are enough", TIMEOUT, || (produce(&three, "most", 30_000) == Some(0)).then_some(()));
+    until("two are enough", || produce(&three, "most", 30_000) == Some(0));
     three.start_again(&[dead]);
-    eventually("all three replicas have the record", TIMEOUT, || {
-        (produce(&three, "all", 30_000) == Some(0)).then_some(())
-    });
+    until("all three replicas have the record", || produce(&three, "all", 30_000) == Some(0));
 }
 
 /// As in Kafka, the replication factor counts where it is smaller.
@@ -125,11 +119,11 @@ fn min_insync_replicas_above_the_replication_factor_asks_for_every_replica() {
     let mut three = ThreeBrokers::start_with(|_, options| options.set("replica.lag.time.max.ms", "1000"));
     let strict = ["topic", "create", "strict", "--replication-factor", "3", "--config", "min.insync.replicas=4"];
     three.run(&strict).success();
-    eventually("all three are enough", TIMEOUT, || (produce(&three, "strict", 30_000) == Some(0)).then_some(()));
+    until("all three are enough", || produce(&three, "strict", 30_000) == Some(0));
     let dead = three.leader("strict") % 3 + 1;
     three.kill(dead);
     // NOT_ENOUGH_REPLICAS.
-    eventually("two replicas are not enough", TIMEOUT, || (produce(&three, "strict", 1000) == Some(19)).then_some(()));
+    until("two replicas are not enough", || produce(&three, "strict", 1000) == Some(19));
 }
 
 #[test]
@@ -140,7 +134,7 @@ fn the_status_says_how_far_behind_a_replica_is_in_records_and_in_time() {
     let lag = |three: &ThreeBrokers, id: usize| three.partitions("t")[0]["lags"][id.to_string()].clone();
     let leader = three.partitions("t")[0]["leader"].as_u64().unwrap() as usize;
     let (dead, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    eventually("the replica has all records", TIMEOUT, || (lag(&three, dead)["records"] == 0).then_some(()));
+    until("the replica has all records", || lag(&three, dead)["records"] == 0);
     three.kill(dead);
     three.write(leader, "t", 10..60);
     eventually("the replica lags", TIMEOUT, || {

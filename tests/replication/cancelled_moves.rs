@@ -1,6 +1,6 @@
 //! Cancelled reassignments: to an unresponsive broker, and just as they complete.
 
-use harness::{eventually, wait::TIMEOUT};
+use harness::until;
 
 use crate::brokers::ThreeBrokers;
 
@@ -28,12 +28,12 @@ fn a_move_to_a_silent_broker_leaves_no_member_behind() {
     three.kill(silent);
     move_to(&three, [controller, silent], &["--no-wait"]);
     let is_member = |three: &ThreeBrokers| three.partitions("t").remove(0)["lags"].get(silent.to_string()).is_some();
-    eventually("the leader waits for the new member, or the broker is known to be gone", TIMEOUT, || {
+    until("the leader waits for the new member, or the broker is known to be gone", || {
         let is_fenced = three.run(&["cluster", "status"]).success().contains("fenced");
-        (is_fenced || is_member(&three)).then_some(())
+        is_fenced || is_member(&three)
     });
     three.run(&["partition", "move", "t", "0", "--cancel"]).success();
-    eventually("only the original members remain", TIMEOUT, || (!is_member(&three)).then_some(()));
+    until("only the original members remain", || !is_member(&three));
     assert_eq!(three.read(other, "t"), (0..100).collect::<Vec<_>>());
 }
 
@@ -50,13 +50,13 @@ fn cancelling_a_reassignment_as_it_completes_loses_nothing() {
     let log = three.data(new as usize).join("t-0");
     for round in 0..4 {
         three.run(&["partition", "move", "t", "0", "--to", &new.to_string(), "--no-wait"]).success();
-        eventually("the new broker is filled", TIMEOUT, || log.exists().then_some(()));
+        until("the new broker is filled", || log.exists());
         // A little later each time.
         (0..round).for_each(|_| drop(three.partitions("t")));
         // Refused once the controller knows that it is done.
         three.run(&["partition", "move", "t", "0", "--cancel"]);
         three.run(&["partition", "move", "t", "0", "--to", &back]).success();
         assert_eq!(three.read(1, "t"), (0..100).collect::<Vec<_>>(), "round {round}");
-        eventually("the log is deleted", TIMEOUT, || (!log.exists()).then_some(()));
+        until("the log is deleted", || !log.exists());
     }
 }

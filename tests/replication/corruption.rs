@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use harness::{eventually, wait::TIMEOUT};
+use harness::until;
 
 use crate::brokers::{Place, ThreeBrokers};
 
@@ -32,7 +32,7 @@ fn a_leader_that_cannot_read_its_segment_lets_another_lead() {
     let half = std::fs::metadata(&segment).unwrap().len() / 2;
     std::fs::OpenOptions::new().write(true).open(segment).unwrap().set_len(half).unwrap();
     assert_eq!(three.read(leader, "t"), (0..2000).collect::<Vec<_>>());
-    eventually("another leads", TIMEOUT, || (three.leader("t") != leader).then_some(()));
+    until("another leads", || three.leader("t") != leader);
 }
 
 /// The incarnation of the broker's metadata replica.
@@ -62,7 +62,7 @@ fn a_broker_with_a_corrupt_journal_is_refilled_and_votes_again() {
     three.kill(other);
     three.write(lost, "t", 100..150);
     assert_eq!(three.read(lost, "t"), (0..150).collect::<Vec<_>>());
-    eventually("its vote on the metadata counts", TIMEOUT, || {
-        (three.run(&["topic", "create", "u", "--replication-factor", "2"]).code == Some(0)).then_some(())
+    until("its vote on the metadata counts", || {
+        three.run(&["topic", "create", "u", "--replication-factor", "2"]).code == Some(0)
     });
 }

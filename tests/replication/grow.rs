@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use harness::{eventually, requests::produce_request, wait::TIMEOUT};
+use harness::{eventually, requests::produce_request, until, wait::TIMEOUT};
 use kafka_protocol::{
     messages::{
         IncrementalAlterConfigsRequest, InitProducerIdRequest,
@@ -111,9 +111,7 @@ fn one_broker_becomes_three_outlives_its_first_and_is_one_again() {
     assert_eq!(voters(&three), [1]);
     for gone in [2, 3] {
         three.stop(gone);
-        eventually("its end is seen", TIMEOUT, || {
-            (three.run(&["cluster", "remove", &gone.to_string()]).code == Some(0)).then_some(())
-        });
+        until("its end is seen", || three.run(&["cluster", "remove", &gone.to_string()]).code == Some(0));
     }
     let left = three.run(&["cluster", "voters"]).success();
     assert_eq!(left.lines().count(), 2, "a removed broker does not follow any more: {left}");
@@ -245,9 +243,7 @@ fn the_metadatas_log_is_bounded_and_new_brokers_get_its_snapshot() {
     const BETWEEN: u64 = 128 << 10;
     let set = format!("metadata.log.max.record.bytes.between.snapshots={BETWEEN}");
     let bounded = |three: &ThreeBrokers, id: usize| {
-        eventually("the segments before the snapshot are deleted", TIMEOUT, || {
-            (metadata_bytes(three, id) < 2 * BETWEEN).then_some(())
-        });
+        until("the segments before the snapshot are deleted", || metadata_bytes(three, id) < 2 * BETWEEN);
     };
     let mut three = ThreeBrokers::of_none();
     three.start_as(1, &["--set", &set]);

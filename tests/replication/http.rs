@@ -1,10 +1,9 @@
 //! HTTP requests work on any broker of a cluster, regardless of the partition's leader.
 
 use harness::{
-    eventually,
     http::Http,
     http_retries::{PARTITIONS, write_through_failure},
-    wait::TIMEOUT,
+    until,
 };
 
 use crate::brokers::ThreeBrokers;
@@ -19,7 +18,7 @@ fn idempotent_posts_and_uploads_survive_the_loss_of_a_leader() {
         .success();
     let bridges = |three: &ThreeBrokers| three.all_running().map(|broker| broker.http().unwrap()).collect();
     for mut http in three.all_running().map(Http::open) {
-        eventually("the topic is known here", TIMEOUT, || (http.get("/v1/streams/t").status == 200).then_some(()));
+        until("the topic is known here", || http.get("/v1/streams/t").status == 200);
     }
     let leader = three.leader("t");
     write_through_failure(bridges(&three), || {
@@ -29,9 +28,9 @@ fn idempotent_posts_and_uploads_survive_the_loss_of_a_leader() {
     // Two of three brokers can commit a write, and one cannot.
     let (second, last) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     let mut http = Http::open(three.broker(last));
-    eventually("the bridge is ready", TIMEOUT, || (http.get("/ready").status == 200).then_some(()));
+    until("the bridge is ready", || http.get("/ready").status == 200);
     three.kill(second);
-    eventually("the bridge is not ready", TIMEOUT, || (http.get("/ready").status == 503).then_some(()));
+    until("the bridge is not ready", || http.get("/ready").status == 503);
 }
 
 #[test]
@@ -40,7 +39,7 @@ fn each_broker_serves_http_for_partitions_that_others_lead() {
     three.run(&["topic", "create", "t", "--partitions", "1", "--replication-factor", "3"]).success();
     for (offset, broker) in three.all_running().enumerate() {
         let mut http = Http::open(broker);
-        eventually("the topic is known here", TIMEOUT, || (http.get("/v1/streams/t").status == 200).then_some(()));
+        until("the topic is known here", || http.get("/v1/streams/t").status == 200);
         let value = format!("by {offset}");
         let written = http.post("t", &[], value.as_bytes());
         assert_eq!(

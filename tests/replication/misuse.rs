@@ -73,8 +73,7 @@ const UNACKNOWLEDGED: &str = "4711";
 /// The error that a write meets within some time.
 fn refused_with(three: &ThreeBrokers, topic: &str) -> String {
     use tidemark_client::{Client, ClientConfig, Producer, ProducerConfig, ProducerRecord};
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async {
+    harness::block_on(async {
         let mut config = ClientConfig::new([three.broker(1).kafka().to_string()]);
         config.request_timeout = Duration::from_secs(3);
         let client = Client::connect(config).await.unwrap();

@@ -1,7 +1,7 @@
 //! Power cuts with `write.caching=true`. The tests kill a broker and change its stored boot id, which is how a broker
 //! detects a lost page cache.
 
-use harness::{eventually, wait::TIMEOUT};
+use harness::until;
 
 use crate::brokers::{Place, ThreeBrokers};
 
@@ -42,7 +42,7 @@ fn a_replica_that_may_have_lost_records_is_refilled_and_never_votes() {
 
     (1..=3).for_each(|id| cut_power(&mut three, id));
     three.start_again(&[1, 2, 3]);
-    eventually("all brokers report the loss", TIMEOUT, || (damaged(&three, "cached") == 3).then_some(()));
+    until("all brokers report the loss", || damaged(&three, "cached") == 3);
     let status = three.run(&["cluster", "status"]).success();
     assert!(status.contains("cached-0: 3 of 3 replicas are down") && status.contains("cluster recover"), "{status}");
     three.write(lost, "synced", 100..200);

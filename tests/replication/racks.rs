@@ -5,6 +5,7 @@ use std::time::Duration;
 use harness::{
     Broker, eventually,
     requests::{fetch_request, fetched, from, text},
+    until,
     wait::TIMEOUT,
 };
 use kafka_protocol::messages::fetch_response::PartitionData;
@@ -67,11 +68,11 @@ fn a_consumer_reads_from_the_replica_in_its_rack() {
     list.add_partition_offset("t", 0, Offset::Beginning).unwrap();
     consumer.assign(&list).unwrap();
     let mut read = Vec::new();
-    eventually("all records are read", TIMEOUT, || {
+    until("all records are read", || {
         if let Some(Ok(message)) = consumer.poll(Duration::from_millis(100)) {
             read.push(String::from_utf8(message.payload().unwrap().to_vec()).unwrap().parse::<usize>().unwrap());
         }
-        (read.len() == 100).then_some(())
+        read.len() == 100
     });
     assert_eq!(read, (0..100).collect::<Vec<_>>());
     assert!(fetches(three.broker(near)) > before, "it was read elsewhere");

@@ -7,7 +7,7 @@ use std::{
     net::{Shutdown, TcpStream},
 };
 
-use harness::{eventually, wait::TIMEOUT};
+use harness::{until, wait::TIMEOUT};
 use kafka_protocol::messages::MetadataRequest;
 use tidemark_client::{Client, ClientConfig, Producer, ProducerConfig, ProducerRecord};
 
@@ -148,7 +148,7 @@ impl Attack {
         // A reset is a close as well.
         let mut rest = Vec::new();
         let _ = stream.read_to_end(&mut rest);
-        eventually(name, TIMEOUT, || (self.closed(reason) > before).then_some(()));
+        until(name, || self.closed(reason) > before);
     }
 
     fn hello_rows(&self) -> Vec<Row> {

@@ -2,13 +2,13 @@
 
 use std::{path::Path, time::Instant};
 
-use harness::{copy_dir, eventually, requests::fetch_request, wait::TIMEOUT};
+use harness::{copy_dir, eventually, requests::fetch_request, until, wait::TIMEOUT};
 use kafka_protocol::messages::fetch_request::FetchPartition;
 
 use super::power::{cut_power, damaged};
 use crate::{
     brokers::ThreeBrokers,
-    program::{CommandOutput, command},
+    program::{CommandOutput, command, without_broker},
 };
 
 /// `tidemark cluster recover` over these brokers' directories.
@@ -18,18 +18,18 @@ fn recover(three: &ThreeBrokers, brokers: &[usize], more: &[&str]) -> CommandOut
     let mut arguments = vec!["cluster", "recover"];
     arguments.extend(dirs);
     arguments.extend(more);
-    CommandOutput::of(command(&arguments).output().expect("the binary"))
+    without_broker(&arguments)
 }
 
 /// Waits until a broker has `records` committed records across the topic's three partitions.
 fn holds(three: &ThreeBrokers, broker: usize, topic: &'static str, records: i64) {
     let mut connection = three.broker(broker).connect();
-    eventually("the broker has all records", TIMEOUT, || {
+    until("the broker has all records", || {
         let partition = |index| FetchPartition::default().with_partition(index).with_partition_max_bytes(1);
         let response = connection.ask(&fetch_request(topic, (0..3).map(partition).collect()).with_max_bytes(1), 11);
         let known: i64 =
             response.responses.iter().flat_map(|topic| &topic.partitions).map(|one| one.high_watermark).sum();
-        (known == records).then_some(())
+        known == records
     });
 }
 
@@ -155,7 +155,7 @@ fn without_a_trusted_replica_recovery_uses_the_longest_log() {
     }
     (1..=3).for_each(|id| cut_power(&mut three, id));
     three.start_again(&[1, 2, 3]);
-    eventually("no replica is trusted", TIMEOUT, || (damaged(&three, "cached") == 3).then_some(()));
+    until("no replica is trusted", || damaged(&three, "cached") == 3);
     let status = three.run(&["cluster", "status"]).success();
     assert!(status.contains("cached-0: 3 of 3") && status.contains("`tidemark cluster recover`"), "{status}");
     (1..=3).for_each(|id| three.kill(id));

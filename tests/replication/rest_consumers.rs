@@ -1,6 +1,6 @@
 //! Consumer instances of the Kafka REST API in a cluster, without sticky sessions.
 
-use harness::{eventually, rest::Rest, wait::TIMEOUT};
+use harness::{rest::Rest, until};
 
 use crate::brokers::ThreeBrokers;
 
@@ -20,9 +20,9 @@ fn start(has_http: impl Fn(u16) -> bool) -> ThreeBrokers {
 /// Makes the first of `replicas` the coordinator of all groups.
 fn move_coordinator(three: &ThreeBrokers, replicas: &str) {
     three.run(&["partition", "move", OFFSETS_TOPIC, "0", "--to", replicas]).success();
-    eventually("the coordinator has moved", TIMEOUT, || {
+    until("the coordinator has moved", || {
         three.run(&["partition", "elect", OFFSETS_TOPIC, "0"]);
-        replicas.starts_with(&three.leader(OFFSETS_TOPIC).to_string()).then_some(())
+        replicas.starts_with(&three.leader(OFFSETS_TOPIC).to_string())
     });
 }
 

@@ -1,6 +1,6 @@
 //! Retention on one partition does not depend on the health of others.
 
-use harness::{eventually, wait::TIMEOUT};
+use harness::{eventually, until, wait::TIMEOUT};
 
 use crate::brokers::ThreeBrokers;
 
@@ -24,7 +24,7 @@ fn a_partition_without_a_majority_does_not_block_retention_of_others() {
     // A retention round that blocked on the first partition would never reach the second again.
     for round in 0..3 {
         three.write(leader, "t", round..round + 1);
-        eventually("expired records are deleted", TIMEOUT, || (earliest(&three, "t") == round + 1).then_some(()));
+        until("expired records are deleted", || earliest(&three, "t") == round + 1);
     }
 }
 

@@ -3,9 +3,8 @@
 use std::time::{Duration, Instant};
 
 use harness::{
-    eventually,
     transactions::{batch, produce},
-    wait::TIMEOUT,
+    until,
 };
 
 use crate::brokers::ThreeBrokers;
@@ -30,6 +29,6 @@ fn a_throttled_move_takes_its_time_and_ends_once_the_throttle_is_removed() {
             assert_eq!(in_sync(), 2, "a megabyte has passed the throttle of the {side}");
         }
         three.run(&["topic", "config", "unset", "t", &all[..all.len() - 2]]).success();
-        eventually("the new replica is in sync", TIMEOUT, || (in_sync() == 3).then_some(()));
+        until("the new replica is in sync", || in_sync() == 3);
     }
 }

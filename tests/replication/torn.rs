@@ -3,7 +3,7 @@
 
 use std::{os::unix::fs::FileExt, path::PathBuf};
 
-use harness::{eventually, wait::TIMEOUT};
+use harness::until;
 
 use crate::brokers::ThreeBrokers;
 
@@ -32,12 +32,12 @@ fn end(bytes: &[u8]) -> usize {
 }
 
 fn await_confirmed(three: &ThreeBrokers, id: usize) {
-    eventually("its logs are confirmed", TIMEOUT, || {
+    until("its logs are confirmed", || {
         let log = three.broker(id).printed();
         let count = |what: &str| log.matches(what).count();
         let torn = count("will not vote or acknowledge until");
         // Both the metadata log and the topic's log must be confirmed.
-        (torn >= 2 && count("this replica's log is confirmed") == torn).then_some(())
+        torn >= 2 && count("this replica's log is confirmed") == torn
     });
 }
 

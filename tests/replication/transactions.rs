@@ -3,6 +3,7 @@
 use harness::{
     eventually,
     transactions::{UNVERIFIED, aborted, end, fetch, latest, produce, within},
+    until,
     wait::TIMEOUT,
 };
 use tidemark_record::{BatchHeader, EndTransactionMarker, TransactionResult};
@@ -75,10 +76,10 @@ fn agree(three: &ThreeBrokers, open: &[i64], aborted_by: &[i64]) {
     let producers: Vec<i64> = wanted.2.iter().map(|(id, _)| *id).collect();
     assert_eq!((found_open.as_slice(), producers.as_slice()), (open, aborted_by));
     for broker in three.all_running() {
-        eventually("all replicas report the same state", TIMEOUT, || {
+        until("all replicas report the same state", || {
             let found = fetch(&mut broker.connect(), TOPIC, 0, true, (0, 0));
             let reported = (found.high_watermark, found.last_stable_offset, aborted(&found).unwrap_or_default());
-            (found.error_code == 0 && reported == wanted).then_some(())
+            found.error_code == 0 && reported == wanted
         });
     }
 }

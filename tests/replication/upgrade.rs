@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use harness::{BrokerOptions, documented, eventually, wait::TIMEOUT};
+use harness::{BrokerOptions, documented, until};
 
 use crate::{brokers::ThreeBrokers, program::BINARY};
 
@@ -27,8 +27,8 @@ fn the_level_rises_on_request_once_every_registered_broker_supports_it() {
 
     three.change(3, |options| options.environment("TIDEMARK_TEST_LEVEL", "1"));
     three.start_again(&[3]);
-    eventually("the status advises the upgrade", TIMEOUT, || {
-        three.run(&["cluster", "status"]).out.contains("`tidemark cluster upgrade` raises it to 1").then_some(())
+    until("the status advises the upgrade", || {
+        three.run(&["cluster", "status"]).out.contains("`tidemark cluster upgrade` raises it to 1")
     });
     three.run(&["cluster", "upgrade", "--check"]).success();
     assert!((1..=3).all(|id| meta_properties(&three.data(id)).contains("tidemark.format=2\n")));
@@ -37,8 +37,8 @@ fn the_level_rises_on_request_once_every_registered_broker_supports_it() {
     documented::hold(Path::new(BINARY), &["cluster", "upgrade"], &raised);
     assert!(raised.starts_with(r#"{"level_before":0,"level":1,"#), "{raised}");
     for id in 1..=3 {
-        eventually("the directory has the level", TIMEOUT, || {
-            meta_properties(&three.data(id)).contains("tidemark.format=3\ntidemark.version=1\n").then_some(())
+        until("the directory has the level", || {
+            meta_properties(&three.data(id)).contains("tidemark.format=3\ntidemark.version=1\n")
         });
     }
     assert!(three.run(&["cluster", "upgrade"]).success().contains("the level is 1, the highest"));

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use harness::{
-    BrokerOptions, Connection, connection::decode_response, encode_request, eventually, frame, rig::Fleet,
+    BrokerOptions, Connection, connection::decode_response, encode_request, eventually, frame, rig::Fleet, until,
     wait::TIMEOUT,
 };
 use kafka_protocol::messages::*;
@@ -73,9 +73,7 @@ fn the_controller_applies_the_acls_and_quotas_of_the_original_client() {
     let fleet = Fleet::start_cluster(3, &options());
     let brokers: Vec<_> = (0..3).filter_map(|node| fleet.broker(node)).collect();
     let mut admins: Vec<_> = brokers.iter().map(|broker| log_in(broker.kafka(), "admin")).collect();
-    eventually("three brokers", TIMEOUT, || {
-        (admins[0].ask(&MetadataRequest::default(), 12).brokers.len() == 3).then_some(())
-    });
+    until("three brokers", || admins[0].ask(&MetadataRequest::default(), 12).brokers.len() == 3);
     // Two of the brokers forward. Nothing below waits, because a confirmed change holds on every broker.
     for admin in &mut admins {
         add_alice(admin);
@@ -92,7 +90,7 @@ fn the_controller_applies_the_acls_and_quotas_of_the_original_client() {
     create_acls(&mut admins[0], vec![allow(CLIENT, READ, GROUP).with_principal(text("User:*"))]);
     let (mut alice, find) =
         (log_in(brokers[1].kafka(), "alice"), FindCoordinatorRequest::default().with_key(text(GROUP.1)));
-    eventually("a coordinator", TIMEOUT, || (alice.ask(&find, 3).error_code == 0).then_some(()));
+    until("a coordinator", || alice.ask(&find, 3).error_code == 0);
 
     set_quota(&mut admins[0], ("user", Some("admin")), "controller_mutation_rate", Some(0.001));
     for (admin, name) in admins.iter_mut().zip(["a", "b", "c"]) {
@@ -109,7 +107,7 @@ fn acls_and_users_survive_a_crash_and_a_snapshot() {
     create_acls(&mut admin, (0..100).map(|host| allow(Ipv4Addr::new(127, 0, 1, host), READ, GROUP)).collect());
     admin.ask(&new_topic(TOPIC.1), 7);
     let acls = admin.ask(&any_acl(), 3);
-    eventually("a snapshot", TIMEOUT, || broker.printed().contains("snapshot").then_some(()));
+    until("a snapshot", || broker.printed().contains("snapshot"));
     broker.kill();
     let broker = broker.restart();
     assert_eq!(log_in(broker.kafka(), "admin").ask(&any_acl(), 3), acls);
@@ -122,9 +120,7 @@ fn a_revocation_reaches_a_waiting_fetch() {
     let (mut admin, mut consumer) = (broker.connect(), Connection::open_from(CLIENT, broker.kafka()));
     create_acls(&mut admin, vec![allow(CLIENT, READ, TOPIC)]);
     consumer.send(&frame(&encode_request(&fetch(1), 12, 1))).unwrap();
-    eventually("the fetch waits", TIMEOUT, || {
-        broker.metrics().contains("requests_total{api=\"Fetch\"} 1").then_some(())
-    });
+    until("the fetch waits", || broker.metrics().contains("requests_total{api=\"Fetch\"} 1"));
     revoke(&mut admin);
     assert_eq!(produce_error(&mut admin), 0);
     let (response, _) = decode_response::<FetchRequest>(consumer.read_frame().unwrap().unwrap(), 12).unwrap();

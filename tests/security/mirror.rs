@@ -1,6 +1,6 @@
 //! A mirror that logs in to a secured target.
 
-use harness::{Process, eventually, wait::TIMEOUT};
+use harness::{Process, until, wait::TIMEOUT};
 
 use super::fixture::{SecureBroker, Workspace};
 use crate::program;
@@ -21,7 +21,7 @@ fn a_mirror_names_each_missing_permission_and_continues_once_it_is_granted() {
         mirror.await_line(TIMEOUT, |line| line.contains(missing).then_some(())).expect(missing);
         core.run(&format!("acl allow plant {grant}")).success();
     }
-    eventually("the record is copied", TIMEOUT, || (core.run("consume plant.a").success() == "21.5\n").then_some(()));
+    until("the record is copied", || core.run("consume plant.a").success() == "21.5\n");
     assert_eq!(mirror.printed().matches("needs Create, Read and Write").count(), 1, "{}", mirror.printed());
     assert!(core.run(&format!("mirror verify {flow}")).success().starts_with("equal: 1 offsets"));
     assert!(core.run(&format!("mirror status {target}")).success().contains("mirroring"));

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness::{Broker, Connection, encode_request, eventually, frame, transactions::latest, wait::TIMEOUT};
+use harness::{Broker, Connection, encode_request, frame, transactions::latest, until};
 use kafka_protocol::messages::*;
 use tidemark_client::wire::{
     append::{ConditionalAppendRequest, IdempotentAppendRequest},
@@ -107,7 +107,7 @@ fn a_producer_without_acknowledgements_is_slowed_down_and_loses_nothing() {
         producer.send(&frame(&encode_request(&produce(value_len).with_acks(0), 9, 1))).unwrap();
     }
     drop(producer);
-    eventually("all records", TIMEOUT, || (latest(&mut admin, TOPIC.1, false) == 3).then_some(()));
+    until("all records", || latest(&mut admin, TOPIC.1, false) == 3);
     assert!(start.elapsed() >= Duration::from_secs(1));
 }
 
@@ -193,7 +193,7 @@ fn an_address_that_connects_too_often_is_disconnected() {
     };
     assert!((10..80).contains(&served(2, 80)));
     assert_eq!(served(3, 80), 80);
-    eventually("the address may connect again", TIMEOUT, || (served(2, 1) == 1).then_some(()));
+    until("the address may connect again", || served(2, 1) == 1);
 }
 
 #[test]

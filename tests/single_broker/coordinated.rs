@@ -4,8 +4,9 @@
 use std::net::SocketAddr;
 
 use harness::{
-    Broker, eventually,
+    Broker,
     transactions::{batch, latest, produce},
+    until,
     wait::TIMEOUT,
 };
 use kafka_protocol::messages::{DescribeTransactionsRequest, TransactionalId};
@@ -121,7 +122,7 @@ fn a_transaction_that_takes_too_long_holds_readers_back_no_longer() {
     slow.write(&["late"]);
     plain(&broker, "end");
     let mut connection = broker.connect();
-    eventually("the transaction is aborted", TIMEOUT, || (latest(&mut connection, TOPIC, true) == 3).then_some(()));
+    until("the transaction is aborted", || latest(&mut connection, TOPIC, true) == 3);
     assert!(slow.commit().is_err());
     assert_eq!(read(&broker, "read_committed", "end"), ["end"]);
 }
@@ -137,8 +138,8 @@ fn an_unused_transactional_id_expires() {
     idle.commit().unwrap();
     let mut connection = broker.connect();
     let requested = DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId("x".into())]);
-    eventually("the transactional id has expired", TIMEOUT, || {
-        (connection.ask(&requested, 0).transaction_states[0].error_code == NOT_FOUND).then_some(())
+    until("the transactional id has expired", || {
+        connection.ask(&requested, 0).transaction_states[0].error_code == NOT_FOUND
     });
     idle.0.begin_transaction().unwrap();
     idle.0.send(BaseRecord::<(), str>::to(TOPIC).partition(0).payload("lost")).unwrap();

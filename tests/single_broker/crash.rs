@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use harness::until;
 use tidemark_record::BatchBuilder;
 
 use super::{
@@ -89,9 +90,9 @@ fn replayed_bytes_count_towards_the_next_checkpoint() {
         }
         broker = broker.restart();
     }
-    harness::eventually("there is a checkpoint", harness::wait::TIMEOUT, || {
+    until("there is a checkpoint", || {
         let mut files = std::fs::read_dir(broker.data().join("journal")).unwrap();
-        files.any(|file| file.unwrap().file_name().to_string_lossy().starts_with("checkpoint")).then_some(())
+        files.any(|file| file.unwrap().file_name().to_string_lossy().starts_with("checkpoint"))
     });
 }
 

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use harness::wait::TIMEOUT;
+use harness::{until, wait::TIMEOUT};
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer},
@@ -120,7 +120,7 @@ impl Client for Librdkafka {
         assignment.add_partition_offset(topic, 0, Offset::Offset(from)).expect("an offset");
         consumer.assign(&assignment).expect("an assignment");
         let mut out = Vec::new();
-        harness::eventually("all records are read", TIMEOUT, || {
+        until("all records are read", || {
             while let Some(message) = consumer.poll(Duration::from_millis(100)) {
                 let message = message.expect("a record");
                 let headers = message.headers().map(|headers| {
@@ -140,7 +140,7 @@ impl Client for Librdkafka {
                     break;
                 }
             }
-            (out.len() >= count).then_some(())
+            out.len() >= count
         });
         out
     }

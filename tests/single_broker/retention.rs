@@ -1,6 +1,6 @@
 //! Record deletion by DeleteRecords, size, time, topic deletion, and a restart for volatile topics.
 
-use harness::{Connection, wait::TIMEOUT};
+use harness::{Connection, until};
 use kafka_protocol::{
     error::ResponseError,
     messages::{DeleteTopicsRequest, TopicName},
@@ -63,9 +63,7 @@ fn size_and_time_retention_move_the_start() {
         fill(&mut connection, topic, 400);
     }
     for topic in ["by-size", "by-time"] {
-        harness::eventually("the start moves", TIMEOUT, || {
-            (requests::lookup(&mut connection, topic, EARLIEST).0 > 50).then_some(())
-        });
+        until("the start moves", || requests::lookup(&mut connection, topic, EARLIEST).0 > 50);
         let start = requests::lookup(&mut connection, topic, EARLIEST).0;
         assert_eq!(requests::lookup(&mut connection, topic, LATEST).0, 400);
         assert_eq!(

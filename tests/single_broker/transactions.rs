@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use harness::{
-    Broker, Connection, eventually,
+    Broker, Connection,
     transactions::{UNVERIFIED, aborted, batch, end, fetch, latest, produce, producers, within},
-    wait::TIMEOUT,
+    until,
 };
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
@@ -42,12 +42,12 @@ pub fn read_topic(broker: &Broker, topic: &str, isolation: &str, last: &str) -> 
     list.add_partition_offset(topic, 0, Offset::Beginning).unwrap();
     consumer.assign(&list).unwrap();
     let mut values = Vec::new();
-    eventually("all records are read", TIMEOUT, || {
+    until("all records are read", || {
         if let Some(message) = consumer.poll(Duration::from_millis(100)) {
             let message = message.expect("a record");
             values.push((message.offset(), String::from_utf8(message.payload().unwrap().to_vec()).unwrap()));
         }
-        values.last().is_some_and(|(_, value)| value == last).then_some(())
+        values.last().is_some_and(|(_, value)| value == last)
     });
     values
 }

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use harness::{
-    Connection, eventually,
-    requests::{fetch_request, produce_request, text},
-    wait::TIMEOUT,
+    Connection,
+    requests::{changed, fetch_request, produce_request, text},
+    until,
 };
 use kafka_protocol::{
     error::ResponseError::{
@@ -31,17 +31,6 @@ fn filled(mut builder: BatchBuilder, records: i64) -> Bytes {
 
 fn batch(records: i64) -> Bytes {
     filled(BatchBuilder::new(), records)
-}
-
-/// Changes bytes in a batch header and recomputes the checksum.
-fn changed(batch: &Bytes, edits: &[(usize, &[u8])]) -> Bytes {
-    let mut out = batch.to_vec();
-    for (at, bytes) in edits {
-        out[*at..*at + bytes.len()].copy_from_slice(bytes);
-    }
-    let crc = tidemark_record::batch::checksum(&out);
-    out[17..21].copy_from_slice(&crc.to_be_bytes());
-    out.into()
 }
 
 fn flipped(batch: &Bytes, at: usize) -> Bytes {
@@ -156,9 +145,9 @@ fn sequences_and_acks() {
     // The coordinator exists after the first lookup, and then reports the id as unknown.
     let find = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![text("t")]);
     assert_eq!(connection.ask(&find, 4).coordinators[0].error_code, 0);
-    eventually("a coordinator of transactions", TIMEOUT, || {
+    until("a coordinator of transactions", || {
         let response = connection.ask(&transactional(Some("t")), 9);
-        (response.responses[0].partition_responses[0].error_code != unknown).then_some(())
+        response.responses[0].partition_responses[0].error_code != unknown
     });
     for (id, code) in [
         (None, ResponseError::TransactionalIdAuthorizationFailed),
@@ -234,12 +223,7 @@ fn fetch(topic: &str, partitions: Vec<FetchPartition>) -> FetchRequest {
 }
 
 fn from(index: i32, offset: i64) -> FetchPartition {
-    FetchPartition::default()
-        .with_partition(index)
-        .with_fetch_offset(offset)
-        .with_partition_max_bytes(1 << 20)
-        .with_current_leader_epoch(-1)
-        .with_last_fetched_epoch(-1)
+    harness::requests::from(offset).with_partition(index)
 }
 
 #[test]

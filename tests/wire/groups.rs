@@ -1,7 +1,7 @@
 //! Rows K24 and K25: invalid or oversized member data in groups of either protocol.
 
 use bytes::Bytes;
-use harness::{Connection, eventually, requests::text, wait::TIMEOUT};
+use harness::{Connection, eventually, requests::text, until, wait::TIMEOUT};
 use kafka_protocol::{
     error::ResponseError::{self, *},
     messages::{
@@ -25,10 +25,10 @@ fn id(group: &str) -> GroupId {
 /// A connection to the coordinator, once there is one.
 fn coordinator(attacked: &TargetBroker) -> Connection {
     let mut connection = attacked.broker.connect();
-    eventually("a coordinator of groups", TIMEOUT, || {
+    until("a coordinator of groups", || {
         let found = connection.ask(&FindCoordinatorRequest::default().with_key(text("g")), 3);
         let known = connection.ask(&consumer("none", "m", 1), 1).error_code == GroupIdNotFound.code();
-        (found.error_code == 0 && known).then_some(())
+        found.error_code == 0 && known
     });
     connection
 }

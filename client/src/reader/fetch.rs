@@ -131,6 +131,19 @@ pub(super) async fn fetched_from(
     Ok(response)
 }
 
+/// Adds a partition to the topics of a request, which has the partitions of one topic together.
+pub(super) fn add_partition(topics: &mut Vec<FetchTopic>, topic: &TopicMetadata, partition: FetchPartition) {
+    match topics.last_mut().filter(|last| last.topic.as_str() == topic.name) {
+        Some(last) => last.partitions.push(partition),
+        None => topics.push(
+            FetchTopic::default()
+                .with_topic(TopicName(StrBytes::from_string(topic.name.clone())))
+                .with_topic_id(topic.id.unwrap_or_default())
+                .with_partitions(vec![partition]),
+        ),
+    }
+}
+
 /// `checked_version` is the request's version if it has leader epochs.
 fn request(
     places: &[FetchPosition],
@@ -148,15 +161,7 @@ fn request(
             .with_last_fetched_epoch(since(LAST_EPOCH_SINCE, place.epoch))
             .with_fetch_offset(place.offset)
             .with_partition_max_bytes(partition_bytes_max);
-        match topics.last_mut().filter(|topic| topic.topic.as_str() == place.topic.name) {
-            Some(topic) => topic.partitions.push(partition),
-            None => topics.push(
-                FetchTopic::default()
-                    .with_topic(TopicName(StrBytes::from_string(place.topic.name.clone())))
-                    .with_topic_id(place.topic.id.unwrap_or_default())
-                    .with_partitions(vec![partition]),
-            ),
-        }
+        add_partition(&mut topics, &place.topic, partition);
     }
     FetchRequest::default()
         .with_max_wait_ms(millis(limits.wait_max))

@@ -3,13 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use kafka_protocol::{
-    messages::{
-        FetchRequest, TopicName,
-        fetch_request::{FetchPartition, FetchTopic},
-        fetch_response::PartitionData,
-    },
-    protocol::StrBytes,
+use kafka_protocol::messages::{
+    FetchRequest,
+    fetch_request::{FetchPartition, FetchTopic},
+    fetch_response::PartitionData,
 };
 use tidemark_record::BatchHeader;
 use uuid::Uuid;
@@ -93,15 +90,7 @@ fn request(places: &[StoredPlace], limits: &StoredLimits) -> FetchRequest {
             .with_current_leader_epoch(leader_epoch)
             .with_fetch_offset(*offset)
             .with_partition_max_bytes(limits.partition_bytes_max);
-        match topics.last_mut().filter(|last| last.topic.as_str() == topic.name) {
-            Some(last) => last.partitions.push(partition),
-            None => topics.push(
-                FetchTopic::default()
-                    .with_topic(TopicName(StrBytes::from_string(topic.name.clone())))
-                    .with_topic_id(topic.id.unwrap_or_default())
-                    .with_partitions(vec![partition]),
-            ),
-        }
+        super::fetch::add_partition(&mut topics, topic, partition);
     }
     FetchRequest::default()
         .with_max_wait_ms(millis(limits.wait_max))

@@ -12,14 +12,15 @@ use uuid::Uuid;
 
 use super::*;
 use crate::{
-    metadata::{Image, MetadataRecord, first_replicas, topic_config::BrokerDefaults},
+    metadata::{Image, MetadataRecord, first_replicas},
     os::{
         clock::Clock,
         disk::{Disk, sim::SimDisk},
         random::Random,
     },
-    partition::{AppendOptions, CleanerConfig, Partitions, PartitionsConfig},
+    partition::{AppendOptions, Partitions},
     raft::{ReplicaKind, Storage, StorageConfig},
+    tests::partitions_config,
 };
 
 mod large_groups;
@@ -53,9 +54,7 @@ fn quick() -> GroupConfig {
 impl Fixture {
     /// Creates the offsets topic and a topic `t`.
     async fn new(config: GroupConfig) -> Self {
-        let disk = SimDisk::new();
-        disk.create_dir_all(Path::new("/data")).unwrap();
-        disk.sync_dir(Path::new("/")).unwrap();
+        let disk = crate::tests::fresh();
         let (key, max) = ("max.message.bytes".to_owned(), config.batch_bytes_max.to_string());
         let mut fixture = Self::open(disk, Image::default(), config);
         fixture.create(OFFSETS_ID, OFFSETS_TOPIC, PARTITIONS);
@@ -69,15 +68,7 @@ impl Fixture {
         let (clock, random) = (Clock::manual(NOW), Random::seeded(1));
         let config = StorageConfig { reserve_bytes: 0, ..StorageConfig::new(DIR.into(), 1) };
         let storage = Storage::open(Arc::new(disk.clone()), &config, &random).unwrap();
-        let config = PartitionsConfig {
-            node_id: 1,
-            retention_check_interval_ms: 1000,
-            producer_id_expiration_ms: 1000,
-            metadata_segment_bytes: 1 << 20,
-            replica_lag_ms_max: 30_000,
-            broker_defaults: BrokerDefaults::default(),
-            cleaner: CleanerConfig::default(),
-        };
+        let config = partitions_config(1, 1000);
         let partitions = Partitions::new(config, storage.clone(), clock.clone(), ReplicaKind::Solo).unwrap();
         partitions.start(&image, &|_| false).unwrap();
         let (partitions, stop) = (Arc::new(partitions), watch::Sender::new(false));
@@ -117,11 +108,7 @@ impl Fixture {
     }
 
     async fn until(&self, is_so: impl Fn() -> bool) {
-        let deadline = Instant::now() + TIMEOUT;
-        while !is_so() {
-            assert!(Instant::now() < deadline, "the condition did not become true in time");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        crate::tests::until("the condition holds", is_so).await;
     }
 
     /// Restarts the broker after a power cut.

@@ -5,9 +5,12 @@ use std::{path::Path, sync::Arc};
 use proptest::prelude::*;
 
 use super::*;
-use crate::os::disk::{
-    Disk, OpenMode, SharedDisk,
-    sim::{Fault, SimDisk},
+use crate::{
+    os::disk::{
+        Disk, OpenMode, SharedDisk,
+        sim::{Fault, SimDisk},
+    },
+    tests::fresh,
 };
 
 mod failing_disk;
@@ -22,14 +25,6 @@ fn config() -> JournalConfig {
 fn open(disk: &SimDisk) -> Result<Recovery, JournalError> {
     let shared: SharedDisk = Arc::new(disk.clone());
     recover(&shared, Path::new(DIR), config())
-}
-
-/// A disk on which the journal's parent directory is durable, as `Storage` ensures.
-fn fresh() -> SimDisk {
-    let disk = SimDisk::new();
-    disk.create_dir_all(Path::new("/data")).unwrap();
-    disk.sync_dir(Path::new("/")).unwrap();
-    disk
 }
 
 fn entry_bytes(index: u64) -> Vec<u8> {

@@ -1,5 +1,7 @@
 //! Reads by offset. The result is a list of file ranges that skip internal frames and can be sent from the page cache.
 
+use std::io;
+
 use super::{error::ReadError, log::Log, segment::Segment};
 use crate::os::disk::SharedFile;
 
@@ -24,6 +26,19 @@ pub struct ReadSlices {
     pub bytes: usize,
     /// Where the last slice ends: base offset of its segment, and position there.
     pub(super) end: Option<(i64, u32)>,
+}
+
+impl ReadSlices {
+    /// Copies the ranges into memory.
+    pub(crate) fn to_vec(&self) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::with_capacity(self.bytes);
+        for slice in &self.slices {
+            let start = bytes.len();
+            bytes.resize(start + slice.len, 0);
+            slice.file.read_exact_at(&mut bytes[start..], slice.position)?;
+        }
+        Ok(bytes)
+    }
 }
 
 /// The parameters of a read from `offset` up to `upper`.

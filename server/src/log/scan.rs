@@ -9,7 +9,7 @@ use tidemark_record::{BatchError, BatchHeader, HEADER_LEN, batch};
 use super::error::{LogError, at};
 use crate::os::{
     disk::{Disk, OpenMode, SharedFile},
-    mapped,
+    mapped::MappedFile,
 };
 
 /// Bytes that are mapped or read at once.
@@ -115,8 +115,8 @@ impl FrameScan {
                 let mut bytes = vec![0; len];
                 at(&self.path, self.file.read_exact_at(&mut bytes, position)).map(|()| Bytes::from(bytes))
             };
-            let mapped = self.maps.then(|| mapped::populated(&*self.file, position, wanted)).flatten();
-            let window = mapped.map_or_else(|| read(wanted), Ok);
+            let mapped = self.maps.then(|| MappedFile::populated(&*self.file, position, wanted)).flatten();
+            let window = mapped.map_or_else(|| read(wanted), |mapped| Ok(Bytes::from_owner(mapped)));
             if window.is_err() {
                 self.window_bytes = 0;
             }

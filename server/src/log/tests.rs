@@ -49,12 +49,7 @@ fn read_batches(log: &Log, mut offset: i64, upper: i64) -> Vec<(i64, Vec<u8>)> {
         if slices.bytes == 0 {
             return found;
         }
-        let mut bytes = Vec::new();
-        for slice in &slices.slices {
-            let mut piece = vec![0; slice.len];
-            slice.file.read_exact_at(&mut piece, slice.position).unwrap();
-            bytes.extend(piece);
-        }
+        let bytes = slices.to_vec().unwrap();
         let mut rest = bytes.as_slice();
         let before = offset;
         while let Ok(header) = BatchHeader::parse(rest) {

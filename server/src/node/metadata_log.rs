@@ -176,13 +176,7 @@ pub(super) fn replay_all(replica: &Replica) -> Result<Image, StartError> {
     let mut replayed = ReplayState::from(start);
     let read = |offset| {
         let read = replica.with_log(|log| log.read(offset, READ_BYTES, true, end)).map_err(unreadable)?;
-        let mut bytes = Vec::new();
-        for slice in read.map_err(unreadable)?.slices {
-            let mut piece = vec![0; slice.len];
-            slice.file.read_exact_at(&mut piece, slice.position).map_err(unreadable)?;
-            bytes.extend(piece);
-        }
-        Ok(bytes)
+        read.map_err(unreadable)?.to_vec().map_err(unreadable)
     };
     hand_out_all(
         start,

@@ -1,36 +1,33 @@
 //! Files as memory, for tools that read whole segments. The broker maps nothing: a page that cannot be read kills the
 //! process with SIGBUS, and a mapped page can be evicted and read again at any time.
+#![allow(unsafe_code, clippy::disallowed_methods, reason = "the one place that maps files")]
 
 use std::{io, ops::Deref, path::Path};
 
-use bytes::Bytes;
-
 use super::disk::File;
 
-/// Maps a range of a file that nobody changes, and reads all its pages. Returns `None` if the file cannot be mapped or a
-/// page cannot be read; an ordinary read then names the cause. Use the bytes at once, while they are in memory.
-#[allow(unsafe_code, reason = "the one place that maps files")]
-pub(crate) fn populated(file: &dyn File, offset: u64, len: usize) -> Option<Bytes> {
-    // SAFETY: the callers hold the lock of the data directory, so no broker writes or truncates the file.
-    let map = unsafe { memmap2::MmapOptions::new().offset(offset).len(len).map(&file.as_fd()?) }.ok()?;
-    // Unlike an access, this reports a bad sector as an error. Linux has had it since 5.14.
-    #[cfg(target_os = "linux")]
-    if map.advise(memmap2::Advice::PopulateRead).is_ok() {
-        return Some(Bytes::from_owner(map));
-    }
-    None
-}
-
-/// A read-only map of a whole file that is never truncated.
+/// A read-only map of a file, or of a part of it, that is never truncated.
 #[derive(Debug)]
 pub struct MappedFile(memmap2::Mmap);
 
 impl MappedFile {
+    /// Maps a range of a file that nobody changes, and reads all its pages. Returns `None` if the file cannot be mapped or
+    /// a page cannot be read; an ordinary read then names the cause. Use the bytes at once, while they are in memory.
+    pub(crate) fn populated(file: &dyn File, offset: u64, len: usize) -> Option<Self> {
+        // SAFETY: the callers hold the lock of the data directory, so no broker writes or truncates the file.
+        let map = unsafe { memmap2::MmapOptions::new().offset(offset).len(len).map(&file.as_fd()?) }.ok()?;
+        // Unlike an access, this reports a bad sector as an error. Linux has had it since 5.14.
+        #[cfg(target_os = "linux")]
+        if map.advise(memmap2::Advice::PopulateRead).is_ok() {
+            return Some(Self(map));
+        }
+        None
+    }
+
     /// Maps the file as it is now.
     ///
     /// # Errors
     /// It cannot be opened, or its size is not `len`.
-    #[allow(unsafe_code, clippy::disallowed_methods, reason = "the one place that maps files")]
     pub fn open(path: &Path, len: u64) -> io::Result<Self> {
         let file = std::fs::File::open(path)?;
         if file.metadata()?.len() != len {
@@ -49,6 +46,12 @@ impl Deref for MappedFile {
     }
 }
 
+impl AsRef<[u8]> for MappedFile {
+    fn as_ref(&self) -> &[u8] {
+        self
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -60,7 +63,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = RealDisk.open(&dir.path().join("file"), OpenMode::Create).unwrap();
         file.write_all_at(&[io::IoSlice::new(b"tidemark")], 5000).unwrap();
-        assert_eq!(populated(&*file, 5004, 4).unwrap(), "mark");
-        assert_eq!(populated(&*file, 5004, 1 << 20), None);
+        assert_eq!(*MappedFile::populated(&*file, 5004, 4).unwrap(), *b"mark");
+        assert!(MappedFile::populated(&*file, 5004, 1 << 20).is_none());
     }
 }

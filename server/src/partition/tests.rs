@@ -24,6 +24,7 @@ use crate::{
         Lane, NodeId, RaftGroupTiming, RaftGroups, RaftTransport, RaftTransportError, ReplicaKind, Role, Storage,
         StorageConfig,
     },
+    tests::partitions_config,
 };
 
 mod lagging;
@@ -44,9 +45,7 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        let disk = SimDisk::new();
-        disk.create_dir_all(Path::new("/data")).unwrap();
-        disk.sync_dir(Path::new("/")).unwrap();
+        let disk = crate::tests::fresh();
         Self::open(disk, Image::default())
     }
 
@@ -59,15 +58,7 @@ impl Fixture {
         let clock = Clock::manual(NOW);
         let config = StorageConfig { reserve_bytes: 0, ..StorageConfig::new(DIR.into(), 1) };
         let storage = Storage::open(Arc::new(disk.clone()), &config, &Random::seeded(1)).unwrap();
-        let config = PartitionsConfig {
-            node_id: 1,
-            retention_check_interval_ms: 1,
-            producer_id_expiration_ms: 1000,
-            metadata_segment_bytes: 1 << 20,
-            replica_lag_ms_max: 30_000,
-            cleaner: CleanerConfig::default(),
-            broker_defaults: BrokerDefaults::default(),
-        };
+        let config = partitions_config(1, 1);
         let partitions = Partitions::new(config, storage.clone(), clock.clone(), ReplicaKind::Solo).unwrap();
         partitions.start(&image, &|topic_id| Some(topic_id) == deleted).unwrap();
         Self { disk, clock, storage, partitions, image }

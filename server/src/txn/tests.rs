@@ -2,7 +2,6 @@
 //! collected in a list.
 
 use std::{
-    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicI64, Ordering},
@@ -12,22 +11,16 @@ use std::{
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_system::Mutex;
-use tokio::{
-    sync::watch,
-    time::{Instant, timeout},
-};
+use tokio::{sync::watch, time::timeout};
 use uuid::Uuid;
 
 use super::*;
 use crate::{
-    metadata::{Image, MetadataRecord, first_replicas, topic_config::BrokerDefaults},
-    os::{
-        clock::Clock,
-        disk::{Disk, sim::SimDisk},
-        random::Random,
-    },
-    partition::{CleanerConfig, Partitions, PartitionsConfig},
+    metadata::{Image, MetadataRecord, first_replicas},
+    os::{clock::Clock, disk::sim::SimDisk, random::Random},
+    partition::Partitions,
     raft::{ReplicaKind, Storage, StorageConfig},
+    tests::partitions_config,
 };
 
 mod damaged;
@@ -82,9 +75,7 @@ struct Fixture {
 
 impl Fixture {
     async fn new(config: TxnConfig) -> Self {
-        let disk = SimDisk::new();
-        disk.create_dir_all(Path::new("/data")).unwrap();
-        disk.sync_dir(Path::new("/")).unwrap();
+        let disk = crate::tests::fresh();
         let mut image = Image::default();
         image.apply(&MetadataRecord::CreateTopic { topic_id: TOPIC_ID, name: TRANSACTIONS_TOPIC.to_owned() });
         for partition in 0..PARTITIONS {
@@ -99,15 +90,7 @@ impl Fixture {
         let (clock, random) = (Clock::manual(NOW), Random::seeded(1));
         let config = StorageConfig { reserve_bytes: 0, ..StorageConfig::new(DIR.into(), 1) };
         let storage = Storage::open(Arc::new(disk.clone()), &config, &random).unwrap();
-        let config = PartitionsConfig {
-            node_id: 1,
-            retention_check_interval_ms: 1000,
-            producer_id_expiration_ms: 1000,
-            metadata_segment_bytes: 1 << 20,
-            replica_lag_ms_max: 30_000,
-            broker_defaults: BrokerDefaults::default(),
-            cleaner: CleanerConfig::default(),
-        };
+        let config = partitions_config(1, 1000);
         let partitions = Arc::new(Partitions::new(config, storage, clock.clone(), ReplicaKind::Solo).unwrap());
         partitions.start(known, &|_| false).unwrap();
         partitions.apply(known, &image);
@@ -129,11 +112,7 @@ impl Fixture {
     }
 
     async fn until(&self, is_so: impl Fn() -> bool) {
-        let deadline = Instant::now() + TIMEOUT;
-        while !is_so() {
-            assert!(Instant::now() < deadline, "the condition did not become true in time");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        crate::tests::until("the condition holds", is_so).await;
     }
 
     async fn after_power_cut(&self) -> Self {

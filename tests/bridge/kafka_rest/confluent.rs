@@ -55,7 +55,7 @@ fn a_standalone_bridge_explains_why_it_does_not_start() {
         (&format!("--http {}", rest.0), "--http"),
     ] {
         let mut process = bridge(&format!("-b {} {arguments}", broker.kafka()));
-        process.await_line(TIMEOUT, |line| line.contains(advice).then_some(())).unwrap();
+        process.await_text(advice);
         assert_eq!(process.wait(TIMEOUT).code(), Some(1));
     }
 }

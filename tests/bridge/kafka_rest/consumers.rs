@@ -1,6 +1,6 @@
 //! The life of consumer instances, in Strimzi's dialect.
 
-use harness::{eventually, http::Http, rest::Rest, wait::TIMEOUT};
+use harness::{eventually, http::Http, rest::Rest, until, wait::TIMEOUT};
 use serde_json::json;
 
 use super::{committed, start};
@@ -71,9 +71,9 @@ async fn a_manual_assignment_seeks_and_commits() {
 fn instances_share_partitions_without_polling_at_the_same_time() {
     let (_broker, rest) = start(&[]);
     let first = rest.subscribe("a", true);
-    eventually("the first has both partitions", TIMEOUT, || (assigned(rest, &first) == 2).then_some(()));
+    until("the first has both partitions", || assigned(rest, &first) == 2);
     let second = rest.subscribe("b", true);
-    eventually("the second has one", TIMEOUT, || (assigned(rest, &second) == 1).then_some(()));
+    until("the second has one", || assigned(rest, &second) == 1);
     rest.produce("t", 0, [0]);
     rest.produce("t", 1, [1]);
     let mut numbers = [rest.receive(&first, 1), rest.receive(&second, 1)];

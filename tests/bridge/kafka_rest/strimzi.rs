@@ -1,6 +1,6 @@
 //! What the clients of Strimzi's bridge rely on, and the status of writes that fail.
 
-use harness::http::Http;
+use harness::{http::Http, until};
 use serde_json::json;
 
 use super::start;
@@ -40,9 +40,9 @@ fn a_subscription_to_the_latest_records_gets_all_of_a_topic_that_is_newer() {
     rest.expect(200, "POST /consumers/g", r#"{"name":"a","format":"json","auto.offset.reset":"latest"}"#);
     let instance = "/consumers/g/instances/a";
     rest.expect(204, &format!("POST {instance}/subscription"), r#"{"topics":["t","later"]}"#);
-    harness::eventually("the instance reads", harness::wait::TIMEOUT, || {
+    until("the instance reads", || {
         rest.produce("t", 0, [1]);
-        (!rest.poll(instance, "timeout=200").is_empty()).then_some(())
+        !rest.poll(instance, "timeout=200").is_empty()
     });
     rest.expect(201, "POST /admin/topics", r#"{"topic_name":"later","partitions_count":1}"#);
     rest.produce("later", 0, [2]);

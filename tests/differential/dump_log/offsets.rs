@@ -203,8 +203,7 @@ async fn live_under_the_consumer_protocol(coordinator: &GroupCoordinator) {
 fn kafkas_tool_reads_groups_under_the_consumer_protocol() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async {
+    harness::block_on(async {
         let (storage, coordinator, stop) = open(&data);
         live_under_the_consumer_protocol(&coordinator).await;
         stop.send_replace(true);

@@ -5,6 +5,7 @@ use std::path::Path;
 use harness::{
     BrokerOptions, Connection, apache, eventually,
     requests::{create, text},
+    until,
     wait::TIMEOUT,
 };
 use kafka_protocol::{
@@ -26,9 +27,9 @@ fn id() -> TransactionalId {
 
 fn await_state(connection: &mut Connection, state: &str) {
     let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![id()]);
-    eventually(state, TIMEOUT, || {
+    until(state, || {
         let found = connection.ask(&request, 0).transaction_states.remove(0);
-        (&*found.transaction_state == state).then_some(())
+        &*found.transaction_state == state
     });
 }
 

@@ -1,7 +1,7 @@
 //! DescribeClientQuotas, AlterClientQuotas, ListConfigResources and AlterReplicaLogDirs. This runs only once per
 //! broker, because the results are not scoped by a topic prefix.
 
-use harness::requests::text;
+use harness::{requests::text, until};
 use kafka_protocol::messages::{
     AlterClientQuotasRequest, AlterReplicaLogDirsRequest, DescribeClientQuotasRequest, ListConfigResourcesRequest,
     TopicName,
@@ -66,9 +66,9 @@ pub fn run(peer: &mut Peer) {
 
 /// Waits for a quota change, which Kafka applies shortly after it responds.
 fn await_quotas(peer: &mut Peer, count: usize) {
-    harness::eventually("the quotas are known", TIMEOUT, || {
+    until("the quotas are known", || {
         let found = peer.prepare(&describe(&[("user", 0, Some("ann"))], true), 1).entries.unwrap_or_default();
-        (found.iter().map(|entry| entry.values.len()).sum::<usize>() == count).then_some(())
+        found.iter().map(|entry| entry.values.len()).sum::<usize>() == count
     });
 }
 

@@ -1,7 +1,7 @@
 //! Valid and invalid transactions through the coordinator, for each protocol version. `transactions` writes markers
 //! directly.
 
-use harness::requests::text;
+use harness::{requests::text, until};
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest, GroupId,
     InitProducerIdRequest, ListTransactionsRequest, ProduceRequest, ProducerId, TransactionalId,
@@ -59,9 +59,9 @@ impl TxnSession<'_> {
     /// CONCURRENT_TRANSACTIONS.
     fn settle(&mut self) {
         let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![self.id.clone()]);
-        harness::eventually("the transaction has ended", TIMEOUT, || {
+        until("the transaction has ended", || {
             let found = self.peer.prepare(&request, 0).transaction_states.remove(0);
-            (!found.transaction_state.starts_with("Prepare")).then_some(())
+            !found.transaction_state.starts_with("Prepare")
         });
     }
 
@@ -309,9 +309,9 @@ fn prepare(peer: &mut Peer, id: &TransactionalId) {
     peer.await_coordinator(id);
     let unknown = DescribeTransactionsRequest::default().with_transactional_ids(vec![id.clone()]);
     let first = InitProducerIdRequest::default().with_transactional_id(None);
-    harness::eventually("the coordinator has loaded", TIMEOUT, || {
+    until("the coordinator has loaded", || {
         let found = peer.prepare(&unknown, 0).transaction_states.remove(0);
-        (found.error_code == NOT_FOUND && peer.prepare(&first, 4).error_code == 0).then_some(())
+        found.error_code == NOT_FOUND && peer.prepare(&first, 4).error_code == 0
     });
 }
 

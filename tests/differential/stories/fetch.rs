@@ -14,13 +14,7 @@ use crate::peer::Peer;
 
 /// A partition to read from an offset.
 pub fn partition(index: i32, offset: i64) -> FetchPartition {
-    FetchPartition::default()
-        .with_partition(index)
-        .with_fetch_offset(offset)
-        .with_partition_max_bytes(1 << 20)
-        .with_current_leader_epoch(-1)
-        .with_last_fetched_epoch(-1)
-        .with_log_start_offset(-1)
+    harness::requests::from(offset).with_partition(index)
 }
 
 /// A request for partitions of one topic, by name (below version 13), that does not wait.

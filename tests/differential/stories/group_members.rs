@@ -1,6 +1,6 @@
 //! Members of groups: joins, assignments, heartbeats, leaving, under scripted orders.
 
-use harness::requests::text;
+use harness::{requests::text, until};
 use kafka_protocol::messages::{
     GroupId, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
     join_group_request::JoinGroupRequestProtocol, leave_group_request::MemberIdentity,
@@ -196,9 +196,7 @@ fn refusals(peer: &mut Peer) {
 /// Waits until a heartbeat reports a rebalance, and stores that response.
 fn await_rebalance(peer: &mut Peer, case: &str, group: &str, member: &Member) {
     let request = member.heartbeat(peer, group);
-    harness::eventually("a heartbeat reports the rebalance", TIMEOUT, || {
-        (peer.prepare(&request, 3).error_code == REBALANCE_IN_PROGRESS).then_some(())
-    });
+    until("a heartbeat reports the rebalance", || peer.prepare(&request, 3).error_code == REBALANCE_IN_PROGRESS);
     peer.ask(case, &request, 3);
 }
 

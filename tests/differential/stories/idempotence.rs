@@ -1,7 +1,7 @@
 //! InitProducerId, sequence rules, DescribeProducers.
 
 use bytes::Bytes;
-use harness::requests::text;
+use harness::{requests::text, until};
 use kafka_protocol::messages::{
     DescribeProducersRequest, InitProducerIdRequest, ProducerId, TransactionalId,
     describe_producers_request::TopicRequest,
@@ -99,9 +99,9 @@ fn transactional(peer: &mut Peer) {
     // Producers must retry until the coordinator has loaded.
     let first =
         to_partition(peer, "transacted", 0, Some(of(990_003))).with_transactional_id(Some(TransactionalId(text("t"))));
-    harness::eventually("the coordinator knows its transactions", TIMEOUT, || {
+    until("the coordinator knows its transactions", || {
         let response = peer.prepare(&first, 9);
-        (response.responses[0].partition_responses[0].error_code != NOT_ENOUGH_REPLICAS).then_some(())
+        response.responses[0].partition_responses[0].error_code != NOT_ENOUGH_REPLICAS
     });
     let nobodys = with_header(&batch(1), 21, &0x10_i16.to_be_bytes());
     let control = with_header(&of(990_004), 21, &0x30_i16.to_be_bytes());

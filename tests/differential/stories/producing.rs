@@ -51,11 +51,7 @@ pub fn packed(records: i64, codec: Compression) -> Bytes {
 
 /// Changes bytes in a batch header and recomputes the checksum.
 pub fn with_header(batch: &Bytes, at: usize, bytes: &[u8]) -> Bytes {
-    let mut changed = batch.to_vec();
-    changed[at..at + bytes.len()].copy_from_slice(bytes);
-    let crc = tidemark_record::batch::checksum(&changed);
-    changed[17..21].copy_from_slice(&crc.to_be_bytes());
-    changed.into()
+    harness::requests::changed(batch, &[(at, bytes)])
 }
 
 /// A request that writes to partition 0 of a topic, by name (below version 13).

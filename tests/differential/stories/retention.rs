@@ -1,5 +1,7 @@
 //! Retention by size. It runs asynchronously, so the test waits for the result on both brokers.
 
+use harness::until;
+
 use super::{
     list_offsets::request,
     producing::{append, batch, create},
@@ -19,6 +21,6 @@ pub fn run(peer: &mut Peer) {
         let request = request(peer, topic, EARLIEST, -1);
         peer.prepare(&request, 7).topics[0].partitions[0].offset
     };
-    harness::eventually("all records go", TIMEOUT, || (earliest("keeps-nothing") == 5).then_some(()));
+    until("all records go", || earliest("keeps-nothing") == 5);
     assert_eq!(earliest("keeps-one"), 0);
 }

@@ -10,9 +10,10 @@ use std::{
 };
 
 use harness::{
-    eventually, now_ms,
+    now_ms,
     rig::{self, OUTSIDE, Random},
     topics::delete_below,
+    until,
     wait::TIMEOUT,
 };
 
@@ -105,9 +106,7 @@ impl Trial {
     fn await_writes(&self) {
         let before: Vec<_> = WAYS_IN.iter().map(|(way, ..)| (way, self.book.open().count(way))).collect();
         for (way, count) in before {
-            eventually(&format!("a write succeeds: {way}"), TIMEOUT, || {
-                (self.book.open().count(way) > count).then_some(())
-            });
+            until(&format!("a write succeeds: {way}"), || self.book.open().count(way) > count);
         }
     }
 

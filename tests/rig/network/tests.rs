@@ -63,7 +63,7 @@ fn bytes_pass_both_ways_and_so_does_an_end() {
     assert!(arrives(&mut callee, b"to"));
     callee.write_all(b"fro").unwrap();
     assert!(arrives(&mut caller, b"fro"));
-    crate::eventually("all is counted", TIMEOUT, || (network.carried_bytes() == 5).then_some(()));
+    crate::until("all is counted", || network.carried_bytes() == 5);
     drop(caller);
     assert!(ends(&mut callee));
 }
@@ -77,7 +77,7 @@ fn a_cut_is_silent_and_connections_end_when_it_heals() {
     assert!(is_silent(&mut callee) && is_silent(&mut caller));
     let mut late = TcpStream::connect(front.address()).unwrap();
     // A connection that is accepted only after the heal would not be affected.
-    crate::eventually("the late call is taken", TIMEOUT, || (network.calls() == 2).then_some(()));
+    crate::until("the late call is taken", || network.calls() == 2);
     assert!(accepted.recv_timeout(QUIET).is_err(), "a call went through the cut");
     network.heal();
     assert!(ends(&mut caller) && ends(&mut callee) && ends(&mut late));

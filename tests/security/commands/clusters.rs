@@ -1,6 +1,6 @@
 //! The walkthroughs of `docs/security.md`, with three brokers that use the generated files unchanged.
 
-use harness::{Process, eventually, free_ports, wait::TIMEOUT};
+use harness::{Process, eventually, free_ports, until, wait::TIMEOUT};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -31,9 +31,7 @@ fn start(workspace: &Workspace, lines: &[String]) -> Vec<Process> {
 /// Brokers listen a moment before the controller places replicas on them.
 fn create_topic(workspace: &Workspace, options: &str) {
     let line = format!("topic create orders --replication-factor 3 {options}");
-    eventually("three brokers are registered", TIMEOUT, || {
-        workspace.command(&line).output().unwrap().status.success().then_some(())
-    });
+    until("three brokers are registered", || workspace.command(&line).output().unwrap().status.success());
 }
 
 /// Adds a user, who then writes a record and reads the topic in a consumer group.

@@ -1,6 +1,6 @@
 //! The bridge never has more permissions or more quota than its caller.
 
-use harness::{eventually, wait::TIMEOUT};
+use harness::until;
 use serde_json::json;
 
 use super::{
@@ -179,7 +179,7 @@ fn a_caller_above_its_quota_gets_429_and_others_do_not() {
         let throttled = alice.expect(429, WRITE, "1");
         assert!(throttled.header("retry-after").unwrap().parse::<u32>().unwrap() > 1, "{throttled:?}");
         alice.expect(200, read, "");
-        eventually("the reader is throttled", TIMEOUT, || (bob.send(read, "").status == 429).then_some(()));
+        until("the reader is throttled", || bob.send(read, "").status == 429);
         bob.expect(201, WRITE, "1");
     }
 }

@@ -1,7 +1,7 @@
 //! Writes that are denied halfway or record by record, writes with GET, and many devices with one account.
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use harness::{Process, eventually, http::Http, http_retries::Upload, wait::TIMEOUT};
+use harness::{Process, http::Http, http_retries::Upload, until, wait::TIMEOUT};
 use serde_json::{Value, json};
 
 use super::setup::{PASSWORD, SECRET, WRITE, embedded, standalone, start};
@@ -25,9 +25,7 @@ fn an_anonymous_caller_gets_401_where_denials_are_reported_for_each_record() {
     held.send(b"1\n");
     early.iter_mut().for_each(|upload| upload.send(b"{}\n"));
     early.iter().for_each(|upload| assert_eq!(upload.await_response().unwrap(), 200));
-    eventually("three records are stored", TIMEOUT, || {
-        (http.get("/v1/streams/t/partitions/0").json()["latest"] == 3).then_some(())
-    });
+    until("three records are stored", || http.get("/v1/streams/t/partitions/0").json()["latest"] == 3);
     // The caller can still see the topic, so only the write itself is denied.
     run("acl allow ANONYMOUS describe t");
     let held = held.finish(b"2\n").unwrap();

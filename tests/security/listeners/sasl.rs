@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use harness::{encode_request, eventually, frame, wait::TIMEOUT};
+use harness::{encode_request, frame, until};
 use kafka_protocol::messages::{
     AlterUserScramCredentialsRequest, ApiVersionsRequest, MetadataRequest, SaslAuthenticateRequest,
     SaslAuthenticateResponse, SaslHandshakeRequest, alter_user_scram_credentials_request::ScramCredentialUpsertion,
@@ -259,7 +259,7 @@ fn an_expired_session_accepts_only_a_new_handshake() {
     let server = start(&dir, &["listener.name.sasl.plain.connections.max.reauth.ms=3000"]);
     let (mut idle, mut busy) = (server.connect("SASL"), server.connect("SASL"));
     assert_eq!([&mut idle, &mut busy].map(|client| client.login("PLAIN", BOB).session_lifetime_ms), [3000; 2]);
-    eventually("the session expires", TIMEOUT, || busy.metadata().is_none().then_some(()));
+    until("the session expires", || busy.metadata().is_none());
     assert_eq!(idle.login("PLAIN", BOB).error_code, 0);
     assert!(idle.metadata().is_some());
 }

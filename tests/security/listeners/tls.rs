@@ -7,6 +7,7 @@ use harness::{
     http::Http,
     requests::{fetch_request, from, produce_request},
     transactions::batch,
+    until,
     wait::TIMEOUT,
 };
 use kafka_protocol::messages::{MetadataRequest, ProduceRequest, TopicName, metadata_request::MetadataRequestTopic};
@@ -145,7 +146,7 @@ fn a_certificate_is_verified_again_after_the_session_limit() {
     let mut client = Client::tls(server.address("SSL"), &dir.authority, Some(&dir.authority.issue("alice")));
     assert!((0..100).all(|_| client.metadata().is_some()), "a valid certificate keeps its connection");
     dir.write("ca.pem", Authority::new("next").pem);
-    eventually("the connection closes", TIMEOUT, || client.metadata().is_none().then_some(()));
+    until("the connection closes", || client.metadata().is_none());
     server.await_log(&["login failed", "User:CN=alice"]);
 }
 
@@ -168,9 +169,9 @@ fn changed_files_are_reloaded_without_a_failed_request() {
 
     let end = date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().unwrap() + Duration::from_secs(5 * 86_400 + 3600);
     dir.write("server.pem", dir.authority.issue_with("localhost", |params| params.not_after = end));
-    eventually("the new certificate is in use", TIMEOUT, || {
+    until("the new certificate is in use", || {
         assert!(connect(&dir.authority, &dir.authority).metadata().is_some());
-        server.process.printed().contains("expires soon").then_some(())
+        server.process.printed().contains("expires soon")
     });
     let metrics = String::from_utf8(Http::connect(server.address("http")).get("/metrics").body).unwrap();
     assert!(metrics.contains("tidemark_certificate_expiry_days{listener=\"SSL\"} 5\n"), "{metrics}");

@@ -1,5 +1,6 @@
 //! The shape of the Fetch response.
 
+use super::fields::{ERROR_CODE, PARTITION_INDEX, THROTTLE_TIME};
 use crate::shape::{Field, Kind, Shape, field};
 
 static EPOCH_END_OFFSET: &[Field] = &[field("Epoch", Kind::Int32).since(12), field("EndOffset", Kind::Int64).since(12)];
@@ -12,8 +13,8 @@ static SNAPSHOT_ID: &[Field] = &[field("EndOffset", Kind::Int64), field("Epoch",
 static ABORTED_TRANSACTION: &[Field] = &[field("ProducerId", Kind::Int64), field("FirstOffset", Kind::Int64)];
 
 static PARTITION_DATA: &[Field] = &[
-    field("PartitionIndex", Kind::Int32),
-    field("ErrorCode", Kind::Int16),
+    PARTITION_INDEX,
+    ERROR_CODE,
     field("HighWatermark", Kind::Int64),
     field("LastStableOffset", Kind::Int64),
     field("LogStartOffset", Kind::Int64).since(5),
@@ -41,8 +42,8 @@ static NODE_ENDPOINT: &[Field] = &[
 pub(crate) static FETCH: Shape = Shape {
     flexible_since: 12,
     fields: &[
-        field("ThrottleTimeMs", Kind::Int32),
-        field("ErrorCode", Kind::Int16).since(7),
+        THROTTLE_TIME,
+        ERROR_CODE.since(7),
         field("SessionId", Kind::Int32).since(7),
         field("Responses", Kind::Array(FETCHABLE_TOPIC_RESPONSE)),
         field("NodeEndpoints", Kind::Array(NODE_ENDPOINT)).since(16).tagged(0),

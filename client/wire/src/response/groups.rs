@@ -1,5 +1,6 @@
 //! The shapes of the responses about consumer groups and their committed offsets.
 
+use super::fields::{ERROR_CODE, ERROR_MESSAGE, NAME, PARTITION_INDEX, THROTTLE_TIME};
 use crate::shape::{Field, Kind, Shape, field};
 
 static COORDINATOR: &[Field] = &[
@@ -7,15 +8,15 @@ static COORDINATOR: &[Field] = &[
     field("NodeId", Kind::Int32),
     field("Host", Kind::String),
     field("Port", Kind::Int32),
-    field("ErrorCode", Kind::Int16),
-    field("ErrorMessage", Kind::String).nullable_since(0),
+    ERROR_CODE,
+    ERROR_MESSAGE,
 ];
 
 pub(crate) static FIND_COORDINATOR: Shape = Shape {
     flexible_since: 3,
     fields: &[
-        field("ThrottleTimeMs", Kind::Int32).since(1),
-        field("ErrorCode", Kind::Int16).until(3),
+        THROTTLE_TIME.since(1),
+        ERROR_CODE.until(3),
         field("ErrorMessage", Kind::String).since(1).until(3).nullable_since(1),
         field("NodeId", Kind::Int32).until(3),
         field("Host", Kind::String).until(3),
@@ -24,53 +25,41 @@ pub(crate) static FIND_COORDINATOR: Shape = Shape {
     ],
 };
 
-static COMMITTED_PARTITION: &[Field] = &[field("PartitionIndex", Kind::Int32), field("ErrorCode", Kind::Int16)];
+static COMMITTED_PARTITION: &[Field] = &[PARTITION_INDEX, ERROR_CODE];
 
-static COMMITTED_TOPIC: &[Field] = &[
-    field("Name", Kind::String).until(9),
-    field("TopicId", Kind::Uuid).since(10),
-    field("Partitions", Kind::Array(COMMITTED_PARTITION)),
-];
+static COMMITTED_TOPIC: &[Field] =
+    &[NAME.until(9), field("TopicId", Kind::Uuid).since(10), field("Partitions", Kind::Array(COMMITTED_PARTITION))];
 
-pub(crate) static OFFSET_COMMIT: Shape = Shape {
-    flexible_since: 8,
-    fields: &[field("ThrottleTimeMs", Kind::Int32).since(3), field("Topics", Kind::Array(COMMITTED_TOPIC))],
-};
+pub(crate) static OFFSET_COMMIT: Shape =
+    Shape { flexible_since: 8, fields: &[THROTTLE_TIME.since(3), field("Topics", Kind::Array(COMMITTED_TOPIC))] };
 
-static DELETED_TOPIC: &[Field] = &[field("Name", Kind::String), field("Partitions", Kind::Array(COMMITTED_PARTITION))];
+static DELETED_TOPIC: &[Field] = &[NAME, field("Partitions", Kind::Array(COMMITTED_PARTITION))];
 
 pub(crate) static OFFSET_DELETE: Shape = Shape {
     flexible_since: i16::MAX,
-    fields: &[
-        field("ErrorCode", Kind::Int16),
-        field("ThrottleTimeMs", Kind::Int32),
-        field("Topics", Kind::Array(DELETED_TOPIC)),
-    ],
+    fields: &[ERROR_CODE, THROTTLE_TIME, field("Topics", Kind::Array(DELETED_TOPIC))],
 };
 
 static FETCHED_PARTITION: &[Field] = &[
-    field("PartitionIndex", Kind::Int32),
+    PARTITION_INDEX,
     field("CommittedOffset", Kind::Int64),
     field("CommittedLeaderEpoch", Kind::Int32).since(5),
     field("Metadata", Kind::String).nullable_since(0),
-    field("ErrorCode", Kind::Int16),
+    ERROR_CODE,
 ];
 
-static FETCHED_TOPIC: &[Field] = &[
-    field("Name", Kind::String).until(9),
-    field("TopicId", Kind::Uuid).since(10),
-    field("Partitions", Kind::Array(FETCHED_PARTITION)),
-];
+static FETCHED_TOPIC: &[Field] =
+    &[NAME.until(9), field("TopicId", Kind::Uuid).since(10), field("Partitions", Kind::Array(FETCHED_PARTITION))];
 
 static FETCHED_GROUP: &[Field] =
-    &[field("GroupId", Kind::String), field("Topics", Kind::Array(FETCHED_TOPIC)), field("ErrorCode", Kind::Int16)];
+    &[field("GroupId", Kind::String), field("Topics", Kind::Array(FETCHED_TOPIC)), ERROR_CODE];
 
 pub(crate) static OFFSET_FETCH: Shape = Shape {
     flexible_since: 6,
     fields: &[
-        field("ThrottleTimeMs", Kind::Int32).since(3),
+        THROTTLE_TIME.since(3),
         field("Topics", Kind::Array(FETCHED_TOPIC)).until(7),
-        field("ErrorCode", Kind::Int16).since(2).until(7),
+        ERROR_CODE.since(2).until(7),
         field("Groups", Kind::Array(FETCHED_GROUP)).since(8),
     ],
 };
@@ -85,7 +74,7 @@ static MEMBER: &[Field] = &[
 ];
 
 static DESCRIBED_GROUP: &[Field] = &[
-    field("ErrorCode", Kind::Int16),
+    ERROR_CODE,
     field("ErrorMessage", Kind::String).since(6).nullable_since(6),
     field("GroupId", Kind::String),
     field("GroupState", Kind::String),
@@ -95,10 +84,8 @@ static DESCRIBED_GROUP: &[Field] = &[
     field("AuthorizedOperations", Kind::Int32).since(3),
 ];
 
-pub(crate) static DESCRIBE_GROUPS: Shape = Shape {
-    flexible_since: 5,
-    fields: &[field("ThrottleTimeMs", Kind::Int32).since(1), field("Groups", Kind::Array(DESCRIBED_GROUP))],
-};
+pub(crate) static DESCRIBE_GROUPS: Shape =
+    Shape { flexible_since: 5, fields: &[THROTTLE_TIME.since(1), field("Groups", Kind::Array(DESCRIBED_GROUP))] };
 
 static CONSUMED_TOPIC: &[Field] =
     &[field("TopicId", Kind::Uuid), field("TopicName", Kind::String), field("Partitions", Kind::List(&Kind::Int32))];
@@ -120,8 +107,8 @@ static CONSUMER: &[Field] = &[
 ];
 
 static DESCRIBED_CONSUMERS: &[Field] = &[
-    field("ErrorCode", Kind::Int16),
-    field("ErrorMessage", Kind::String).nullable_since(0),
+    ERROR_CODE,
+    ERROR_MESSAGE,
     field("GroupId", Kind::String),
     field("GroupState", Kind::String),
     field("GroupEpoch", Kind::Int32),
@@ -131,10 +118,8 @@ static DESCRIBED_CONSUMERS: &[Field] = &[
     field("AuthorizedOperations", Kind::Int32),
 ];
 
-pub(crate) static CONSUMER_GROUP_DESCRIBE: Shape = Shape {
-    flexible_since: 0,
-    fields: &[field("ThrottleTimeMs", Kind::Int32), field("Groups", Kind::Array(DESCRIBED_CONSUMERS))],
-};
+pub(crate) static CONSUMER_GROUP_DESCRIBE: Shape =
+    Shape { flexible_since: 0, fields: &[THROTTLE_TIME, field("Groups", Kind::Array(DESCRIBED_CONSUMERS))] };
 
 static SHARER: &[Field] = &[
     field("MemberId", Kind::String),
@@ -147,8 +132,8 @@ static SHARER: &[Field] = &[
 ];
 
 static DESCRIBED_SHARERS: &[Field] = &[
-    field("ErrorCode", Kind::Int16),
-    field("ErrorMessage", Kind::String).nullable_since(0),
+    ERROR_CODE,
+    ERROR_MESSAGE,
     field("GroupId", Kind::String),
     field("GroupState", Kind::String),
     field("GroupEpoch", Kind::Int32),
@@ -158,18 +143,11 @@ static DESCRIBED_SHARERS: &[Field] = &[
     field("AuthorizedOperations", Kind::Int32),
 ];
 
-pub(crate) static SHARE_GROUP_DESCRIBE: Shape = Shape {
-    flexible_since: 0,
-    fields: &[field("ThrottleTimeMs", Kind::Int32), field("Groups", Kind::Array(DESCRIBED_SHARERS))],
-};
+pub(crate) static SHARE_GROUP_DESCRIBE: Shape =
+    Shape { flexible_since: 0, fields: &[THROTTLE_TIME, field("Groups", Kind::Array(DESCRIBED_SHARERS))] };
 
-static SHARED_PARTITION: &[Field] = &[
-    field("PartitionIndex", Kind::Int32),
-    field("StartOffset", Kind::Int64),
-    field("LeaderEpoch", Kind::Int32),
-    field("ErrorCode", Kind::Int16),
-    field("ErrorMessage", Kind::String).nullable_since(0),
-];
+static SHARED_PARTITION: &[Field] =
+    &[PARTITION_INDEX, field("StartOffset", Kind::Int64), field("LeaderEpoch", Kind::Int32), ERROR_CODE, ERROR_MESSAGE];
 
 static SHARED_TOPIC: &[Field] = &[
     field("TopicName", Kind::String),
@@ -177,17 +155,11 @@ static SHARED_TOPIC: &[Field] = &[
     field("Partitions", Kind::Array(SHARED_PARTITION)),
 ];
 
-static SHARED_OFFSETS: &[Field] = &[
-    field("GroupId", Kind::String),
-    field("Topics", Kind::Array(SHARED_TOPIC)),
-    field("ErrorCode", Kind::Int16),
-    field("ErrorMessage", Kind::String).nullable_since(0),
-];
+static SHARED_OFFSETS: &[Field] =
+    &[field("GroupId", Kind::String), field("Topics", Kind::Array(SHARED_TOPIC)), ERROR_CODE, ERROR_MESSAGE];
 
-pub(crate) static DESCRIBE_SHARE_GROUP_OFFSETS: Shape = Shape {
-    flexible_since: 0,
-    fields: &[field("ThrottleTimeMs", Kind::Int32), field("Groups", Kind::Array(SHARED_OFFSETS))],
-};
+pub(crate) static DESCRIBE_SHARE_GROUP_OFFSETS: Shape =
+    Shape { flexible_since: 0, fields: &[THROTTLE_TIME, field("Groups", Kind::Array(SHARED_OFFSETS))] };
 
 static LISTED_GROUP: &[Field] = &[
     field("GroupId", Kind::String),
@@ -198,19 +170,13 @@ static LISTED_GROUP: &[Field] = &[
 
 pub(crate) static LIST_GROUPS: Shape = Shape {
     flexible_since: 3,
-    fields: &[
-        field("ThrottleTimeMs", Kind::Int32).since(1),
-        field("ErrorCode", Kind::Int16),
-        field("Groups", Kind::Array(LISTED_GROUP)),
-    ],
+    fields: &[THROTTLE_TIME.since(1), ERROR_CODE, field("Groups", Kind::Array(LISTED_GROUP))],
 };
 
-static DELETED_GROUP: &[Field] = &[field("GroupId", Kind::String), field("ErrorCode", Kind::Int16)];
+static DELETED_GROUP: &[Field] = &[field("GroupId", Kind::String), ERROR_CODE];
 
-pub(crate) static DELETE_GROUPS: Shape = Shape {
-    flexible_since: 2,
-    fields: &[field("ThrottleTimeMs", Kind::Int32), field("Results", Kind::Array(DELETED_GROUP))],
-};
+pub(crate) static DELETE_GROUPS: Shape =
+    Shape { flexible_since: 2, fields: &[THROTTLE_TIME, field("Results", Kind::Array(DELETED_GROUP))] };
 
 static JOINED_MEMBER: &[Field] = &[
     field("MemberId", Kind::String),
@@ -221,8 +187,8 @@ static JOINED_MEMBER: &[Field] = &[
 pub(crate) static JOIN_GROUP: Shape = Shape {
     flexible_since: 6,
     fields: &[
-        field("ThrottleTimeMs", Kind::Int32).since(2),
-        field("ErrorCode", Kind::Int16),
+        THROTTLE_TIME.since(2),
+        ERROR_CODE,
         field("GenerationId", Kind::Int32),
         field("ProtocolType", Kind::String).since(7).nullable_since(7),
         field("ProtocolName", Kind::String).nullable_since(7),
@@ -236,30 +202,20 @@ pub(crate) static JOIN_GROUP: Shape = Shape {
 pub(crate) static SYNC_GROUP: Shape = Shape {
     flexible_since: 4,
     fields: &[
-        field("ThrottleTimeMs", Kind::Int32).since(1),
-        field("ErrorCode", Kind::Int16),
+        THROTTLE_TIME.since(1),
+        ERROR_CODE,
         field("ProtocolType", Kind::String).since(5).nullable_since(5),
         field("ProtocolName", Kind::String).since(5).nullable_since(5),
         field("Assignment", Kind::Bytes),
     ],
 };
 
-pub(crate) static HEARTBEAT: Shape = Shape {
-    flexible_since: 4,
-    fields: &[field("ThrottleTimeMs", Kind::Int32).since(1), field("ErrorCode", Kind::Int16)],
-};
+pub(crate) static HEARTBEAT: Shape = Shape { flexible_since: 4, fields: &[THROTTLE_TIME.since(1), ERROR_CODE] };
 
-static LEFT_MEMBER: &[Field] = &[
-    field("MemberId", Kind::String),
-    field("GroupInstanceId", Kind::String).nullable_since(0),
-    field("ErrorCode", Kind::Int16),
-];
+static LEFT_MEMBER: &[Field] =
+    &[field("MemberId", Kind::String), field("GroupInstanceId", Kind::String).nullable_since(0), ERROR_CODE];
 
 pub(crate) static LEAVE_GROUP: Shape = Shape {
     flexible_since: 4,
-    fields: &[
-        field("ThrottleTimeMs", Kind::Int32).since(1),
-        field("ErrorCode", Kind::Int16),
-        field("Members", Kind::Array(LEFT_MEMBER)).since(3),
-    ],
+    fields: &[THROTTLE_TIME.since(1), ERROR_CODE, field("Members", Kind::Array(LEFT_MEMBER)).since(3)],
 };

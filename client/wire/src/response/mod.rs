@@ -2,6 +2,7 @@
 
 pub(super) mod cluster;
 pub(super) mod fetch;
+mod fields;
 pub(super) mod groups;
 pub(super) mod offsets;
 pub(super) mod produce;

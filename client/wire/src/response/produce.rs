@@ -1,5 +1,6 @@
 //! The shape of the Produce response.
 
+use super::fields::{ERROR_CODE, NAME, THROTTLE_TIME};
 use crate::shape::{Field, Kind, Shape, field};
 
 static BATCH_INDEX_AND_ERROR_MESSAGE: &[Field] = &[
@@ -12,7 +13,7 @@ static LEADER_ID_AND_EPOCH: &[Field] =
 
 static PARTITION_PRODUCE_RESPONSE: &[Field] = &[
     field("Index", Kind::Int32),
-    field("ErrorCode", Kind::Int16),
+    ERROR_CODE,
     field("BaseOffset", Kind::Int64),
     field("LogAppendTimeMs", Kind::Int64),
     field("LogStartOffset", Kind::Int64).since(5),
@@ -22,7 +23,7 @@ static PARTITION_PRODUCE_RESPONSE: &[Field] = &[
 ];
 
 static TOPIC_PRODUCE_RESPONSE: &[Field] = &[
-    field("Name", Kind::String).until(12),
+    NAME.until(12),
     field("TopicId", Kind::Uuid).since(13),
     field("PartitionResponses", Kind::Array(PARTITION_PRODUCE_RESPONSE)),
 ];
@@ -38,7 +39,7 @@ pub(crate) static PRODUCE: Shape = Shape {
     flexible_since: 9,
     fields: &[
         field("Responses", Kind::Array(TOPIC_PRODUCE_RESPONSE)),
-        field("ThrottleTimeMs", Kind::Int32),
+        THROTTLE_TIME,
         field("NodeEndpoints", Kind::Array(NODE_ENDPOINT)).since(10).tagged(0),
     ],
 };

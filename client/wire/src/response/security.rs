@@ -1,10 +1,7 @@
 //! The shapes of the responses for logins, ACLs, SCRAM credentials and quotas.
 
+use super::fields::{ERROR_CODE, ERROR_MESSAGE, THROTTLE_TIME};
 use crate::shape::{Field, Kind, Shape, field};
-
-const THROTTLE_TIME: Field = field("ThrottleTimeMs", Kind::Int32);
-const ERROR_CODE: Field = field("ErrorCode", Kind::Int16);
-const ERROR_MESSAGE: Field = field("ErrorMessage", Kind::String).nullable_since(0);
 
 pub(crate) static SASL_HANDSHAKE: Shape =
     Shape { flexible_since: i16::MAX, fields: &[ERROR_CODE, field("Mechanisms", Kind::List(&Kind::String))] };

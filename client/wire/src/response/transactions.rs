@@ -1,5 +1,6 @@
 //! The shapes of the responses about transactions, producers and transaction markers.
 
+use super::fields::{ERROR_CODE, ERROR_MESSAGE, NAME, PARTITION_INDEX, THROTTLE_TIME};
 use crate::shape::{Field, Kind, Shape, field};
 
 static LISTED_TRANSACTION: &[Field] = &[
@@ -11,8 +12,8 @@ static LISTED_TRANSACTION: &[Field] = &[
 pub(crate) static LIST_TRANSACTIONS: Shape = Shape {
     flexible_since: 0,
     fields: &[
-        field("ThrottleTimeMs", Kind::Int32),
-        field("ErrorCode", Kind::Int16),
+        THROTTLE_TIME,
+        ERROR_CODE,
         field("UnknownStateFilters", Kind::List(&Kind::String)),
         field("TransactionStates", Kind::Array(LISTED_TRANSACTION)),
     ],
@@ -21,7 +22,7 @@ pub(crate) static LIST_TRANSACTIONS: Shape = Shape {
 static TRANSACTION_TOPIC: &[Field] = &[field("Topic", Kind::String), field("Partitions", Kind::List(&Kind::Int32))];
 
 static DESCRIBED_TRANSACTION: &[Field] = &[
-    field("ErrorCode", Kind::Int16),
+    ERROR_CODE,
     field("TransactionalId", Kind::String),
     field("TransactionState", Kind::String),
     field("TransactionTimeoutMs", Kind::Int32),
@@ -33,7 +34,7 @@ static DESCRIBED_TRANSACTION: &[Field] = &[
 
 pub(crate) static DESCRIBE_TRANSACTIONS: Shape = Shape {
     flexible_since: 0,
-    fields: &[field("ThrottleTimeMs", Kind::Int32), field("TransactionStates", Kind::Array(DESCRIBED_TRANSACTION))],
+    fields: &[THROTTLE_TIME, field("TransactionStates", Kind::Array(DESCRIBED_TRANSACTION))],
 };
 
 static PRODUCER: &[Field] = &[
@@ -45,46 +46,33 @@ static PRODUCER: &[Field] = &[
     field("CurrentTxnStartOffset", Kind::Int64),
 ];
 
-static PRODUCERS_PARTITION: &[Field] = &[
-    field("PartitionIndex", Kind::Int32),
-    field("ErrorCode", Kind::Int16),
-    field("ErrorMessage", Kind::String).nullable_since(0),
-    field("ActiveProducers", Kind::Array(PRODUCER)),
-];
+static PRODUCERS_PARTITION: &[Field] =
+    &[PARTITION_INDEX, ERROR_CODE, ERROR_MESSAGE, field("ActiveProducers", Kind::Array(PRODUCER))];
 
-static PRODUCERS_TOPIC: &[Field] =
-    &[field("Name", Kind::String), field("Partitions", Kind::Array(PRODUCERS_PARTITION))];
+static PRODUCERS_TOPIC: &[Field] = &[NAME, field("Partitions", Kind::Array(PRODUCERS_PARTITION))];
 
-pub(crate) static DESCRIBE_PRODUCERS: Shape = Shape {
-    flexible_since: 0,
-    fields: &[field("ThrottleTimeMs", Kind::Int32), field("Topics", Kind::Array(PRODUCERS_TOPIC))],
-};
+pub(crate) static DESCRIBE_PRODUCERS: Shape =
+    Shape { flexible_since: 0, fields: &[THROTTLE_TIME, field("Topics", Kind::Array(PRODUCERS_TOPIC))] };
 
-static MARKED_PARTITION: &[Field] = &[field("PartitionIndex", Kind::Int32), field("ErrorCode", Kind::Int16)];
+static MARKED_PARTITION: &[Field] = &[PARTITION_INDEX, ERROR_CODE];
 
-static MARKED_TOPIC: &[Field] = &[field("Name", Kind::String), field("Partitions", Kind::Array(MARKED_PARTITION))];
+static MARKED_TOPIC: &[Field] = &[NAME, field("Partitions", Kind::Array(MARKED_PARTITION))];
 
 static MARKER: &[Field] = &[field("ProducerId", Kind::Int64), field("Topics", Kind::Array(MARKED_TOPIC))];
 
 pub(crate) static WRITE_TXN_MARKERS: Shape =
     Shape { flexible_since: 1, fields: &[field("Markers", Kind::Array(MARKER))] };
 
-static ADDED_PARTITION: &[Field] = &[field("PartitionIndex", Kind::Int32), field("PartitionErrorCode", Kind::Int16)];
+static ADDED_PARTITION: &[Field] = &[PARTITION_INDEX, field("PartitionErrorCode", Kind::Int16)];
 
-static ADDED_TOPIC: &[Field] =
-    &[field("Name", Kind::String), field("ResultsByPartition", Kind::Array(ADDED_PARTITION))];
+static ADDED_TOPIC: &[Field] = &[NAME, field("ResultsByPartition", Kind::Array(ADDED_PARTITION))];
 
 /// The versions for clients. Later versions are used between brokers.
-pub(crate) static ADD_PARTITIONS_TO_TXN: Shape = Shape {
-    flexible_since: 3,
-    fields: &[field("ThrottleTimeMs", Kind::Int32), field("ResultsByTopicV3AndBelow", Kind::Array(ADDED_TOPIC))],
-};
+pub(crate) static ADD_PARTITIONS_TO_TXN: Shape =
+    Shape { flexible_since: 3, fields: &[THROTTLE_TIME, field("ResultsByTopicV3AndBelow", Kind::Array(ADDED_TOPIC))] };
 
 /// The common response of AddOffsetsToTxn and EndTxn.
-pub(crate) static DONE: Shape =
-    Shape { flexible_since: 3, fields: &[field("ThrottleTimeMs", Kind::Int32), field("ErrorCode", Kind::Int16)] };
+pub(crate) static DONE: Shape = Shape { flexible_since: 3, fields: &[THROTTLE_TIME, ERROR_CODE] };
 
-pub(crate) static TXN_OFFSET_COMMIT: Shape = Shape {
-    flexible_since: 3,
-    fields: &[field("ThrottleTimeMs", Kind::Int32), field("Topics", Kind::Array(MARKED_TOPIC))],
-};
+pub(crate) static TXN_OFFSET_COMMIT: Shape =
+    Shape { flexible_since: 3, fields: &[THROTTLE_TIME, field("Topics", Kind::Array(MARKED_TOPIC))] };

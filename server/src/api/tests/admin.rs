@@ -11,11 +11,7 @@ use kafka_protocol::{
 };
 use uuid::Uuid;
 
-use super::*;
-
-fn name(name: &'static str) -> TopicName {
-    TopicName(StrBytes::from_static_str(name))
-}
+use super::{produce::name, *};
 
 fn new_topic(topic: &'static str, partitions: i32) -> CreatableTopic {
     CreatableTopic::default().with_name(name(topic)).with_num_partitions(partitions).with_replication_factor(1)

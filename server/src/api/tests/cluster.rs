@@ -146,17 +146,13 @@ fn incarnation(broker_id: i32) -> Uuid {
     Uuid::from_u128(broker_id as u128)
 }
 
-fn topic_name(name: &str) -> TopicName {
-    TopicName(StrBytes::from_string(name.to_owned()))
-}
-
 fn ids(ids: &[i32]) -> Vec<BrokerId> {
     ids.iter().copied().map(BrokerId).collect()
 }
 
 fn assigned(name: &str, brokers: &[i32]) -> CreatableTopic {
     let assignment = CreatableReplicaAssignment::default().with_partition_index(0).with_broker_ids(ids(brokers));
-    let topic = CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(-1);
+    let topic = CreatableTopic::default().with_name(produce::name(name)).with_num_partitions(-1);
     topic.with_replication_factor(-1).with_assignments(vec![assignment])
 }
 
@@ -165,7 +161,7 @@ fn create(topics: Vec<CreatableTopic>) -> CreateTopicsRequest {
 }
 
 fn metadata(name: &str) -> MetadataRequest {
-    let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
+    let topic = MetadataRequestTopic::default().with_name(Some(produce::name(name)));
     MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(true)
 }
 
@@ -228,9 +224,10 @@ async fn a_password_from_another_machine_needs_tls() {
 async fn any_broker_takes_admin_requests() {
     let pair = Pair::new().await;
     let other = pair.client(2);
-    let topic = CreatableTopic::default().with_name(topic_name("t")).with_num_partitions(4).with_replication_factor(2);
+    let topic =
+        CreatableTopic::default().with_name(produce::name("t")).with_num_partitions(4).with_replication_factor(2);
     for version in 2..=7 {
-        let topic = topic.clone().with_name(topic_name(&format!("t{version}")));
+        let topic = topic.clone().with_name(produce::name(&format!("t{version}")));
         let created = other.ask(version, create(vec![topic])).await.topics.remove(0);
         assert_eq!(created.error_code, 0, "v{version}: {:?}", created.error_message);
     }
@@ -240,7 +237,7 @@ async fn any_broker_takes_admin_requests() {
     let refused = other.ask(7, create(vec![too_many])).await.topics.remove(0);
     assert_eq!(refused.error_code, InvalidReplicationFactor.code());
     pair.follow();
-    let gone = DeleteTopicsRequest::default().with_topic_names(vec![topic_name("t2")]).with_timeout_ms(1000);
+    let gone = DeleteTopicsRequest::default().with_topic_names(vec![produce::name("t2")]).with_timeout_ms(1000);
     assert_eq!(other.ask(5, gone).await.responses[0].error_code, 0);
 }
 
@@ -366,7 +363,7 @@ async fn leaders_are_elected() {
     let ask = |kind, partitions: Option<&[(&str, i32)]>| {
         let topics = partitions.map(|partitions| {
             let topic = |(topic, partition): &(&str, i32)| {
-                let topic = elect_leaders_request::TopicPartitions::default().with_topic(topic_name(topic));
+                let topic = elect_leaders_request::TopicPartitions::default().with_topic(produce::name(topic));
                 topic.with_partitions(vec![*partition])
             };
             partitions.iter().map(topic).collect()
@@ -385,7 +382,7 @@ async fn leaders_are_elected() {
     }
     assert_eq!(codes(other.ask(2, ask(1, Some(&named[..1]))).await), (0, vec![ElectionNotNeeded.code()]));
     let all = other.ask(2, ask(1, None)).await;
-    assert_eq!(all.replica_election_results[0].topic, topic_name("t"), "named, though it has nothing to say");
+    assert_eq!(all.replica_election_results[0].topic, produce::name("t"), "named, though it has nothing to say");
     assert_eq!(codes(all), (0, vec![]));
     pair.beat(2, true).await;
     let lossy = other.ask(2, ask(1, Some(&named[..1]))).await;
@@ -403,7 +400,7 @@ async fn reassignments_are_started_listed_and_cancelled() {
     let alter = |partition, brokers: Option<&[i32]>| {
         let partition =
             ReassignablePartition::default().with_partition_index(partition).with_replicas(brokers.map(ids));
-        let topic = ReassignableTopic::default().with_name(topic_name("t")).with_partitions(vec![partition]);
+        let topic = ReassignableTopic::default().with_name(produce::name("t")).with_partitions(vec![partition]);
         AlterPartitionReassignmentsRequest::default().with_topics(vec![topic])
     };
     let reported = |response: &AlterPartitionReassignmentsResponse| {
@@ -418,7 +415,7 @@ async fn reassignments_are_started_listed_and_cancelled() {
         assert_eq!(reported(&other.ask(version, alter(0, Some(&[3, 1]))).await), (0, None), "v{version}");
     }
     let requested = |name: &str| {
-        let topic = ListPartitionReassignmentsTopics::default().with_name(topic_name(name));
+        let topic = ListPartitionReassignmentsTopics::default().with_name(produce::name(name));
         Some(vec![topic.with_partition_indexes(vec![0, 5])])
     };
     for topics in [None, requested("t")] {
@@ -440,7 +437,7 @@ async fn the_quorum_is_described() {
     let pair = Pair::new().await;
     let ask = |topic: &str, partition| {
         let partition = describe_quorum_request::PartitionData::default().with_partition_index(partition);
-        let topic = describe_quorum_request::TopicData::default().with_topic_name(topic_name(topic));
+        let topic = describe_quorum_request::TopicData::default().with_topic_name(produce::name(topic));
         DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![partition])])
     };
     for version in 0..=2 {

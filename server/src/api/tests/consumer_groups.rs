@@ -6,10 +6,7 @@ use kafka_protocol::{
 };
 
 use super::*;
-
-fn text(text: &'static str) -> StrBytes {
-    StrBytes::from_static_str(text)
-}
+use crate::api::topic::text;
 
 /// A valid request to join.
 fn good() -> ConsumerGroupHeartbeatRequest {

@@ -75,8 +75,7 @@ async fn every_version_gives_the_bytes_that_were_sent() {
 
 #[tokio::test]
 async fn limits_hold_except_for_the_first_batch() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let one = batch(1).len();
     for _ in 0..4 {
         produce(&client, "t", batch(1)).await;
@@ -135,8 +134,7 @@ async fn the_last_entry_for_a_duplicate_partition_wins() {
 
 #[tokio::test]
 async fn errors_have_kafkas_error_codes_and_no_offsets() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     produce(&client, "t", batch(3)).await;
     let cases = [
         ("none", partition(0, 0), UnknownTopicOrPartition, Some(vec![])),
@@ -193,8 +191,7 @@ async fn a_fetch_with_an_old_epoch_gets_the_current_leader() {
 
 #[tokio::test]
 async fn a_diverged_log_gets_the_diverging_epoch() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     produce(&client, "t", batch(3)).await;
     let ask = async |offset, epoch| {
         let requested = partition(0, offset).with_last_fetched_epoch(epoch);
@@ -245,8 +242,7 @@ fn waiting(client: &Client, version: i16, request: FetchRequest) -> ReplyFuture 
 
 #[tokio::test]
 async fn a_long_poll_ends_when_min_bytes_is_reached() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let size = batch(1).len();
     let both = vec![from("t", vec![partition(0, 0), partition(1, 0)])];
     let request = request(both).with_max_wait_ms(i32::MAX).with_min_bytes(2 * size as i32);
@@ -261,8 +257,7 @@ async fn a_long_poll_ends_when_min_bytes_is_reached() {
 
 #[tokio::test(start_paused = true)]
 async fn a_long_poll_returns_the_available_records_at_its_deadline() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let request = request(vec![from("t", vec![partition(0, 0)])]).with_max_wait_ms(700);
     let start = Instant::now();
     let poll = waiting(&client, 4, request);
@@ -301,8 +296,7 @@ async fn a_fetch_does_not_wait_if_waiting_cannot_help() {
 
 #[tokio::test(start_paused = true)]
 async fn the_wait_time_is_capped() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let begin = Instant::now();
     let patient = request(vec![from("t", vec![partition(0, 0)])]).with_max_wait_ms(i32::MAX);
     waiting(&client, 4, patient).await.unwrap();
@@ -311,8 +305,7 @@ async fn the_wait_time_is_capped() {
 
 #[tokio::test]
 async fn a_deleted_topic_ends_the_wait() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let poll = waiting(&client, 4, request(vec![from("t", vec![partition(0, 0)])]).with_max_wait_ms(i32::MAX));
     let gone = DeleteTopicsRequest::default().with_topic_names(vec![name("t")]);
     assert_eq!(client.ask(5, gone).await.responses[0].error_code, 0);
@@ -325,8 +318,7 @@ fn session(id: i32, epoch: i32, topics: Vec<FetchTopic>) -> FetchRequest {
 
 #[tokio::test]
 async fn a_session_repeats_only_what_changed() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     produce(&client, "t", batch(1)).await;
     let full = client.ask(11, session(0, 0, vec![from("t", vec![partition(0, 1), partition(1, 0)])])).await;
     let id = full.session_id;
@@ -356,8 +348,7 @@ async fn a_session_repeats_only_what_changed() {
 
 #[tokio::test]
 async fn no_partition_of_a_session_starves() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     produce(&client, "t", batch(1)).await;
     create(&client, "u", &[]).await;
     produce(&client, "u", batch(1)).await;
@@ -389,8 +380,7 @@ async fn a_recreated_topic_is_distinguished_from_the_old_one() {
 
 #[tokio::test]
 async fn a_hundred_thousand_partitions_are_answered_without_a_session() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let all = (0..100_001).map(|index| partition(index, 0)).collect();
     let response = client.ask(11, session(0, 0, vec![from("t", all)])).await;
     assert_eq!((response.session_id, partitions(&response).len()), (0, 100_001));

@@ -13,9 +13,10 @@ use tidemark_wire::mirror::*;
 use uuid::Uuid;
 
 use super::{
-    produce::{batch, edited, name},
+    produce::{batch, name},
     *,
 };
+use crate::tests::edited;
 
 const COPY: &str = "plant.sensors";
 

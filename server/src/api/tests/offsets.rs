@@ -13,9 +13,10 @@ use kafka_protocol::{
 };
 
 use super::{
-    produce::{NOW_MS, batch, create, edited, name, produce},
+    produce::{NOW_MS, batch, create, name, produce},
     *,
 };
+use crate::tests::edited;
 
 fn list(topic: &'static str, partitions: &[(i32, i32, i64)]) -> ListOffsetsRequest {
     let partition = |&(index, epoch, timestamp): &(i32, i32, i64)| {
@@ -31,8 +32,7 @@ fn list(topic: &'static str, partitions: &[(i32, i32, i64)]) -> ListOffsetsReque
 
 #[tokio::test]
 async fn offsets_are_listed_by_special_timestamp_and_by_time() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     produce(&client, "t", batch(3)).await;
     produce(&client, "t", batch(2)).await;
     for version in 1..=10 {
@@ -62,8 +62,7 @@ async fn offsets_are_listed_by_special_timestamp_and_by_time() {
 
 #[tokio::test]
 async fn a_lookup_by_time_skips_badly_compressed_batches() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     produce(&client, "t", batch(3)).await;
     // The header claims zstd, but the records are not compressed.
     let nonsense = edited(&batch(2), |header| header.attributes.0 = 4);
@@ -84,8 +83,7 @@ async fn a_lookup_by_time_skips_badly_compressed_batches() {
 
 #[tokio::test]
 async fn lookups_are_refused_with_kafkas_error_codes() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let codes = async |topic, partitions: &[(i32, i32, i64)], level| {
         let response = client.ask(10, list(topic, partitions).with_isolation_level(level)).await;
         response.topics[0].partitions.iter().map(|response| response.error_code).collect::<Vec<_>>()
@@ -103,8 +101,7 @@ async fn lookups_are_refused_with_kafkas_error_codes() {
 
 #[tokio::test]
 async fn epochs_end_where_kafka_says() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     produce(&client, "t", batch(3)).await;
     let ask = async |version, index, current, epoch| {
         let partition = OffsetForLeaderPartition::default()
@@ -131,8 +128,7 @@ async fn epochs_end_where_kafka_says() {
 
 #[tokio::test]
 async fn deleted_records_are_gone_and_stay_within_bounds() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     create(&client, "c", &[("cleanup.policy", "compact")]).await;
     create(&client, "__consumer_offsets", &[]).await;
     produce(&client, "t", batch(5)).await;
@@ -164,8 +160,7 @@ async fn deleted_records_are_gone_and_stay_within_bounds() {
 
 #[tokio::test]
 async fn delete_records_uses_the_last_entry_for_a_duplicate_partition() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     produce(&client, "t", batch(5)).await;
     let requested = |partitions: &[(i32, i64)]| {
         let partition = |&(index, offset): &(i32, i64)| {
@@ -182,8 +177,7 @@ async fn delete_records_uses_the_last_entry_for_a_duplicate_partition() {
 
 #[tokio::test]
 async fn describe_log_dirs_reports_partition_sizes() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     create(&client, "u", &[]).await;
     produce(&client, "t", batch(5)).await;
     let seen = async |version, topics| {
@@ -214,8 +208,7 @@ async fn describe_log_dirs_reports_partition_sizes() {
 
 #[tokio::test]
 async fn producers_are_described_by_partition() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let mut idempotent = tidemark_record::BatchBuilder::new().producer(77, 2, 0);
     (0..4).for_each(|_| idempotent.append_plain(NOW_MS, None, None));
     produce(&client, "t", idempotent.build().unwrap()).await;

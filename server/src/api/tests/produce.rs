@@ -11,15 +11,16 @@ use kafka_protocol::{
         *,
     },
 };
-use tidemark_record::{BatchBuilder, BatchHeader, HEADER_LEN, builder};
+use tidemark_record::BatchBuilder;
 use uuid::Uuid;
 
 use super::*;
+use crate::tests::edited;
 
 pub(super) const NOW_MS: i64 = 1_000_000;
 
-pub(super) fn name(name: &'static str) -> TopicName {
-    TopicName(StrBytes::from_static_str(name))
+pub(super) fn name(name: &str) -> TopicName {
+    TopicName(StrBytes::from_string(name.to_owned()))
 }
 
 /// A topic of two partitions.
@@ -37,6 +38,15 @@ pub(super) async fn create(client: &Client, topic: &'static str, configs: &[(&'s
     created.topic_id
 }
 
+impl Client {
+    /// A client of a broker with default settings and the topic `t`.
+    pub(super) async fn with_topic() -> Self {
+        let client = Self::new(ApiConfig::default()).await;
+        create(&client, "t", &[]).await;
+        client
+    }
+}
+
 /// Builds a batch whose records are one millisecond apart.
 pub(super) fn batch(records: i64) -> Bytes {
     let mut builder = BatchBuilder::new();
@@ -44,12 +54,6 @@ pub(super) fn batch(records: i64) -> Bytes {
         builder.append_plain(NOW_MS + record, Some(b"key"), Some(b"value"));
     }
     builder.build().unwrap()
-}
-
-pub(super) fn edited(batch: &Bytes, edit: impl FnOnce(&mut BatchHeader)) -> Bytes {
-    let mut header = BatchHeader::parse(batch).unwrap();
-    edit(&mut header);
-    builder::sealed(header, &batch[HEADER_LEN..])
 }
 
 fn request(topic: TopicProduceData, acks: i16) -> ProduceRequest {
@@ -160,8 +164,7 @@ async fn errors_have_kafkas_error_codes() {
 
 #[tokio::test]
 async fn unknown_topics_take_precedence_over_invalid_acks() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     for acks in [2, -2, i16::MAX] {
         let response = only(client.ask(9, request(to("t", 0, Some(batch(1))), acks)).await);
         assert_eq!((response.error_code, response.log_start_offset), (InvalidRequiredAcks.code(), -1));
@@ -172,8 +175,7 @@ async fn unknown_topics_take_precedence_over_invalid_acks() {
 
 #[tokio::test]
 async fn acks_0_is_silent_and_any_error_closes() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let silent = client.response(frame(9, 1, &request(to("t", 0, Some(batch(2))), 0))).await;
     assert_eq!(silent, Err("silent".into()));
     let closed = client.response(frame(9, 1, &request(to("t", 7, Some(batch(2))), 0))).await.unwrap_err();
@@ -183,8 +185,7 @@ async fn acks_0_is_silent_and_any_error_closes() {
 
 #[tokio::test]
 async fn each_partition_has_its_own_result() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let data = |index, records| PartitionProduceData::default().with_index(index).with_records(Some(records));
     let topic = |topic, partitions| TopicProduceData::default().with_name(name(topic)).with_partition_data(partitions);
     let topics = vec![
@@ -235,8 +236,7 @@ async fn log_append_time_is_returned_where_it_applies() {
 
 #[tokio::test]
 async fn zstd_needs_version_7() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let mut packed = BatchBuilder::new().compression(tidemark_record::Compression::Zstd, None);
     packed.append_plain(NOW_MS, None, Some(b"v"));
     let packed = packed.build().unwrap();
@@ -248,8 +248,7 @@ async fn zstd_needs_version_7() {
 
 #[tokio::test]
 async fn a_duplicate_gets_the_original_offset_and_a_gap_is_rejected() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let at = |epoch, sequence| {
         edited(&batch(2), |header| {
             (header.producer_id, header.producer_epoch, header.base_sequence) = (7, epoch, sequence)
@@ -265,8 +264,7 @@ async fn a_duplicate_gets_the_original_offset_and_a_gap_is_rejected() {
 
 #[tokio::test]
 async fn a_timeout_of_0_does_not_count_the_disks_time() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     for timeout_ms in [0, -5, i32::MIN] {
         let request = request(to("t", 0, Some(batch(1))), -1).with_timeout_ms(timeout_ms);
         assert_eq!(only(client.ask(9, request).await).error_code, 0);
@@ -275,8 +273,7 @@ async fn a_timeout_of_0_does_not_count_the_disks_time() {
 
 #[tokio::test]
 async fn the_response_waits_until_the_batch_is_on_disk() {
-    let client = Client::new(ApiConfig::default()).await;
-    create(&client, "t", &[]).await;
+    let client = Client::with_topic().await;
     let dispatched = |acks| client.dispatch(frame(9, 1, &request(to("t", 0, Some(batch(1))), acks)));
     for acks in [1, -1] {
         let HandlerAction::Pipelined(waiting) = dispatched(acks) else { panic!("acks={acks} did not wait") };

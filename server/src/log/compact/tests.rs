@@ -72,12 +72,7 @@ fn batches_of(log: &Log, mut offset: i64) -> Vec<(BatchHeader, Vec<u8>)> {
         if read.bytes == 0 {
             break;
         }
-        let mut bytes = Vec::new();
-        for slice in &read.slices {
-            let mut piece = vec![0; slice.len];
-            slice.file.read_exact_at(&mut piece, slice.position).unwrap();
-            bytes.extend(piece);
-        }
+        let bytes = read.to_vec().unwrap();
         let header = batch::verify(&bytes).unwrap();
         assert!(header.next_offset() > offset && !header.is_internal());
         offset = header.next_offset();
@@ -464,18 +459,9 @@ fn a_pass_that_is_told_to_stop_leaves_nothing_behind() {
 fn readers_of_the_old_files_continue() {
     let mut story = filled(4, 60);
     let slices = story.log.read(0, 4000, true, i64::MAX).unwrap();
-    let bytes = |slices: &super::super::ReadSlices| -> Vec<u8> {
-        let mut all = Vec::new();
-        for slice in &slices.slices {
-            let mut piece = vec![0; slice.len];
-            slice.file.read_exact_at(&mut piece, slice.position).unwrap();
-            all.extend(piece);
-        }
-        all
-    };
-    let before = bytes(&slices);
+    let before = slices.to_vec().unwrap();
     compact(&mut story.log, &config(0), story.now_ms, LARGE_MAP).unwrap();
-    assert_eq!(bytes(&slices), before);
+    assert_eq!(slices.to_vec().unwrap(), before);
 }
 
 #[test]

@@ -13,10 +13,10 @@ use super::{
     },
     *,
 };
-use crate::metadata::TopicSettings;
-
-/// The timeout for an expected event.
-const SOON: Duration = Duration::from_secs(60);
+use crate::{
+    metadata::TopicSettings,
+    tests::{partitions_config, until},
+};
 
 struct Member {
     disk: SimDisk,
@@ -61,15 +61,7 @@ async fn start(net: &Arc<Net>, id: i32, disk: SimDisk) -> Member {
         let kind = ReplicaKind::Voter { node: NodeId::new(id, 0), voters: &voters };
         storage.create_replica((ID, 0), "t-0", settings.log, kind).unwrap()
     });
-    let config = PartitionsConfig {
-        metadata_segment_bytes: 1 << 20,
-        node_id: id,
-        retention_check_interval_ms: 1,
-        producer_id_expiration_ms: 1000,
-        replica_lag_ms_max: 30_000,
-        cleaner: CleanerConfig::default(),
-        broker_defaults: BrokerDefaults::default(),
-    };
+    let config = partitions_config(id, 1);
     let timing = RaftGroupTiming { heartbeat_ms: 100, election_ms_min: 300, election_ms_max: 500 };
     let groups = RaftGroups::new(Arc::new(Wire(id, net.clone())), timing).unwrap();
     let known = Arc::new(OnceLock::new());
@@ -85,14 +77,6 @@ async fn start(net: &Arc<Net>, id: i32, disk: SimDisk) -> Member {
     net.members.lock().insert(id, (groups.clone(), partition.clone()));
     groups.start(&replica).await.unwrap();
     Member { disk, groups, partition }
-}
-
-async fn until(what: &str, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + SOON;
-    while !holds() {
-        assert!(Instant::now() < deadline, "{what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,11 +1,12 @@
 //! Batches of another cluster: what keeps its place, and what is refused.
 
 use tidemark_record::{
-    Attributes, Compression, EndTransactionMarker, HEADER_LEN, TransactionResult,
+    Attributes, Compression, EndTransactionMarker, TransactionResult,
     builder::{self, sealed},
 };
 
 use super::*;
+use crate::tests::edited;
 
 /// Records of a producer at an offset.
 fn at(base_offset: i64, records: usize) -> BatchBuilder {
@@ -23,14 +24,7 @@ fn built(builder: &BatchBuilder) -> Bytes {
 /// The end of a transaction at an offset.
 fn marker(base_offset: i64, producer_id: i64, result: TransactionResult) -> Bytes {
     let marker = EndTransactionMarker { result, coordinator_epoch: 0 }.batch(producer_id, 0, NOW);
-    changed(&marker, |header| header.base_offset = base_offset)
-}
-
-/// The same batch with another header, and a checksum that fits.
-fn changed(batch: &Bytes, change: impl FnOnce(&mut BatchHeader)) -> Bytes {
-    let mut header = BatchHeader::parse(batch).unwrap();
-    change(&mut header);
-    sealed(header, &batch[HEADER_LEN..])
+    edited(&marker, |header| header.base_offset = base_offset)
 }
 
 async fn all(appended: Vec<Append>) -> Vec<i64> {
@@ -81,7 +75,7 @@ async fn compacted_source_batches_are_accepted() {
     let (_fixture, partition) = Fixture::topic(&[("cleanup.policy", "compact")]);
     let idempotent = built(&at(3, 2).producer(7, 0, 0));
     let emptied = BatchHeader { records_count: 0, ..BatchHeader::parse(&idempotent).unwrap() };
-    let sparse = changed(&built(&at(10, 2)), |header| header.last_offset_delta = 6);
+    let sparse = edited(&built(&at(10, 2)), |header| header.last_offset_delta = 6);
     let ended = BatchHeader::parse(&marker(20, 7, TransactionResult::Commit)).unwrap();
     let ended = sealed(BatchHeader { records_count: 0, ..ended }, &[]);
     let batches = Bytes::from([sealed(emptied, &[]), sparse, ended].concat());
@@ -93,13 +87,13 @@ async fn compacted_source_batches_are_accepted() {
 async fn forged_batches_are_refused_and_nothing_of_their_request_is_written() {
     let (_fixture, partition) = Fixture::topic(&[("max.message.bytes", "1000"), ("cleanup.policy", "compact")]);
     let good = built(&at(0, 2));
-    let with = |change: fn(&mut BatchHeader)| changed(&built(&at(2, 2)), change);
+    let with = |change: fn(&mut BatchHeader)| edited(&built(&at(2, 2)), change);
     let mut corrupted = built(&at(2, 2)).to_vec();
     *corrupted.last_mut().unwrap() ^= 1;
     let mut legacy = built(&at(2, 2)).to_vec();
     legacy[16] = 1;
     let packed = builder::recompressed(&built(&at(2, 2)), Compression::Zstd, None, 1000).unwrap();
-    let missing = changed(&packed, |header| (header.last_offset_delta, header.records_count) = (4, 3));
+    let missing = edited(&packed, |header| (header.last_offset_delta, header.records_count) = (4, 3));
     let control = |kind: u8| {
         let mut builder = BatchBuilder::new().base_offset(2).producer(7, 0, -1).transactional().control();
         builder.append_plain(0, Some(&[0, 0, 0, kind]), Some(&[0; 6]));
@@ -139,7 +133,7 @@ async fn forged_batches_are_refused_and_nothing_of_their_request_is_written() {
         ("a control record that ends nothing", control(2), "does not end a transaction"),
         ("a KRaft leader change record", control(4), "does not end a transaction"),
         ("data records with the control flag", with(|header| header.attributes = Attributes(0x30)), "no producer id"),
-        ("a marker of two offsets", changed(&control(0), |header| header.last_offset_delta = 1), "does not end"),
+        ("a marker of two offsets", edited(&control(0), |header| header.last_offset_delta = 1), "does not end"),
         ("too many bytes", built(&at(2, 200)), "above max.message.bytes 1000"),
     ];
     for (what, batch, why) in cases {

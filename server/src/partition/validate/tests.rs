@@ -9,6 +9,7 @@ use super::*;
 use crate::{
     metadata::{TopicSettings, topic_config::BrokerDefaults},
     partition::AckLevel,
+    tests::edited,
 };
 
 const NOW_MS: i64 = 1_700_000_000_000;
@@ -37,13 +38,6 @@ fn plain() -> Bytes {
 
 fn packed(codec: Compression) -> Bytes {
     builder().compression(codec, None).build().unwrap()
-}
-
-/// Edits the header of a batch, and corrects its length and checksum.
-fn edited(batch: &Bytes, edit: impl FnOnce(&mut BatchHeader)) -> Bytes {
-    let mut header = BatchHeader::parse(batch).unwrap();
-    edit(&mut header);
-    builder::sealed(header, &batch[HEADER_LEN..])
 }
 
 /// A plain batch whose header counts three records, over these bytes.

@@ -12,6 +12,7 @@ use crate::{
         random::Random,
     },
     raft::{NodeId, Replica, ReplicaKey, ReplicaKind, Storage, StorageConfig},
+    tests::fresh,
 };
 
 mod backpressure;
@@ -35,13 +36,6 @@ mod transfer;
 mod traps;
 
 const KEY: ReplicaKey = (Uuid::from_u128(7), 0);
-
-fn fresh() -> SimDisk {
-    let disk = SimDisk::new();
-    disk.create_dir_all(Path::new("/data")).unwrap();
-    disk.sync_dir(Path::new("/")).unwrap();
-    disk
-}
 
 fn open_storage(disk: SharedDisk, broker: i32) -> Arc<Storage> {
     let journal = JournalConfig { initial_file_bytes: 16 << 10, file_bytes_max: 64 << 10, inline_sync: false };

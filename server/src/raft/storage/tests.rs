@@ -23,6 +23,7 @@ use crate::{
         random::{Random, seeds},
     },
     raft::*,
+    tests::fresh,
 };
 
 mod compacted;
@@ -48,13 +49,6 @@ fn log_config() -> LogConfig {
     LogConfig { segment_bytes: 2000, index_interval_bytes: 200, ..LogConfig::default() }
 }
 
-fn fresh() -> SimDisk {
-    let disk = SimDisk::new();
-    disk.create_dir_all(Path::new("/data")).unwrap();
-    disk.sync_dir(Path::new("/")).unwrap();
-    disk
-}
-
 fn open(disk: &SimDisk) -> Result<Arc<Storage>, StorageError> {
     // Each startup draws different random numbers, as in production.
     static STARTS: AtomicU64 = AtomicU64::new(1);
@@ -67,10 +61,15 @@ fn only_replica(storage: &Storage) -> Arc<Replica> {
     replicas[0].1.clone()
 }
 
+fn one_replica() -> (SimDisk, Arc<Storage>, Arc<Replica>) {
+    let disk = fresh();
+    let storage = open(&disk).unwrap();
+    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    (disk, storage, replica)
+}
+
 fn bytes_of(round: i64) -> Vec<u8> {
-    let mut builder = BatchBuilder::new();
-    (0..3).for_each(|i| builder.append_plain(round * 10 + i, Some(b"k"), Some(&[round as u8; 50])));
-    builder.build().unwrap().to_vec()
+    crate::tests::bytes_of(round).to_vec()
 }
 
 fn append(replica: &Arc<Replica>, round: i64) -> Result<BatchPosition, ReplicaError> {
@@ -85,12 +84,7 @@ fn rounds(replica: &Replica) -> Vec<i64> {
     let mut rounds = Vec::new();
     while offset < end {
         let read = replica.with_log(|log| log.read(offset, 1, true, end)).unwrap().unwrap();
-        let mut bytes = Vec::new();
-        for slice in &read.slices {
-            let mut piece = vec![0; slice.len];
-            slice.file.read_exact_at(&mut piece, slice.position).unwrap();
-            bytes.extend(piece);
-        }
+        let bytes = read.to_vec().unwrap();
         let header = batch::verify(&bytes).unwrap();
         let round = header.base_timestamp / 10;
         assert_eq!(bytes[16..], bytes_of(round)[16..]);
@@ -201,9 +195,7 @@ fn the_epoch_rises_at_every_start_and_offsets_continue() {
 
 #[test]
 fn the_first_of_two_overlapping_deletions_removes_only_what_is_durably_deleted() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     (0..30).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.checkpoint().unwrap();
     let (first, _) = replica.move_log_start(30).unwrap();
@@ -233,9 +225,7 @@ fn the_directories_that_a_first_start_creates_survive_a_power_cut() {
 
 #[test]
 fn a_moved_log_start_and_deleted_replicas_stay_so() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     let to_delete = storage.create_replica((KEY.0, 1), "t-1", log_config(), ReplicaKind::Solo).unwrap();
     (0..20).for_each(|round| assert!(append(&replica, round).is_ok()));
     append(&to_delete, 0).unwrap();
@@ -258,9 +248,7 @@ fn a_moved_log_start_and_deleted_replicas_stay_so() {
 
 #[test]
 fn write_caching_survives_kill_and_keeps_what_was_flushed() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     (0..4).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.set_write_caching(std::slice::from_ref(&replica), true).unwrap();
     let syncs = storage.journal_syncs();
@@ -282,9 +270,7 @@ fn write_caching_survives_kill_and_keeps_what_was_flushed() {
 
 #[test]
 fn a_corrupt_checkpoint_cuts_no_log_that_bypassed_the_journal() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     (0..4).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.checkpoint().unwrap();
     storage.set_write_caching(std::slice::from_ref(&replica), true).unwrap();
@@ -313,9 +299,7 @@ fn a_volatile_replica_is_bounded_and_leaves_nothing() {
 
 #[test]
 fn a_failed_sync_ends_the_broker_and_nothing_is_acknowledged() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     let heard = Arc::new(RecordingListener::default());
     replica.listen(heard.clone());
     append(&replica, 0).unwrap();
@@ -331,9 +315,7 @@ fn a_failed_sync_ends_the_broker_and_nothing_is_acknowledged() {
 
 #[test]
 fn a_full_disk_rejects_writes_and_recovers_without_a_restart() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     let mut refused = 0;
     for round in 0..200 {
         if round % 5 == 4 {
@@ -351,9 +333,7 @@ fn a_full_disk_rejects_writes_and_recovers_without_a_restart() {
 
 #[test]
 fn the_log_start_stays_if_the_full_journal_rejects_the_change() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     (0..60).for_each(|round| assert!(append(&replica, round).is_ok()));
     disk.limit_free_space(Some(0));
     let refused =
@@ -366,9 +346,7 @@ fn the_log_start_stays_if_the_full_journal_rejects_the_change() {
 
 #[test]
 fn a_damaged_log_is_refused_alone_and_a_damaged_journal_is_repaired_from_segments() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     let other = storage.create_replica((KEY.0, 1), "t-1", log_config(), ReplicaKind::Solo).unwrap();
     (0..12).for_each(|round| assert!(append(&replica, round).is_ok() && append(&other, round).is_ok()));
     storage.close().unwrap();
@@ -390,9 +368,7 @@ fn a_damaged_log_is_refused_alone_and_a_damaged_journal_is_repaired_from_segment
 
 #[test]
 fn corruption_in_the_journal_is_repaired_from_the_segments() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     for round in 0..12 {
         append(&replica, round).unwrap();
         storage.sync().unwrap();

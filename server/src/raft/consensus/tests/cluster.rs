@@ -12,7 +12,7 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
-use tidemark_record::{BatchBuilder, BatchHeader, batch};
+use tidemark_record::{BatchHeader, batch};
 use tidemark_system::{Mutex, MutexGuard};
 use tokio::{sync::watch, time::Instant};
 
@@ -28,6 +28,8 @@ use crate::{
         RaftTransport, RaftTransportError, ReplicaError, Role, VisibleData,
     },
 };
+
+pub use crate::tests::{bytes_of, until};
 
 /// How long a test waits for an expected event.
 pub const SOON: Duration = Duration::from_secs(30);
@@ -319,6 +321,12 @@ impl Cluster {
         }
     }
 
+    pub async fn write_rounds(&self, rounds: std::ops::Range<i64>) {
+        for round in rounds {
+            self.write_somewhere(round).await;
+        }
+    }
+
     /// Writes one batch to the current leader, retrying until it is committed.
     pub async fn write_somewhere(&self, round: i64) -> BatchPosition {
         let deadline = Instant::now() + SOON;
@@ -359,12 +367,6 @@ impl Cluster {
     }
 }
 
-pub fn bytes_of(round: i64) -> Bytes {
-    let mut builder = BatchBuilder::new();
-    (0..3).for_each(|i| builder.append_plain(round * 10 + i, Some(b"k"), Some(&[round as u8; 50])));
-    builder.build().unwrap()
-}
-
 /// All batches from the log start offset to the high watermark.
 pub fn batches(replica: &Replica) -> Vec<Vec<u8>> {
     let end = replica.high_watermark();
@@ -372,12 +374,7 @@ pub fn batches(replica: &Replica) -> Vec<Vec<u8>> {
     let mut batches = Vec::new();
     while offset < end {
         let read = replica.with_log(|log| log.read(offset, 1, true, end)).unwrap().unwrap();
-        let mut bytes = Vec::new();
-        for slice in &read.slices {
-            let mut piece = vec![0; slice.len];
-            slice.file.read_exact_at(&mut piece, slice.position).unwrap();
-            bytes.extend(piece);
-        }
+        let bytes = read.to_vec().unwrap();
         offset = batch::verify(&bytes).unwrap().next_offset();
         batches.push(bytes);
     }
@@ -397,13 +394,4 @@ pub fn rounds(replica: &Replica) -> Vec<i64> {
         round
     };
     batches(replica).into_iter().map(round_of).collect()
-}
-
-/// Waits until a condition holds.
-pub async fn until(what: &str, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + SOON;
-    while !holds() {
-        assert!(Instant::now() < deadline, "{what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
 }

@@ -33,9 +33,7 @@ pub fn frames(replica: &Replica, end: u64) -> Vec<bytes::Bytes> {
 pub async fn source() -> Cluster {
     let mut cluster = Cluster::empty();
     cluster.add(9, ReplicaKind::Voter { node: node(9), voters: &[node(9)] }).await;
-    for round in 0..60 {
-        cluster.write_somewhere(round).await;
-    }
+    cluster.write_rounds(0..60).await;
     cluster
 }
 
@@ -480,9 +478,7 @@ async fn a_replica_that_lost_cached_entries_is_refilled_as_a_new_incarnation() {
     for broker in cluster.running.values() {
         broker.storage.set_write_caching(std::slice::from_ref(&broker.replica), true).unwrap();
     }
-    for round in 0..10 {
-        cluster.write_somewhere(round).await;
-    }
+    cluster.write_rounds(0..10).await;
     let lost = cluster.leader().await % 3 + 1;
     cluster.kill(lost, |disk| disk.power_cut(4)).await;
     cluster.start(lost).await;

@@ -13,9 +13,7 @@ async fn become_sole_voter(cluster: &Cluster, broker: i32, gone: &[NodeId]) -> R
 /// Writes ten rounds to a group of two. Returns the cluster, the broker to remove and the survivor.
 async fn pair(leader_leaves: bool) -> (Cluster, i32, i32) {
     let cluster = Cluster::of(2).await;
-    for round in 0..10 {
-        cluster.write_somewhere(round).await;
-    }
+    cluster.write_rounds(0..10).await;
     let leader = cluster.leader().await;
     let gone = if leader_leaves { leader } else { 3 - leader };
     (cluster, gone, 3 - gone)

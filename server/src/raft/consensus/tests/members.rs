@@ -311,9 +311,7 @@ async fn one_too_far_behind() -> (Cluster, i32) {
     cluster.write(leader, 0).await.unwrap();
     agree(&cluster, 3).await;
     cluster.kill(late, SimDisk::process_killed).await;
-    for round in 1..100 {
-        cluster.write_somewhere(round).await;
-    }
+    cluster.write_rounds(1..100).await;
     move_start(&cluster, 150).await;
     cluster.start(late).await;
     (cluster, late)
@@ -355,9 +353,7 @@ async fn a_member_detects_duplicates_after_installing_a_snapshot() {
     builder.append_plain(0, None, Some(b"once"));
     let once = builder.build().unwrap();
     let first = cluster.net.propose(&once).await.unwrap().unwrap();
-    for round in 0..100 {
-        cluster.write_somewhere(round).await;
-    }
+    cluster.write_rounds(0..100).await;
     move_start(&cluster, 151).await;
     cluster.start(late).await;
     let end = cluster.write_somewhere(100).await.last_offset + 1;
@@ -452,9 +448,7 @@ async fn a_leader_tracks_the_end_offset_and_lag_time_of_members() {
 async fn an_installed_snapshot_may_be_purged_before_a_checkpoint() {
     let (mut cluster, late) = one_too_far_behind().await;
     agree(&cluster, 300).await;
-    for round in 100..200 {
-        cluster.write_somewhere(round).await;
-    }
+    cluster.write_rounds(100..200).await;
     agree(&cluster, 600).await;
     move_start(&cluster, 450).await;
     for seed in [0, 1, 2] {
@@ -471,9 +465,7 @@ async fn an_installed_snapshot_may_be_purged_before_a_checkpoint() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_are_added_and_removed() {
     let mut cluster = Cluster::of(3).await;
-    for round in 0..60 {
-        cluster.write_somewhere(round).await;
-    }
+    cluster.write_rounds(0..60).await;
     for broker in 4..=6 {
         cluster.add(broker, ReplicaKind::Learner { node: node(broker) }).await;
     }

@@ -42,12 +42,7 @@ fn content_of(log: &Log) -> Content {
     let (mut content, mut offset) = (Content::new(), log.log_start_offset());
     while offset < log.log_end_offset() {
         let read = log.read(offset, 1, true, i64::MAX).unwrap();
-        let mut bytes = Vec::new();
-        for slice in &read.slices {
-            let mut piece = vec![0; slice.len];
-            slice.file.read_exact_at(&mut piece, slice.position).unwrap();
-            bytes.extend(piece);
-        }
+        let bytes = read.to_vec().unwrap();
         let Ok(header) = BatchHeader::parse(&bytes) else { break };
         batch::verify(&bytes).unwrap();
         let payload = inflated(&header, &bytes, 1 << 20).unwrap();
@@ -198,9 +193,7 @@ fn compaction_changes_nothing_for_a_reader_after_a_crash_at_any_call() {
 
 #[test]
 fn a_damaged_segment_is_set_aside_and_not_compacted() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     (0..60).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.sync().unwrap();
     let (segment, size) = replica.with_log(|log| log.sealed_segments().nth(1)).unwrap().unwrap();
@@ -214,9 +207,7 @@ fn a_damaged_segment_is_set_aside_and_not_compacted() {
 
 #[test]
 fn a_full_disk_puts_compaction_off() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     (0..60).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.sync().unwrap();
     storage.checkpoint().unwrap();
@@ -232,9 +223,7 @@ fn a_full_disk_puts_compaction_off() {
 
 #[test]
 fn a_pass_is_throttled_and_stops_with_the_storage() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (_, storage, replica) = one_replica();
     (0..60).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.sync().unwrap();
     let sealed: u64 = replica.with_log(|log| log.sealed_segments().map(|(_, size)| u64::from(size)).sum()).unwrap();

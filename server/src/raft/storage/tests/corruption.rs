@@ -126,12 +126,7 @@ fn check_log(log: &Log, known: &ReplicaModel, least: usize, about: &str) {
             Err(ReadError::Damaged { .. }) => continue,
             Err(error) => panic!("{about} offset {base}: {error}"),
         };
-        let mut bytes = Vec::new();
-        for slice in &read.slices {
-            let mut piece = vec![0; slice.len];
-            slice.file.read_exact_at(&mut piece, slice.position).unwrap();
-            bytes.extend(piece);
-        }
+        let bytes = read.to_vec().unwrap();
         // As in Kafka, the client verifies the batch checksum. The fields outside it must be correct.
         let header = match batch::verify(&bytes) {
             Ok(header) => header,

@@ -10,9 +10,7 @@ fn still_runs(storage: &Storage) {
 
 #[test]
 fn a_segment_that_cannot_be_opened_refuses_one_request() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     (0..40).for_each(|round| assert!(append(&replica, round).is_ok()));
     // An idle log keeps no file open.
     (0..2).for_each(|_| storage.checkpoint().unwrap());
@@ -36,9 +34,7 @@ fn a_segment_that_cannot_be_opened_refuses_one_request() {
 
 #[test]
 fn a_log_that_is_written_without_a_pause_keeps_one_segment_open() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     (0..40).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.checkpoint().unwrap();
     disk.fail(Fault::Open(".log", EMFILE));
@@ -84,9 +80,7 @@ fn a_roll_without_descriptors_is_refused_until_there_are_some() {
 #[test]
 fn a_checkpoint_without_descriptors_marks_nothing_as_synced() {
     for end in ["t-0", "broker", "checkpoint.tmp", "journal"] {
-        let disk = fresh();
-        let storage = open(&disk).unwrap();
-        let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+        let (disk, storage, replica) = one_replica();
         // Write few enough files that they are synced individually.
         (0..9).for_each(|round| assert!(append(&replica, round).is_ok()));
         disk.fail(Fault::Open(end, EMFILE));
@@ -107,9 +101,7 @@ fn a_checkpoint_without_descriptors_marks_nothing_as_synced() {
 
 #[test]
 fn a_flush_without_descriptors_fails_and_marks_nothing_as_synced() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     storage.set_write_caching(std::slice::from_ref(&replica), true).unwrap();
     (0..9).for_each(|round| assert!(append(&replica, round).is_ok()));
     disk.fail(Fault::Open("t-0", EMFILE));

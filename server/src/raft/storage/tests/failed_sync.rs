@@ -18,9 +18,7 @@ fn found_and_left(disk: &SimDisk, about: &str) -> Vec<i64> {
 #[test]
 fn journaled_records_are_synced_before_they_are_served() {
     for synced in [0, 1, 5, 28] {
-        let disk = fresh();
-        let storage = open(&disk).unwrap();
-        let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+        let (disk, storage, replica) = one_replica();
         for round in 0..30 {
             append(&replica, round).unwrap();
             if round == synced {
@@ -36,9 +34,7 @@ fn journaled_records_are_synced_before_they_are_served() {
 #[test]
 fn unjournaled_records_are_synced_before_they_are_served() {
     for nth in 1..6 {
-        let disk = fresh();
-        let storage = open(&disk).unwrap();
-        let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+        let (disk, storage, replica) = one_replica();
         append(&replica, 0).unwrap();
         storage.set_write_caching(std::slice::from_ref(&replica), true).unwrap();
         (1..30).for_each(|round| assert!(append(&replica, round).is_ok()));
@@ -52,9 +48,7 @@ fn unjournaled_records_are_synced_before_they_are_served() {
 fn segments_that_replace_a_damaged_journal_are_synced_before_they_are_served() {
     let journal = Path::new(DIR).join("journal/00000000000000000001.journal");
     for nth in 1..12 {
-        let disk = fresh();
-        let storage = open(&disk).unwrap();
-        let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+        let (disk, storage, replica) = one_replica();
         for round in 0..30 {
             append(&replica, round).unwrap();
             storage.sync().unwrap();
@@ -74,9 +68,7 @@ fn segments_that_replace_a_damaged_journal_are_synced_before_they_are_served() {
 #[test]
 fn no_checkpoint_and_no_clean_stop_follow_a_failed_sync() {
     for nth in 1..4 {
-        let disk = fresh();
-        let storage = open(&disk).unwrap();
-        let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+        let (disk, storage, replica) = one_replica();
         (0..9).for_each(|round| assert!(append(&replica, round).is_ok()));
         storage.sync().unwrap();
         disk.fail(Fault::Sync(nth));

@@ -15,9 +15,7 @@ fn still_runs(storage: &Storage) {
 
 #[test]
 fn a_checkpoint_on_a_full_disk_is_postponed() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     (0..9).for_each(|round| assert!(append(&replica, round).is_ok()));
     disk.limit_free_space(Some(0));
     let refused = storage.checkpoint().unwrap_err();
@@ -37,9 +35,7 @@ fn a_checkpoint_on_a_full_disk_is_postponed() {
 
 #[test]
 fn a_broker_starts_on_a_disk_that_filled_up_before_its_first_checkpoint() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     (0..3).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.shared.journal.reserve_space();
     let left = disk.process_killed();
@@ -49,9 +45,7 @@ fn a_broker_starts_on_a_disk_that_filled_up_before_its_first_checkpoint() {
 
 #[test]
 fn the_reserve_allows_freeing_space_and_starting() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     (0..60).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.checkpoint().unwrap();
     let left = disk.process_killed();
@@ -92,9 +86,7 @@ async fn a_full_journal_is_freed_by_a_checkpoint() {
 #[test]
 fn a_clean_stop_without_space_loses_nothing() {
     for free in [0, 300, 1000, 3000] {
-        let disk = fresh();
-        let storage = open(&disk).unwrap();
-        let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+        let (disk, storage, replica) = one_replica();
         storage.set_write_caching(std::slice::from_ref(&replica), true).unwrap();
         (0..9).for_each(|round| assert!(append(&replica, round).is_ok()));
         disk.limit_free_space(Some(free));

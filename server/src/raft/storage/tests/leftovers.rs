@@ -71,9 +71,7 @@ fn directories_that_an_older_release_renamed_go_too() {
 
 #[test]
 fn an_undeletable_directory_does_not_stop_the_broker() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     append(&replica, 0).unwrap();
     disk.fail(Fault::Open("-delete", EACCES));
     storage.delete_replica(&replica).unwrap();

@@ -263,13 +263,7 @@ fn has_lost_all_or_some(log: &Log) -> bool {
 
 fn bytes_at(log: &Log, offset: i64) -> Result<Vec<u8>, ReadError> {
     let read = log.read(offset, 1, true, i64::MAX)?;
-    let mut bytes = Vec::new();
-    for slice in &read.slices {
-        let mut piece = vec![0; slice.len];
-        slice.file.read_exact_at(&mut piece, slice.position).unwrap();
-        bytes.extend(piece);
-    }
-    Ok(bytes)
+    Ok(read.to_vec().unwrap())
 }
 
 fn check_log(log: &Log, known: &mut ReplicaModel, killed: bool, about: &str) {

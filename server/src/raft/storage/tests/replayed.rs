@@ -20,9 +20,7 @@ fn segments(disk: &SimDisk) -> Vec<(String, Vec<u8>)> {
 
 #[test]
 fn a_topic_with_small_segments_has_the_same_ones_after_a_crash() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     for round in 0..100 {
         append(&replica, round).unwrap();
         match round {
@@ -56,9 +54,7 @@ fn a_topic_with_small_segments_has_the_same_ones_after_a_crash() {
 
 #[test]
 fn stale_bytes_after_a_sealed_segment_are_truncated() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, storage, replica) = one_replica();
     (0..30).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.close().unwrap();
     let before = segments(&disk);
@@ -91,9 +87,7 @@ fn stale_bytes_after_a_sealed_segment_are_truncated() {
 fn truncated_frames_stay_gone_after_write_caching_is_enabled() {
     let mut came_near = 0;
     for seed in 0..64 {
-        let disk = fresh();
-        let storage = open(&disk).unwrap();
-        let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+        let (disk, storage, replica) = one_replica();
         append(&replica, 0).unwrap();
         storage.checkpoint().unwrap();
         append(&replica, 1).unwrap();
@@ -118,9 +112,7 @@ fn truncated_frames_stay_gone_under_write_caching() {
     let files = |disk: &SimDisk| segments(disk).iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
     let mut came_near = 0;
     for seed in 0..300 {
-        let disk = fresh();
-        let storage = open(&disk).unwrap();
-        let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+        let (disk, storage, replica) = one_replica();
         replica.configure(log_config(), i64::MAX, i64::MAX);
         append(&replica, 0).unwrap();
         let replicas = [replica];

@@ -30,12 +30,7 @@ pub(super) fn served(replica: &Replica, max_bytes: usize, end: i64) -> Vec<i64> 
             }
             Err(error) => panic!("{error}"),
         };
-        let mut bytes = vec![0; read.bytes];
-        let mut place = 0;
-        for slice in &read.slices {
-            slice.file.read_exact_at(&mut bytes[place..place + slice.len], slice.position).unwrap();
-            place += slice.len;
-        }
+        let bytes = read.to_vec().unwrap();
         // The following batches in the same read must be intact too.
         let (mut rest, mut next) = (bytes.as_slice(), offset / 3 * 3);
         while !rest.is_empty() {
@@ -89,9 +84,7 @@ fn any_corrupt_byte_of_a_sealed_segment_is_found_and_served_around() {
 
 #[test]
 fn a_segment_that_changed_under_the_scrub_is_not_taken_for_corruption() {
-    let disk = fresh();
-    let storage = open(&disk).unwrap();
-    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    let (disk, _storage, replica) = one_replica();
     (0..40).for_each(|round| assert!(append(&replica, round).is_ok()));
     let (base, _) = replica.with_log(|log| log.sealed_segments().nth(1)).unwrap().unwrap();
     let path = Path::new(DIR).join(format!("t-0/{base:020}.log"));
