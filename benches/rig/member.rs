@@ -2,16 +2,13 @@
 
 use std::net::SocketAddr;
 
-use harness::Connection;
-use kafka_protocol::{
-    messages::{
-        DescribeGroupsRequest, FindCoordinatorRequest, GroupId, JoinGroupRequest, JoinGroupResponse,
-        OffsetCommitRequest, SyncGroupRequest, TopicName,
-        join_group_request::JoinGroupRequestProtocol,
-        offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
-        sync_group_request::SyncGroupRequestAssignment,
-    },
-    protocol::StrBytes,
+use harness::{Connection, requests::text};
+use kafka_protocol::messages::{
+    DescribeGroupsRequest, FindCoordinatorRequest, GroupId, JoinGroupRequest, JoinGroupResponse, OffsetCommitRequest,
+    SyncGroupRequest, TopicName,
+    join_group_request::JoinGroupRequestProtocol,
+    offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
+    sync_group_request::SyncGroupRequestAssignment,
 };
 
 use super::{Failure, Server};
@@ -19,10 +16,6 @@ use super::{Failure, Server};
 const MEMBER_ID_REQUIRED: i16 = 79;
 /// A version in which the broker issues the member id first, as with all current clients.
 const JOIN_VERSION: i16 = 5;
-
-fn text(text: &str) -> StrBytes {
-    StrBytes::from_string(text.to_owned())
-}
 
 /// One member with a connection of its own.
 pub struct Member {

@@ -42,7 +42,7 @@ impl Raw {
     pub fn first_ack(&mut self, topic: &str) -> Result<(), Failure> {
         let since = Instant::now();
         let mut batch = BatchBuilder::new();
-        batch.append_plain(now_ms()?, None, Some(b"first"));
+        batch.append_plain(harness::now_ms(), None, Some(b"first"));
         let batch = batch.build()?;
         loop {
             let mut body = Vec::new();
@@ -107,11 +107,6 @@ impl Raw {
         self.0.read_exact(&mut response)?;
         Ok(response)
     }
-}
-
-fn now_ms() -> Result<i64, Failure> {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH)?;
-    Ok(i64::try_from(since.as_millis())?)
 }
 
 fn string(out: &mut Vec<u8>, text: &str) {

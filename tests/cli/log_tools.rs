@@ -102,11 +102,8 @@ fn a_copy_with_a_torn_tail_is_cut() {
     filled(&data).terminate();
     let copy = dir.path().join("copy-0");
     std::fs::create_dir(&copy).unwrap();
-    let mut segments = Vec::new();
-    for entry in std::fs::read_dir(data.join("t-0")).unwrap().flatten() {
-        std::fs::copy(entry.path(), copy.join(entry.file_name())).unwrap();
-        segments.extend(entry.file_name().to_str().unwrap().ends_with(".log").then(|| copy.join(entry.file_name())));
-    }
+    harness::copy_dir(&data.join("t-0"), &copy);
+    let segments = harness::files::files(&copy, ".log");
     let last = OpenOptions::new().write(true).open(segments.iter().max().unwrap()).unwrap();
     last.set_len(last.metadata().unwrap().len() - 5).unwrap();
     let copy = copy.to_str().unwrap();

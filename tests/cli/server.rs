@@ -107,18 +107,9 @@ fn a_wrong_value_in_a_file_is_named_with_its_line_and_what_is_allowed() {
 
 #[test]
 fn the_levels_of_loggers_change_while_the_broker_runs() {
-    use kafka_protocol::messages::{
-        IncrementalAlterConfigsRequest,
-        incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig},
-    };
     let broker = broker().start();
     let reported = |level: &'static str| {
-        let config = AlterableConfig::default().with_name("tidemark_server.net".into()).with_value(Some(level.into()));
-        let resource = AlterConfigsResource::default()
-            .with_resource_type(8)
-            .with_resource_name("1".into())
-            .with_configs(vec![config]);
-        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        let request = harness::requests::alter_request((8, "1"), "tidemark_server.net", Some(level));
         assert_eq!(broker.connect().ask(&request, 1).responses[0].error_code, 0);
     };
     drop(broker.connect());

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, net::SocketAddr, path::Path, time::Duration};
 
-use harness::block_on;
+use harness::{
+    block_on,
+    files::{files, segment_bytes},
+};
 use tidemark_client::{
     Client, ClientConfig, Compression, Producer, ProducerConfig, ProducerRecord, Reader, ReaderConfig, Start,
     admin::NewTopic,
@@ -105,15 +108,11 @@ impl KeyedTopic {
 
     /// Bytes of all its segments.
     pub fn bytes(&self, data: &Path) -> u64 {
-        let files = std::fs::read_dir(self.dir(data)).unwrap().map(|entry| entry.unwrap());
-        let logs = files.filter(|file| file.file_name().to_string_lossy().ends_with(".log"));
-        // Skip a file that is being replaced.
-        logs.map(|file| file.metadata().map_or(0, |known| known.len())).sum()
+        segment_bytes(&self.dir(data))
     }
 
     /// Whether a compaction pass is running.
     pub fn is_being_compacted(&self, data: &Path) -> bool {
-        let files = std::fs::read_dir(self.dir(data)).unwrap().map(|entry| entry.unwrap().file_name());
-        files.map(|name| name.to_string_lossy().into_owned()).any(|name| name.ends_with(".cleaned"))
+        !files(&self.dir(data), ".cleaned").is_empty()
     }
 }

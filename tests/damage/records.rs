@@ -1,6 +1,6 @@
 //! Records through our own client: numbered when written, checked when read.
 
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
 use harness::{
     Broker, block_on,
@@ -78,12 +78,4 @@ pub fn check_all(broker: &Broker, count: i64) {
     assert_eq!(read(broker, Start::Earliest).unwrap(), (0..count).collect::<Vec<_>>());
     let middle = count / 2;
     assert_eq!(read(broker, Start::Timestamp(middle * 1000)).unwrap(), (middle..count).collect::<Vec<_>>());
-}
-
-/// The files in a directory with this suffix, sorted by name.
-pub fn files(dir: &Path, suffix: &str) -> Vec<std::path::PathBuf> {
-    let entries = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    let mut found: Vec<_> = entries.filter(|path| path.to_str().unwrap().ends_with(suffix)).collect();
-    found.sort();
-    found
 }

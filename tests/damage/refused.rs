@@ -3,11 +3,11 @@
 
 use std::{fs, path::Path};
 
-use harness::{copy_dir, flip};
+use harness::{copy_dir, files::files, flip};
 
 use super::{
     broker,
-    records::{check_all, files, write},
+    records::{check_all, write},
 };
 
 const RECORDS: i64 = 20;

@@ -2,12 +2,12 @@
 
 use std::{fs, time::Duration};
 
-use harness::{Broker, eventually, flip};
+use harness::{Broker, eventually, files::files, flip};
 use tidemark_client::Start;
 
 use super::{
     broker,
-    records::{TOPIC, check_all, fetch_error, files, read, write, write_once},
+    records::{TOPIC, check_all, fetch_error, read, write, write_once},
 };
 
 /// KAFKA_STORAGE_ERROR.

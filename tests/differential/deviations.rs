@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use harness::requests::text;
+use harness::requests::{alter_request, text};
 use kafka_protocol::messages::{
     CreatePartitionsRequest, IncrementalAlterConfigsRequest, MetadataRequest,
     create_partitions_request::CreatePartitionsTopic, incremental_alter_configs_request as incremental,
@@ -229,15 +229,9 @@ fn bomb() -> Bytes {
 
 fn operate(peer: &mut Peer, case: &str) {
     producing::create(peer, "operated", 1, &[]);
-    let config = incremental::AlterableConfig::default()
-        .with_name(text("retention.ms"))
-        .with_config_operation(9)
-        .with_value(Some(text("1")));
-    let resource = incremental::AlterConfigsResource::default()
-        .with_resource_type(2)
-        .with_resource_name(peer.text("operated"))
-        .with_configs(vec![config]);
-    peer.ask(case, &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1);
+    let mut request = alter_request((2, &peer.text("operated")), "retention.ms", Some("1"));
+    request.resources[0].configs[0].config_operation = 9;
+    peer.ask(case, &request, 1);
 }
 
 fn grow(peer: &mut Peer, case: &str) {

@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use harness::{Connection, encode_request, now_ms, until};
+use harness::{Connection, encode_request, now_ms, requests::metadata_request, until};
 use kafka_protocol::{
     messages::{
         ApiKey, ApiVersionsRequest, BrokerId, DescribeGroupsRequest, FindCoordinatorRequest, GroupId,
@@ -214,8 +214,7 @@ impl Peer {
 
     /// Metadata of one topic, when its `partitions` partitions have leaders. Creation reaches a broker a moment later.
     pub fn await_topic(&mut self, name: &str, partitions: usize) -> Uuid {
-        let topic = MetadataRequestTopic::default().with_name(Some(self.topic(name)));
-        let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);
+        let request = metadata_request(&self.topic(name));
         let (id, epoch) = harness::eventually("the topic has leaders", TIMEOUT, || {
             let response: MetadataResponse = self.connection.ask(&request, 12);
             let topic = response.topics.first()?;

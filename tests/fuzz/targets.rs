@@ -6,12 +6,11 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use harness::requests::{create_request, fetch_request, produce_request, text};
+use harness::requests::{create_request, fetch_request, metadata_request, produce_request, text};
 use kafka_protocol::messages::{
-    ApiVersionsRequest, ListOffsetsRequest, MetadataRequest, TopicName,
+    ApiVersionsRequest, ListOffsetsRequest, TopicName,
     fetch_request::FetchPartition,
     list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic},
-    metadata_request::MetadataRequestTopic,
 };
 use tidemark_client::wire::frame::FrameReader;
 use tidemark_record::{BatchBuilder, BatchHeader, Compression};
@@ -68,8 +67,7 @@ fn frames() -> Vec<Vec<u8>> {
 
 fn requests() -> Vec<Vec<u8>> {
     let name = TopicName(text("topic"));
-    let topics = vec![MetadataRequestTopic::default().with_name(Some(name.clone()))];
-    let metadata = MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(true);
+    let metadata = metadata_request("topic").with_allow_auto_topic_creation(true);
     let create = create_request("topic", 3, 1, &[("retention.ms", "1000")]);
     let produce = produce_request("topic", 0, Some(batches().remove(0).into()));
     let fetch = fetch_request("topic", vec![FetchPartition::default(); 3]);

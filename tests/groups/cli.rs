@@ -1,23 +1,12 @@
 //! `tidemark group` as a person uses it.
 
-use harness::{
-    Broker,
-    wait::{TIMEOUT, eventually},
-};
+use harness::wait::{TIMEOUT, eventually};
 
 use super::{
     broker_with,
     consumer::{Member, await_shares, write},
 };
 use crate::program::{CommandOutput, tidemark};
-
-pub fn success(broker: &Broker, arguments: &[&str]) -> String {
-    tidemark(broker, arguments).success()
-}
-
-pub fn failed(broker: &Broker, arguments: &[&str]) -> String {
-    tidemark(broker, arguments).error()
-}
 
 #[test]
 fn a_group_is_seen_reset_and_deleted() {
@@ -28,7 +17,7 @@ fn a_group_is_seen_reset_and_deleted() {
     let member = Member::join(&bootstrap, "readers", "t", true, &[("client.id", "someone")]);
     await_shares(&[&member], &[2]);
     let described = eventually("all records are read", TIMEOUT, || {
-        let described = success(&broker, &["group", "describe", "readers", "--json"]);
+        let described = tidemark(&broker, &["group", "describe", "readers", "--json"]).success();
         let described: serde_json::Value = serde_json::from_str(&described).unwrap();
         let partitions = described["partitions"].as_array().unwrap();
         let all_read = |one: &serde_json::Value| one["offset"] == 10 && one["lag"] == 0 && one["end"] == 10;
@@ -39,15 +28,16 @@ fn a_group_is_seen_reset_and_deleted() {
     assert_eq!((&reader["client_id"], &reader["host"]), (&"someone".into(), &"127.0.0.1".into()));
     assert_eq!(reader["partitions"].as_array().unwrap().len(), 2);
     assert_eq!(described["partitions"][1]["member"], reader["id"]);
-    let table = success(&broker, &["group", "describe", "readers"]);
+    let table = tidemark(&broker, &["group", "describe", "readers"]).success();
     assert!(table.starts_with("group readers: Stable, range, members 1, coordinator "), "{table}");
     assert!(table.contains("  t      1          10      10   0    someone-"), "{table}");
-    assert!(success(&broker, &["group", "list"]).contains("readers  Stable  consumer"));
-    let listed: serde_json::Value = serde_json::from_str(&success(&broker, &["group", "list", "--json"])).unwrap();
+    assert!(tidemark(&broker, &["group", "list"]).success().contains("readers  Stable  consumer"));
+    let listed: serde_json::Value =
+        serde_json::from_str(&tidemark(&broker, &["group", "list", "--json"]).success()).unwrap();
     assert_eq!((&listed["group"], &listed["state"]), (&"readers".into(), &"Stable".into()), "{listed}");
-    let refused = failed(&broker, &["group", "reset", "readers", "--to", "earliest", "--yes"]);
+    let refused = tidemark(&broker, &["group", "reset", "readers", "--to", "earliest", "--yes"]).error();
     assert!(refused.contains("group readers has a member") && refused.contains("stop its consumer"), "{refused}");
-    assert!(failed(&broker, &["group", "delete", "readers"]).contains("NON_EMPTY_GROUP"));
+    assert!(tidemark(&broker, &["group", "delete", "readers"]).error().contains("NON_EMPTY_GROUP"));
     member.leave();
 
     let CommandOutput { out: shown, err: hint, .. } =
@@ -56,28 +46,28 @@ fn a_group_is_seen_reset_and_deleted() {
     assert!(hint.contains("add --yes"), "{hint}");
     let hint = tidemark(&broker, &["group", "reset", "readers", "--to", "1790000000"]).err;
     assert!(hint.contains("a time is written @1790000000"), "{hint}");
-    let plan = success(&broker, &["group", "reset", "readers", "--to", "4", "-t", "t", "-p", "1", "--json"]);
+    let plan = tidemark(&broker, &["group", "reset", "readers", "--to", "4", "-t", "t", "-p", "1", "--json"]).success();
     assert_eq!(plan, "{\"topic\":\"t\",\"partition\":1,\"from\":10,\"to\":4,\"done\":false}\n", "nothing was changed");
-    success(&broker, &["group", "reset", "readers", "--to", "4", "-t", "t", "-p", "1", "--yes"]);
-    let table = success(&broker, &["group", "describe", "readers"]);
+    tidemark(&broker, &["group", "reset", "readers", "--to", "4", "-t", "t", "-p", "1", "--yes"]).success();
+    let table = tidemark(&broker, &["group", "describe", "readers"]).success();
     assert!(
         table.starts_with("group readers: Empty, members 0") && table.contains("t      1          4       10   6    -"),
         "{table}"
     );
-    success(&broker, &["group", "reset", "readers", "--to", "-1h", "--yes"]);
-    success(&broker, &["group", "reset", "fresh", "--to", "99", "--topic", "t", "--yes"]);
-    let both = success(&broker, &["group", "describe", "readers", "fresh", "--json"]);
+    tidemark(&broker, &["group", "reset", "readers", "--to", "-1h", "--yes"]).success();
+    tidemark(&broker, &["group", "reset", "fresh", "--to", "99", "--topic", "t", "--yes"]).success();
+    let both = tidemark(&broker, &["group", "describe", "readers", "fresh", "--json"]).success();
     let offsets: Vec<_> = both
         .lines()
         .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap()["partitions"][0]["offset"].clone())
         .collect();
     assert_eq!(offsets, [0, 10], "an hour ago is before the first record, and 99 is behind the last");
 
-    assert_eq!(success(&broker, &["group", "delete", "readers"]), "group readers deleted\n");
-    let deleted = success(&broker, &["group", "delete", "fresh", "--json"]);
+    assert_eq!(tidemark(&broker, &["group", "delete", "readers"]).success(), "group readers deleted\n");
+    let deleted = tidemark(&broker, &["group", "delete", "fresh", "--json"]).success();
     assert_eq!(deleted, "{\"group\":\"fresh\",\"deleted\":true}\n");
-    let gone = failed(&broker, &["group", "describe", "readers"]);
+    let gone = tidemark(&broker, &["group", "describe", "readers"]).error();
     assert!(gone.contains("GROUP_ID_NOT_FOUND") && gone.contains("`tidemark group list`"), "{gone}");
-    assert!(failed(&broker, &["group", "reset", "readers", "--to", "latest"]).contains("name a topic"));
-    assert!(failed(&broker, &["group", "reset", "x", "--to", "latest", "-t", "nope"]).contains("nope"));
+    assert!(tidemark(&broker, &["group", "reset", "readers", "--to", "latest"]).error().contains("name a topic"));
+    assert!(tidemark(&broker, &["group", "reset", "x", "--to", "latest", "-t", "nope"]).error().contains("nope"));
 }

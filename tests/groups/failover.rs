@@ -3,13 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness::{
-    requests::{create_request, text},
+    requests::{create_request, metadata_request, text},
     until,
     wait::{TIMEOUT, eventually},
 };
-use kafka_protocol::messages::{
-    FindCoordinatorRequest, MetadataRequest, TopicName, metadata_request::MetadataRequestTopic,
-};
+use kafka_protocol::messages::FindCoordinatorRequest;
 
 use super::{
     consumer::{CONSUMER_PROTOCOL, Event, Member, await_shares, write},
@@ -106,8 +104,7 @@ fn continues(settings: &[(&str, &str)]) {
 #[test]
 fn the_offsets_topic_is_created_on_demand_with_three_replicas() {
     let three = start();
-    let named = MetadataRequestTopic::default().with_name(Some(TopicName(text("__consumer_offsets"))));
-    let request = MetadataRequest::default().with_topics(Some(vec![named])).with_allow_auto_topic_creation(false);
+    let request = metadata_request("__consumer_offsets");
     let mut connection = three.all_running().next().unwrap().connect();
     assert_eq!(connection.ask(&request, 9).topics[0].error_code, 3, "the topic was not needed yet");
     three.coordinator("group");

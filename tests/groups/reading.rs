@@ -11,7 +11,6 @@ use serde_json::Value;
 
 use super::{
     broker_with,
-    cli::{failed, success},
     consumer::{Member, write},
     failover::{self, create},
     raw::Group,
@@ -130,20 +129,21 @@ fn a_later_consumer_resumes_from_the_groups_offsets() {
     write(&broker.kafka().to_string(), "t", (0..10).map(|_| 0));
     let read = |arguments: &[&str]| {
         let base = ["consume", "t", "--group", "group", "--format", "{offset}"];
-        success(&broker, &[&base, arguments].concat()).trim_end().replace('\n', " ")
+        tidemark(&broker, &[&base, arguments].concat()).success().trim_end().replace('\n', " ")
     };
     assert_eq!(read(&["--max", "4"]), "0 1 2 3");
     assert_eq!(committed(&broker, 1), [4], "no more than was printed");
     assert_eq!(read(&["--max", "3", "--from", "latest"]), "4 5 6", "--from is for a group that is new");
     assert_eq!(read(&["--max", "3"]), "7 8 9");
-    let fresh = success(&broker, &["consume", "t", "-g", "fresh", "--from", "-1h", "--max", "1", "-o", "{offset}"]);
+    let fresh =
+        tidemark(&broker, &["consume", "t", "-g", "fresh", "--from", "-1h", "--max", "1", "-o", "{offset}"]).success();
     assert_eq!(fresh, "0\n");
 }
 
 #[test]
 fn group_errors_name_the_next_step() {
     let broker = broker_with("t", 1);
-    let output = |arguments: &[&str]| failed(&broker, &[&["consume", "t"], arguments].concat());
+    let output = |arguments: &[&str]| tidemark(&broker, &[&["consume", "t"], arguments].concat()).error();
     assert!(output(&["-g", "group", "--from", "5"]).contains("`tidemark group reset group --to 5"));
     assert!(output(&["other"]).contains("--group"));
     assert!(output(&["nope", "-g", "group"]).contains("nope"));

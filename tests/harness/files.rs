@@ -1,4 +1,4 @@
-//! Copies and damages the files of a broker.
+//! Lists, copies and damages the files of a broker.
 
 use std::{os::unix::fs::FileExt, path::Path};
 
@@ -35,4 +35,17 @@ pub fn flip(path: &Path, position: usize) {
     let (file, mut byte) = (std::fs::File::options().read(true).write(true).open(path).unwrap(), [0]);
     file.read_exact_at(&mut byte, position as u64).unwrap();
     file.write_all_at(&[byte[0] ^ 0x41], position as u64).unwrap();
+}
+
+/// The files in a directory with this suffix, sorted by name.
+pub fn files(dir: &Path, suffix: &str) -> Vec<std::path::PathBuf> {
+    let entries = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let mut found: Vec<_> = entries.filter(|path| path.to_str().unwrap().ends_with(suffix)).collect();
+    found.sort();
+    found
+}
+
+/// The size of the segments in a directory. A file that is deleted meanwhile counts as empty.
+pub fn segment_bytes(dir: &Path) -> u64 {
+    files(dir, ".log").iter().map(|file| file.metadata().map_or(0, |known| known.len())).sum()
 }

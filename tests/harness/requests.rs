@@ -1,15 +1,17 @@
-//! Builds and sends the requests that many tests need raw: CreateTopics, Produce, Fetch, ListOffsets and DeleteRecords.
+//! Builds and sends the requests that many tests need raw, such as CreateTopics, Produce and Fetch.
 
 use bytes::Bytes;
 use kafka_protocol::{
     messages::{
-        BrokerId, CreateTopicsRequest, DeleteRecordsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
-        TopicName,
+        BrokerId, CreateTopicsRequest, DeleteRecordsRequest, FetchRequest, IncrementalAlterConfigsRequest,
+        ListOffsetsRequest, MetadataRequest, ProduceRequest, TopicName,
         create_topics_request::{CreatableTopic, CreatableTopicConfig},
         delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic},
         fetch_request::{FetchPartition, FetchTopic},
         fetch_response::PartitionData,
+        incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig},
         list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic},
+        metadata_request::MetadataRequestTopic,
         produce_request::{PartitionProduceData, TopicProduceData},
         produce_response::PartitionProduceResponse,
     },
@@ -51,6 +53,12 @@ pub fn create_request(topic: &str, partitions: i32, replicas: i16, configs: &[(&
 pub fn create(connection: &mut Connection, topic: &str, partitions: i32, configs: &[(&str, &str)]) {
     let response = connection.ask(&create_request(topic, partitions, 1, configs), 7);
     assert_eq!(response.topics[0].error_code, 0, "{:?}", response.topics[0].error_message);
+}
+
+/// A request for the metadata of one topic, which does not create it.
+pub fn metadata_request(topic: &str) -> MetadataRequest {
+    let topic = MetadataRequestTopic::default().with_name(Some(name(topic)));
+    MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false)
 }
 
 /// A request that writes to one partition with `acks=all`.
@@ -103,6 +111,14 @@ pub fn lookup(connection: &mut Connection, topic: &str, timestamp: i64) -> (i64,
     let found = connection.ask(&lookup_request(topic, timestamp), 7).topics[0].partitions[0].clone();
     assert_eq!(found.error_code, 0);
     (found.offset, found.timestamp)
+}
+
+/// A request that sets or deletes one setting of the resource with this type and name.
+pub fn alter_request((kind, name): (i8, &str), key: &str, value: Option<&str>) -> IncrementalAlterConfigsRequest {
+    let config = AlterableConfig::default().with_name(text(key)).with_config_operation(value.is_none().into());
+    let resource = AlterConfigsResource::default().with_resource_type(kind).with_resource_name(text(name));
+    let resource = resource.with_configs(vec![config.with_value(value.map(text))]);
+    IncrementalAlterConfigsRequest::default().with_resources(vec![resource])
 }
 
 /// Deletes the records of partition 0 below an offset, and returns the low watermark.

@@ -57,18 +57,7 @@ fn records_that_the_source_deleted_before_they_were_copied_are_a_declared_gap() 
 }
 
 pub fn delete_below(pair: &Pair, offset: i64) {
-    use kafka_protocol::{
-        messages::{
-            DeleteRecordsRequest, TopicName,
-            delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic},
-        },
-        protocol::StrBytes,
-    };
-    let partition = DeleteRecordsPartition::default().with_offset(offset);
-    let topic = DeleteRecordsTopic::default().with_name(TopicName(StrBytes::from_static_str("t")));
-    let request = DeleteRecordsRequest::default().with_topics(vec![topic.with_partitions(vec![partition])]);
-    let response = pair.edge.connect().ask(&request.with_timeout_ms(10_000), 2);
-    assert_eq!(response.topics[0].partitions[0].error_code, 0);
+    harness::requests::delete_records(&mut pair.edge.connect(), "t", offset);
 }
 
 #[test]

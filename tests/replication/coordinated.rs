@@ -1,13 +1,14 @@
 //! Coordinators and leaders are killed between the steps of a transaction. The next coordinator must complete it as
 //! decided in every partition.
 
-use harness::{eventually, wait::TIMEOUT};
+use harness::{eventually, until, wait::TIMEOUT};
 use kafka_protocol::{messages::FindCoordinatorRequest, protocol::StrBytes};
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer},
     producer::{BaseRecord, DefaultProducerContext, Producer, ThreadedProducer},
 };
+use tidemark_server::coordinator::partition_for;
 
 use crate::brokers::ThreeBrokers;
 
@@ -104,9 +105,13 @@ fn groups_keep_their_coordinators_when_the_topic_of_their_offsets_grows() {
             found.iter().all(|found| found.error_code == 0).then(|| found.iter().map(|found| found.node_id).collect())
         })
     };
-    let before: Vec<_> = coordinators(1);
+    let _: Vec<_> = coordinators(1);
     three.run(&["topic", "alter", "__consumer_offsets", "--partitions", "50"]).success();
-    for broker in 1..=3 {
-        assert_eq!(coordinators(broker), before, "by broker {broker}");
-    }
+    // A busy machine may elect other leaders, so the test compares with those of the first 8 partitions.
+    until("each broker names the leader of the group's first partition", || {
+        let rows = three.partitions("__consumer_offsets");
+        let leader =
+            |group| rows[partition_for(&format!("g{group}"), 8) as usize]["leader"].as_i64().unwrap_or(-1) as i32;
+        rows.len() == 50 && (1..=3).all(|broker| coordinators(broker).into_iter().eq((0..20).map(leader)))
+    });
 }

@@ -2,24 +2,17 @@
 
 use harness::{
     Broker, eventually,
-    requests::{create_request, produce_request, produced},
+    requests::{create_request, metadata_request, produce_request, produced},
     wait::TIMEOUT,
 };
-use kafka_protocol::{
-    messages::{
-        MetadataRequest, TopicName, metadata_request::MetadataRequestTopic,
-        metadata_response::MetadataResponsePartition,
-    },
-    protocol::StrBytes,
-};
+use kafka_protocol::messages::{TopicName, metadata_response::MetadataResponsePartition};
 use tidemark_record::BatchBuilder;
 
 use crate::brokers::ThreeBrokers;
 
 /// A topic's partitions as a broker tells them, once it knows the topic.
 fn partitions(broker: &Broker, topic: &TopicName) -> Vec<MetadataResponsePartition> {
-    let requested = MetadataRequestTopic::default().with_name(Some(topic.clone()));
-    let request = MetadataRequest::default().with_topics(Some(vec![requested])).with_allow_auto_topic_creation(false);
+    let request = metadata_request(topic);
     eventually("the topic is visible", TIMEOUT, || {
         let topic = broker.connect().ask(&request, 9).topics.remove(0);
         (topic.error_code == 0).then_some(topic.partitions)
@@ -36,7 +29,7 @@ fn produce(leader: &Broker, topic: &TopicName, partition: i32) -> i16 {
 #[test]
 fn the_preferred_replica_leads_as_soon_as_the_topic_is_visible() {
     let three = ThreeBrokers::start();
-    let topic = TopicName(StrBytes::from_static_str("t"));
+    let topic = harness::requests::name("t");
     let response = three.broker(1).connect().ask(&create_request("t", 24, 3, &[]), 5);
     assert_eq!(response.topics[0].error_code, 0, "{response:?}");
     for broker in three.all_running() {

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use harness::{eventually, requests::produce_request, until, wait::TIMEOUT};
-use kafka_protocol::{
-    messages::{
-        IncrementalAlterConfigsRequest, InitProducerIdRequest,
-        incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig},
-    },
-    protocol::StrBytes,
+use harness::{
+    eventually,
+    requests::{alter_request, produce_request},
+    until,
+    wait::TIMEOUT,
 };
+use kafka_protocol::messages::InitProducerIdRequest;
 use tidemark_record::BatchBuilder;
 
 use crate::{
@@ -205,14 +204,7 @@ fn a_single_brokers_topics_get_more_replicas_and_fewer_again_while_clients_write
 
 /// Bytes of the metadata's segments.
 fn metadata_bytes(three: &ThreeBrokers, id: usize) -> u64 {
-    let files = std::fs::read_dir(three.data(id).join("__cluster_metadata-0")).unwrap();
-    let sizes = files.filter_map(|file| {
-        let file = file.unwrap();
-        let is_segment = file.file_name().to_string_lossy().ends_with(".log");
-        // A file may be deleted meanwhile.
-        is_segment.then(|| file.metadata().map_or(0, |about| about.len()))
-    });
-    sizes.sum()
+    harness::files::segment_bytes(&three.data(id).join("__cluster_metadata-0"))
 }
 
 fn topics(three: &ThreeBrokers, by: usize) -> String {
@@ -226,14 +218,8 @@ fn churn(three: &ThreeBrokers, by: usize, bytes: u64) {
     let mut connection = three.broker(by).connect();
     for round in 0..bytes / 4000 + 1 {
         let value = vec![format!("{round}:1"); 4000 / 4].join(",");
-        let setting = AlterableConfig::default()
-            .with_name(StrBytes::from_static_str("leader.replication.throttled.replicas"))
-            .with_value(Some(StrBytes::from_string(value)));
-        let resource = AlterConfigsResource::default()
-            .with_resource_type(2)
-            .with_resource_name(StrBytes::from_static_str("kept"))
-            .with_configs(vec![setting]);
-        let response = connection.ask(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1);
+        let request = alter_request((2, "kept"), "leader.replication.throttled.replicas", Some(&value));
+        let response = connection.ask(&request, 1);
         assert!(response.responses.iter().all(|topic| topic.error_code == 0), "{response:?}");
     }
 }

@@ -1,13 +1,9 @@
 //! Logger levels belong to each broker, so their requests are not forwarded to the controller.
 
-use harness::Broker;
+use harness::{Broker, requests::alter_request};
 use kafka_protocol::{
     error::ResponseError,
-    messages::{
-        DescribeConfigsRequest, IncrementalAlterConfigsRequest,
-        describe_configs_request::DescribeConfigsResource,
-        incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig},
-    },
+    messages::{DescribeConfigsRequest, describe_configs_request::DescribeConfigsResource},
     protocol::StrBytes,
 };
 
@@ -16,12 +12,7 @@ use crate::brokers::ThreeBrokers;
 const BROKER_LOGGER: i8 = 8;
 
 fn set(requested: &Broker, id: usize, level: &str) -> i16 {
-    let config = AlterableConfig::default().with_name("root".into()).with_value(Some(level.to_owned().into()));
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(BROKER_LOGGER)
-        .with_resource_name(StrBytes::from(id.to_string()))
-        .with_configs(vec![config]);
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    let request = alter_request((BROKER_LOGGER, &id.to_string()), "root", Some(level));
     requested.connect().ask(&request, 1).responses[0].error_code
 }
 

@@ -10,8 +10,7 @@ use crate::brokers::ThreeBrokers;
 /// Kills a broker and appends a partial write to its journal.
 fn tear(three: &mut ThreeBrokers, id: usize) {
     three.kill(id);
-    let names = std::fs::read_dir(three.data(id).join("journal")).unwrap().map(|entry| entry.unwrap().path());
-    let files = names.filter(|path| path.extension().is_some_and(|extension| extension == "journal"));
+    let files = harness::files::files(&three.data(id).join("journal"), ".journal").into_iter();
     let begun = |path: PathBuf| {
         let end = end(&std::fs::read(&path).unwrap());
         (end > 64).then_some((path, end))

@@ -1,14 +1,7 @@
 //! Tests the dynamic broker settings, which apply without a restart.
 
-use harness::{Broker, Connection};
-use kafka_protocol::{
-    error::ResponseError,
-    messages::{
-        IncrementalAlterConfigsRequest,
-        incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig},
-    },
-    protocol::StrBytes,
-};
+use harness::{Broker, Connection, requests::alter_request};
+use kafka_protocol::error::ResponseError;
 use tidemark_record::BatchBuilder;
 
 use super::{broker, requests};
@@ -21,15 +14,7 @@ fn set(connection: &mut Connection, key: &'static str, value: Option<&str>) {
 }
 
 fn refusal(connection: &mut Connection, key: &'static str, value: Option<&str>) -> Option<String> {
-    let config = AlterableConfig::default()
-        .with_name(StrBytes::from_static_str(key))
-        .with_config_operation(i8::from(value.is_none()))
-        .with_value(value.map(|value| StrBytes::from_string(value.to_owned())));
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(BROKER)
-        .with_resource_name(StrBytes::from_static_str("1"))
-        .with_configs(vec![config]);
-    let response = connection.ask(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1);
+    let response = connection.ask(&alter_request((BROKER, "1"), key, value), 1);
     let result = &response.responses[0];
     (result.error_code != 0).then(|| format!("{:?}", result.error_message))
 }

@@ -1,6 +1,6 @@
 //! Records round-trip with every codec, keys, headers, timestamps and tombstones, when read from an offset or a time.
 
-use harness::connection::Connection;
+use harness::{connection::Connection, requests::metadata_request};
 use tidemark_record::{BatchBuilder, BatchHeader, Compression};
 
 use super::{
@@ -156,12 +156,7 @@ fn a_topic_is_created_by_its_first_record_unless_that_is_off() {
     };
     let unknown = kafka_protocol::error::ResponseError::UnknownTopicOrPartition.code();
     assert_eq!(requests::produce(&mut connection, "nobody", -1, batch).error_code, unknown);
-    let topic = kafka_protocol::messages::metadata_request::MetadataRequestTopic::default().with_name(Some(
-        kafka_protocol::messages::TopicName(kafka_protocol::protocol::StrBytes::from_static_str("nobody")),
-    ));
-    let request = kafka_protocol::messages::MetadataRequest::default()
-        .with_topics(Some(vec![topic]))
-        .with_allow_auto_topic_creation(true);
+    let request = metadata_request("nobody").with_allow_auto_topic_creation(true);
     for _ in 0..2 {
         assert_eq!(connection.ask(&request, 9).topics[0].error_code, unknown);
     }

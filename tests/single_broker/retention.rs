@@ -1,11 +1,7 @@
 //! Record deletion by DeleteRecords, size, time, topic deletion, and a restart for volatile topics.
 
 use harness::{Connection, until};
-use kafka_protocol::{
-    error::ResponseError,
-    messages::{DeleteTopicsRequest, TopicName},
-    protocol::StrBytes,
-};
+use kafka_protocol::{error::ResponseError, messages::DeleteTopicsRequest};
 use tidemark_record::BatchBuilder;
 
 use super::{
@@ -85,9 +81,8 @@ fn a_deleted_topic_is_gone_and_a_new_one_of_its_name_is_empty() {
     let mut connection = broker.connect();
     requests::create(&mut connection, "again", 1, &[]);
     fill(&mut connection, "again", 3);
-    let request = DeleteTopicsRequest::default()
-        .with_timeout_ms(30_000)
-        .with_topic_names(vec![TopicName(StrBytes::from_static_str("again"))]);
+    let request =
+        DeleteTopicsRequest::default().with_timeout_ms(30_000).with_topic_names(vec![requests::name("again")]);
     assert_eq!(connection.ask(&request, 4).responses[0].error_code, 0);
     requests::create(&mut connection, "again", 1, &[]);
     assert_eq!(requests::lookup(&mut connection, "again", LATEST).0, 0);

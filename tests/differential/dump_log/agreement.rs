@@ -34,10 +34,7 @@ fn dumped(dir: &Path) -> Vec<Value> {
 
 /// Kafka's lines without the two heads of each segment.
 fn dumped_by_kafka(dir: &Path) -> Vec<String> {
-    let entries = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    let mut segments: Vec<_> =
-        entries.map(|path| path.display().to_string()).filter(|path| path.ends_with(".log")).collect();
-    segments.sort();
+    let segments: Vec<_> = harness::files::files(dir, ".log").iter().map(|path| path.display().to_string()).collect();
     let repository = Path::new(env!("CARGO_MANIFEST_DIR"));
     let files = segments.join(",");
     let arguments = ["kafka-dump-log", "--deep-iteration", "--print-data-log", "--files", &files];

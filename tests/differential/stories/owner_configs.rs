@@ -1,6 +1,6 @@
 //! Settings of groups and of subscriptions to clients' metrics, and which of them are listed.
 
-use harness::requests::text;
+use harness::requests::{alter_request, text};
 use kafka_protocol::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
     describe_configs_request::DescribeConfigsResource,
@@ -42,15 +42,8 @@ pub fn run(peer: &mut Peer) {
         ("of no subscription", CLIENT_METRICS, "", SET, "interval.ms", "60000"),
     ];
     for (case, kind, name, operation, key, value) in changes {
-        let config = AlterableConfig::default()
-            .with_name(text(key))
-            .with_config_operation(*operation)
-            .with_value((*operation != DELETE).then(|| text(value)));
-        let resource = AlterConfigsResource::default()
-            .with_resource_type(*kind)
-            .with_resource_name(text(name))
-            .with_configs(vec![config]);
-        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        let mut request = alter_request((*kind, name), key, (*operation != DELETE).then_some(*value));
+        request.resources[0].configs[0].config_operation = *operation;
         peer.ask(&format!("IncrementalAlterConfigs, {case}"), &request, 1);
     }
     describe(peer, "a group", GROUP, "configured");

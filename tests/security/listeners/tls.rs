@@ -5,12 +5,12 @@ use std::time::{Duration, UNIX_EPOCH};
 use harness::{
     eventually,
     http::Http,
-    requests::{fetch_request, from, produce_request},
+    requests::{fetch_request, from, metadata_request, produce_request},
     transactions::batch,
     until,
     wait::TIMEOUT,
 };
-use kafka_protocol::messages::{MetadataRequest, ProduceRequest, TopicName, metadata_request::MetadataRequestTopic};
+use kafka_protocol::messages::{ProduceRequest, TopicName};
 use rcgen::{DistinguishedName, DnType, DnValue, ExtendedKeyUsagePurpose, date_time_ymd};
 use rustls::version::{TLS12, TLS13};
 
@@ -44,8 +44,7 @@ fn pipelined_batches_of_all_sizes_are_fetched_unchanged() {
     let dir = Directory::new();
     let server = dir.start(&[SSL]);
     let (mut client, topic) = (Client::tls(server.address("SSL"), &dir.authority, None), TopicName("t".into()));
-    let create =
-        MetadataRequest::default().with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic))]));
+    let create = metadata_request(&topic).with_allow_auto_topic_creation(true);
     eventually("the topic exists", TIMEOUT, || (client.call(&create, 12)?.topics[0].error_code == 0).then_some(()));
     let sizes = [1, 1600, 1700, 6500, 6600, 3].into_iter().chain([100_000; 8]);
     let batches: Vec<_> = sizes.map(|size| batch(-1, -1, -1, &"0123456789".repeat(size)).build().unwrap()).collect();
