@@ -24,8 +24,8 @@ fn run(options: &Options) -> Result<(), Failure> {
         let segment = server.data().join("t-0/00000000000000000000.log");
         let (mut read, mut mapped) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds {
-            read.push(mb_per_s(&segment, FrameScan::without_mapping)?);
-            mapped.push(mb_per_s(&segment, |scan| scan)?);
+            read.push(mb_per_s(&segment, |scan| scan)?);
+            mapped.push(mb_per_s(&segment, FrameScan::with_mapping)?);
         }
         let (read, mapped) = (median(&read), median(&mapped));
         println!("| {batch_bytes} | {read:.0} | {mapped:.0} | {:.2} |", mapped / read);

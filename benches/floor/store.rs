@@ -10,7 +10,7 @@ use std::{
 };
 
 use tidemark_record::batch;
-use tidemark_system::{Mutex, MutexGuard};
+use tidemark_system::Mutex;
 use tokio::sync::watch;
 
 use super::{replicas::Replicas, sync::GroupCommit};
@@ -81,10 +81,6 @@ pub struct FetchResult {
     pub high_watermark: i64,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
-}
-
 fn open(path: &Path) -> io::Result<File> {
     OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)
 }
@@ -110,19 +106,19 @@ impl Store {
             Ok(Mutex::new(Partition { file, end_offset: 0, end_position: 0, batches: Vec::new() }))
         };
         let partitions = (0..partitions).map(partition).collect::<io::Result<_>>()?;
-        lock(&self.topics).insert(name.to_owned(), Arc::new(Topic { partitions }));
+        self.topics.lock().insert(name.to_owned(), Arc::new(Topic { partitions }));
         Ok(())
     }
 
     /// Deletes a topic and its data. A syncing store frees its file with the last topic.
     pub fn delete(&self, name: &str) -> io::Result<()> {
-        let mut topics = lock(&self.topics);
+        let mut topics = self.topics.lock();
         let Some(topic) = topics.remove(name) else { return Ok(()) };
         match &self.synced {
             Some(synced) if topics.is_empty() => {
                 synced.file.set_len(0)?;
                 if let Some(replicas) = &synced.replicas {
-                    replicas.send(*lock(&synced.position), &[]);
+                    replicas.send(*synced.position.lock(), &[]);
                 }
                 Ok(())
             }
@@ -133,11 +129,11 @@ impl Store {
     }
 
     pub fn topic(&self, name: &str) -> Option<Arc<Topic>> {
-        lock(&self.topics).get(name).cloned()
+        self.topics.lock().get(name).cloned()
     }
 
     pub fn topic_names(&self) -> Vec<String> {
-        lock(&self.topics).keys().cloned().collect()
+        self.topics.lock().keys().cloned().collect()
     }
 
     /// Checks the batch, patches offset and epoch, writes it. Returns its base offset and the stream's position that
@@ -146,7 +142,7 @@ impl Store {
         let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
         let header = batch::verify(bytes).map_err(|error| bad(error.to_string()))?;
         let partition = topic.partitions.get(index).ok_or_else(|| bad(format!("no partition {index}")))?;
-        let mut partition = lock(partition);
+        let mut partition = partition.lock();
         let base_offset = partition.end_offset;
         bytes[0..8].copy_from_slice(&base_offset.to_be_bytes());
         bytes[12..16].copy_from_slice(&1_i32.to_be_bytes());
@@ -154,7 +150,7 @@ impl Store {
         let position = match &self.synced {
             None => partition.end_position,
             Some(synced) => {
-                let mut next = lock(&synced.position);
+                let mut next = synced.position.lock();
                 *next += len;
                 *next - len
             }
@@ -180,7 +176,7 @@ impl Store {
 
     /// Whole batches from an offset on, up to `max_bytes` but at least one.
     pub fn find(&self, topic: &Topic, index: usize, offset: i64, max_bytes: usize) -> Option<FetchResult> {
-        let partition = lock(topic.partitions.get(index)?);
+        let partition = topic.partitions.get(index)?.lock();
         let visible = match &self.synced {
             None => partition.batches.len(),
             Some(_) => {
@@ -207,6 +203,6 @@ impl Store {
     }
 
     pub fn end_offset(&self, topic: &Topic, index: usize) -> i64 {
-        topic.partitions.get(index).map_or(-1, |partition| lock(partition).end_offset)
+        topic.partitions.get(index).map_or(-1, |partition| partition.lock().end_offset)
     }
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use tidemark_server::{
     journal::{self, JournalConfig, Recovery, ReplicaCheckpoint},
-    log::{Finding, FindingKind, Log, SegmentCheck, check_segment, segments_in},
+    log::{Finding, FindingKind, Log, SegmentCheck, check_locked_segment, segments_in},
     os::disk::Disk,
 };
 
@@ -83,7 +83,8 @@ pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage<'_>) -
     let mut audit = Audit { dir: dir.to_path_buf(), segments: Vec::new(), remarks: Vec::new() };
     for (at, base_offset) in bases.iter().enumerate() {
         let active = at + 1 == bases.len();
-        let check = check_segment(disk, dir, *base_offset, active).map_err(Failure::new)?;
+        let check =
+            check_locked_segment(disk, dir, *base_offset, active, directory.lock.as_ref()).map_err(Failure::new)?;
         for finding in &check.findings {
             let remedy = remedy(&check, finding, active, coverage);
             let text = format!("{base_offset:020}.log at {}: {}", finding.position, finding.what);

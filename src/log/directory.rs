@@ -27,7 +27,7 @@ pub(super) struct Directory {
     pub partitions: Vec<PathBuf>,
     /// Whether the user named the data directory rather than one partition.
     pub whole: bool,
-    _lock: Option<DiskLock>,
+    pub lock: Option<DiskLock>,
 }
 
 impl Directory {
@@ -50,7 +50,7 @@ impl Directory {
                     partitions.push(path);
                 }
             }
-            return Ok(Self { disk, data_dir: Some(dir), partitions, whole: true, _lock: lock });
+            return Ok(Self { disk, data_dir: Some(dir), partitions, whole: true, lock });
         }
         if !has_segments(&*disk, &dir)? {
             return Err(Failure::new(format!("{} holds neither {META} nor segments (*.log)", dir.display()))
@@ -58,7 +58,7 @@ impl Directory {
         }
         let data_dir = dir.parent().filter(|above| disk.exists(&above.join(META))).map(Path::to_path_buf);
         let lock = data_dir.as_deref().map(|above| lock(&*disk, above)).transpose()?.flatten();
-        Ok(Self { disk, data_dir, partitions: vec![dir], whole: false, _lock: lock })
+        Ok(Self { disk, data_dir, partitions: vec![dir], whole: false, lock })
     }
 
     /// Returns the journal's directory, if it exists.

@@ -65,7 +65,7 @@ impl Dump {
         for dir in &directory.partitions {
             for base_offset in segments_in(&*directory.disk, dir).map_err(Failure::new)? {
                 let path = dir.join(format!("{base_offset:020}.log"));
-                let scan = FrameScan::open(&*directory.disk, &path).map_err(Failure::new)?.without_mapping();
+                let scan = FrameScan::open(&*directory.disk, &path).map_err(Failure::new)?;
                 whole &= self.segment(&mut out, dir, base_offset, scan)?;
             }
         }

@@ -113,4 +113,13 @@ fn a_copy_with_a_torn_tail_is_cut() {
     without_broker(&["log", "repair", copy, "--yes"]).success();
     let printed = without_broker(&["log", "verify", copy]).success();
     assert!(printed.contains(": ok") && !printed.contains("60000 records"), "{printed}");
+    // No lock protects a copy, so a program may truncate it at any moment.
+    let whole = std::fs::read(&segments[0]).unwrap();
+    for pause_ms in 0..40 {
+        std::fs::write(&segments[0], &whole).unwrap();
+        let verify = super::command(&["log", "verify", copy]).spawn().unwrap();
+        std::thread::sleep(std::time::Duration::from_millis(pause_ms));
+        std::fs::write(&segments[0], "").unwrap();
+        assert!(verify.wait_with_output().unwrap().status.code().is_some(), "a signal ended it");
+    }
 }

@@ -39,7 +39,8 @@ def text(crate: Any, node: Any) -> str:
     if "self_type" in node:
         return f"{text(crate, node['self_type'])}::{node['name']}"
     if "borrowed_ref" in node:
-        return ("&mut " if node["borrowed_ref"]["is_mutable"] else "&") + text(crate, node["borrowed_ref"]["type"])
+        to = node["borrowed_ref"]
+        return " ".join(["&", *["'static"] * (to["lifetime"] == "'static"), *["mut"] * to["is_mutable"], text(crate, to["type"])])
     inner = text(crate, list(node.values()))
     return f"[{inner}]" if "slice" in node or "array" in node else f"({inner})" if "tuple" in node else inner
 
@@ -48,13 +49,14 @@ def members(crate: Any, numbers: list[int | None]) -> list[Any]:
     return [crate["index"][str(number)] for number in numbers if str(number) in crate["index"]]
 
 
-def fields(crate: Any, path: str, kind: Any, is_open: bool) -> Iterator[str]:
-    """Lists the fields. A program can name all of them at once unless some are private or may be added."""
+def fields(crate: Any, path: str, kind: Any, is_open: bool, may_grow: bool) -> Iterator[str]:
+    """Lists the fields. A program can build the type unless some are private, and name all unless more may come."""
     shape = next(iter(kind.values())) if isinstance(kind, dict) else []
     numbers = shape["fields"] if isinstance(shape, dict) else shape
     yield from (f"field {path}.{it['name']}: {text(crate, it['inner'])}" for it in members(crate, numbers))
     if not (is_open or None in numbers or isinstance(shape, dict) and shape["has_stripped_fields"]):
-        yield f"all fields of {path}: {' '.join(sorted(it['name'] for it in members(crate, numbers)))}"
+        names = "" if may_grow else " ".join(sorted(it["name"] for it in members(crate, numbers)))
+        yield f"all fields of {path} are public: {names}"
 
 
 def lines(crate: Any, number: str, path: str) -> Iterator[str]:
@@ -73,15 +75,18 @@ def lines(crate: Any, number: str, path: str) -> Iterator[str]:
         yield f"{'unsafe ' * inner['header']['is_unsafe']}fn {path}{signature} {text(crate, inner['generics'])}"
         yield from [f"const fn {path}"] * inner["header"]["is_const"]
         return
-    yield f"{kind} {path} {text(crate, inner['type']) if 'type' in inner else ''}"
+    parameters = [it["name"] for it in inner.get("generics", {}).get("params", []) if not it["kind"].get("type", {}).get("default")]
+    yield f"{kind} {path} {len(parameters) or ''} {text(crate, inner.get('type'))}"
     is_open = "non_exhaustive" in item["attrs"]
     implementations = [it["inner"]["impl"] for it in members(crate, inner.get("impls", []))]
-    traits = [text(crate, it["trait"]) for it in implementations if not it["is_negative"] and not it["blanket_impl"]]
-    yield from (f"impl {name} for {path}" for name in traits if name and name not in UNSTABLE)
+    implementations = [it for it in implementations if not it["is_negative"] and not it["blanket_impl"]]
+    traits = {text(crate, it["trait"]): members(crate, it["items"]) for it in implementations if it["trait"]}
+    for name in traits.keys() - UNSTABLE:
+        yield f"impl {name} for {path} {text(crate, [it['inner'].get('assoc_type') for it in traits[name]])}"
     children = members(crate, inner.get("items", []) + inner.get("variants", []))
     if kind in ("struct", "variant"):
         # Settings that are built from `Default` may gain fields.
-        yield from fields(crate, path, inner["kind"], is_open or "Default" in traits)
+        yield from fields(crate, path, inner["kind"], is_open, "Default" in traits)
     elif kind in ("enum", "trait") and not is_open:
         required = [it["name"] for it in children if not it["inner"].get("function", {}).get("has_body")]
         yield f"all required members of {path}: {' '.join(sorted(required))}"

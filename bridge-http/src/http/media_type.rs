@@ -45,7 +45,7 @@ impl MediaType {
         let unsupported = |detail| Err(Problem::new(Kind::UnsupportedMediaType, detail));
         let mut values = headers.get_all(CONTENT_TYPE).iter();
         let Some(value) = values.next() else { return Ok(Self::Other) };
-        let parsed = value.to_str().ok().and_then(parse).filter(|parsed| parsed.subtype() != mime::STAR);
+        let parsed = value.to_str().ok().and_then(parse).filter(|parsed| !parsed.essence_str().contains('*'));
         let Some(parsed) = parsed.filter(|_| values.next().is_none()) else {
             return unsupported("Content-Type must be a single media type, such as application/json");
         };
@@ -72,16 +72,20 @@ pub(crate) fn essence(headers: &HeaderMap) -> Option<String> {
     Some(essence_of(headers.get(CONTENT_TYPE)?.to_str().ok()?))
 }
 
-/// Returns a media type in lower case and without parameters. Other text is only trimmed and put in lower case.
+/// Returns a media type in lower case and without parameters. Other text is treated alike.
 pub(crate) fn essence_of(text: &str) -> String {
-    parse(text).map_or_else(|| text.trim().to_ascii_lowercase(), |parsed| parsed.essence_str().to_owned())
+    parse(text).map_or_else(
+        || text.split(';').next().unwrap_or_default().trim().to_ascii_lowercase(),
+        |parsed| parsed.essence_str().to_owned(),
+    )
 }
 
 /// Returns the character set that the request's content type names, as the request spells it.
 pub(crate) fn charset(headers: &HeaderMap) -> Option<&str> {
     let text = headers.get(CONTENT_TYPE)?.to_str().ok()?;
     let name = parse(text)?.get_param(mime::CHARSET)?.as_str().to_ascii_lowercase();
-    text.get(text.to_ascii_lowercase().rfind(&name)?..)?.get(..name.len()).filter(|name| !name.is_empty())
+    let value = text.get(text.to_ascii_lowercase().find("charset")?..)?;
+    value.get(value.to_ascii_lowercase().find(&name)?..)?.get(..name.len()).filter(|name| !name.is_empty())
 }
 
 /// Parses a media type or a media range. Devices put spaces where the library allows none, and send broken parameters,
@@ -100,7 +104,7 @@ pub(crate) fn parse(text: &str) -> Option<Mime> {
 }
 
 fn is_json(parsed: &Mime) -> bool {
-    parsed.essence_str() == "application/json" || parsed.suffix() == Some(mime::JSON)
+    parsed.essence_str() == "application/json" || parsed.essence_str().ends_with("+json")
 }
 
 #[cfg(test)]
@@ -125,9 +129,10 @@ mod tests {
         for text in ["application/json ;charset= utf-8 ", "application/json;", "application/json; a b=c; d=(e)"] {
             assert_eq!(of(text), json, "{text}");
         }
-        for text in ["json", "", "/", "a/", "a b/c", "*/*", "application/json, text/plain"] {
+        for text in ["json", "", "/", "a/", "a b/c", "*/*", "*/json", "application/json, text/plain"] {
             assert_eq!(of(text), None, "{text}");
         }
+        assert_eq!((essence_of("Text; charset=utf-8").as_str(), of("application/+json")), ("text", json));
         assert!(MediaType::is_json(b"application/json; charset=utf-16") && !MediaType::is_json(b"\xff"));
     }
 }

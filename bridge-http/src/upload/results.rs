@@ -12,7 +12,7 @@ use axum::{
 };
 use bytes::Bytes;
 use futures_util::stream;
-use tidemark_system::{Mutex, MutexGuard};
+use tidemark_system::Mutex;
 use tokio::{
     sync::{mpsc, oneshot},
     time::sleep,
@@ -54,7 +54,7 @@ impl Results {
     /// Adds whole lines. They are discarded if the client is gone.
     pub(crate) fn push(&self, lines: &[u8]) {
         if !self.wake.is_closed() {
-            lock(&self.queue).spool.push(lines);
+            self.queue.lock().spool.push(lines);
             let _ = self.wake.try_send(());
         }
     }
@@ -65,12 +65,12 @@ impl Results {
     }
 
     pub(super) fn has_lines(&self) -> bool {
-        lock(&self.queue).spool.bytes > 0
+        self.queue.lock().spool.bytes > 0
     }
 
     /// See [`Spool::compact`].
     pub(super) fn compact(&self) -> Result<(), Problem> {
-        lock(&self.queue).spool.compact()
+        self.queue.lock().spool.compact()
     }
 
     /// Sends the status 200 and the lines so far, and from now on each line at once.
@@ -81,7 +81,7 @@ impl Results {
     /// Ends the results. `error` is the ordinary response for the failure that has ended the upload.
     pub(super) fn end(&mut self, error: Option<Response>) {
         // After an early status, only an incomplete response can make HTTP libraries report the failure.
-        lock(&self.queue).is_complete = Some(error.is_none() || !self.has_begun());
+        self.queue.lock().is_complete = Some(error.is_none() || !self.has_begun());
         let _ = self.wake.try_send(());
         match error {
             Some(error) if self.tally.is_empty() => {
@@ -93,7 +93,7 @@ impl Results {
                 let status = self.tally.failure().and_then(|status| StatusCode::from_u16(status).ok());
                 let mut head = error.unwrap_or_else(|| status.unwrap_or(StatusCode::OK).into_response());
                 self.tally.add_headers(head.headers_mut());
-                head.headers_mut().insert(CONTENT_LENGTH, lock(&self.queue).spool.bytes.into());
+                head.headers_mut().insert(CONTENT_LENGTH, self.queue.lock().spool.bytes.into());
                 self.begin(head);
             }
         }
@@ -117,7 +117,7 @@ impl Results {
 async fn next_piece(queue: &Mutex<Queue>, woken: &mut mpsc::Receiver<()>) -> io::Result<Option<Bytes>> {
     loop {
         let (piece, is_complete) = {
-            let mut queue = lock(queue);
+            let mut queue = queue.lock();
             (queue.spool.pop()?, queue.is_complete)
         };
         match is_complete {
@@ -130,8 +130,4 @@ async fn next_piece(queue: &Mutex<Queue>, woken: &mut mpsc::Receiver<()>) -> io:
             }
         }
     }
-}
-
-fn lock(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
-    queue.lock()
 }

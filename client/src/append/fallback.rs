@@ -10,7 +10,7 @@ use tidemark_record::{
     BatchHeader,
     dedup::{Gaps, Position, RECORDS_MAX, STAMP_HEADER, Search, Sequence, Table, Verdict, WINDOW_MS},
 };
-use tidemark_system::{Mutex, MutexGuard};
+use tidemark_system::Mutex;
 use tokio::{sync::OwnedMutexGuard, time::Instant};
 use uuid::Uuid;
 
@@ -64,16 +64,16 @@ impl Fallback {
     ) -> Result<Vec<Verdict>, ClientError> {
         let state = self.state(topic, partition).await?;
         let first_id = records.first().map(|first| first.stamp.id);
-        if records.len() == 1 && *lock(&state.writing) == first_id {
+        if records.len() == 1 && *state.writing.lock() == first_id {
             return Ok(vec![Verdict::InProgress]);
         }
         let mut guard = self.lock_table(&state, topic, partition).await?;
         let search = self.search(&guard.table, topic, partition, records).await?;
         let (name, records) = (topic.to_owned(), records.to_vec());
         let task = tasks::spawn(async move {
-            *lock(&state.writing) = first_id;
+            *state.writing.lock() = first_id;
             let verdicts = write(&state.producer, (&mut guard.table, &search), (&name, partition), records, gaps).await;
-            *lock(&state.writing) = None;
+            *state.writing.lock() = None;
             verdicts
         });
         task.await.map_err(|_| timed_out(topic))?.map_err(|error| match error {
@@ -144,7 +144,7 @@ impl Fallback {
 
     async fn state(&self, topic: &str, partition: i32) -> Result<Arc<PartitionState>, ClientError> {
         let metadata = self.client.cluster().fetch_topic(topic, Creation::Never).await?;
-        let mut partitions = lock(&self.partitions);
+        let mut partitions = self.partitions.lock();
         let (state, used) = partitions.entry((topic.to_owned(), metadata.id, partition)).or_insert_with(|| {
             let config = ProducerConfig {
                 batch_bytes: BATCH_BYTES_MAX,
@@ -264,8 +264,4 @@ async fn read_batches(
         Err(ReadError::Client(error)) => Err(error),
         Err(error) => Err(ClientError::Invalid(error.to_string())),
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
 }

@@ -12,7 +12,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use kafka_protocol::error::ResponseError;
-use tidemark_system::{Mutex, MutexGuard};
+use tidemark_system::Mutex;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -212,7 +212,7 @@ impl FetchSessions {
         }
         let found = self.cache.lock().slots.get(&id).map(|slot| slot.session.clone());
         let session = found.ok_or(ResponseError::FetchSessionIdNotFound)?;
-        let mut held = lock(&session);
+        let mut held = session.lock();
         if held.epoch != epoch {
             return Err(ResponseError::InvalidFetchSessionEpoch);
         }
@@ -251,7 +251,7 @@ impl FetchSessions {
                 Ok(SessionOutcome { session_id, include: vec![true; reported.len()] })
             }
             Kind::Incremental { id, next_epoch, session } => {
-                let mut held = lock(&session);
+                let mut held = session.lock();
                 if held.epoch != next_epoch {
                     return Err(ResponseError::InvalidFetchSessionEpoch);
                 }
@@ -286,10 +286,6 @@ impl FetchSessions {
         cache.slots.insert(id, Slot { session: Arc::new(Mutex::new(session)), used: now, partitions });
         id
     }
-}
-
-fn lock(session: &Mutex<Session>) -> MutexGuard<'_, Session> {
-    session.lock()
 }
 
 /// Kafka `FetchMetadata.nextEpoch`.

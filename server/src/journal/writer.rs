@@ -166,7 +166,7 @@ impl Journal {
         if !start.config.inline_sync {
             let shared = journal.0.clone();
             let handle = at(&journal.0.dir, thread::spawn_vital("journal-sync", move || shared.run()))?;
-            *lock(&journal.0.thread) = Some(handle);
+            *journal.0.thread.lock() = Some(handle);
         }
         Ok(journal)
     }
@@ -324,16 +324,12 @@ impl Journal {
         let result = self.sync_blocking(self.written());
         self.0.lock().closing = true;
         self.0.work.notify_all();
-        if let Some(handle) = lock(&self.0.thread).take() {
+        if let Some(handle) = self.0.thread.lock().take() {
             // If a callback has panicked, there is nothing left to do about it.
             let _ = handle.join();
         }
         result
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
 }
 
 impl State {
@@ -353,7 +349,7 @@ impl State {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     fn write(&self, state: &mut State, records: &[Record<'_>]) -> Result<Lsn, JournalError> {
@@ -490,7 +486,7 @@ impl Shared {
 
     /// Syncs everything written so far and runs the waiting callbacks.
     fn sync_once(&self) -> Result<(), JournalError> {
-        let _one = lock(&self.syncing);
+        let _one = self.syncing.lock();
         let (dirty, upto) = {
             let mut state = self.lock();
             state.check()?;

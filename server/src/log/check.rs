@@ -12,7 +12,10 @@ use super::{
     scan::{FrameScan, ScanItem},
     segment::{Segment, file_name, records_timestamp},
 };
-use crate::os::{checksum, disk::Disk};
+use crate::os::{
+    checksum,
+    disk::{Disk, DiskLock},
+};
 
 /// The category of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,8 +93,22 @@ pub fn segments_in(disk: &dyn Disk, dir: &Path) -> Result<Vec<i64>, LogError> {
 /// # Errors
 /// Fails only on an I/O error. Other problems are returned as findings.
 pub fn check_segment(disk: &dyn Disk, dir: &Path, base_offset: i64, active: bool) -> Result<SegmentCheck, LogError> {
-    let path = dir.join(file_name(base_offset, "log"));
-    let mut scan = FrameScan::open(disk, &path)?;
+    check_locked_segment(disk, dir, base_offset, active, None)
+}
+
+/// Like [`check_segment`], and faster with the lock of the data directory, which allows it to map the segment.
+///
+/// # Errors
+/// The same as [`check_segment`].
+pub fn check_locked_segment(
+    disk: &dyn Disk,
+    dir: &Path,
+    base_offset: i64,
+    active: bool,
+    lock: Option<&DiskLock>,
+) -> Result<SegmentCheck, LogError> {
+    let scan = FrameScan::open(disk, &dir.join(file_name(base_offset, "log")))?;
+    let mut scan = if lock.is_some() { scan.with_mapping() } else { scan };
     let check = SegmentCheck {
         base_offset,
         bytes: scan.size(),

@@ -66,16 +66,16 @@ impl FrameScan {
             path: path.to_path_buf(),
             position: 0,
             end,
-            maps: true,
+            maps: false,
             window_bytes: WINDOW,
             window: (0, Bytes::new()),
         })
     }
 
-    /// Reads the file instead of mapping it, for a caller that pauses between frames or does not hold the lock.
+    /// Maps the file instead of reading it. The caller must hold the lock of its data directory, and must not pause.
     #[must_use]
-    pub fn without_mapping(self) -> Self {
-        Self { maps: false, ..self }
+    pub fn with_mapping(self) -> Self {
+        Self { maps: true, ..self }
     }
 
     /// Bytes in the file.

@@ -70,19 +70,19 @@ impl Partition {
         let slot = Arc::clone(self.dedup.0.get_or_init(Arc::default));
         loop {
             let state = Arc::clone(&slot).read_owned().await;
-            if lock(&state).epoch == Some(self.leading_epoch()?) {
-                let now_ms = lock(&state).now_ms();
-                lock(&state).used_ms = now_ms;
+            if state.lock().epoch == Some(self.leading_epoch()?) {
+                let now_ms = state.lock().now_ms();
+                state.lock().used_ms = now_ms;
                 return Ok(Deduplicator { partition: self, state, now_ms });
             }
             drop(state);
             let state = Arc::clone(&slot).write_owned().await;
             let (epoch, partition) = (self.leading_epoch()?, Arc::clone(&self));
-            if lock(&state).epoch != Some(epoch) {
+            if state.lock().epoch != Some(epoch) {
                 let load = tasks::spawn(TaskKind::Dedup, async move {
                     let loaded @ (now_ms, _) = (partition.clock.wall_ms(), Instant::now());
                     let table = partition.load_table(epoch, now_ms).await?;
-                    *lock(&state) = State { epoch: Some(epoch), table, loaded: Some(loaded), used_ms: now_ms };
+                    *state.lock() = State { epoch: Some(epoch), table, loaded: Some(loaded), used_ms: now_ms };
                     Ok::<_, AppendError>(())
                 });
                 load.await.map_err(|_| AppendError::NotLeader)??;
@@ -99,12 +99,12 @@ impl Partition {
 impl Deduplicator {
     /// The last committed record of a producer.
     pub fn last_sequence(&self, id: u128) -> Option<Sequence> {
-        lock(&self.state).table.last_sequence(id, self.now_ms)
+        self.state.lock().table.last_sequence(id, self.now_ms)
     }
 
     /// See [`Table::skip`].
     pub fn skip(&self, id: u128, epoch: i64, next: i64) {
-        lock(&self.state).table.skip(id, epoch, next);
+        self.state.lock().table.skip(id, epoch, next);
     }
 
     /// Returns [`Table::compare`] for each stamp.
@@ -119,13 +119,13 @@ impl Deduplicator {
 
     /// Reads the records from the log that the table has evicted. It completes at once if there are none.
     async fn search(&self, stamps: &[Stamp]) -> Result<Search, AppendError> {
-        let mut search = lock(&self.state).table.search(stamps, self.now_ms);
+        let mut search = self.state.lock().table.search(stamps, self.now_ms);
         self.partition.complete_search(&mut search, self.partition.leading_epoch()?).await?;
         Ok(search)
     }
 
     fn current_state(&self) -> Result<MutexGuard<'_, State>, AppendError> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         if state.epoch == Some(self.partition.leading_epoch()?) { Ok(state) } else { Err(AppendError::NotLeader) }
     }
 
@@ -159,7 +159,7 @@ impl Deduplicator {
             let outcome = match append {
                 None => return Ok(verdicts.into_iter().flatten().collect()),
                 // After this error only the log can tell whether the batch was written.
-                Some(Ok(append)) => append.done().await.inspect_err(|_| lock(&self.state).epoch = None),
+                Some(Ok(append)) => append.done().await.inspect_err(|_| self.state.lock().epoch = None),
                 Some(Err(error)) => Err(error),
             };
             self.finish(&stamps, &timestamps, verdicts, outcome)
@@ -174,7 +174,7 @@ impl Deduplicator {
         mut verdicts: Vec<Option<Verdict>>,
         outcome: Result<AppendResult, AppendError>,
     ) -> Result<Vec<Verdict>, AppendError> {
-        let table = &mut lock(&self.state).table;
+        let table = &mut self.state.lock().table;
         let new = verdicts.iter_mut().zip(stamps.iter().zip(timestamps)).filter(|(verdict, _)| verdict.is_none());
         for (delta, (verdict, (stamp, timestamp_ms))) in (0..).zip(new) {
             table.finish(stamp);
@@ -223,12 +223,12 @@ impl Partitions {
             partitions.iter().filter_map(|partition| Some((partition, partition.dedup.0.get()?.try_write().ok()?)));
         let mut idle: Vec<_> = idle.collect();
         idle.sort_by_cached_key(|(_, state)| {
-            let state = lock(state);
+            let state = state.lock();
             state.now_ms() - state.used_ms
         });
         let mut entries = 0;
         for (partition, state) in idle {
-            let mut state = lock(&state);
+            let mut state = state.lock();
             let is_current =
                 state.epoch == partition.leading_epoch().ok() && state.now_ms() - state.used_ms <= WINDOW_MS;
             if is_current && entries + state.table.entries() <= BROKER_ENTRIES_MAX {
@@ -238,8 +238,4 @@ impl Partitions {
             }
         }
     }
-}
-
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock()
 }

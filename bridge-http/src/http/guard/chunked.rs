@@ -39,7 +39,9 @@ impl ChunkState {
                 Self::End => break,
             };
             let Some(end) = rest.iter().take(line_bytes_max - 1).position(|byte| b"\r\n\0".contains(byte)) else {
-                return if rest.len() < line_bytes_max - 1 { Ok(bytes.len() - rest.len()) } else { Err(MALFORMED) };
+                // A body that only claims to be chunked may never end a line.
+                let may_continue = rest.len() < line_bytes_max - 1 && self.after(rest).is_some();
+                return if may_continue { Ok(bytes.len() - rest.len()) } else { Err(MALFORMED) };
             };
             match &rest[end..] {
                 [b'\r'] => break,
@@ -93,7 +95,8 @@ mod tests {
 
     #[test]
     fn ambiguous_chunks_are_rejected() {
-        let bad: [&[u8]; 12] = [
+        let bad: [&[u8]; 13] = [
+            b"{\"t\":21.5}",
             b"5\nhello\r\n",
             b"\r\n",
             b"-5\r\n",

@@ -124,8 +124,10 @@ fn refusal(error: httparse::Error, version: &[u8]) -> Refusal {
         httparse::Error::TooManyHeaders => return Refusal::HeadersTooLarge,
         httparse::Error::Version if version.starts_with(b"HTTP/") => return Refusal::Version,
         httparse::Error::HeaderName => "a header is folded, has no colon, or has an invalid character in its name",
-        httparse::Error::HeaderValue | httparse::Error::NewLine => "a line has a CR without LF, or ends too late",
-        _ => "the request line is not METHOD TARGET VERSION",
+        httparse::Error::HeaderValue | httparse::Error::NewLine => {
+            "a line has a CR without LF, or text after the version"
+        }
+        _ => "the request line is not METHOD TARGET VERSION, with a percent-encoded target",
     })
 }
 

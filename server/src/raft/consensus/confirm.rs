@@ -33,7 +33,7 @@ use std::{
 
 use futures_util::future::join_all;
 use openraft::ServerState;
-use tidemark_system::{Mutex, MutexGuard};
+use tidemark_system::Mutex;
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
@@ -99,11 +99,11 @@ impl Confirmation {
     /// Whether appends from this leader may be acknowledged. If not, the leader is queried in the next round.
     pub fn takes(&self, leader: NodeId, term: u64) -> bool {
         if self.is_whole()
-            || matches!(*lock(&self.state), ConfirmationState::LeaderKnown { term: known, .. } if term >= known)
+            || matches!(*self.state.lock(), ConfirmationState::LeaderKnown { term: known, .. } if term >= known)
         {
             return true;
         }
-        lock(&self.callers).insert(leader);
+        self.callers.lock().insert(leader);
         self.called.notify_one();
         false
     }
@@ -111,12 +111,8 @@ impl Confirmation {
     /// Whether this member may vote for a candidate, possibly itself, whose log ends with `last`.
     pub fn votes_for(&self, last: Option<&LogId>) -> bool {
         self.is_whole()
-            || matches!(*lock(&self.state), ConfirmationState::Compared { last: longest } if last >= longest.as_ref())
+            || matches!(*self.state.lock(), ConfirmationState::Compared { last: longest } if last >= longest.as_ref())
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
 }
 
 /// The result of one round of queries.
@@ -236,13 +232,13 @@ impl ConfirmationTask {
                  its log"
         );
         while let (Some(groups), true) = (self.group.groups(), self.is_current()) {
-            let before = *lock(&self.group.trust.state);
+            let before = *self.group.trust.state.lock();
             match self.round(&groups, since.elapsed() < ABSENT_VOTER_WAIT).await {
                 None => return,
                 Some(Verdict::Wait { .. }) => {}
                 Some(_) => since = Instant::now(),
             }
-            if *lock(&self.group.trust.state) != before {
+            if *self.group.trust.state.lock() != before {
                 pause = PAUSE_MIN;
             }
             // Query again after the pause, or earlier if a leader makes contact.
@@ -261,7 +257,7 @@ impl ConfirmationTask {
     async fn round(&self, groups: &RaftGroups, waits_for_all: bool) -> Option<Verdict> {
         let voters = voters(&self.replica);
         let mut requested: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
-        requested.append(&mut lock(&self.group.trust.callers));
+        requested.append(&mut self.group.trust.callers.lock());
         requested.remove(&self.group.node);
         let accounts = groups.accounts(self.key, requested).await;
         let own = LocalMember { node: self.group.node, account: self.replica.account(&self.group)? };
@@ -293,7 +289,7 @@ impl ConfirmationTask {
                 }
             }
             Verdict::Compared { last } => {
-                *lock(&self.group.trust.state) = ConfirmationState::Compared { last };
+                *self.group.trust.state.lock() = ConfirmationState::Compared { last };
                 self.group.raft.runtime_config().elect(own.account.last >= last);
             }
             Verdict::Wait { .. } => {}
@@ -303,7 +299,7 @@ impl ConfirmationTask {
 
     /// Records a leader. Only the entries that it had at the first query are required.
     fn follow(&self, term: u64, last: Option<LogId>) {
-        let mut state = lock(&self.group.trust.state);
+        let mut state = self.group.trust.state.lock();
         if !matches!(*state, ConfirmationState::LeaderKnown { term: known, .. } if known == term) {
             *state = ConfirmationState::LeaderKnown { term, last };
             self.group.raft.runtime_config().elect(false);
@@ -312,7 +308,7 @@ impl ConfirmationTask {
 
     /// Whether the log durably holds the leader's last reported entry.
     async fn is_filled(&self) -> bool {
-        let ConfirmationState::LeaderKnown { last, .. } = *lock(&self.group.trust.state) else { return false };
+        let ConfirmationState::LeaderKnown { last, .. } = *self.group.trust.state.lock() else { return false };
         if !self.replica.holds(last) {
             return false;
         }
@@ -386,10 +382,10 @@ mod tests {
     fn an_unconfirmed_member_neither_votes_nor_acknowledges() {
         let (trust, last) = (Confirmation::new(false), |index| Some(LogId::new_term_index(2, index)));
         assert!(!trust.takes(VOTERS[1], 9) && !trust.votes_for(last(9).as_ref()));
-        assert!(lock(&trust.callers).contains(&VOTERS[1]), "a member that calls is queried");
-        *lock(&trust.state) = ConfirmationState::LeaderKnown { term: 4, last: last(9) };
+        assert!(trust.callers.lock().contains(&VOTERS[1]), "a member that calls is queried");
+        *trust.state.lock() = ConfirmationState::LeaderKnown { term: 4, last: last(9) };
         assert!(trust.takes(VOTERS[1], 4) && !trust.takes(VOTERS[1], 3) && !trust.votes_for(last(99).as_ref()));
-        *lock(&trust.state) = ConfirmationState::Compared { last: last(9) };
+        *trust.state.lock() = ConfirmationState::Compared { last: last(9) };
         assert!(trust.votes_for(last(9).as_ref()) && !trust.votes_for(last(8).as_ref()) && !trust.votes_for(None));
         assert!(!trust.takes(VOTERS[1], 9), "a leader that it voted for is asked too");
         assert!(Confirmation::new(true).takes(VOTERS[1], 0) && Confirmation::new(true).votes_for(None));

@@ -13,7 +13,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_record::{BatchHeader, batch};
-use tidemark_system::{Mutex, MutexGuard};
+use tidemark_system::Mutex;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -57,21 +57,19 @@ pub struct Net {
     hung: watch::Sender<BTreeSet<(i32, i32)>>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
-}
-
 impl Net {
     /// The number of a broker's current run.
     fn start_of(&self, broker: i32) -> Option<u64> {
-        lock(&self.brokers).get(&broker).map(|(start, ..)| *start)
+        self.brokers.lock().get(&broker).map(|(start, ..)| *start)
     }
 
     /// Proposes a batch to the leader, if there is one, and waits briefly for the commit. Returns `None` if the outcome
     /// is unknown. Responses from killed brokers are ignored.
     pub async fn propose(&self, batch: &Bytes) -> Option<Result<BatchPosition, ReplicaError>> {
         let leads = |(_, (_, _, replica)): &(&i32, &RunningMember)| replica.role().leads();
-        let leader = lock(&self.brokers)
+        let leader = self
+            .brokers
+            .lock()
             .iter()
             .filter(leads)
             .map(|(at, (start, _, replica))| (*at, *start, replica.clone()))
@@ -90,12 +88,12 @@ impl Net {
 
     /// The number of requests dropped on a cut link.
     pub fn lost(&self, from: i32, to: i32) -> usize {
-        lock(&self.lost).get(&(from, to)).copied().unwrap_or(0)
+        self.lost.lock().get(&(from, to)).copied().unwrap_or(0)
     }
 
     /// Cuts or restores a link in one direction.
     pub fn cut(&self, from: i32, to: i32, cut: bool) {
-        let mut ways = lock(&self.cut);
+        let mut ways = self.cut.lock();
         if cut {
             ways.insert((from, to))
         } else {
@@ -136,9 +134,9 @@ impl RaftTransport for Wire {
         let gone = || std::future::ready(Err(RaftTransportError::Unreachable("cut".to_owned()))).boxed();
         let (own, to) = (self.own, to.broker());
         let Some(net) = self.net.upgrade() else { return gone() };
-        let Some((start, groups, _)) = lock(&net.brokers).get(&to).cloned() else { return gone() };
-        if lock(&net.cut).contains(&(own, to)) {
-            *lock(&net.lost).entry((own, to)).or_default() += 1;
+        let Some((start, groups, _)) = net.brokers.lock().get(&to).cloned() else { return gone() };
+        if net.cut.lock().contains(&(own, to)) {
+            *net.lost.lock().entry((own, to)).or_default() += 1;
             return gone();
         }
         if !self.alive.load(Ordering::SeqCst) {
@@ -154,7 +152,7 @@ impl RaftTransport for Wire {
         async move {
             let response = tokio::time::timeout(STALL, answered).await.map_err(|_| RaftTransportError::Timeout)?;
             // A killed broker sends no response, even if it processed the request.
-            if net.start_of(to) != Some(start) || lock(&net.cut).contains(&(to, own)) {
+            if net.start_of(to) != Some(start) || net.cut.lock().contains(&(to, own)) {
                 return Err(RaftTransportError::Lost("cut".to_owned()));
             }
             response
@@ -178,7 +176,7 @@ impl CommitListener for RecordingListener {
     }
     fn on_failure(&self) {}
     fn on_role_change(&self, role: Role) {
-        lock(&self.roles).push(role);
+        self.roles.lock().push(role);
     }
 }
 
@@ -260,14 +258,14 @@ impl Cluster {
             groups.start(&replica).await.unwrap();
         }
         let start = self.net.starts.fetch_add(1, Ordering::Relaxed);
-        lock(&self.net.brokers).insert(broker, (start, groups.clone(), replica.clone()));
+        self.net.brokers.lock().insert(broker, (start, groups.clone(), replica.clone()));
         self.running.insert(broker, Broker { alive, storage, groups, replica, heard });
     }
 
     /// Kills a broker. `disk` computes the state in which its disk is left.
     pub async fn kill(&mut self, broker: i32, disk: impl FnOnce(&SimDisk) -> SimDisk) {
         let gone = self.running.remove(&broker).unwrap();
-        lock(&self.net.brokers).remove(&broker);
+        self.net.brokers.lock().remove(&broker);
         gone.alive.store(false, Ordering::SeqCst);
         let left = disk(&self.disks[&broker]);
         self.disks.insert(broker, left);
