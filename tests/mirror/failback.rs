@@ -57,7 +57,9 @@ fn a_group_with_active_members_at_the_target_is_named_and_left_alone() {
     commit(&pair.edge, "busy", "a", 4);
     let _mirror = pair.mirror("a");
     pair.await_equal("a");
-    let consumer = start(&format!("consume copy.a --group busy --from earliest --follow -b {}", pair.core.kafka()));
+    // The member reads another topic, so that its commits cannot give the group offsets of its own in the copy.
+    write(&pair.core, &["other"], numbers(0..10)).success();
+    let consumer = start(&format!("consume other --group busy --from earliest --follow -b {}", pair.core.kafka()));
     consumer.await_line(TIMEOUT, |line| (line == "9").then_some(())).unwrap();
     let output = cli(&pair.core, &format!("mirror promote copy.a {}", pair.forward())).success();
     assert!(output.contains("is writable") && output.contains("\"busy\" has active members"), "{output}");

@@ -146,6 +146,7 @@ fn another_cluster_under_the_same_names_does_not_get_the_copy() {
     write(&other, &["a"], numbers(0..300)).success();
     let unknown = super::pair::mirror(&other.kafka().to_string(), &pair.core.kafka().to_string(), "a");
     await_output(&unknown, "topic copy.a is the copy of topic a of cluster");
+    super::pair::verify(&pair.edge.kafka().to_string(), &pair.core.kafka().to_string(), "a").success();
     write(&pair.edge, &["a"], numbers(100..200)).success();
     pair.await_equal("a");
     // A second mirror of the same source takes over, and the first one does not claim the copy again.

@@ -44,6 +44,8 @@ pub struct CopyDetails {
     pub deleted: Vec<(i32, Range<i64>)>,
     /// For each partition where it is known, the first offset of the copy whose record the source still has.
     pub(crate) source_starts: Vec<(i32, i64)>,
+    /// Whether the copy counts as stopped only because the mirror of another cluster has tried to feed it.
+    pub(crate) is_contested: bool,
 }
 
 impl CopyDetails {
@@ -62,7 +64,7 @@ impl CopyDetails {
         }
         let (report, warning) = stored.map(|stored| (stored.report, stored.warning)).unzip();
         let (status, warning) = (CopyStatus { report, ..status }, warning.flatten());
-        Self { status, condition, warning, deleted: Vec::new(), source_starts: Vec::new() }
+        Self { status, condition, warning, deleted: Vec::new(), source_starts: Vec::new(), is_contested: false }
     }
 }
 
@@ -122,7 +124,9 @@ pub(crate) fn exact_details(mut copy: MirroredTopic, values: &Values, now_ms: i6
         history.gaps().iter().map(|gap| (partition, *gap)).collect::<Vec<_>>()
     };
     let gaps = (0..copy.partitions).flat_map(gaps_of).collect();
-    if let (MirrorState::Mirroring | MirrorState::Waiting, Some(cluster)) = (&copy.state, new_source(&copy, values)) {
+    let rival =
+        new_source(&copy, values).filter(|_| matches!(copy.state, MirrorState::Mirroring | MirrorState::Waiting));
+    if let Some(cluster) = rival {
         copy.state = MirrorState::Stopped(format!(
             "the mirror now reads from cluster {cluster}: the source's disk was replaced, or two sources share a prefix"
         ));
@@ -134,7 +138,8 @@ pub(crate) fn exact_details(mut copy: MirroredTopic, values: &Values, now_ms: i6
     let starts = starts.and_then(|starts| Vec::<i64>::deserialize(starts).ok());
     let details =
         CopyDetails::new(CopyStatus { copy, mode: Mode::Exact, report: None, gaps }, report, has_exited, now_ms);
-    CopyDetails { source_starts: (0..).zip(starts.unwrap_or_default()).collect(), ..details }
+    let source_starts = (0..).zip(starts.unwrap_or_default()).collect();
+    CopyDetails { source_starts, is_contested: rival.is_some(), ..details }
 }
 
 /// Returns the id of another cluster whose mirror has tried to feed the copy since the copy's own mirror last reported.

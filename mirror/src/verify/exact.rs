@@ -81,6 +81,8 @@ impl Verification {
         }
         let is_other = |id| topic.id.is_some_and(|own| own != id);
         match mirrored.map(|copy| (&copy.state, copy.source.topic_id)) {
+            // Another cluster's mirror does not keep the copy from following this topic.
+            Some((_, id)) if topic.id == id && details.is_some_and(|details| details.is_contested) => {}
             Some((MirrorState::Stopped(reason), _)) => {
                 self.add_difference(copy_name, None, None, &format!("the copy has stopped: {reason}"));
             }
