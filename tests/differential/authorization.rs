@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use harness::{Apache, BrokerOptions, Connection, eventually, until};
+use harness::{Apache, Connection, eventually, until};
 use kafka_protocol::messages::*;
 
 use crate::{

@@ -3,12 +3,9 @@
 use std::path::Path;
 
 use harness::{Apache, requests::text, until};
-use kafka_protocol::{
-    messages::{
-        AlterClientQuotasRequest, GroupId, ShareGroupHeartbeatRequest, TopicName,
-        alter_client_quotas_request::{EntityData, EntryData, OpData},
-    },
-    protocol::StrBytes,
+use kafka_protocol::messages::{
+    AlterClientQuotasRequest, GroupId, ShareGroupHeartbeatRequest, TopicName,
+    alter_client_quotas_request::{EntityData, EntryData, OpData},
 };
 
 use crate::hanging::tidemark;

@@ -6,10 +6,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use harness::requests::{alter_request, text};
+use harness::requests::alter_request;
 use kafka_protocol::messages::{
-    CreatePartitionsRequest, IncrementalAlterConfigsRequest, MetadataRequest,
-    create_partitions_request::CreatePartitionsTopic, incremental_alter_configs_request as incremental,
+    CreatePartitionsRequest, MetadataRequest, create_partitions_request::CreatePartitionsTopic,
 };
 use tidemark_record::{BatchBuilder, Compression};
 

@@ -1,10 +1,7 @@
 //! `tidemark txn` against Apache Kafka: a transaction that no coordinator knows holds up readers until it is ended by
 //! hand.
 
-use std::{
-    path::Path,
-    process::{Command, Stdio},
-};
+use std::path::Path;
 
 use harness::{
     Apache,

@@ -30,7 +30,7 @@ mod tree;
 
 use std::path::Path;
 
-use harness::{Apache, Broker, BrokerOptions};
+use harness::{Apache, Broker};
 
 use crate::peer::Peer;
 

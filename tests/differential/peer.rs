@@ -3,11 +3,7 @@
 //! Values that a broker may choose freely (ids, its address, the time) are replaced by placeholders. See
 //! [`Peer::meaning`].
 
-use std::{
-    collections::BTreeMap,
-    net::SocketAddr,
-    time::{Duration, SystemTime},
-};
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
 use harness::{Connection, encode_request, now_ms, requests::metadata_request, until};
@@ -16,7 +12,6 @@ use kafka_protocol::{
         ApiKey, ApiVersionsRequest, BrokerId, DescribeGroupsRequest, FindCoordinatorRequest, GroupId,
         ListOffsetsRequest, MetadataRequest, MetadataResponse, TopicName,
         list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic},
-        metadata_request::MetadataRequestTopic,
     },
     protocol::{Request, StrBytes},
 };

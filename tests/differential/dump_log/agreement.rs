@@ -1,9 +1,6 @@
 //! Runs both dump tools on one partition, converts Tidemark's output to Kafka's format, and compares the lines.
 
-use std::{
-    path::Path,
-    process::{Command, Stdio},
-};
+use std::path::Path;
 
 use harness::apache;
 use serde_json::Value;

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, process::ExitStatus};
 use harness::{Broker, block_on};
 use serde_json::Value;
 use tidemark_client::{
-    Client, ClientConfig, Compression, Header, Producer, ProducerConfig, ProducerRecord,
+    Client, Compression, Header, Producer, ProducerConfig, ProducerRecord,
     admin::{Admin, NewTopic},
 };
 

@@ -3,19 +3,15 @@
 use std::path::Path;
 
 use harness::{
-    BrokerOptions, Connection, apache, eventually,
+    Connection, apache, eventually,
     requests::{create, text},
     until,
     wait::TIMEOUT,
 };
-use kafka_protocol::{
-    messages::{
-        AddPartitionsToTxnRequest, CreateTopicsRequest, DescribeTransactionsRequest, EndTxnRequest,
-        FindCoordinatorRequest, InitProducerIdRequest, ProducerId, TopicName, TransactionalId,
-        add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction},
-        create_topics_request::CreatableTopic,
-    },
-    protocol::StrBytes,
+use kafka_protocol::messages::{
+    AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest, FindCoordinatorRequest,
+    InitProducerIdRequest, ProducerId, TopicName, TransactionalId,
+    add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction},
 };
 use serde_json::json;
 

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
 };
 
 use super::producing::create;
-use crate::peer::{Peer, TIMEOUT};
+use crate::peer::Peer;
 
 type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
 /// Parts of a filter: a type, how it matches, and a name.

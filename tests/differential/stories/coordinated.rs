@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
 use tidemark_record::BatchBuilder;
 
 use super::producing::{create, filled, to_partition};
-use crate::peer::{Peer, TIMEOUT};
+use crate::peer::Peer;
 
 const TOPIC: &str = "coordinated";
 const GROUP: &str = "coordinated";

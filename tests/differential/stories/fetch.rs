@@ -3,7 +3,7 @@
 use harness::requests::{fetch_request, text};
 use kafka_protocol::messages::{
     BrokerId, FetchRequest, OffsetForLeaderEpochRequest,
-    fetch_request::{FetchPartition, FetchTopic},
+    fetch_request::FetchPartition,
     offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic},
 };
 use tidemark_record::Compression;

@@ -8,7 +8,7 @@ use kafka_protocol::messages::{
 };
 
 use super::{group_offsets::commit, producing::create};
-use crate::peer::{Peer, TIMEOUT};
+use crate::peer::Peer;
 
 const REBALANCE_IN_PROGRESS: i16 = 27;
 

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 use tidemark_record::BatchBuilder;
 
 use super::producing::{append, batch, create, filled, to_partition, with_header};
-use crate::peer::{Peer, TIMEOUT};
+use crate::peer::Peer;
 
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 

@@ -1,10 +1,7 @@
 //! ListOffsets with special timestamps and with record timestamps inside compressed batches.
 
 use harness::requests::lookup_request;
-use kafka_protocol::messages::{
-    BrokerId, ListOffsetsRequest,
-    list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic},
-};
+use kafka_protocol::messages::{ListOffsetsRequest, list_offsets_request::ListOffsetsPartition};
 use tidemark_record::{BatchBuilder, Compression};
 
 use super::producing::{T0, append, batch, create, packed};

@@ -1,15 +1,8 @@
 //! Topics, batches and produce requests that several scenarios share.
 
 use bytes::Bytes;
-use harness::requests::{create_request, produce_request, text};
-use kafka_protocol::{
-    messages::{
-        CreateTopicsRequest, ProduceRequest, ProduceResponse,
-        create_topics_request::{CreatableTopic, CreatableTopicConfig},
-        produce_request::{PartitionProduceData, TopicProduceData},
-    },
-    protocol::StrBytes,
-};
+use harness::requests::{create_request, produce_request};
+use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
 use tidemark_record::{BatchBuilder, Compression};
 use uuid::Uuid;
 

@@ -6,7 +6,7 @@ use super::{
     list_offsets::request,
     producing::{append, batch, create},
 };
-use crate::peer::{Peer, TIMEOUT};
+use crate::peer::Peer;
 
 const EARLIEST: i64 = -2;
 
