@@ -6,7 +6,8 @@ _default:
 # Check formatting and lints, and run the tests that need only Rust
 check:
     cargo fmt --all --check
-    cargo clippy --workspace --all-targets --test differential -- -D warnings
+    cargo clippy --workspace --all-targets -- -D warnings
+    cargo clippy --workspace --test differential -- -D warnings
     cargo test --workspace
 
 # Run one suite or test: `just test single_broker`, `just test wire::attacks`
