@@ -25,8 +25,9 @@ fn limit(kafka: &Apache, quotas: &[(&str, f64)]) {
 #[test]
 fn work_above_a_quota_takes_longer_and_is_done() {
     let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), WINDOWS);
+    // A batch has up to 256 KiB. Kafka may withhold a batch for ever if it exceeds one window of the consumer's quota.
     let quotas =
-        [("producer_byte_rate", 100_000.0), ("consumer_byte_rate", 100_000.0), ("controller_mutation_rate", 5.0)];
+        [("producer_byte_rate", 100_000.0), ("consumer_byte_rate", 300_000.0), ("controller_mutation_rate", 5.0)];
     limit(&kafka, &quotas);
     // Each takes more than a window's worth.
     for topic in ["t", "u", "v"] {

@@ -10,6 +10,7 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{FetchLimits, Fetched, fetched::AbortedTransaction};
@@ -23,6 +24,8 @@ use crate::{
 /// The first versions of Fetch with the current and with the last fetched leader epoch.
 const CURRENT_EPOCH_SINCE: i16 = 9;
 const LAST_EPOCH_SINCE: i16 = 12;
+/// How long a fetch is throttled without records before the user is told.
+const WITHHELD_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A partition and its fetch offset.
 #[derive(Debug, Clone)]
@@ -120,11 +123,20 @@ pub(super) async fn fetched_from(
 ) -> Result<FetchResponse, ClientError> {
     let connection = cluster.lend(leader, Purpose::Fetch).await?;
     let answer_in = cluster.config.request_timeout.saturating_add(wait_max);
+    let mut warns_at = Instant::now() + WITHHELD_WARNING_INTERVAL;
     let response = loop {
         let response = connection.call_within(answer_in, &request).await?;
         // A throttled client gets a response without partitions. The next request waits for the throttle time.
         if response.throttle_time_ms <= 0 || response.error_code != 0 || !response.responses.is_empty() {
             break response;
+        }
+        if Instant::now() >= warns_at {
+            tracing::warn!(
+                broker = leader,
+                "the broker keeps withholding records because of this client's quota; if a batch is larger than the \
+                 quota allows in one window, raise consumer_byte_rate"
+            );
+            warns_at = Instant::now() + WITHHELD_WARNING_INTERVAL;
         }
     };
     cluster.give_back(Purpose::Fetch, connection);
