@@ -20,6 +20,7 @@ pub const MODULES: &[(&str, &[&str])] = &[
     (
         "api",
         &[
+            "os::cached",
             "os::clock",
             "os::random",
             "auth",

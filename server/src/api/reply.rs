@@ -3,6 +3,7 @@
 use std::{future::Future, pin::Pin};
 
 use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt;
 use kafka_protocol::protocol::Encodable;
 
 use super::controller_response::ControllerResponse;
@@ -115,6 +116,15 @@ pub enum HandlerAction {
 }
 
 impl HandlerAction {
+    /// Returns a reply at once if it needs no wait. Otherwise no further request is read until it is complete.
+    pub(super) fn now_or_exclusive(reply: impl Future<Output = Result<Reply, String>> + Send + 'static) -> Self {
+        let mut reply: ReplyFuture = Box::pin(reply);
+        match reply.as_mut().now_or_never() {
+            Some(reply) => reply.map_or_else(Self::Close, Self::Ready),
+            None => Self::Exclusive(reply),
+        }
+    }
+
     /// Encodes a response that is ready.
     pub fn ready(message: &impl Encodable, version: i16) -> Self {
         Reply::encode(message, version).map_or_else(Self::Close, Self::Ready)

@@ -7,7 +7,7 @@ use tidemark_record::{BatchHeader, Records, batch, builder, compression::INFLATE
 use tokio::time::Instant;
 
 use super::state_machine::StateMachine;
-use crate::partition::{FetchError, FetchParams, FetchWaiter, Partition};
+use crate::partition::{FetchError, FetchWaiter, Partition};
 
 /// How long to wait for a commit before checking the role again.
 const COMMIT_WAIT: Duration = Duration::from_secs(1);
@@ -56,12 +56,12 @@ pub(super) async fn load<M: StateMachine>(
             }
             continue;
         }
-        let next = match read(partition, offset, buffer_bytes) {
+        let next = match partition.read_batches(offset, buffer_bytes, -1).await {
             Ok(bytes) => walk.take(&bytes).unwrap_or(offset + 1),
             Err(FetchError::NotLeader) => return Err(LoadError::NotLeader),
             Err(FetchError::OffsetOutOfRange { log_start_offset, .. }) => log_start_offset,
             Err(error) => {
-                let Some(to) = partition.damaged_until(offset) else {
+                let Some(to) = partition.end_of_damage(offset).await else {
                     return Err(LoadError::Storage(error.to_string()));
                 };
                 let partition = walk.partition;
@@ -74,19 +74,6 @@ pub(super) async fn load<M: StateMachine>(
         tokio::task::yield_now().await;
     }
     Ok(walk.finish())
-}
-
-fn read(partition: &Partition, offset: i64, max_bytes: usize) -> Result<bytes::Bytes, FetchError> {
-    let params = FetchParams {
-        offset,
-        max_bytes,
-        min_one: true,
-        read_committed: false,
-        current_leader_epoch: -1,
-        follower_may_serve: false,
-    };
-    let records = partition.fetch(&params)?.records;
-    records.read_all().map_err(|error| FetchError::Storage(error.to_string().into()))
 }
 
 /// The progress of a load.

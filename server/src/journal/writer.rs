@@ -3,6 +3,8 @@
 //! An append calls `write()` under one mutex before it returns, so the record survives `kill -9` from then on. The sync
 //! thread syncs everything written during its previous sync, and then runs the callbacks in stream order.
 
+mod spare;
+
 use std::{
     collections::VecDeque,
     fmt,
@@ -17,16 +19,19 @@ use std::{
 
 use tidemark_system::{Condvar, Mutex, MutexGuard};
 
+use self::spare::OnRoom;
 use super::{
     checkpoint::{self, Checkpoint},
     emergency,
     error::{JournalError, JournalFailure},
-    file::{FILE_HEADER_LEN, FileHeader, JournalFile, at, path_of, temporary_path_of, unless_full},
+    file::{FILE_HEADER_LEN, FileHeader, JournalFile, at, unless_full},
     record::{Header, Lsn, PAYLOAD_BYTES_MAX, Parts, RECORD_HEADER_LEN, Record},
     unreadable,
 };
 use crate::os::{
-    disk::{SharedDisk, SharedFile, is_shortage},
+    blocking::{debug_assert_may_wait, off_runtime},
+    disk::{SharedDisk, SharedFile},
+    jobs::Jobs,
     thread,
 };
 
@@ -34,9 +39,6 @@ use crate::os::{
 /// short.
 pub type Completion = Box<dyn FnOnce(Result<(), JournalFailure>) + Send>;
 
-/// The number of files kept for reuse. Two checkpoints free this many of the largest size, so a busy journal never
-/// creates files. Zeroing a new file costs as much as filling it with records.
-const SPARE_FILES_MAX: usize = 8;
 /// Pads a record and follows the last one, which distinguishes a clean end from a torn one.
 const ZEROS: [u8; RECORD_HEADER_LEN] = [0; RECORD_HEADER_LEN];
 
@@ -94,6 +96,10 @@ struct Shared {
     written: AtomicU64,
     synced: AtomicU64,
     syncs: AtomicU64,
+    /// The bytes that can be written without creating a file.
+    room: AtomicU64,
+    /// Creates spare files.
+    jobs: Jobs,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -111,6 +117,11 @@ struct State {
     live: Vec<(JournalFile, Lsn)>,
     /// Zeroed or used files, ready to be written.
     spare: Vec<JournalFile>,
+    /// Whether a job is creating a spare file, and who waits for it.
+    is_preparing: bool,
+    room_waiters: Vec<OnRoom>,
+    /// The last attempt to create a spare file has failed.
+    lacks_spare: bool,
     checkpointed: Lsn,
     /// Replay start of the checkpoint before the last: files below it are needed by neither checkpoint file.
     before_last: Lsn,
@@ -141,6 +152,9 @@ impl Journal {
             waiting: VecDeque::new(),
             live: start.parts,
             spare: Vec::new(),
+            is_preparing: false,
+            room_waiters: Vec::new(),
+            lacks_spare: false,
             checkpointed: start.replay_from,
             before_last: start.replay_from,
             chains: VecDeque::from([(start.replay_from, start.replay_chain)]),
@@ -161,8 +175,11 @@ impl Journal {
             written: AtomicU64::new(start.end.0),
             synced: AtomicU64::new(start.end.0),
             syncs: AtomicU64::new(0),
+            room: AtomicU64::new(0),
+            jobs: Jobs::new("journal-file", usize::from(!start.config.inline_sync)),
             thread: Mutex::new(None),
         }));
+        journal.0.note_room(&journal.0.lock());
         if !start.config.inline_sync {
             let shared = journal.0.clone();
             let handle = at(&journal.0.dir, thread::spawn_vital("journal-sync", move || shared.run()))?;
@@ -203,6 +220,7 @@ impl Journal {
         }
         // Records written before the disk filled up are part of the stream, and a checkpoint waits for their sync.
         shared.written.store(state.end.0, Ordering::Release);
+        shared.note_room(&state);
         let asleep = std::mem::take(&mut state.asleep);
         drop(state);
         #[cfg(test)]
@@ -264,6 +282,7 @@ impl Journal {
             }
             return Ok(());
         }
+        debug_assert_may_wait();
         let mut state = self.0.lock();
         while self.synced() < upto {
             state.check()?;
@@ -328,6 +347,7 @@ impl Journal {
             // If a callback has panicked, there is nothing left to do about it.
             let _ = handle.join();
         }
+        self.0.jobs.finish();
         result
     }
 }
@@ -420,20 +440,18 @@ impl Shared {
             state.spare.iter().position(|spare| spare.len >= wanted).map(|place| state.spare.swap_remove(place));
         let next = match spare {
             Some(file) => file,
-            None => {
-                let grown = state.current.as_ref().map_or(self.config.initial_file_bytes, |current| current.len * 4);
-                let bytes = grown.min(self.config.file_bytes_max).max(wanted);
-                let sequence = state.next_sequence;
-                state.next_sequence += 1;
+            // Writers of batches wait for room first, so this happens only on a full disk or after a burst of other records.
+            None => off_runtime(|| {
+                let (sequence, bytes) = self.next_file(state, wanted);
                 match self.create_file(sequence, bytes) {
                     Err(error @ JournalError::Full { .. }) if !error.lacks_descriptors() => {
                         // A small file is enough for the records that free disk space.
                         emergency::release(&self.disk, &self.dir);
-                        self.create_file(sequence, self.config.initial_file_bytes.max(wanted))?
+                        self.create_file(sequence, self.config.initial_file_bytes.max(wanted))
                     }
-                    created => created?,
+                    created => created,
                 }
-            }
+            })?,
         };
         let (start, previous, boot_epoch) = (state.end, state.chain, state.boot_epoch);
         let header = FileHeader { start, previous, boot_epoch, len: next.len, salt: self.salt };
@@ -452,20 +470,7 @@ impl Shared {
         Ok(found)
     }
 
-    /// Creates the next file. If disk space or file descriptors run out, the partial file is removed.
-    fn create_file(&self, sequence: u64, bytes: u64) -> Result<JournalFile, JournalError> {
-        JournalFile::create(&self.disk, &self.dir, sequence, bytes).map_err(|error| match error {
-            JournalError::Io { path, cause } if is_shortage(&cause) => {
-                // If this fails, the next startup removes the files.
-                let _ = self.disk.remove_file(&temporary_path_of(&self.dir, sequence));
-                let _ = self.disk.remove_file(&path_of(&self.dir, sequence));
-                JournalError::Full { path, cause }
-            }
-            other => other,
-        })
-    }
-
-    fn run(&self) {
+    fn run(self: &Arc<Self>) {
         loop {
             {
                 let mut state = self.lock();
@@ -520,6 +525,7 @@ impl Shared {
         };
         let failed = JournalFailure { action, cause: Arc::new(cause) };
         state.failed = Some(failed.clone());
+        self.note_room(&state);
         let waiting = std::mem::take(&mut state.waiting);
         drop(state);
         for (_, completion) in waiting {
@@ -528,61 +534,5 @@ impl Shared {
         self.work.notify_all();
         self.done.notify_all();
         failed.into()
-    }
-
-    /// Preallocates the next file before the current one is full, so that no append waits for it.
-    fn prepare_spare(&self) {
-        let (sequence, bytes) = {
-            let mut state = self.lock();
-            let Some(current) = &state.current else { return };
-            if state.position < current.len / 2 || !state.spare.is_empty() {
-                return;
-            }
-            let bytes = (current.len * 4).min(self.config.file_bytes_max);
-            state.next_sequence += 1;
-            (state.next_sequence - 1, bytes)
-        };
-        // Without a spare the next append makes its file itself, and reports what is wrong.
-        if let Ok(file) = self.create_file(sequence, bytes) {
-            self.lock().spare.push(file);
-        }
-    }
-
-    /// Reuses or deletes the files that end before the replay start of the second-to-last checkpoint.
-    fn recycle(&self, replay_from: Lsn) -> Result<(), JournalError> {
-        let (freed, mut sequence) = {
-            let mut state = self.lock();
-            let bound = std::mem::replace(&mut state.before_last, replay_from);
-            state.checkpointed = replay_from;
-            // File i ends where file i + 1 starts.
-            let last = state.live.len().saturating_sub(1);
-            let count = (0..last).take_while(|place| state.live[place + 1].1 <= bound).count();
-            let freed: Vec<JournalFile> = state.live.drain(..count).map(|(file, _)| file).collect();
-            let sequence = state.next_sequence;
-            state.next_sequence += freed.len() as u64;
-            (freed, sequence)
-        };
-        if freed.is_empty() {
-            return Ok(());
-        }
-        let mut renamed = Vec::new();
-        for file in freed {
-            if file.len < self.config.file_bytes_max || self.lock().spare.len() + renamed.len() >= SPARE_FILES_MAX {
-                at(&file.path, self.disk.remove_file(&file.path))?;
-                continue;
-            }
-            // Erase the old header, so that the renamed file does not claim a position in the stream.
-            let blank = [IoSlice::new(&[0; FILE_HEADER_LEN as usize])];
-            at(&file.path, unreadable::write(&file.file, file.len, &blank, 0))?;
-            at(&file.path, file.file.sync_data())?;
-            let path = path_of(&self.dir, sequence);
-            at(&path, self.disk.rename(&file.path, &path))?;
-            renamed.push(JournalFile { sequence, path, ..file });
-            sequence += 1;
-        }
-        // A file may be used only once its new name is durable.
-        at(&self.dir, self.disk.sync_dir(&self.dir))?;
-        self.lock().spare.append(&mut renamed);
-        Ok(())
     }
 }

@@ -10,6 +10,7 @@ use super::{
     segment::Segment,
     walk::{FrameWalk, WalkedFrame},
 };
+use crate::os::cached;
 
 /// A frame with its Raft index.
 #[derive(Debug, Clone)]
@@ -173,7 +174,7 @@ impl Log {
             (FrameBytes::Whole(_), Some((_, first)), Some((_, last))) => {
                 let mut bytes = vec![0; (last.end() - first.position) as usize];
                 let file = segment.file(disk, dir)?;
-                at(&segment.path(dir), file.read_exact_at(&mut bytes, first.position))?;
+                at(&segment.path(dir), cached::read_exact(&file, &mut bytes, first.position))?;
                 Some((first.position, Bytes::from(bytes)))
             }
             _ => None,

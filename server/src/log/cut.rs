@@ -13,7 +13,7 @@ use super::{
     walk::FrameWalk,
 };
 use crate::os::{
-    checksum,
+    cached, checksum,
     disk::{Disk, OpenMode, SharedFile},
 };
 
@@ -189,7 +189,7 @@ pub(super) fn checksum_of(file: &SharedFile, path: &Path, (from, to): (u64, u64)
     let mut bytes = vec![0; CHUNK.min((to - from) as usize)];
     while from < to {
         let piece = CHUNK.min((to - from) as usize);
-        at(path, file.read_exact_at(&mut bytes[..piece], from))?;
+        at(path, cached::read_exact(file, &mut bytes[..piece], from))?;
         crc = checksum::append(crc, &bytes[..piece]);
         from += piece as u64;
     }

@@ -54,7 +54,7 @@ pub enum LogError {
 }
 
 impl LogError {
-    /// Whether disk space or file descriptors ran out.
+    /// Whether disk space or file descriptors ran out, or a read that must not wait found nothing in memory.
     pub fn is_shortage(&self) -> bool {
         matches!(self, Self::Io { cause, .. } if is_shortage(cause))
     }

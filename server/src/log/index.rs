@@ -11,8 +11,8 @@ use std::{io::IoSlice, path::Path, sync::OnceLock};
 
 use super::error::{LogError, at};
 use crate::os::{
-    checksum,
-    disk::{Disk, OpenMode, SharedFile, lacks_descriptors},
+    cached, checksum,
+    disk::{Disk, OpenMode, SharedFile, is_shortage},
 };
 
 /// Bytes of a row.
@@ -92,8 +92,14 @@ pub(super) struct SegmentIndex {
 pub(super) enum BadIndex {
     /// The row is missing or corrupt, so the file must be rebuilt.
     Damaged,
-    /// No file descriptor is available at the moment.
+    /// No file descriptor is available at the moment, or the row is not in the page cache.
     Closed,
+}
+
+impl From<std::io::Error> for BadIndex {
+    fn from(cause: std::io::Error) -> Self {
+        if is_shortage(&cause) { Self::Closed } else { Self::Damaged }
+    }
 }
 
 impl SegmentIndex {
@@ -142,7 +148,7 @@ impl SegmentIndex {
         }
         let mut bytes = [0; ROW_LEN];
         let file = self.file(disk, path)?;
-        file.read_exact_at(&mut bytes, (place * ROW_LEN) as u64).map_err(|_| BadIndex::Damaged)?;
+        cached::read_exact(file, &mut bytes, (place * ROW_LEN) as u64)?;
         Row::decode(&bytes).ok_or(BadIndex::Damaged)
     }
 
@@ -197,7 +203,7 @@ impl SegmentIndex {
         for start in (0..self.flushed).step_by(SCAN_ROWS) {
             let rows = SCAN_ROWS.min(self.flushed - start);
             let piece = &mut bytes[..rows * ROW_LEN];
-            self.file(disk, path)?.read_exact_at(piece, (start * ROW_LEN) as u64).map_err(|_| BadIndex::Damaged)?;
+            cached::read_exact(self.file(disk, path)?, piece, (start * ROW_LEN) as u64)?;
             for row in piece.chunks_exact(ROW_LEN) {
                 let row = Row::decode(row).ok_or(BadIndex::Damaged)?;
                 frames.extend(row.is_of_internal_frame().then_some((row.position, row.internal_len)));
@@ -239,9 +245,7 @@ impl SegmentIndex {
         if let Some(file) = self.file.get() {
             return Ok(file);
         }
-        let closed =
-            |cause: std::io::Error| if lacks_descriptors(&cause) { BadIndex::Closed } else { BadIndex::Damaged };
-        let file = disk.open(path, OpenMode::ReadWrite).map_err(closed)?;
+        let file = cached::open(disk, path, OpenMode::ReadWrite)?;
         Ok(self.file.get_or_init(|| file))
     }
 }

@@ -3,7 +3,7 @@
 use std::io;
 
 use super::{error::ReadError, log::Log, segment::Segment};
-use crate::os::disk::SharedFile;
+use crate::os::{cached, disk::SharedFile};
 
 /// A range of a segment. Its bytes do not change while it is held; it stays readable after the segment is deleted.
 #[derive(Debug, Clone)]
@@ -35,7 +35,7 @@ impl ReadSlices {
         for slice in &self.slices {
             let start = bytes.len();
             bytes.resize(start + slice.len, 0);
-            slice.file.read_exact_at(&mut bytes[start..], slice.position)?;
+            cached::read_exact(&slice.file, &mut bytes[start..], slice.position)?;
         }
         Ok(bytes)
     }

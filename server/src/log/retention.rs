@@ -181,6 +181,13 @@ impl Log {
         Ok(self.segments[kept].read_header(&*self.disk, &self.dir)?.first_index.checked_sub(1))
     }
 
+    /// Reads the headers that a purge needs, so that it finds them in the page cache.
+    pub(crate) fn read_expired_headers(&self) {
+        let expired = self.segments.iter().take_while(|segment| segment.base_offset <= self.log_start_offset);
+        // The purge reports any error.
+        expired.for_each(|segment| drop(segment.read_header(&*self.disk, &self.dir)));
+    }
+
     fn roll_expired(&mut self) -> Result<(), LogError> {
         let all = self.log_start_offset == self.next_offset && self.next_offset > self.active().base_offset;
         if all && self.active().has_batches() {

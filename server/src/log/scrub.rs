@@ -13,7 +13,10 @@ use super::{
     log::Log,
     segment::Segment,
 };
-use crate::os::disk::{OpenMode, SharedFile};
+use crate::os::{
+    cached,
+    disk::{OpenMode, SharedFile},
+};
 
 /// Rows read at once.
 const ROWS: usize = 256;
@@ -152,9 +155,10 @@ impl Log {
             segment.file(&*self.disk, &self.dir).and_then(|file| checksum_of(&file, &path, range, start.running_crc));
         let good = match crc {
             Ok(crc) => crc == end.running_crc,
-            Err(error) => error.lacks_descriptors(),
+            Err(error) => error.is_shortage(),
         };
-        if good {
+        // A miss in the index may have widened the range.
+        if good || cached::has_missed() {
             return None;
         }
         self.quarantine(start.offset, to);

@@ -18,7 +18,7 @@ use super::{
     walk::FrameWalk,
 };
 use crate::os::{
-    checksum,
+    cached, checksum,
     disk::{Disk, OpenMode, SharedFile},
 };
 
@@ -111,7 +111,7 @@ impl Segment {
             return Ok(file.clone());
         }
         let path = self.path(dir);
-        let file = at(&path, disk.open(&path, OpenMode::ReadWrite))?;
+        let file = at(&path, cached::open(disk, &path, OpenMode::ReadWrite))?;
         Ok(self.file.get_or_init(|| file).clone())
     }
 
@@ -312,7 +312,7 @@ impl Segment {
         let (file, path) = (self.file(disk, dir)?, self.path(dir));
         for (position, len) in self.internals(disk, dir)?.iter().rev() {
             let mut bytes = vec![0; *len as usize];
-            at(&path, file.read_exact_at(&mut bytes, u64::from(*position)))?;
+            at(&path, cached::read_exact(&file, &mut bytes, u64::from(*position)))?;
             if let Some(found) = find(&bytes) {
                 return Ok(Some(found));
             }
@@ -374,7 +374,7 @@ impl Segment {
         if (self.size as usize) < HEADER_FRAME_LEN {
             return Err(damaged("the file is shorter than a segment header"));
         }
-        at(&path, self.file(disk, dir)?.read_exact_at(&mut bytes, 0))?;
+        at(&path, cached::read_exact(&self.file(disk, dir)?, &mut bytes, 0))?;
         tidemark_record::batch::verify(&bytes)
             .map_err(|cause| damaged(&format!("its header frame is bad: {cause}")))?;
         let header = SegmentHeader::parse(&bytes).ok_or_else(|| damaged("the first frame is not a segment header"))?;

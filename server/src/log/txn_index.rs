@@ -15,7 +15,10 @@ use std::{
 };
 
 use super::error::{LogError, at};
-use crate::os::disk::{Disk, OpenMode, SharedFile};
+use crate::os::{
+    cached,
+    disk::{Disk, OpenMode, SharedFile},
+};
 
 /// Bytes of an entry.
 pub(super) const ENTRY_LEN: usize = 34;
@@ -171,7 +174,7 @@ impl TxnIndex {
     ) -> Result<([u8; PIECE * ENTRY_LEN], usize), LogError> {
         let mut piece = [0; PIECE * ENTRY_LEN];
         let count = PIECE.min(self.saved - next);
-        at(path, file.read_exact_at(&mut piece[..count * ENTRY_LEN], (next * ENTRY_LEN) as u64))?;
+        at(path, cached::read_exact(file, &mut piece[..count * ENTRY_LEN], (next * ENTRY_LEN) as u64))?;
         Ok((piece, count))
     }
 
@@ -181,7 +184,7 @@ impl TxnIndex {
         while low < high {
             let middle = low + (high - low) / 2;
             let mut entry = [0; ENTRY_LEN];
-            at(path, file.read_exact_at(&mut entry, (middle * ENTRY_LEN) as u64))?;
+            at(path, cached::read_exact(file, &mut entry, (middle * ENTRY_LEN) as u64))?;
             let aborted = AbortedTransaction::decode(&entry).ok_or_else(|| damaged(path))?;
             if aborted.last_offset < offset { low = middle + 1 } else { high = middle }
         }
@@ -192,8 +195,11 @@ impl TxnIndex {
         if let Some(file) = self.file.get() {
             return Ok(file.clone());
         }
-        let mode = if disk.exists(path) { OpenMode::ReadWrite } else { OpenMode::Create };
-        let file = at(path, disk.open(path, mode))?;
+        let opened = match cached::open(disk, path, OpenMode::ReadWrite) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => disk.open(path, OpenMode::Create),
+            opened => opened,
+        };
+        let file = at(path, opened)?;
         Ok(self.file.get_or_init(|| file).clone())
     }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use tidemark_record::{BatchHeader, HEADER_LEN};
 
 use super::error::{LogError, at};
-use crate::os::disk::SharedFile;
+use crate::os::{cached, disk::SharedFile};
 
 /// Bytes read ahead: a few headers of small batches, not a large batch's payload.
 const WINDOW: usize = 16 * 1024;
@@ -93,7 +93,7 @@ impl FrameWalk {
     /// Fails on an I/O error.
     pub fn read_frame(&self, frame: &WalkedFrame) -> Result<Vec<u8>, LogError> {
         let mut bytes = vec![0; frame.header.size_in_bytes()];
-        at(&self.path, self.file.read_exact_at(&mut bytes, frame.position))?;
+        at(&self.path, cached::read_exact(&self.file, &mut bytes, frame.position))?;
         Ok(bytes)
     }
 
@@ -104,7 +104,7 @@ impl FrameWalk {
             let len = window.min((self.end - self.position) as usize);
             self.window.resize(len, 0);
             self.window_at = self.position;
-            at(&self.path, self.file.read_exact_at(&mut self.window, self.position))?;
+            at(&self.path, cached::read_exact(&self.file, &mut self.window, self.position))?;
             head.copy_from_slice(&self.window[..HEADER_LEN]);
             return Ok(());
         }

@@ -14,6 +14,7 @@ use super::close::Close;
 use crate::{
     api::Part,
     os::{
+        cached,
         disk::SharedFile,
         network::{SendQueue, Stream},
     },
@@ -26,8 +27,8 @@ const CHECKS: u32 = 10;
 /// A file range up to this size is corked into one packet with the surrounding bytes. Longer ranges are sent in slices
 /// of almost a packet each, which corking would misalign (measured: 0.40 against 0.30 CPU s/GB).
 const HELD_BYTES: usize = 32 * 1024;
-/// The size of each read that searches for the unreadable part of a file.
-const READ_AGAIN_BYTES: usize = 4096;
+/// How much of a range is loaded at once if it is not in the page cache.
+const LOAD_BYTES: u64 = 1 << 20;
 /// The maximum number of buffers in one vectored write.
 const PIECES_MAX: usize = 64;
 
@@ -102,43 +103,32 @@ async fn send(
     stream: &mut Stream,
     file: &SharedFile,
     mut position: u64,
-    mut len: usize,
+    len: usize,
     write_timeout: Duration,
 ) -> Result<(), Close> {
-    while len > 0 {
-        let chunk = len.min(WRITE_BYTES);
-        match in_time(write_timeout, SendQueue::of(stream), stream.send_file(&**file, position, chunk)).await {
-            Err(Close::Io(error)) => return Err(side_that_failed(file, position, chunk, error)),
+    let unreadable = |(position, cause)| Close::Unreadable { file: file.clone(), position, cause };
+    let end = position + len as u64;
+    while position < end {
+        let chunk = position..end.min(position + WRITE_BYTES as u64);
+        if !cached::has_ends(file, &chunk) {
+            cached::load(file, position..end.min(position + LOAD_BYTES)).await.map_err(unreadable)?;
+        }
+        let len = (chunk.end - position) as usize;
+        match in_time(write_timeout, SendQueue::of(stream), stream.send_file(&**file, position, len)).await {
+            // Reading the range again shows whether the file or the socket has failed.
+            Err(Close::Io(error)) if !is_of_socket(&error) => {
+                return Err(cached::load(file, chunk).await.map_or_else(unreadable, |()| Close::Io(error)));
+            }
             sent => sent?,
         }
-        position += chunk as u64;
-        len -= chunk;
+        position = chunk.end;
     }
     Ok(())
 }
 
-/// Finds out whether the socket or the file caused a sendfile error, by reading the file range again.
-fn side_that_failed(file: &SharedFile, position: u64, len: usize, error: io::Error) -> Close {
+fn is_of_socket(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, NotConnected, TimedOut};
-    if matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | NotConnected | TimedOut) {
-        return Close::Io(error);
-    }
-    let (mut piece, mut position, end) = ([0; READ_AGAIN_BYTES], position, position + len as u64);
-    while position < end {
-        // A read returns the bytes before the first bad one, so the position of the damage is exact.
-        let capacity = READ_AGAIN_BYTES.min((end - position) as usize);
-        let cause = match file.read_at(&mut piece[..capacity], position) {
-            Ok(0) => io::ErrorKind::UnexpectedEof.into(),
-            Ok(read) => {
-                position += read as u64;
-                continue;
-            }
-            Err(cause) if cause.kind() == io::ErrorKind::Interrupted => continue,
-            Err(cause) => cause,
-        };
-        return Close::Unreadable { file: file.clone(), position, cause };
-    }
-    Close::Io(error)
+    matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | NotConnected | TimedOut)
 }
 
 /// Waits for a write until its send queue has not changed for `write_timeout`.

@@ -225,14 +225,7 @@ pub(super) fn read_batches(
     each: impl FnMut(i64, &[MetadataRecord], i64),
 ) -> Result<(), StartError> {
     let read = |offset| {
-        let params = FetchParams {
-            offset,
-            max_bytes: READ_BYTES,
-            min_one: true,
-            read_committed: false,
-            current_leader_epoch: -1,
-            follower_may_serve: true,
-        };
+        let params = FetchParams { follower_may_serve: true, ..FetchParams::whole_batch(offset, READ_BYTES) };
         partition.fetch(&params).map_err(unreadable)?.records.read_all().map_err(unreadable)
     };
     hand_out_all(offset, || partition.high_watermark(), read, each)

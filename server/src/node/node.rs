@@ -20,7 +20,7 @@ use crate::{
     metadata::{Endpoint, ListenerEndpoint},
     metrics::Registry,
     net::{Authenticator, HttpAdmission, TlsAcceptor},
-    os::{clock::Clock, descriptors, disk::SharedDisk, network::Listener, random::Random},
+    os::{blocking::off_runtime, clock::Clock, descriptors, disk::SharedDisk, network::Listener, random::Random},
     partition::{self, Partitions},
     raft::{MetaProperties, ReplicaKind, Storage, StorageConfig},
     tasks::TaskKind,
@@ -83,7 +83,7 @@ impl Node {
         let starting = registry.gauge("tidemark_starting", "1 while the broker recovers or waits for its cluster", &[]);
         starting.set(1);
         descriptors::raise_limit();
-        let storage = open_storage(disk, config, &clock, &random)?;
+        let storage = off_runtime(|| open_storage(disk, config, &clock, &random))?;
         let stop = watch::Sender::new(false);
         reload_keys(&config.security, &clock, &registry, &stop);
         let voters = config.cluster.as_ref().filter(|cluster| !cluster.voters.is_empty());
@@ -101,7 +101,7 @@ impl Node {
         if cluster.is_none() {
             lead_metadata(&storage, &partitions).await?;
         }
-        let (image, applied) = metadata_log::replay(&metadata_log)?;
+        let (image, applied) = off_runtime(|| metadata_log::replay(&metadata_log))?;
         if cluster.is_none() {
             become_standalone(&storage, &partitions, &image, &random).await?;
         }
@@ -211,7 +211,7 @@ impl Node {
             cluster.leave(&self.partitions).await;
         }
         self.partitions.remember_time(true);
-        Ok(self.storage.close()?)
+        Ok(off_runtime(|| self.storage.close())?)
     }
 }
 
@@ -291,7 +291,7 @@ async fn register(
 fn renew_metadata(storage: &Storage, config: &ClusterConfig, random: &Random) -> Result<(), StartError> {
     let own = storage.properties().node_id;
     match config.voters.iter().any(|voter| voter.id != own) {
-        true => Ok(partition::renew_metadata(storage, random)?),
+        true => Ok(off_runtime(|| partition::renew_metadata(storage, random))?),
         false => Ok(()),
     }
 }

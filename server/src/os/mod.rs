@@ -2,12 +2,15 @@
 //!
 //! The module knows nothing about Kafka or Raft. It is the only one with `unsafe` code.
 
+pub mod blocking;
 pub mod boot;
 pub mod budget;
+pub(crate) mod cached;
 pub mod checksum;
 pub mod clock;
 pub mod descriptors;
 pub mod disk;
+pub(crate) mod jobs;
 pub mod mapped;
 pub mod memory;
 pub mod network;

@@ -1,4 +1,4 @@
-//! Starts named threads. The broker has only a few, chiefly the journal's sync thread.
+//! Starts named threads. The broker has only a few: the journal's sync thread, the checkpoint thread and those of `jobs`.
 
 use std::{
     io,
@@ -46,4 +46,10 @@ pub fn spawn_vital(name: &'static str, run: impl FnOnce() + Send + 'static) -> i
 pub fn lower_priority() {
     // On Linux this affects only the calling thread. If it is not permitted, the priority stays unchanged.
     let _ = rustix::process::setpriority_process(None, BACK);
+}
+
+/// Blocks the calling thread, which must not be a worker of the runtime.
+#[allow(clippy::disallowed_methods, reason = "this wraps the call that the rest of the crate must not make")]
+pub(crate) fn sleep(duration: std::time::Duration) {
+    thread::sleep(duration);
 }

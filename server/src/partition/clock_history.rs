@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use super::{partition::Partition, partitions::Partitions};
 use crate::{
     log::Log,
-    os::clock::Reading,
+    os::{blocking::off_runtime, clock::Reading},
     raft::{CLOCK_FILE, Misdated, ReplicaKey, StoredClock},
 };
 
@@ -142,7 +142,7 @@ impl Partitions {
         }
         let behind_since = history.is_behind.then(|| history.ends.iter().map(|(key, end)| (*key, *end)).collect());
         let stored = StoredClock { trusted_ms: history.trusted_ms, behind_since, misdated: history.misdated.clone() };
-        match self.storage.store_clock(&stored) {
+        match off_runtime(|| self.storage.store_clock(&stored)) {
             Ok(()) => history.is_dirty = false,
             Err(error) => tracing::debug!(%error, "cannot store the time; the next look at the clock tries again"),
         }

@@ -9,6 +9,7 @@ use super::{partition::Partition, partitions::Partitions};
 use crate::{
     log::CompactionError,
     metadata::Image,
+    os::cached::when_cached,
     raft::{CompactionOrder, ReplicaError, ReplicaKey},
 };
 
@@ -82,8 +83,11 @@ impl Partitions {
         }
         // Tombstones need a trusted clock: one that is years ahead would expire all of them.
         let Some(now_ms) = self.expiry_ms() else { return };
-        let due = |partition: Arc<Partition>| Some((partition.dirty_ratio_if_due(now_ms).ok().flatten()?, partition));
-        let mut due: Vec<(f64, Arc<Partition>)> = partitions.into_iter().filter_map(due).collect();
+        let mut due = Vec::new();
+        for partition in partitions {
+            let ratio = when_cached(|| partition.dirty_ratio_if_due(now_ms)).await;
+            due.extend(ratio.ok().flatten().map(|ratio| (ratio, partition)));
+        }
         due.sort_by(|(one, _), (other, _)| other.total_cmp(one));
         for (_, partition) in due {
             let key = partition.key();
@@ -103,7 +107,7 @@ impl Partitions {
 
     async fn compact(&self, partition: &Partition, now_ms: i64) -> Result<(), CompactionError> {
         let Some(config) = partition.settings.load().compaction else { return Ok(()) };
-        let Some(first_kept) = partition.first_kept_index() else { return Ok(()) };
+        let Some(first_kept) = when_cached(|| partition.first_kept_index()).await else { return Ok(()) };
         let cleaner = *self.cleaner.borrow();
         let order = CompactionOrder {
             config,

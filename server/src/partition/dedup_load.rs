@@ -8,11 +8,7 @@ use tidemark_record::{
 };
 use tokio::{task::yield_now, time::timeout};
 
-use super::{
-    append::AppendError,
-    fetch::{FetchError, FetchParams},
-    partition::Partition,
-};
+use super::{append::AppendError, fetch::FetchError, partition::Partition};
 
 /// How much of the log a load reads before it lets other tasks run.
 const LOAD_BYTES: usize = 256 * 1024;
@@ -25,15 +21,17 @@ impl Partition {
     pub(super) async fn load_table(&self, epoch: i32, now_ms: i64) -> Result<Table, AppendError> {
         let (end, times, since_ms) = (self.log_end_offset(), self.segment_times(), now_ms - WINDOW_MS);
         timeout(COMMIT_TIMEOUT, self.waiters.committed(end)).await.map_err(|_| AppendError::NotLeader)??;
-        let recent = self.replica.with_log(|log| log.first_offset_written_since(since_ms))?;
+        let recent = self.replica.read_log(|log| log.first_offset_written_since(since_ms)).await?;
         let mut offset = times.first_misdated_since(since_ms).map_or(recent, |first| first.min(recent));
         let mut table = Table::default();
         while offset < end {
-            offset = self.read_stamped(offset, epoch, LOAD_BYTES, |header, batch| {
-                // The age of a stamp from a clock that was behind counts from the correction of that clock.
-                let correct = |sent_ms| times.of(header.base_offset..header.next_offset(), sent_ms, |_| true);
-                table.insert_batch_with(header, batch, now_ms, correct);
-            })?;
+            offset = self
+                .read_stamped(offset, epoch, LOAD_BYTES, |header, batch| {
+                    // The age of a stamp from a clock that was behind counts from the correction of that clock.
+                    let correct = |sent_ms| times.of(header.base_offset..header.next_offset(), sent_ms, |_| true);
+                    table.insert_batch_with(header, batch, now_ms, correct);
+                })
+                .await?;
             yield_now().await;
         }
         Ok(table)
@@ -41,7 +39,8 @@ impl Partition {
 
     pub(super) async fn complete_search(&self, search: &mut Search, epoch: i32) -> Result<(), AppendError> {
         while let Some(offset) = search.next_offset() {
-            let next = self.read_stamped(offset, epoch, SEARCH_BYTES, |header, batch| search.read(header, batch))?;
+            let next =
+                self.read_stamped(offset, epoch, SEARCH_BYTES, |header, batch| search.read(header, batch)).await?;
             search.skip_to(next);
             yield_now().await;
         }
@@ -49,24 +48,15 @@ impl Partition {
     }
 
     /// Visits the next batches that may have stamps, and returns the offset at which to continue.
-    fn read_stamped(
+    async fn read_stamped(
         &self,
         offset: i64,
         epoch: i32,
         max_bytes: usize,
         mut visit: impl FnMut(&BatchHeader, &[u8]),
     ) -> Result<i64, AppendError> {
-        let params = FetchParams {
-            offset,
-            max_bytes,
-            min_one: true,
-            read_committed: false,
-            current_leader_epoch: epoch,
-            follower_may_serve: false,
-        };
-        let next_offset = match self.fetch(&params) {
-            Ok(fetched) => {
-                let bytes = fetched.records.read_all().map_err(|error| AppendError::Storage(error.to_string()))?;
+        let next_offset = match self.read_batches(offset, max_bytes, epoch).await {
+            Ok(bytes) => {
                 let (mut bytes, mut next_offset) = (&bytes[..], i64::MAX);
                 while let Ok(header) = BatchHeader::parse(bytes)
                     && let Some((batch, rest)) = bytes.split_at_checked(header.size_in_bytes())
@@ -82,7 +72,7 @@ impl Partition {
             Err(FetchError::OffsetOutOfRange { log_start_offset, .. }) => log_start_offset,
             // Consumers cannot read damaged records either, so a retry may write them again.
             Err(FetchError::Storage(cause)) => {
-                self.damaged_until(offset).ok_or_else(|| AppendError::Storage(cause.to_string()))?
+                self.end_of_damage(offset).await.ok_or_else(|| AppendError::Storage(cause.to_string()))?
             }
             Err(_) => return Err(AppendError::NotLeader),
         };

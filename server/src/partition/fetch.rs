@@ -8,7 +8,10 @@ use bytes::Bytes;
 use super::{partition::Partition, waiters::CommitError};
 use crate::{
     log::{FileSlice, Log, ReadError, ReadSlices},
-    os::disk::SharedFile,
+    os::{
+        cached::{self, when_cached},
+        disk::SharedFile,
+    },
     raft::ReplicaError,
 };
 
@@ -27,6 +30,20 @@ pub struct FetchParams {
     pub current_leader_epoch: i32,
     /// Whether a follower may serve the fetch (KIP-392), up to its own high watermark.
     pub follower_may_serve: bool,
+}
+
+impl FetchParams {
+    /// Returns the parameters of a read from the leader that includes open transactions and at least one whole batch.
+    pub(crate) fn whole_batch(offset: i64, max_bytes: usize) -> Self {
+        Self {
+            offset,
+            max_bytes,
+            min_one: true,
+            read_committed: false,
+            current_leader_epoch: -1,
+            follower_may_serve: false,
+        }
+    }
 }
 
 /// A part of the records in a response.
@@ -83,7 +100,7 @@ impl FetchedRecords {
         for slice in &self.slices {
             let (part, after) = rest.split_at_mut_checked(slice.len()).ok_or(io::ErrorKind::InvalidData)?;
             match slice {
-                RecordSlice::File { file, position, .. } => file.read_exact_at(part, *position)?,
+                RecordSlice::File { file, position, .. } => cached::read_exact(file, part, *position)?,
                 RecordSlice::Memory(bytes) => part.copy_from_slice(bytes),
             }
             rest = after;
@@ -193,7 +210,30 @@ impl Partition {
         }
     }
 
-    /// Committed records from an offset.
+    /// Like [`Self::damaged_until`], without waiting for the disk on the caller's thread.
+    pub(crate) async fn end_of_damage(&self, offset: i64) -> Option<i64> {
+        when_cached(|| self.damaged_until(offset)).await
+    }
+
+    /// Reads committed batches into memory, without waiting for the disk on the caller's thread. The first batch is whole.
+    /// `leader_epoch` is compared as in [`FetchParams`].
+    pub(crate) async fn read_batches(
+        &self,
+        offset: i64,
+        max_bytes: usize,
+        leader_epoch: i32,
+    ) -> Result<Bytes, FetchError> {
+        let params = FetchParams { current_leader_epoch: leader_epoch, ..FetchParams::whole_batch(offset, max_bytes) };
+        self.read(&params).await
+    }
+
+    /// Like [`Self::read_batches`], with all parameters.
+    pub(crate) async fn read(&self, params: &FetchParams) -> Result<Bytes, FetchError> {
+        let records = when_cached(|| self.fetch(params)).await?.records;
+        when_cached(|| records.read_all()).await.map_err(|error| FetchError::Storage(error.to_string().into()))
+    }
+
+    /// Committed records from an offset. The call may wait for the disk, so a task makes it inside `when_cached`.
     ///
     /// # Errors
     /// See [`FetchError`].
@@ -261,7 +301,7 @@ fn record_slice(slice: FileSlice) -> io::Result<RecordSlice> {
         return Ok(RecordSlice::File { file, position, len });
     }
     let mut bytes = vec![0; len];
-    file.read_exact_at(&mut bytes, position)?;
+    cached::read_exact(&file, &mut bytes, position)?;
     Ok(RecordSlice::Memory(bytes.into()))
 }
 

@@ -7,6 +7,7 @@ use super::{append::AppendError, partition::Partition};
 use crate::{
     log::Log,
     metadata::{Topic, TopicSettings},
+    os::cached::if_cached,
 };
 
 /// The hold of a topic that has `tidemark.hold.until.mirrored=true`.
@@ -65,7 +66,9 @@ impl Partition {
     pub(super) fn check_hold(&self, hold: &Hold, batch_bytes: usize) -> Result<(), AppendError> {
         let mirrored = hold.mirrored_offset(self.partition_index());
         let allowed = hold.bytes_max.saturating_sub(batch_bytes as u64);
-        if hold.when_full == WhenFull::Refuse && self.replica.with_log(|log| log.exceeds_from(mirrored, allowed))? {
+        // While the position of that offset is read from the disk, batches are accepted.
+        let exceeds = |log: &Log| if_cached(|| log.exceeds_from(mirrored, allowed)).unwrap_or(false);
+        if hold.when_full == WhenFull::Refuse && self.replica.with_log(exceeds)? {
             return Err(AppendError::Storage(format!(
                 "the records from offset {mirrored} on are not mirrored yet and have reached tidemark.hold.bytes={}; \
                  check the mirror, raise the limit, or set tidemark.hold.full=drop-oldest",

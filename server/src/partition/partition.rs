@@ -248,14 +248,25 @@ impl Partition {
         found.map_err(|error| ReplicaError::Sequence(error).into())
     }
 
-    /// Returns whether the Raft group's queue accepts an append now. If not, use [`Self::wait_for_capacity`].
+    /// Returns whether an append is accepted now without waiting. If not, use [`Self::wait_for_capacity`].
     pub fn has_capacity(&self) -> bool {
-        self.replica.has_capacity()
+        self.has_capacity_for(0)
     }
 
-    /// Waits until the Raft group's queue accepts an append.
+    /// Waits until the Raft group's queue and the disk accept an append.
     pub async fn wait_for_capacity(&self) {
+        self.wait_for_capacity_for(0).await;
+    }
+
+    /// Like [`Self::has_capacity`], for a request of this size.
+    pub(crate) fn has_capacity_for(&self, bytes: usize) -> bool {
+        self.replica.has_capacity() && self.replica.is_ready_for(bytes) && !self.replica.is_backlogged()
+    }
+
+    /// Like [`Self::wait_for_capacity`], for a request of this size.
+    pub(crate) async fn wait_for_capacity_for(&self, bytes: usize) {
         self.replica.wait_for_capacity().await;
+        self.replica.wait_until(|| self.replica.is_ready_for(bytes) && !self.replica.is_backlogged()).await;
     }
 
     /// Returns the first offset in the log.

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     metadata::{Image, PartitionInfo, Topic, TopicSettings, topic_config::BrokerDefaults},
-    os::clock::Clock,
+    os::{blocking::off_runtime, clock::Clock},
     raft::{Durability, RaftGroups, Replica, ReplicaKey, ReplicaKind, Storage, StorageError},
 };
 
@@ -223,6 +223,10 @@ impl Partitions {
     /// Deletes, creates and configures partitions after a metadata change. A disk error is logged, and the partition is
     /// treated as absent until a retry succeeds.
     pub fn apply(&self, old: &Image, new: &Image) {
+        off_runtime(|| self.apply_blocking(old, new));
+    }
+
+    fn apply_blocking(&self, old: &Image, new: &Image) {
         // The throttles come first, because the changes below can start a copy.
         if let Some(groups) = self.groups.get() {
             groups.throttle(super::throttles::of(new, self.config.node_id, &self.config.broker_defaults));
@@ -261,13 +265,17 @@ impl Partitions {
 
     /// Returns the topic of each partition that could not be created for lack of disk space or file descriptors.
     pub(super) fn missing(&self) -> Vec<Arc<Topic>> {
-        let missing = self.missing.lock();
+        let missing = off_runtime(|| self.missing.lock().clone());
         let failed = missing.iter().filter(|((_, index), own)| !self.is_deleting(&dir_name(&own.topic, *index)));
         failed.map(|(_, own)| own.topic.clone()).collect()
     }
 
     /// Retries the partitions that could not be created.
     pub(super) fn make_missing(&self) {
+        off_runtime(|| self.make_missing_blocking());
+    }
+
+    fn make_missing_blocking(&self) {
         let mut missing = self.missing.lock();
         let mut cached = Vec::new();
         missing.retain(|(_, index), MissingPartition { topic, settings }| {
@@ -440,9 +448,11 @@ impl Partitions {
 
     /// Removes a member whose group has stopped.
     pub(super) fn finish_deletion(&self, to_delete: &Arc<Partition>) {
-        let _creation_lock = self.missing.lock();
-        self.delete_files(to_delete);
-        self.to_delete.lock().retain(|one| !Arc::ptr_eq(one, to_delete));
+        off_runtime(|| {
+            let _creation_lock = self.missing.lock();
+            self.delete_files(to_delete);
+            self.to_delete.lock().retain(|one| !Arc::ptr_eq(one, to_delete));
+        });
     }
 
     fn delete_files(&self, partition: &Partition) {

@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{clock_history::SegmentTimes, partition::Partition, partitions::Partitions};
-use crate::raft::Role;
+use crate::{os::cached::when_cached, raft::Role};
 
 /// How often partitions are checked against `tidemark.hold.bytes` for `drop-oldest`.
 const HOLD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -30,7 +30,8 @@ impl Partitions {
         loop {
             tokio::time::sleep(HOLD_CHECK_INTERVAL).await;
             for partition in self.all() {
-                let Some(start) = partition.hold_overflow().filter(|_| partition.role().leads()) else { continue };
+                let overflow = when_cached(|| partition.hold_overflow()).await;
+                let Some(start) = overflow.filter(|_| partition.role().leads()) else { continue };
                 let (topic_id, index) = partition.key();
                 tracing::warn!(%topic_id, partition = index, start, "tidemark.hold.bytes is exceeded: deleting unmirrored records");
                 partition.delete_before(start).await;
@@ -61,10 +62,11 @@ impl Partition {
             return;
         }
         let aged_from = |offsets, timestamp_ms| times.of(offsets, timestamp_ms, |ms| self.clock.precedes_build(ms));
-        let expired = self.replica.with_log(|log| log.expired_log_start_by(now_ms.unwrap_or(i64::MIN), aged_from));
+        let expired =
+            self.replica.read_log(|log| log.expired_log_start_by(now_ms.unwrap_or(i64::MIN), aged_from)).await;
         // Nothing is deleted if the replica has no log or a segment cannot be read.
         let Ok(Ok(Some(start))) = expired else { return };
-        let start = start.min(self.high_watermark()).min(self.first_held_offset());
+        let start = start.min(self.high_watermark()).min(when_cached(|| self.first_held_offset()).await);
         if start > self.log_start_offset() {
             self.delete_before(start).await;
         }

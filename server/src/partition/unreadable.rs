@@ -5,7 +5,7 @@
 use super::{partition::Partition, partitions::Partitions};
 use crate::{
     log::{ReadError, Suspect},
-    os::disk::SharedFile,
+    os::{blocking::off_runtime, cached, disk::SharedFile},
     tasks::{self, TaskKind},
 };
 
@@ -14,7 +14,7 @@ impl Partitions {
     pub fn cannot_read(&self, file: &SharedFile, position: u64) {
         // No partition has the file if it was deleted in the meantime.
         if let Some(partition) = self.all().into_iter().find(|partition| partition.replica.reads_from(file)) {
-            partition.suspect(Suspect::Byte(file, position));
+            off_runtime(|| partition.suspect(Suspect::Byte(file, position)));
         }
     }
 }
@@ -23,7 +23,7 @@ impl Partition {
     /// Reports that a read from an offset failed.
     pub(super) fn report_read_failure(&self, offset: i64, error: &ReadError) {
         let is_shortage = matches!(error, ReadError::Log(error) if error.is_shortage());
-        if !is_shortage {
+        if !is_shortage && !cached::has_missed() {
             self.suspect(Suspect::Offset(offset));
         }
     }

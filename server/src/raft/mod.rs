@@ -18,6 +18,7 @@
 //! Lock order: a replica's log or the list of replicas first, then the journal. `partition` enforces Kafka's rules for
 //! batches.
 
+mod admission;
 mod commit;
 mod condition;
 mod consensus;

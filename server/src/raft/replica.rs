@@ -30,7 +30,7 @@ use super::{
 use crate::{
     journal::{Completion, JournalError, JournalFailure, Record, ReplicaId},
     log::{AppendError, AppendedFrame, CorruptRange, Log, LogConfig, LogError, ProducerConditions, SequenceCheck},
-    os::disk::is_shortage,
+    os::{cached::when_cached, disk::is_shortage},
 };
 
 /// The failures that an acknowledged entry survives.
@@ -44,6 +44,9 @@ pub enum Durability {
     /// The log is in memory (`tidemark.storage=volatile`) and is lost when the process ends.
     Volatile = 2,
 }
+
+/// Called once appended frames are as durable as the replica's [`Durability`] requires.
+pub(super) type OnDurable = Box<dyn FnOnce(std::io::Result<()>) + Send>;
 
 /// The position of a batch in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,6 +85,10 @@ pub struct Replica {
     pub(super) flush_ms: AtomicI64,
     /// The number of unsynced records under `write.caching`.
     pub(super) unflushed: AtomicI64,
+    /// The appends that wait for a sync under `write.caching`. `None` while no job syncs for them.
+    pub(super) flushing: Mutex<Option<Vec<OnDurable>>>,
+    /// Set while writers must wait, because the log is about to be synced under its lock.
+    pub(super) paused: AtomicBool,
 }
 
 /// The state that the replica's lock guards.
@@ -163,6 +170,8 @@ impl Replica {
             flush_messages: AtomicI64::new(i64::MAX),
             flush_ms: AtomicI64::new(i64::MAX),
             unflushed: AtomicI64::new(0),
+            flushing: Mutex::default(),
+            paused: AtomicBool::new(false),
         })
     }
 
@@ -307,6 +316,11 @@ impl Replica {
         self.read().state.log().map(with_log)
     }
 
+    /// Like [`Self::with_log`], for a closure that reads files. It runs again after a job has loaded what it missed.
+    pub(crate) async fn read_log<T>(&self, read: impl Fn(&Log) -> T) -> Result<T, ReplicaError> {
+        when_cached(|| self.with_log(&read)).await
+    }
+
     /// Appends a complete, verified batch to a solo replica, or returns the original position of a duplicate. The batch
     /// is in the page cache when this returns, and the [`CommitListener`] is called when it is committed.
     ///
@@ -383,8 +397,9 @@ impl Replica {
             }
             Durability::WriteCaching => {
                 drop(held);
-                self.count_unflushed(records)?;
-                self.commit(end, visible);
+                let this = Arc::clone(self);
+                // A failed sync has already ended all waits.
+                self.when_flushed(records, false, move |flushed| _ = flushed.map(|()| this.commit(end, visible)));
             }
             Durability::Volatile => {
                 if appended.opens_segment {

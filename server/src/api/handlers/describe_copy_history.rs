@@ -17,7 +17,7 @@ use crate::{
         reply::{HandlerAction, Reply},
     },
     metadata::Operation,
-    partition::{FetchParams, OffsetSpec, Partition},
+    partition::{OffsetSpec, Partition},
 };
 
 pub(in crate::api) static REQUEST: Shape = DescribeCopyHistoryRequest::SHAPE;
@@ -60,16 +60,8 @@ async fn collect(partition: &Partition, collector: &mut HistoryCollector) -> Res
     let bound = |spec| partition.offset_for(spec, false, -1).map_err(|error| error.response_error());
     let (mut next, end) = (Some(bound(OffsetSpec::Earliest)?.offset), bound(OffsetSpec::Latest)?.offset);
     while let Some(offset) = next.filter(|offset| *offset < end) {
-        let params = FetchParams {
-            offset,
-            max_bytes: READ_BYTES,
-            min_one: true,
-            read_committed: false,
-            current_leader_epoch: -1,
-            follower_may_serve: false,
-        };
-        let fetched = partition.fetch(&params).map_err(|error| error.response_error())?;
-        next = collector.update(&fetched.records.read_all().map_err(|_| ResponseError::KafkaStorageError)?);
+        let batches = partition.read_batches(offset, READ_BYTES, -1).await.map_err(|error| error.response_error())?;
+        next = collector.update(&batches);
         tokio::task::yield_now().await;
     }
     Ok(())

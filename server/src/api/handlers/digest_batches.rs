@@ -16,7 +16,7 @@ use crate::{
         reply::{HandlerAction, Reply},
     },
     metadata::Operation,
-    partition::{FetchParams, Partition},
+    partition::Partition,
 };
 
 pub(in crate::api) static REQUEST: Shape = DigestBatchesRequest::SHAPE;
@@ -47,17 +47,9 @@ async fn digest(partition: &Partition, request: &DigestBatchesRequest) -> Result
     }
     let mut digester = BatchDigester::new(request.first_offset..request.next_offset);
     while let Some(offset) = digester.next_read() {
-        let params = FetchParams {
-            offset,
-            max_bytes: READ_BYTES,
-            min_one: true,
-            read_committed: false,
-            current_leader_epoch: -1,
-            follower_may_serve: false,
-        };
-        match partition.fetch(&params) {
-            Ok(fetched) => digester.update(&fetched.records.read_all().map_err(|_| ResponseError::KafkaStorageError)?),
-            Err(_) if partition.damaged_until(offset).is_some() => digester.stop_at_damage(),
+        match partition.read_batches(offset, READ_BYTES, -1).await {
+            Ok(batches) => digester.update(&batches),
+            Err(_) if partition.end_of_damage(offset).await.is_some() => digester.stop_at_damage(),
             Err(error) => return Err(error.response_error()),
         }
         tokio::task::yield_now().await;

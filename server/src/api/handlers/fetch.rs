@@ -124,12 +124,14 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest
     let sources = open.wanted.iter().map(|wanted| Source::of(context, &image, wanted, requester)).collect();
     let limits = Limits::of(&request, version);
     let fetch = Fetch { context: context.clone(), open, sources, limits };
-    let read = fetch.read();
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(WAIT_MAX);
-    if wait.is_zero() || fetch.is_enough(&read) {
-        return HandlerAction::Ready(fetch.response(&read));
-    }
-    HandlerAction::Exclusive(Box::pin(fetch.wait(read, now + wait)))
+    HandlerAction::now_or_exclusive(async move {
+        let read = fetch.read().await;
+        if wait.is_zero() || fetch.is_enough(&read) {
+            return Ok(fetch.response(&read));
+        }
+        fetch.wait(read, now + wait).await
+    })
 }
 
 fn wanted(request: &FetchRequest, by_id: bool) -> Vec<RequestedPartition> {
@@ -213,8 +215,8 @@ struct Fetch {
 }
 
 impl Fetch {
-    fn read(&self) -> Read {
-        read(&self.context, &self.limits, &self.open.wanted, &self.sources)
+    async fn read(&self) -> Read {
+        read(&self.context, &self.limits, &self.open.wanted, &self.sources).await
     }
 
     /// As in Kafka's `ReplicaManager.fetchMessages`, an unknown partition does not end the wait for the others.
@@ -239,7 +241,7 @@ impl Fetch {
             }
             let in_time = waiter.wait(deadline).await;
             self.drop_revoked();
-            read = self.read();
+            read = self.read().await;
             if !in_time || self.is_enough(&read) {
                 return Ok(self.response(&read));
             }

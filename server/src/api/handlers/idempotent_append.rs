@@ -37,7 +37,9 @@ pub(in crate::api) fn handle(context: &RequestContext, request: IdempotentAppend
     }
     let gaps = if request.allow_gaps == 0 { Gaps::Reject } else { Gaps::Allow };
     let mut appended = Box::pin(async move {
-        timeout(COMMIT_TIMEOUT, partition.wait_for_capacity()).await.map_err(|_| ResponseError::RequestTimedOut)?;
+        timeout(COMMIT_TIMEOUT, partition.wait_for_capacity_for(request.records.len()))
+            .await
+            .map_err(|_| ResponseError::RequestTimedOut)?;
         Ok(writable_partition::deduplicator(partition).await?.append(request.records, gaps).await?)
     });
     match appended.as_mut().now_or_never() {

@@ -15,8 +15,14 @@ use kafka_protocol::{
 use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
-    api::{context::RequestContext, error_code::ErrorCode, partition_lookup::partition_of, reply::HandlerAction},
+    api::{
+        context::RequestContext,
+        error_code::ErrorCode,
+        partition_lookup::partition_of,
+        reply::{HandlerAction, Reply},
+    },
     metadata::{Image, Operation},
+    os::cached::when_cached,
     partition::{FoundOffset, OffsetSpec},
 };
 
@@ -56,6 +62,14 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 const READ_COMMITTED: i8 = 1;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: ListOffsetsRequest) -> HandlerAction {
+    let context = context.clone();
+    HandlerAction::now_or_exclusive(async move {
+        let version = context.version.min(ListOffsetsResponse::VERSIONS.max);
+        Reply::encode(&ListOffsetsResponse::default().with_topics(topics(&context, request).await), version)
+    })
+}
+
+async fn topics(context: &RequestContext, request: ListOffsetsRequest) -> Vec<ListOffsetsTopicResponse> {
     let image = context.broker.controller.image();
     let mut seen = BTreeSet::new();
     let mut twice = BTreeSet::new();
@@ -68,12 +82,14 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListOffsetsReque
         }
     }
     let read_committed = request.isolation_level == READ_COMMITTED;
-    let topics = request.topics.into_iter().map(|topic| {
+    let mut topics = Vec::with_capacity(request.topics.len());
+    for topic in request.topics {
         // A repeated partition gets one error.
         let mut reported = BTreeSet::new();
         let once = topic.partitions.iter().filter(|requested| reported.insert(requested.partition_index));
         let authorized = context.authorize_topic(Operation::Describe, &topic.name);
-        let partitions = once.map(|requested| {
+        let mut partitions = Vec::new();
+        for requested in once {
             let repeated = twice.contains(&(topic.name.clone(), requested.partition_index));
             let found = if let Err(denial) = authorized {
                 Err(denial)
@@ -82,15 +98,13 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListOffsetsReque
             } else if !(0..=READ_COMMITTED).contains(&request.isolation_level) {
                 Err(ResponseError::UnknownServerError)
             } else {
-                lookup(context, &image, &topic.name, requested, read_committed)
+                when_cached(|| lookup(context, &image, &topic.name, requested, read_committed)).await
             };
-            response(requested.partition_index, found, context.version)
-        });
-        let partitions = partitions.collect();
-        ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions)
-    });
-    let version = context.version.min(ListOffsetsResponse::VERSIONS.max);
-    HandlerAction::ready(&ListOffsetsResponse::default().with_topics(topics.collect()), version)
+            partitions.push(response(requested.partition_index, found, context.version));
+        }
+        topics.push(ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions));
+    }
+    topics
 }
 
 fn lookup(

@@ -35,18 +35,22 @@ const CAPACITY_WAIT: Duration = Duration::from_secs(1);
 /// commit.
 pub(in crate::api) fn handle(context: &RequestContext, request: MirrorAppendRequest) -> HandlerAction {
     let image = context.broker.controller.image();
+    let bytes = request.partitions.iter().map(|requested| requested.records.len()).sum();
     let partitions: Vec<_> =
         request.partitions.into_iter().map(|requested| Target::find(context, &image, requested)).collect();
     let known = partitions.iter().filter_map(|target| target.partition.as_ref().ok());
-    let full_partitions: Vec<_> = known.filter(|partition| !partition.has_capacity()).cloned().collect();
+    let full_partitions: Vec<_> = known.filter(|partition| !partition.has_capacity_for(bytes)).cloned().collect();
     if full_partitions.is_empty() {
         return append(context.version, partitions);
     }
     let version = context.version;
     // The connection is not read during this wait, which slows down a mirror that outpaces replication.
     HandlerAction::Exclusive(Box::pin(async move {
-        let _ = timeout(CAPACITY_WAIT, join_all(full_partitions.iter().map(|partition| partition.wait_for_capacity())))
-            .await;
+        let _ = timeout(
+            CAPACITY_WAIT,
+            join_all(full_partitions.iter().map(|partition| partition.wait_for_capacity_for(bytes))),
+        )
+        .await;
         append(version, partitions).reply().await
     }))
 }

@@ -83,7 +83,8 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceReque
     let headers = parse_headers(&request);
     let within = authorize_transaction(context, &request, &headers)
         .and_then(|()| TransactionalWrite::of(context, &image, &request, &headers));
-    let full_partitions = full_partitions(context, &image, &request);
+    let bytes = headers.iter().flatten().map(BatchHeader::size_in_bytes).sum();
+    let full_partitions = full_partitions(context, &image, &request, bytes);
     let is_open = !matches!(&within, Ok(Some(within)) if !within.is_open());
     if is_open && full_partitions.is_empty() {
         return append(
@@ -94,9 +95,9 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceReque
         );
     }
     let context = context.clone();
-    // The connection is not read during this wait, which slows down a producer that outpaces replication.
+    // The connection is not read during this wait, which slows down a producer that outpaces replication or the disk.
     HandlerAction::Exclusive(Box::pin(async move {
-        let capacity = join_all(full_partitions.iter().map(|partition| partition.wait_for_capacity()));
+        let capacity = join_all(full_partitions.iter().map(|partition| partition.wait_for_capacity_for(bytes)));
         // Without a majority the queue never drains, and the append reports the error.
         let _ = timeout(wait_of(&request), capacity).await;
         let verified = match within {
@@ -108,13 +109,18 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceReque
     }))
 }
 
-/// The partitions of the request whose Raft group has a full queue.
-fn full_partitions(context: &RequestContext, image: &Image, request: &ProduceRequest) -> Vec<Arc<Partition>> {
+/// The partitions of the request whose Raft group or disk cannot take `bytes` now.
+fn full_partitions(
+    context: &RequestContext,
+    image: &Image,
+    request: &ProduceRequest,
+    bytes: usize,
+) -> Vec<Arc<Partition>> {
     let mut full_partitions = Vec::new();
     for data in &request.topic_data {
         let Some(topic) = topic_of(context.version, image, data) else { continue };
         let known = data.partition_data.iter().filter_map(|data| context.broker.partitions.get(topic.id, data.index));
-        full_partitions.extend(known.filter(|partition| !partition.has_capacity()));
+        full_partitions.extend(known.filter(|partition| !partition.has_capacity_for(bytes)));
     }
     full_partitions
 }

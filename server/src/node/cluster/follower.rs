@@ -10,6 +10,7 @@ use crate::{
     group::GroupCoordinator,
     metadata::{Broker, Format, Image},
     node::metadata_log,
+    os::blocking::off_runtime,
     partition::Partitions,
     raft::{Storage, StorageError},
     txn::TxnCoordinator,
@@ -48,7 +49,7 @@ impl Follower {
         self.adopt_level(&image)?;
         // Most starts do not need the list.
         let deleted = LazyCell::new(|| metadata_log::deleted_topics(self.partitions.metadata_log()));
-        self.partitions.start(&image, &|topic_id| deleted.contains(&topic_id))?;
+        off_runtime(|| self.partitions.start(&image, &|topic_id| deleted.contains(&topic_id)))?;
         self.consumer_groups.follow(&Image::default(), &image);
         self.transactions.follow(&image);
         *started = true;

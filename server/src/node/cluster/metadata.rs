@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use crate::{
     controller::{Controller, Role as ControllerRole},
     node::metadata_log,
+    os::blocking::off_runtime,
     partition::{FetchWaiter, Partition, Partitions},
     raft::Role,
 };
@@ -42,8 +43,11 @@ impl Metadata {
             let from = self.controller.image_handle().applied().max(self.log().log_start_offset());
             if from < seen {
                 let mut follows = true;
-                let read = metadata_log::read_batches(self.log(), from, |base_offset, records, next_offset| {
-                    follows &= self.controller.apply_committed(base_offset, records, next_offset);
+                // Creating and deleting replicas waits for the disk.
+                let read = off_runtime(|| {
+                    metadata_log::read_batches(self.log(), from, |base_offset, records, next_offset| {
+                        follows &= self.controller.apply_committed(base_offset, records, next_offset);
+                    })
                 });
                 match read {
                     Ok(()) if follows => {}

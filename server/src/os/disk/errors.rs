@@ -10,10 +10,11 @@ pub fn lacks_descriptors(cause: &io::Error) -> bool {
     [Errno::MFILE, Errno::NFILE].iter().any(|lack| number == Some(lack.raw_os_error()))
 }
 
-/// Whether an open or write ran out of disk space or file descriptors. For a sync, use [`lacks_descriptors`], because
-/// running out of space during a sync loses data.
+/// Whether an open or write ran out of disk space or file descriptors, or a read that must not wait found nothing in
+/// memory. For a sync, use [`lacks_descriptors`], because running out of space during a sync loses data.
 pub fn is_shortage(cause: &io::Error) -> bool {
-    matches!(cause.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) || lacks_descriptors(cause)
+    matches!(cause.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::WouldBlock)
+        || lacks_descriptors(cause)
 }
 
 /// Whether the device or file system cannot return stored bytes, which counts as damage. Errors about permissions,

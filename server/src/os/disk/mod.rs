@@ -4,6 +4,7 @@
 #[cfg(any(test, feature = "test-hooks"))]
 mod cut;
 mod errors;
+mod late_removal;
 mod memory;
 mod name;
 mod real;
@@ -13,6 +14,7 @@ mod traits;
 #[cfg(any(test, feature = "test-hooks"))]
 pub use cut::CutDisk;
 pub use errors::{is_shortage, is_unreadable, lacks_descriptors};
+pub(crate) use late_removal::LateRemoval;
 pub use memory::MemoryDisk;
 pub use name::with_ending;
 pub use real::{RealDisk, for_broker};

@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    io::{self, IoSlice},
+    io::{self, IoSlice, IoSliceMut},
     num::NonZeroU64,
     os::{
         fd::{AsFd, BorrowedFd},
@@ -13,10 +13,13 @@ use std::{
     time::SystemTime,
 };
 
-use rustix::fs::{Advice, FlockOperation};
+use rustix::{
+    fs::{Advice, CWD, FlockOperation, Mode, OFlags, ResolveFlags},
+    io::{Errno, ReadWriteFlags},
+};
 
 use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedDisk, SharedFile, SharedFileSystem};
-use crate::os::boot;
+use crate::os::{blocking::debug_assert_may_wait, boot};
 
 /// The machine's file systems.
 #[derive(Debug, Clone, Copy, Default)]
@@ -59,6 +62,20 @@ impl Disk for RealDisk {
         Ok(Arc::new(RealFile(options.open(path)?)))
     }
 
+    fn shared(&self) -> Option<SharedDisk> {
+        Some(Arc::new(Self))
+    }
+
+    fn open_cached(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
+        let access = if mode == OpenMode::Read { OFlags::RDONLY } else { OFlags::RDWR };
+        match rustix::fs::openat2(CWD, path, access | OFlags::CLOEXEC, Mode::empty(), ResolveFlags::CACHED) {
+            Ok(file) => Ok(Arc::new(RealFile(file.into()))),
+            Err(Errno::AGAIN) => Err(io::ErrorKind::WouldBlock.into()),
+            // Linux has had the flag since 5.12, and a container may forbid the call.
+            Err(_) => self.open(path, mode),
+        }
+    }
+
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         fs::create_dir_all(path)
     }
@@ -97,14 +114,17 @@ impl Disk for RealDisk {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
+        debug_assert_may_wait();
         fs::remove_file(path)
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        debug_assert_may_wait();
         fs::remove_dir_all(path)
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        debug_assert_may_wait();
         fs::File::open(path)?.sync_all()
     }
 
@@ -176,6 +196,7 @@ fn has_reliable_syncfs(file_system: u64) -> bool {
 
 impl FileSystem for RealFileSystem {
     fn sync(&self) -> io::Result<()> {
+        debug_assert_may_wait();
         Ok(rustix::fs::syncfs(&self.0)?)
     }
 
@@ -188,6 +209,16 @@ impl FileSystem for RealFileSystem {
 impl File for RealFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.0.read_at(buf, offset)
+    }
+
+    fn read_cached_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        match rustix::io::preadv2(&self.0, &mut [IoSliceMut::new(buf)], offset, ReadWriteFlags::NOWAIT) {
+            // Some file systems, such as tmpfs and ZFS, cannot tell what is cached.
+            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::PERM | Errno::INTR) => {
+                self.read_at(buf, offset)
+            }
+            read => Ok(read?),
+        }
     }
 
     fn write_all_at(&self, parts: &[IoSlice<'_>], mut offset: u64) -> io::Result<()> {
@@ -212,6 +243,7 @@ impl File for RealFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        debug_assert_may_wait();
         self.0.sync_data()
     }
 

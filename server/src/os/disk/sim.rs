@@ -1,5 +1,5 @@
 //! A simulated in-memory disk for tests. It loses unsynced data, tears writes, fails on demand and can lose power at
-//! any step, deterministically for a given seed. It does not model timing.
+//! any step, deterministically for a given seed. Its calls take no time unless [`SimDisk::set_delays`] says so.
 //!
 //! It follows the strictest reading of POSIX: a file's bytes are durable after `sync_data`, and its name after
 //! `sync_dir`. Data dropped by a failed sync stays readable, but is not durable until it is written again.
@@ -15,13 +15,14 @@ use std::{
     ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use tidemark_system::Mutex;
 
 use self::content::Content;
-use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedFile, SharedFileSystem};
-use crate::os::random::Random;
+use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedDisk, SharedFile, SharedFileSystem};
+use crate::os::{blocking::may_wait, random::Random, thread};
 
 /// The unit of the kernel's reads and writes.
 const BLOCK: u64 = 4096;
@@ -54,9 +55,25 @@ struct State {
     free_bytes: Option<u64>,
     /// The number of power cuts so far.
     power_cuts: u64,
+    delays: Delays,
+    /// The files whose names were evicted from the kernel's cache.
+    evicted: BTreeSet<usize>,
+    /// The delayed calls that tasks have made.
+    stalls: Vec<String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// How long the calls take that wait for the device.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Delays {
+    /// A read of evicted bytes.
+    pub read: Duration,
+    /// A sync of any kind.
+    pub sync: Duration,
+    /// The removal of a file or directory.
+    pub remove: Duration,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Node {
     Dir,
     File(usize),
@@ -110,6 +127,41 @@ impl SimDisk {
         state.failing.push(fault);
     }
 
+    /// Makes later calls take this long.
+    pub fn set_delays(&self, delays: Delays) {
+        self.0.lock().delays = delays;
+    }
+
+    /// Drops every file without unsynced changes from the kernel's caches.
+    pub fn evict(&self) {
+        let mut state = self.0.lock();
+        let files = state.files.iter_mut().enumerate();
+        state.evicted = files.filter_map(|(file, content)| content.evict().then_some(file)).collect();
+    }
+
+    /// Describes the calls in which a task has waited for the device, each with its stack.
+    pub fn stalls(&self) -> Vec<String> {
+        self.0.lock().stalls.clone()
+    }
+
+    /// Waits for the device, and records it if the caller is a task.
+    fn wait(&self, path: &Path, delay: fn(Delays) -> Duration) {
+        let delay = delay(self.0.lock().delays);
+        if delay.is_zero() {
+            return;
+        }
+        if !may_wait() {
+            let stack = std::backtrace::Backtrace::force_capture();
+            self.0.lock().stalls.push(format!("a task waited for {}:\n{stack}", path.display()));
+        }
+        thread::sleep(delay);
+    }
+
+    fn is_evicted(&self, path: &Path) -> bool {
+        let state = self.0.lock();
+        matches!(state.names.get(path), Some(Node::File(file)) if state.evicted.contains(file))
+    }
+
     /// Forgets every planned failure.
     pub fn clear_faults(&self) {
         self.0.lock().failing.clear();
@@ -149,7 +201,7 @@ impl SimDisk {
         };
         let known = names.clone();
         names.retain(|path, _| !orphan(path, &known));
-        let files: Vec<Content> = state.files.iter().map(|content| content.after_power_cut(&random)).collect();
+        let files = state.named_files([&names, &names], |content| content.after_power_cut(&random));
         let (power_cuts, failing) = (state.power_cuts + 1, state.lost_blocks());
         let durable_names = names.clone();
         Self(Arc::new(Mutex::new(State { durable_names, names, files, power_cuts, failing, ..State::default() })))
@@ -159,7 +211,8 @@ impl SimDisk {
     #[must_use]
     pub fn process_killed(&self) -> Self {
         let state = self.0.lock();
-        let (names, durable_names, files) = (state.names.clone(), state.durable_names.clone(), state.files.clone());
+        let (names, durable_names) = (state.names.clone(), state.durable_names.clone());
+        let files = state.named_files([&names, &durable_names], Content::clone);
         let (power_cuts, failing) = (state.power_cuts, state.lost_blocks());
         Self(Arc::new(Mutex::new(State { names, durable_names, files, power_cuts, failing, ..State::default() })))
     }
@@ -218,6 +271,13 @@ impl State {
         self.names.get(path).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
+    /// Copies the files that have one of these names, and leaves the others empty.
+    fn named_files(&self, names: [&BTreeMap<PathBuf, Node>; 2], copy: impl Fn(&Content) -> Content) -> Vec<Content> {
+        let named: BTreeSet<Node> = names.into_iter().flat_map(BTreeMap::values).copied().collect();
+        let kept = |(file, content)| if named.contains(&Node::File(file)) { copy(content) } else { Content::default() };
+        self.files.iter().enumerate().map(kept).collect()
+    }
+
     /// The faults of the medium, which persist across restarts.
     fn lost_blocks(&self) -> Vec<Fault> {
         self.failing.iter().filter(|fault| matches!(fault, Fault::Block(..))).cloned().collect()
@@ -246,6 +306,8 @@ impl State {
 
 impl FileSystem for SimDisk {
     fn sync(&self) -> io::Result<()> {
+        let changes: Vec<usize> = self.0.lock().files.iter().map(Content::changes).collect();
+        self.wait(Path::new("/"), |delays| delays.sync);
         let mut state = self.0.lock();
         state.rename_step()?;
         state.syncs += 1;
@@ -254,13 +316,21 @@ impl FileSystem for SimDisk {
             state.files.iter_mut().for_each(Content::fail_sync);
             return Err(io::Error::from_raw_os_error(5));
         }
-        state.files.iter_mut().for_each(Content::sync);
+        state.files.iter_mut().zip(changes).for_each(|(content, changes)| content.sync(changes));
         state.durable_names = state.names.clone();
         Ok(())
     }
 }
 
 impl Disk for SimDisk {
+    fn shared(&self) -> Option<SharedDisk> {
+        Some(Arc::new(self.clone()))
+    }
+
+    fn open_cached(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
+        if self.is_evicted(path) { Err(io::ErrorKind::WouldBlock.into()) } else { self.open(path, mode) }
+    }
+
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
         let mut state = self.0.lock();
         state.powered()?;
@@ -281,6 +351,7 @@ impl Disk for SimDisk {
                 file
             }
         };
+        state.evicted.remove(&file);
         Ok(Arc::new(SimFile { disk: self.clone(), path: path.to_path_buf(), file }))
     }
 
@@ -332,6 +403,7 @@ impl Disk for SimDisk {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.wait(path, |delays| delays.remove);
         let mut state = self.0.lock();
         state.node(path)?;
         state.rename_step()?;
@@ -343,6 +415,7 @@ impl Disk for SimDisk {
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.wait(path, |delays| delays.remove);
         let mut state = self.0.lock();
         state.node(path)?;
         state.openable(path)?;
@@ -352,6 +425,7 @@ impl Disk for SimDisk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        self.wait(path, |delays| delays.sync);
         let mut state = self.0.lock();
         state.openable(path)?;
         state.rename_step()?;
@@ -411,10 +485,22 @@ struct SimFile {
 }
 
 impl File for SimFile {
+    fn read_cached_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        let cached = self.disk.0.lock().files[self.file].cached_len(&(offset..offset + buf.len() as u64));
+        if cached == 0 {
+            Err(io::ErrorKind::WouldBlock.into())
+        } else {
+            self.read_at(&mut buf[..cached as usize], offset)
+        }
+    }
+
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        let state = self.disk.0.lock();
-        state.powered()?;
         let read = offset..offset + buf.len() as u64;
+        if self.disk.0.lock().files[self.file].cached_len(&read) < buf.len() as u64 {
+            self.disk.wait(&self.path, |delays| delays.read);
+        }
+        let mut state = self.disk.0.lock();
+        state.powered()?;
         let fails = |fault: &Fault| match fault {
             Fault::Read(path, at) => *path == self.path && read.contains(at),
             Fault::Block(path, at) => {
@@ -425,6 +511,7 @@ impl File for SimFile {
         if state.failing.iter().any(fails) {
             return Err(io::Error::from_raw_os_error(5));
         }
+        state.files[self.file].load(&read);
         let bytes = state.files[self.file].bytes().get(offset as usize..).unwrap_or_default();
         let len = bytes.len().min(buf.len());
         buf[..len].copy_from_slice(&bytes[..len]);
@@ -457,6 +544,8 @@ impl File for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        let changes = self.disk.0.lock().files[self.file].changes();
+        self.disk.wait(&self.path, |delays| delays.sync);
         let mut state = self.disk.0.lock();
         state.rename_step()?;
         state.syncs += 1;
@@ -467,7 +556,7 @@ impl File for SimFile {
             content.fail_sync();
             return Err(io::Error::from_raw_os_error(5));
         }
-        content.sync();
+        content.sync(changes);
         Ok(())
     }
 

@@ -48,6 +48,17 @@ pub trait Disk: Send + Sync + Debug {
     /// # Errors
     /// Fails on an I/O error.
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile>;
+    /// Like [`Self::open`] for an existing file, but never waits for the device.
+    ///
+    /// # Errors
+    /// `WouldBlock` if the path is not in the kernel's cache.
+    fn open_cached(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
+        self.open(path, mode)
+    }
+    /// Returns a handle with which another thread can open what [`Self::open_cached`] could not.
+    fn shared(&self) -> Option<SharedDisk> {
+        None
+    }
     /// Creates a directory and those above it.
     ///
     /// # Errors
@@ -148,6 +159,13 @@ pub trait File: Send + Sync + Debug {
     /// # Errors
     /// Fails on an I/O error.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
+    /// Like [`Self::read_at`], but never waits for the device.
+    ///
+    /// # Errors
+    /// `WouldBlock` if the first byte is not in the page cache.
+    fn read_cached_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        self.read_at(buf, offset)
+    }
     /// Writes the parts consecutively into the page cache.
     ///
     /// # Errors

@@ -24,12 +24,9 @@ use crate::{
     raft::{
         condition::AppendCondition,
         error::ReplicaError,
-        replica::{BatchPosition, Durability, LockedState, Replica},
+        replica::{BatchPosition, Durability, LockedState, OnDurable, Replica},
     },
 };
-
-/// Called once the written entries are as durable as the replica's `Durability` requires.
-type OnDurable = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// Returns the result of the leader's append to the proposer.
 type AppendResponder = oneshot::Sender<Result<BatchPosition, ReplicaError>>;
@@ -79,9 +76,7 @@ impl Replica {
         if let Some(on_durable) = on_durable {
             // Membership must survive a power cut, like a vote. Recovery has to know whether other members relied on
             // this one.
-            let flushed = if members { self.flush() } else { self.count_unflushed(records) };
-            flushed.map_err(io::Error::other)?;
-            on_durable(Ok(()));
+            self.when_flushed(records, members, on_durable);
         }
         Ok(())
     }

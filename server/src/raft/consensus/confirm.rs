@@ -50,6 +50,7 @@ use super::{
 };
 use crate::{
     log::Log,
+    os::cached::when_cached,
     raft::{
         node_id::NodeId,
         replica::{Durability, Replica},
@@ -309,7 +310,7 @@ impl ConfirmationTask {
     /// Whether the log durably holds the leader's last reported entry.
     async fn is_filled(&self) -> bool {
         let ConfirmationState::LeaderKnown { last, .. } = *self.group.trust.state.lock() else { return false };
-        if !self.replica.holds(last) {
+        if !when_cached(|| self.replica.holds(last)).await {
             return false;
         }
         let caching = self.replica.durability() == Durability::WriteCaching;

@@ -15,6 +15,7 @@ use super::{
 use crate::{
     journal::{Completion, JournalFailure, Record},
     log::InternalKind,
+    os::blocking::off_runtime,
     raft::{
         commit::VisibleData,
         error::ReplicaError,
@@ -33,7 +34,8 @@ impl RaftGroups {
     /// # Errors
     /// Fails if the replica is already a member or is volatile, or if its log or the journal has failed.
     pub async fn into_group(&self, replica: &Arc<Replica>, node: NodeId) -> Result<(), RaftGroupError> {
-        let durable = replica.join(node).map_err(|error| RaftGroupError::Storage(error.to_string()))?;
+        let durable = off_runtime(|| replica.after_flush(|| replica.join(node)))
+            .map_err(|error| RaftGroupError::Storage(error.to_string()))?;
         written(durable).await?;
         self.start(replica).await
     }

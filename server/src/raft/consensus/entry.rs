@@ -197,6 +197,17 @@ impl RaftEntry for Entry {
     }
 }
 
+impl Payload {
+    /// The size of the frame in bytes, or 0 for the small frames that the leader has yet to build.
+    pub fn size(&self) -> usize {
+        match self {
+            Self::Frame(frame) => frame.size,
+            Self::RaftCommand(RaftCommand::Batch(command)) => command.batch.len(),
+            _ => 0,
+        }
+    }
+}
+
 impl RaftPayload for Payload {
     type D = RaftCommand;
     type NodeId = NodeId;

@@ -23,7 +23,10 @@ use super::{
     transfer::IncomingSnapshot,
     transport::RaftTransport,
 };
-use crate::raft::{node_id::NodeId, replica::Replica, role::Role, storage::directory::ReplicaKey};
+use crate::{
+    os::cached::when_cached,
+    raft::{node_id::NodeId, replica::Replica, role::Role, storage::directory::ReplicaKey},
+};
 
 /// Why a Raft group could not be started or changed.
 #[derive(Debug, thiserror::Error)]
@@ -182,7 +185,7 @@ impl RaftGroups {
         let storage = |error: &dyn std::fmt::Display| RaftGroupError::Storage(error.to_string());
         // Wait for the old core, so that none of its writes happen after the state is reloaded.
         let _ = ended.raft.shutdown().await;
-        replica.reopen_member().map_err(|error| storage(&error))?;
+        when_cached(|| replica.reopen_member()).await.map_err(|error| storage(&error))?;
         // openraft assumes that everything in the log at startup is durable.
         replica.journal_synced().await.map_err(|error| storage(&error))?;
         let (key, group) = self.build(replica).await?;

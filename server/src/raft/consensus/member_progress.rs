@@ -1,7 +1,10 @@
 //! The replication progress of each member in offsets and time, as seen by the leader. `status` reports Raft indexes.
 
 use super::groups::{RaftGroupError, RaftGroups};
-use crate::raft::{node_id::NodeId, replica::Replica};
+use crate::{
+    os::cached::if_cached,
+    raft::{node_id::NodeId, replica::Replica},
+};
 
 /// The progress of one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +33,7 @@ impl RaftGroups {
         let ends = |matched: Option<u64>| {
             let offset = |log: &crate::log::Log| match matched {
                 Some(index) if index + 1 >= log.next_index() => Some(log.log_end_offset()),
-                Some(index) => log.header_at(index).ok().flatten().map(|header| header.next_offset()),
+                Some(index) => if_cached(|| log.header_at(index))?.ok()?.map(|header| header.next_offset()),
                 None => None,
             };
             replica.with_log(offset).ok().flatten()

@@ -22,7 +22,6 @@ use openraft::{
 use super::{
     catch_up_limits::CatchUpLimits,
     config::{LogId, RaftTypes, Vote},
-    entry::Payload,
     message::{self, BeginResponse, Chunk, Head, Kind, MalformedMessage, SnapshotStart},
     snapshot::Snapshot,
     store::REQUEST_BYTES_MAX,
@@ -146,10 +145,7 @@ impl Peer {
 /// Returns the size of an append that begins with a committed entry, or else 0. No producer waits for such an append.
 fn catch_up_bytes(request: &AppendEntriesRequest<RaftTypes>) -> usize {
     let first = request.entries.first().map(|entry| openraft::entry::RaftEntry::log_id(entry).index);
-    let sizes = request.entries.iter().map(|entry| match &entry.payload {
-        Payload::Frame(frame) => frame.size,
-        _ => 0,
-    });
+    let sizes = request.entries.iter().map(|entry| entry.payload.size());
     if first <= request.leader_commit.map(|committed| committed.index) { sizes.sum() } else { 0 }
 }
 

@@ -27,6 +27,7 @@ pub(super) fn begin(replica: &Arc<Replica>) {
 
 async fn purge(replica: &Replica) -> Result<(), String> {
     let Some(group) = replica.group.load_full() else { return Ok(()) };
+    replica.load_expired_headers().await;
     let Some(upto) = replica.purgeable().map_err(|error| error.to_string())? else {
         // Compaction may already have purged the frames of these segments.
         return replica.drop_purged().await.map_err(|error| error.to_string());

@@ -20,10 +20,13 @@ use super::{
 use crate::{
     journal::{InstalledSnapshot, JournalError, Record},
     log::{Log, LogIdentity, PinnedFile},
-    os::disk::{Disk, OpenMode, SharedDisk, lacks_descriptors, with_ending},
+    os::{
+        cached::{self, when_cached},
+        disk::{Disk, OpenMode, SharedDisk, lacks_descriptors, with_ending},
+    },
     raft::{
         commit::VisibleData,
-        replica::{LockedState, Replica, State},
+        replica::{Replica, State},
         storage::directory::Shared,
     },
 };
@@ -137,7 +140,11 @@ impl StagingDir {
 
 impl Replica {
     /// Pins the log's files up to the last applied frame.
-    pub(super) fn take_snapshot(self: &Arc<Self>) -> io::Result<RaftSnapshot> {
+    pub(super) async fn take_snapshot(self: &Arc<Self>) -> io::Result<RaftSnapshot> {
+        when_cached(|| self.pin_applied()).await
+    }
+
+    pub(super) fn pin_applied(self: &Arc<Self>) -> io::Result<RaftSnapshot> {
         let held = self.read();
         let log = held.state.log().map_err(io::Error::other)?;
         let member =
@@ -149,7 +156,9 @@ impl Replica {
         let snapshot = match (log.quarantined().first(), pinned) {
             (Some((from, to)), _) => damaged(format!("offsets {from}..{to} are damaged")),
             (None, Ok(files)) => Snapshot::Pinned(PinnedLog { files, log_start_offset, of: Arc::clone(&of) }),
-            (None, Err(error)) if error.is_shortage() => Snapshot::Withheld(WithholdReason::Lacking(error.to_string())),
+            (None, Err(error)) if error.is_shortage() || cached::has_missed() => {
+                Snapshot::Withheld(WithholdReason::Lacking(error.to_string()))
+            }
             (None, Err(error)) if member.is_sole_voter() => damaged(error.to_string()),
             (None, Err(error)) => {
                 drop(held);
@@ -188,9 +197,7 @@ impl Replica {
         };
         // A running sync of the old log must not count as a sync of the new one.
         let _syncing = self.syncing.lock();
-        let mut held = self.write();
-        let (high_watermark, to_delete) = self.put_in_place(&mut held, &last, &meta.last_membership, received)?;
-        drop(held);
+        let (high_watermark, to_delete) = self.put_in_place(&last, &meta.last_membership, received)?;
         tracing::info!(index = last.index, high_watermark, "replaced the log with a snapshot from the leader");
         if let Some(to_delete) = to_delete
             && let Err(error) = self.shared.disk.remove_dir_all(&to_delete)
@@ -229,15 +236,16 @@ impl Replica {
 
     /// Commits the installation to the journal, the directories and the in-memory state. Returns the high watermark and
     /// the old directory. A failure before the journal write keeps the old log, and a later one stops the broker.
+    ///
+    /// The syncs run without the replica's lock. openraft writes nothing to the old log until this returns.
     fn put_in_place(
         &self,
-        held: &mut LockedState,
         last: &LogId,
         members: &StoredMembership,
         mut received: ReceivedLog,
     ) -> io::Result<(i64, Option<PathBuf>)> {
         let dir = received.staging.dir.clone();
-        let place = held.state.log().map_err(io::Error::other)?.dir().to_path_buf();
+        let place = self.with_log(|log| log.dir().to_path_buf()).map_err(io::Error::other)?;
         let words =
             members.log_id().as_ref().map(|id| (id.index, epoch_of(id), membership::encode(members.membership())));
         let log = received.log.as_ref().ok_or_else(|| io::Error::other("the snapshot is no longer available"))?;
@@ -253,7 +261,7 @@ impl Replica {
         let record = Record::Install { replica: self.id, installed: &installed };
         let written = shared.write_record(&record, None);
         if let Err(error @ JournalError::Full { .. }) = &written {
-            return Err(io::Error::other(self.refused(&mut held.state, error)));
+            return Err(io::Error::other(self.refused(&mut self.write().state, error)));
         }
         // From here on the journal may refer to the staging directory, so it must not be deleted.
         let Some(mut log) = received.log.take() else {
@@ -261,15 +269,17 @@ impl Replica {
         };
         let synced = written.map_err(io::Error::other);
         let synced = synced.and_then(|written| shared.journal.sync_blocking(written).map_err(io::Error::other));
+        let mut held = self.write();
         let placed = synced.and_then(|()| rename_into_place(&*shared.disk, &dir, &place));
-        let placed = placed.and_then(|to_delete| sync_names(shared).map(|()| to_delete));
         let to_delete = placed.map_err(|error| io::Error::other(self.fail(&mut held.state, &error.to_string())))?;
         log.set_directory(place);
         let high_watermark = log.log_end_offset();
         if let Some(member) = &mut held.member {
             member.note_installed(*last, high_watermark, members.clone());
         }
-        held.state = State::Open(log);
+        let replaced = std::mem::replace(&mut held.state, State::Open(log));
+        drop((held, replaced));
+        sync_names(shared).map_err(|error| io::Error::other(self.fail(&mut self.write().state, &error.to_string())))?;
         Ok((high_watermark, to_delete))
     }
 }

@@ -69,7 +69,9 @@ impl RaftStateMachine<RaftTypes> for MemberStateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Snapshot) -> io::Result<()> {
-        self.0.install_snapshot(meta, snapshot).inspect_err(|error| self.0.group_ends(error))
+        let (replica, meta) = (Arc::clone(&self.0), meta.clone());
+        let installed = self.0.shared.syncs.run(move || replica.install_snapshot(&meta, snapshot)).await;
+        installed.inspect_err(|error| self.0.group_ends(error))
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {
@@ -77,7 +79,7 @@ impl RaftStateMachine<RaftTypes> for MemberStateMachine {
         if !any {
             return Ok(None);
         }
-        self.0.take_snapshot().map(Some).inspect_err(|error| self.0.group_ends(error))
+        self.0.take_snapshot().await.map(Some).inspect_err(|error| self.0.group_ends(error))
     }
 }
 
@@ -88,7 +90,7 @@ impl RaftSnapshotBuilder<RaftTypes> for MemberStateMachine {
         if let Some(member) = &mut self.0.write().member {
             member.snapshot = true;
         }
-        self.0.take_snapshot().inspect_err(|error| self.0.group_ends(error))
+        self.0.take_snapshot().await.inspect_err(|error| self.0.group_ends(error))
     }
 }
 

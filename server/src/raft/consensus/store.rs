@@ -23,7 +23,8 @@ use super::{
     member::log_id,
 };
 use crate::{
-    log::{FrameBytes, IndexedFrame, LogError},
+    log::{FrameBytes, IndexedFrame, Log, LogError},
+    os::cached::when_cached,
     raft::replica::Replica,
 };
 
@@ -39,15 +40,21 @@ pub(super) const UNREADABLE_PAUSE: Duration = Duration::from_secs(5);
 pub struct LogStore(pub(super) Arc<Replica>);
 
 impl LogStore {
-    fn read_frames(&self, start: u64, end: u64, what: FrameBytes) -> io::Result<Vec<Entry>> {
-        self.entries(self.frames(start, end, what)?)
+    async fn read_frames(&self, start: u64, end: u64, what: FrameBytes) -> io::Result<Vec<Entry>> {
+        self.entries(self.frames(start, end, what).await?)
     }
 
-    fn frames(&self, start: u64, end: u64, what: FrameBytes) -> io::Result<Result<Vec<IndexedFrame>, LogError>> {
-        let held = self.0.read();
-        let log = held.state.log().map_err(io::Error::other)?;
-        let purged = held.member.as_ref().and_then(|member| member.purged).map_or(0, |purged| purged.index + 1);
-        Ok(log.frames(start.max(purged), end, what))
+    async fn frames(&self, start: u64, end: u64, what: FrameBytes) -> io::Result<Result<Vec<IndexedFrame>, LogError>> {
+        self.read(|log, purged| Ok(log.frames(start.max(purged.map_or(0, |purged| purged.index + 1)), end, what))).await
+    }
+
+    /// Reads from the log, given its last purged frame.
+    async fn read<T>(&self, read: impl Fn(&Log, Option<LogId>) -> io::Result<T>) -> io::Result<T> {
+        let attempt = || {
+            let held = self.0.read();
+            read(held.state.log().map_err(io::Error::other)?, held.member.as_ref().and_then(|member| member.purged))
+        };
+        when_cached(attempt).await
     }
 
     /// The requested entries that are still in the leader's cache.
@@ -92,7 +99,7 @@ impl RaftLogReader<RaftTypes> for LogStore {
         range: RB,
     ) -> io::Result<Vec<Entry>> {
         let (start, end) = bounds(&range);
-        self.read_frames(start, end, FrameBytes::Headers)
+        self.read_frames(start, end, FrameBytes::Headers).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -104,7 +111,7 @@ impl RaftLogReader<RaftTypes> for LogStore {
         if !kept.is_empty() {
             return Ok(kept);
         }
-        let read = self.frames(start, end, FrameBytes::Whole(REQUEST_BYTES_MAX))?;
+        let read = self.frames(start, end, FrameBytes::Whole(REQUEST_BYTES_MAX)).await?;
         if let Some(reason) = self.0.reason_to_withhold(&read) {
             self.0.log_unreplicable(&reason);
             tokio::time::sleep(UNREADABLE_PAUSE).await;
@@ -115,14 +122,15 @@ impl RaftLogReader<RaftTypes> for LogStore {
     }
 
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> io::Result<Vec<LogId>> {
-        let held = self.0.read();
-        let log = held.state.log().map_err(io::Error::other)?;
-        let epoch_at = |index| match log.header_at(index).map_err(io::Error::other)? {
-            Some(header) => Ok(header.partition_leader_epoch),
-            None => Err(io::Error::other(format!("there is no frame of index {index}"))),
-        };
-        let epochs = log.epochs().iter().map(|entry| (entry.epoch, entry.first_index));
-        last_of_each_leader((*range.start(), *range.end()), epochs, epoch_at)
+        self.read(|log, _| {
+            let epoch_at = |index| match log.header_at(index).map_err(io::Error::other)? {
+                Some(header) => Ok(header.partition_leader_epoch),
+                None => Err(io::Error::other(format!("there is no frame of index {index}"))),
+            };
+            let epochs = log.epochs().iter().map(|entry| (entry.epoch, entry.first_index));
+            last_of_each_leader((*range.start(), *range.end()), epochs, epoch_at)
+        })
+        .await
     }
 
     /// Streams the entries to apply, which are known without reading the log.
@@ -134,7 +142,7 @@ impl RaftLogReader<RaftTypes> for LogStore {
         let waiting = self.0.read().member.as_ref().and_then(|member| member.unapplied(start, end));
         let entries = match waiting {
             Some(waiting) => Ok(waiting.into_iter().map(known).collect()),
-            None => self.read_frames(start, end, FrameBytes::Headers),
+            None => self.read_frames(start, end, FrameBytes::Headers).await,
         };
         let entries: Vec<io::Result<Entry>> = match entries {
             Ok(entries) => entries.into_iter().map(Ok).collect(),
@@ -148,12 +156,12 @@ impl RaftLogStorage<RaftTypes> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypes>> {
-        let held = self.0.read();
-        let log = held.state.log().map_err(io::Error::other)?;
-        let purged = held.member.as_ref().and_then(|member| member.purged);
-        let empty = log.first_index().map_err(io::Error::other)? == log.next_index();
-        let last = (!empty).then(|| log_id(log.last_leader_epoch(), log.next_index() - 1));
-        Ok(LogState { last_purged_log_id: purged, last_log_id: last.max(purged) })
+        self.read(|log, purged| {
+            let empty = log.first_index().map_err(io::Error::other)? == log.next_index();
+            let last = (!empty).then(|| log_id(log.last_leader_epoch(), log.next_index() - 1));
+            Ok(LogState { last_purged_log_id: purged, last_log_id: last.max(purged) })
+        })
+        .await
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -174,6 +182,9 @@ impl RaftLogStorage<RaftTypes> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        let bytes = entries.iter().map(|entry| entry.payload.size()).sum();
+        self.0.wait_until(|| self.0.is_ready_for(bytes)).await;
         let appended = self.0.append_entries(entries, Box::new(move |result| callback.io_completed(result)));
         appended.inspect_err(|error| self.0.group_ends(error))
     }

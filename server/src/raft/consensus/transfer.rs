@@ -1,7 +1,7 @@
 //! Transfers a snapshot between brokers.
 //!
 //! The leader announces the snapshot and sends it in rate-limited chunks. The receiver assembles it next to the old
-//! log, verifies and syncs it on a separate thread, and then passes it to openraft. That takes time proportional to the
+//! log, verifies and syncs it in a job, and then passes it to openraft. That takes time proportional to the
 //! size of the log, so the leader polls for the result. `snapshot` installs it, and `catch_up_limits` limits concurrent
 //! transfers.
 
@@ -18,7 +18,7 @@ use openraft::{
     raft::SnapshotResponse,
 };
 use tokio::{
-    sync::{oneshot, watch},
+    sync::watch,
     time::{Instant, timeout},
 };
 
@@ -35,8 +35,8 @@ use super::{
 use crate::{
     log::{Log, PinnedFile},
     os::{
+        cached::{self, when_cached},
         disk::{OpenMode, SharedFile},
-        thread,
     },
     raft::{node_id::NodeId, replica::Replica},
     tasks::{self, TaskKind},
@@ -106,7 +106,9 @@ impl Peer {
                     self.throttled_rate().map_or(CHUNK_BYTES, |rate| (rate as u64).clamp(4096, CHUNK_BYTES));
                 self.pass_throttle(chunk_bytes.min(len - offset)).await;
                 let mut bytes = vec![0; chunk_bytes.min(len - offset) as usize];
-                file.read_exact_at(&mut bytes, offset).map_err(|error| NetworkError::new(&error))?;
+                when_cached(|| cached::read_exact(file, &mut bytes, offset))
+                    .await
+                    .map_err(|error| NetworkError::new(&error))?;
                 let read = bytes.len() as u64;
                 let piece = Chunk { last, file: number as u16, offset, bytes: Bytes::from(bytes) };
                 self.send_piece(piece, CHUNK_TIMEOUT).await?;
@@ -293,7 +295,7 @@ impl RaftGroup {
         let from = vote.leader_id.voted_for.broker();
         // A former leader may still be polling while the new one sends.
         let mut done = match incoming.take_if(|known| known.sender_and_end() == (from, last)) {
-            Some(IncomingSnapshot::Chunks(receiving)) => self.install(receiving, vote)?,
+            Some(IncomingSnapshot::Chunks(receiving)) => self.install(replica, receiving, vote),
             Some(IncomingSnapshot::Whole(Installation { done, .. })) => done,
             None => return Err(unannounced()),
         };
@@ -310,23 +312,20 @@ impl RaftGroup {
     /// Starts installing a snapshot and returns a receiver for the result.
     fn install(
         &self,
+        replica: &Replica,
         receiving: Download,
         vote: Vote,
-    ) -> Result<watch::Receiver<Option<Result<Vote, ServeError>>>, ServeError> {
-        let (sender, finished) = oneshot::channel();
-        thread::spawn("snapshot", move || {
-            // If the Raft group has stopped, dropping the result deletes the files.
-            drop(sender.send(receiving.finish()));
-        })
-        .map_err(failed)?;
+    ) -> watch::Receiver<Option<Result<Vote, ServeError>>> {
+        // If the Raft group has stopped, dropping the result deletes the files.
+        let finished = replica.shared.scans.run(move || receiving.finish());
         let (raft, (tell, done)) = (self.raft.clone(), watch::channel(None));
         let installed = async move {
-            let (meta, received) = finished.await.map_err(failed)?.map_err(failed)?;
+            let (meta, received) = finished.await.map_err(failed)?;
             let snapshot = Snapshots { meta, snapshot: Snapshot::Received(Box::new(received)) };
             raft.install_full_snapshot(vote, snapshot).await.map(|installed| installed.vote).map_err(failed)
         };
         tasks::spawn(TaskKind::Install, async move { tell.send_replace(Some(installed.await)) });
-        Ok(done)
+        done
     }
 }
 

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     journal::{Completion, JournalError, JournalFailure, Lsn, Record},
-    log::LogError,
+    log::{Log, LogError},
     raft::{
         commit::VisibleData,
         error::ReplicaError,
@@ -127,6 +127,8 @@ impl Replica {
 
     /// Truncates the frames from `next_index` on.
     pub(super) async fn truncate_frames(self: &Arc<Self>, next_index: u64) -> io::Result<()> {
+        // This loads the frames that the truncation reads under the lock, which reports any error.
+        drop(self.read_log(|log| log.end_before(next_index.min(log.next_index()))).await);
         // Journal the truncation first. If the files are shorter than the last checkpoint, recovery must find the
         // reason.
         loop {
@@ -182,6 +184,7 @@ impl Replica {
             return Ok(());
         }
         self.journal_synced().await?;
+        self.load_expired_headers().await;
         let mut held = self.write();
         if upto.index >= held.state.log().map_err(io::Error::other)?.next_index() {
             self.reset(&mut held, upto.index + 1, epoch_of(upto))?;
@@ -205,6 +208,11 @@ impl Replica {
         let mut held = self.write();
         let deleted = held.state.log_mut().map_err(io::Error::other)?.delete_purged_segments(purged.index);
         deleted.map_err(|error| self.failed_unchanged(&mut held, &error))
+    }
+
+    /// Loads the segment headers that a purge reads under the lock.
+    pub(super) async fn load_expired_headers(&self) {
+        drop(self.read_log(Log::read_expired_headers).await);
     }
 
     /// The last purged frame, if there are segments left to delete.

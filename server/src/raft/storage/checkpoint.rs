@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     journal::{Checkpoint, Lsn, ReplicaCheckpoint, ReplicaId},
+    os::memory,
     raft::{error::StorageError, replica::Replica},
 };
 
@@ -29,12 +30,18 @@ const SINGLE_SYNCS_MAX: usize = 16;
 /// For how many checkpoint intervals the journal keeps the records of a log that could not be opened.
 const KEPT_TIMES: u64 = 4;
 
+/// Unsynced data may fill the memory divided by this. By default, Linux makes writers wait from about 15 % on.
+const BACKLOG_PART: u64 = 10;
+
 /// Schedules the work of the checkpoint thread.
 #[derive(Debug)]
 pub(in crate::raft) struct CheckpointScheduler {
     checkpoint_bytes: u64,
     /// The bytes appended since the last checkpoint.
     written: AtomicU64,
+    /// The bytes that no complete checkpoint covers, and the number at which clients must wait.
+    backlog: AtomicU64,
+    backlog_max: u64,
     /// The bytes that the scrub has read.
     pub scrubbed: AtomicU64,
     work: Mutex<Work>,
@@ -52,15 +59,40 @@ struct Work {
 impl CheckpointScheduler {
     pub fn new(checkpoint_bytes: u64) -> Self {
         let (written, scrubbed) = (AtomicU64::new(0), AtomicU64::new(0));
-        Self { checkpoint_bytes, written, scrubbed, work: Mutex::default(), wake: Condvar::default() }
+        let (backlog, backlog_max) =
+            (AtomicU64::new(0), (memory::total_bytes() / BACKLOG_PART).max(checkpoint_bytes.saturating_mul(2)));
+        Self {
+            checkpoint_bytes,
+            backlog,
+            backlog_max,
+            written,
+            scrubbed,
+            work: Mutex::default(),
+            wake: Condvar::default(),
+        }
     }
 
     /// Counts appended bytes; asks for a checkpoint once there are enough.
     pub fn note_written(&self, bytes: u64) {
+        self.backlog.fetch_add(bytes, Relaxed);
         let before = self.written.fetch_add(bytes, Relaxed);
         if before < self.checkpoint_bytes && before + bytes >= self.checkpoint_bytes {
             self.request();
         }
+    }
+
+    /// Whether so much is unsynced that the kernel would soon make writers wait.
+    pub fn is_backlogged(&self) -> bool {
+        let is_backlogged = self.backlog.load(Relaxed) > self.backlog_max;
+        if is_backlogged {
+            self.request();
+        }
+        is_backlogged
+    }
+
+    /// Whether the broker is stopping.
+    pub fn is_closing(&self) -> bool {
+        self.work.lock().closing
     }
 
     /// Asks for a checkpoint.
@@ -149,7 +181,12 @@ impl Storage {
         let _one = self.checkpointing.lock();
         // After a failed sync the kernel marks the lost pages as clean, so another sync would wrongly succeed.
         self.shared.check()?;
-        self.write_checkpoint().inspect_err(|error| {
+        let backlog = &self.shared.scheduler.backlog;
+        let (covered, written) = (backlog.load(Relaxed), self.write_checkpoint());
+        // After a failure, clients go on too, and get their own errors.
+        backlog.fetch_sub(covered, Relaxed);
+        self.shared.ready.notify_waiters();
+        written.inspect_err(|error| {
             if !error.is_retryable() {
                 self.shared.fail(&error.to_string());
             }

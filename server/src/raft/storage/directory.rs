@@ -12,7 +12,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use tidemark_system::{Mutex, MutexGuard};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
 use super::{
@@ -29,7 +29,9 @@ use crate::{
     journal::{Completion, Journal, JournalConfig, JournalError, Lsn, Record, ReplicaId},
     log::{Log, LogConfig, LogIdentity},
     os::{
-        disk::{DiskLock, MemoryDisk, SharedDisk, SharedFileSystem},
+        blocking::off_runtime,
+        disk::{DiskLock, LateRemoval, MemoryDisk, SharedDisk, SharedFileSystem},
+        jobs::Jobs,
         random::Random,
         thread,
     },
@@ -44,6 +46,11 @@ use crate::{
 
 /// Half a week, so that every byte is read within a week even if a restart interrupts a pass.
 const SCRUB_INTERVAL: Duration = Duration::from_millis(302_400_000);
+
+/// The most logs that are synced at once, apart from checkpoints.
+const SYNCS_MAX: usize = 4;
+/// The most logs that are read as a whole at once.
+const SCANS_MAX: usize = 2;
 
 /// The settings of the data directory.
 #[derive(Debug, Clone)]
@@ -144,6 +151,14 @@ pub(in crate::raft) struct Shared {
     pub installs: AtomicU64,
     /// Batches that leaders keep until they are applied.
     pub kept: BatchCache,
+    /// Syncs logs for appends, votes and snapshots that wait.
+    pub syncs: Jobs,
+    /// Reads whole logs, to verify a snapshot or to find damage.
+    pub scans: Jobs,
+    /// Frees the space of removed files.
+    removals: Jobs,
+    /// Notified when writers that wait for the disk may be able to go on.
+    pub ready: Notify,
     failure: watch::Sender<Option<Arc<str>>>,
 }
 
@@ -235,6 +250,30 @@ pub(in crate::raft) struct Entry {
 }
 
 impl Replicas {
+    fn recovered(
+        found: BTreeMap<ReplicaId, RecoveredReplica>,
+        (next_id, boot_epoch): (u64, i32),
+        shared: &Arc<Shared>,
+    ) -> Self {
+        let mut replicas = Self { by_id: BTreeMap::new(), next_id, unsynced_names: true };
+        for (id, found) in found {
+            let durability = if found.last.unjournaled { Durability::WriteCaching } else { Durability::Journaled };
+            let held = held(found.state, found.last.member.as_ref());
+            let replica = Replica::new(id, boot_epoch, shared.clone(), held, durability);
+            replica.checkpointed(found.last.kept_from());
+            if let Some(member) = found.last.member.as_ref().filter(|_| replica.has_failed()) {
+                // The replica is still a member, although its log is unreadable.
+                replica.set_role(Role::Follower { leader: None, epoch: member.epoch() });
+                if NodeId::from(member.kept.node) != NodeId::UNKNOWN {
+                    replica.set_unreadable_member(NodeId::from(member.kept.node));
+                }
+            }
+            let RecoveredReplica { key, dir, last, lacks_records, .. } = found;
+            replicas.by_id.insert(id, Entry { key, dir, replica, last, lacks_records });
+        }
+        replicas
+    }
+
     pub fn take_id(&mut self) -> ReplicaId {
         self.next_id += 1;
         ReplicaId(self.next_id - 1)
@@ -263,7 +302,10 @@ impl Storage {
         let skipped_epochs = super::restore::epochs_to_skip(&disk, dir, config.started_ms);
         let context =
             RecoveryContext { ended: boot::last(&disk, dir), opens_given_up: config.recovers, skipped_epochs };
-        let recovered = recovery::recover(&disk, dir, config.journal, random, context)?;
+        let jobs = |name, threads_max| Jobs::new(name, if config.journal.inline_sync { 0 } else { threads_max });
+        let removals = jobs("disk-remove", 1);
+        let (direct, disk) = (disk.clone(), LateRemoval::over(disk, dir, &removals));
+        let recovered = recovery::recover((&direct, &disk), dir, config.journal, random, context)?;
         placement::protect(&disk, &dir.join("journal"));
         let file_system = file_system.ok().filter(|file_system| recovered.lies_on(&**file_system, dir));
         let shared = Arc::new(Shared {
@@ -275,25 +317,14 @@ impl Storage {
             file_system,
             installs: AtomicU64::new(u64::from(recovered.boot_epoch.unsigned_abs()) << 32),
             kept: BatchCache::default(),
+            syncs: jobs("disk-sync", SYNCS_MAX),
+            scans: jobs("disk-scan", SCANS_MAX),
+            removals,
+            ready: Notify::new(),
             failure: watch::Sender::new(None),
         });
-        let mut replicas =
-            Replicas { by_id: BTreeMap::new(), next_id: recovered.next_replica_id, unsynced_names: true };
-        for (id, found) in recovered.replicas {
-            let durability = if found.last.unjournaled { Durability::WriteCaching } else { Durability::Journaled };
-            let held = held(found.state, found.last.member.as_ref());
-            let replica = Replica::new(id, recovered.boot_epoch, shared.clone(), held, durability);
-            replica.checkpointed(found.last.kept_from());
-            if let Some(member) = found.last.member.as_ref().filter(|_| replica.has_failed()) {
-                // The replica is still a member, although its log is unreadable.
-                replica.set_role(Role::Follower { leader: None, epoch: member.epoch() });
-                if NodeId::from(member.kept.node) != NodeId::UNKNOWN {
-                    replica.set_unreadable_member(NodeId::from(member.kept.node));
-                }
-            }
-            let RecoveredReplica { key, dir, last, lacks_records, .. } = found;
-            replicas.by_id.insert(id, Entry { key, dir, replica, last, lacks_records });
-        }
+        let replicas =
+            Replicas::recovered(recovered.replicas, (recovered.next_replica_id, recovered.boot_epoch), &shared);
         let storage = Arc::new(Self {
             shared,
             replicas: Mutex::new(replicas),
@@ -364,7 +395,7 @@ impl Storage {
     ) -> Result<(), StorageError> {
         let mut properties = MetaProperties::clone(&self.properties());
         change(&mut properties);
-        properties.write(&self.shared.disk, &self.shared.dir)?;
+        off_runtime(|| properties.write(&self.shared.disk, &self.shared.dir))?;
         self.properties.store(Arc::new(properties));
         Ok(())
     }
@@ -483,7 +514,7 @@ impl Storage {
             return Ok(());
         }
         for replica in replicas {
-            replica.enter_journal()?;
+            replica.after_flush(|| replica.enter_journal())?;
             replica.announce_write_caching(false)?;
         }
         Ok(())
@@ -517,7 +548,9 @@ impl Storage {
             // A panic on that thread has already ended the process.
             let _ = handle.join();
         }
+        self.shared.syncs.finish();
         let written = self.checkpoint();
+        self.shared.removals.finish();
         self.shared.journal.close()?;
         match written.and_then(|()| boot::end(&self.shared.disk, &self.shared.dir)) {
             Err(error) if error.is_retryable() => {

@@ -3,9 +3,8 @@
 use std::{
     io,
     sync::{Arc, atomic::Ordering},
+    time::Duration,
 };
-
-use tokio::sync::oneshot;
 
 use super::captured_state::{CaptureGuard, CapturedState};
 use crate::{
@@ -18,17 +17,53 @@ use crate::{
     },
 };
 
+/// The pause before a sync is tried again after file descriptors ran out.
+const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(100);
+
 impl Replica {
-    /// Counts unsynced records, and runs or schedules a sync as `flush.messages` and `flush.ms` require.
-    pub(in crate::raft) fn count_unflushed(self: &Arc<Self>, records: i64) -> Result<(), ReplicaError> {
+    /// Counts records that bypass the journal, and calls `done` after any sync that `flush.messages` or `must_sync`
+    /// requires. A call that needs no sync still follows the earlier ones.
+    pub(in crate::raft) fn when_flushed(
+        self: &Arc<Self>,
+        records: i64,
+        must_sync: bool,
+        done: impl FnOnce(io::Result<()>) + Send + 'static,
+    ) {
         let before = self.unflushed.fetch_add(records, Ordering::AcqRel);
-        if before.saturating_add(records) >= self.flush_messages.load(Ordering::Relaxed) {
-            return self.flush();
+        let must_sync = must_sync || before.saturating_add(records) >= self.flush_messages.load(Ordering::Relaxed);
+        let mut flushing = self.flushing.lock();
+        if let Some(waiting) = &mut *flushing {
+            return waiting.push(Box::new(done));
         }
+        *flushing = must_sync.then(Vec::new);
+        if let Some(waiting) = &mut *flushing {
+            waiting.push(Box::new(done));
+            drop(flushing);
+            let replica = Arc::clone(self);
+            return self.shared.syncs.spawn(move || replica.flush_for_waiting());
+        }
+        drop(flushing);
         if before == 0 {
             self.flush_later();
         }
-        Ok(())
+        done(Ok(()));
+    }
+
+    /// Syncs once for the appends that wait. If more have arrived, it queues again behind the other logs.
+    fn flush_for_waiting(self: Arc<Self>) {
+        let waiting = self.flushing.lock().replace(Vec::new()).unwrap_or_default();
+        let mut flushed = self.flush();
+        // Without a failure of the storage, only file descriptors were lacking.
+        while flushed.is_err() && self.shared.check().is_ok() && !self.shared.scheduler.is_closing() {
+            thread::sleep(DESCRIPTOR_PAUSE);
+            flushed = self.flush();
+        }
+        for done in waiting {
+            done(flushed.as_ref().copied().map_err(|error| io::Error::other(error.to_string())));
+        }
+        if self.flushing.lock().take_if(|waiting| waiting.is_empty()).is_none() {
+            self.shared.syncs.clone().spawn(move || self.flush_for_waiting());
+        }
     }
 
     /// Schedules a sync after `flush.ms`, if that is set.
@@ -56,16 +91,13 @@ impl Replica {
         })
     }
 
-    /// Syncs the entries that bypass the journal. This may wait seconds for a checkpoint on a slow disk, so it uses a
-    /// separate thread and leaves the runtime's workers to the other Raft groups.
+    /// Syncs the entries that bypass the journal, in a job.
     pub(in crate::raft) async fn flush_unjournaled(self: &Arc<Self>) -> io::Result<()> {
         if self.durability() != Durability::WriteCaching {
             return Ok(());
         }
-        let (replica, (sender, flushed)) = (Arc::clone(self), oneshot::channel());
-        // The receiver may have been dropped.
-        thread::spawn("flush", move || drop(sender.send(replica.flush())))?;
-        flushed.await.map_err(io::Error::other)?.map_err(io::Error::other)
+        let replica = Arc::clone(self);
+        self.shared.syncs.run(move || replica.flush()).await.map_err(io::Error::other)
     }
 
     /// Marks captured files as unsynced again after their sync failed for lack of file descriptors.
@@ -128,6 +160,18 @@ impl Replica {
         }
         self.announced.store(on, Ordering::Release);
         Ok(())
+    }
+
+    /// Runs work that syncs the log under its lock. Two syncs without the lock leave next to nothing for it.
+    pub(in crate::raft) fn after_flush<T>(
+        &self,
+        work: impl FnOnce() -> Result<T, ReplicaError>,
+    ) -> Result<T, ReplicaError> {
+        if self.durability() != Durability::WriteCaching {
+            return work();
+        }
+        self.flush()?;
+        self.with_appends_paused(|| self.flush().and_then(|()| work()))
     }
 
     /// Routes entries through the journal again. It first syncs the log while appends are blocked, so that replay finds

@@ -2,7 +2,7 @@
 //!
 //! A directory that cannot be removed only wastes space, and the next startup tries again.
 
-use std::path::PathBuf;
+use std::{io::ErrorKind, path::PathBuf};
 
 use uuid::Uuid;
 
@@ -59,6 +59,10 @@ impl Storage {
         let mut list = self.list();
         let known: Vec<String> = list.by_id.values().map(|entry| entry.dir.clone()).collect();
         for entry in StorageError::at(dir, disk.read_dir(dir))? {
+            let is_removed = entry.name.strip_suffix("-delete").is_some_and(|number| number.parse::<u64>().is_ok());
+            if is_removed && !entry.is_dir {
+                self.note_left(&entry.name, StorageError::at(dir, disk.remove_file(&dir.join(&entry.name))));
+            }
             if !entry.is_dir || entry.name == "journal" || entry.name.ends_with("-stray") || known.contains(&entry.name)
             {
                 continue;
@@ -85,7 +89,10 @@ impl Storage {
         let (disk, from, to_delete) =
             (&self.shared.disk, self.shared.dir.join(name), self.place_beside(name, id, "delete"));
         StorageError::at(&from, disk.rename(&from, &to_delete))?;
-        StorageError::at(&self.shared.dir, disk.sync_dir(&self.shared.dir))?;
+        if self.shared.syncs.is_inline() {
+            // Otherwise the job that removes the files does this.
+            StorageError::at(&self.shared.dir, disk.sync_dir(&self.shared.dir))?;
+        }
         StorageError::at(&to_delete, disk.remove_dir_all(&to_delete))
     }
 
@@ -107,7 +114,9 @@ impl Storage {
     }
 
     fn note_left(&self, name: &str, cleared: Result<(), StorageError>) {
-        if let Err(error) = cleared {
+        // A job may have finished a removal in the meantime.
+        let is_gone = |error: &StorageError| matches!(error, StorageError::Io { cause, .. } if cause.kind() == ErrorKind::NotFound);
+        if let Some(error) = cleared.err().filter(|error| !is_gone(error)) {
             tracing::error!(
                 directory = name,
                 %error,

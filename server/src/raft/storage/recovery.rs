@@ -106,18 +106,19 @@ pub(in crate::raft) struct RecoveryContext {
     pub skipped_epochs: i32,
 }
 
-/// Recovers the logs from the journal and opens the journal for writing.
+/// Recovers the logs from the journal and opens the journal for writing. The journal has its own handle of the disk,
+/// because it needs the space of a removed file at once.
 ///
 /// # Errors
 /// Fails on an I/O error, a newer format or an unreadable journal.
 pub(in crate::raft) fn recover(
-    disk: &SharedDisk,
+    (journal_disk, disk): (&SharedDisk, &SharedDisk),
     dir: &Path,
     config: JournalConfig,
     random: &Random,
     RecoveryContext { ended, opens_given_up, skipped_epochs }: RecoveryContext,
 ) -> Result<RecoveryOutcome, StorageError> {
-    let recovery = journal::recover(disk, &dir.join("journal"), config)?;
+    let recovery = journal::recover(journal_disk, &dir.join("journal"), config)?;
     for damage in recovery.damage() {
         tracing::error!(from = damage.from.0, to = damage.to.0, "the journal is damaged: recovering from the segments");
     }

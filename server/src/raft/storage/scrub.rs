@@ -14,7 +14,7 @@ use super::directory::{ReplicaKey, Storage};
 use crate::{
     journal::ReplicaId,
     log::{CorruptRange, ScrubMark, SegmentScrub, Suspect},
-    os::{disk::SharedFile, thread},
+    os::disk::SharedFile,
     raft::replica::{Replica, State},
 };
 
@@ -158,17 +158,16 @@ impl Replica {
         }
     }
 
-    /// Scrubs all sealed segments on a separate thread, after another broker has rejected a snapshot of this log.
+    /// Scrubs all sealed segments in a job, after another broker has rejected a snapshot of this log.
     pub(in crate::raft) fn scrub_sealed(self: Arc<Self>) -> oneshot::Receiver<()> {
-        let (sender, searched) = oneshot::channel();
+        let ((sender, searched), scans) = (oneshot::channel(), self.shared.scans.clone());
         let search = move || {
             let sealed = self.with_log(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap_or_default();
             sealed.into_iter().for_each(|(segment, _)| self.scrub_segment(segment));
             // The receiver may have been dropped.
             let _ = sender.send(());
         };
-        // If the thread cannot start, the regular scrub finds the damage later.
-        drop(thread::spawn("scrub", search));
+        scans.spawn(search);
         searched
     }
 

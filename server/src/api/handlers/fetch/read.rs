@@ -16,6 +16,7 @@ use crate::{
         partition_lookup::{epoch_end, leader_of, partition_of},
     },
     metadata::{Image, Operation},
+    os::cached::when_cached,
     partition::{FetchParams, FetchedRecords, Partition},
 };
 
@@ -122,7 +123,7 @@ pub(super) struct Read {
 }
 
 /// Reads the partitions in order. The first one with records returns a whole batch even if it exceeds both limits.
-pub(super) fn read(
+pub(super) async fn read(
     context: &RequestContext,
     limits: &Limits,
     wanted: &[RequestedPartition],
@@ -134,7 +135,9 @@ pub(super) fn read(
         let response = match source {
             Source::Unknown(error) => Ok(refused(wanted, *error, Some(Vec::new()))),
             Source::Refused(error) => Err(*error),
-            Source::Here(partition) => read_partition(partition, limits, wanted, remaining, found.bytes == 0),
+            Source::Here(partition) => {
+                when_cached(|| read_partition(partition, limits, wanted, remaining, found.bytes == 0)).await
+            }
             Source::Nearer(partition, nearer) => send_to(*nearer, partition, wanted),
         };
         let response = response.unwrap_or_else(|error| {

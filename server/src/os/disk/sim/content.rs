@@ -1,8 +1,11 @@
-//! The contents of a simulated file: the visible bytes, the durable bytes, and the ranges that a failed sync has
-//! dropped.
+//! The contents of a simulated file: the visible bytes, the durable bytes, and the part that is in the page cache.
 
-use std::ops::Range;
+use std::{
+    collections::{BTreeSet, VecDeque},
+    ops::Range,
+};
 
+use super::BLOCK;
 use crate::os::random::Random;
 
 /// Unit in which a power cut tears a write.
@@ -16,10 +19,11 @@ pub(super) struct Content {
     /// The bytes that are certainly on the medium.
     durable: Vec<u8>,
     /// Changes that no sync covers yet, in order.
-    pending: Vec<Change>,
-    /// The disjoint ranges that a failed sync dropped. They look clean, so they become durable only if they are written
-    /// again.
-    lost: Vec<Range<usize>>,
+    pending: VecDeque<Change>,
+    /// The number of changes before those.
+    settled: usize,
+    /// The blocks that were evicted from the page cache.
+    evicted: BTreeSet<u64>,
 }
 
 #[derive(Debug, Clone)]
@@ -38,18 +42,17 @@ impl Content {
     }
 
     pub fn write(&mut self, offset: usize, bytes: Vec<u8>) {
-        subtract(&mut self.lost, &(offset..offset + bytes.len()));
+        self.load(&(offset as u64..(offset + bytes.len()) as u64));
         self.change(Change::Write { offset, bytes });
     }
 
     pub fn set_len(&mut self, len: usize) {
-        subtract(&mut self.lost, &(len..usize::MAX));
         self.change(Change::SetLen(len));
     }
 
     fn change(&mut self, change: Change) {
         apply(&mut self.bytes, &change, |_| true);
-        self.pending.push(change);
+        self.pending.push_back(change);
     }
 
     /// Flips bits of a byte, both in the cache and on the medium.
@@ -60,33 +63,46 @@ impl Content {
         }
     }
 
-    /// Makes the writes since the last sync durable.
-    pub fn sync(&mut self) {
-        let before = std::mem::replace(&mut self.durable, self.bytes.clone());
-        let mut end = self.bytes.len();
-        while let Some(tail) = self.lost.iter().find(|lost| lost.end == end) {
-            end = tail.start;
+    /// The number of changes so far. A sync covers those before its start.
+    pub fn changes(&self) -> usize {
+        self.settled + self.pending.len()
+    }
+
+    /// Makes the first `changes` changes durable, except for those that a failed sync has dropped.
+    pub fn sync(&mut self, changes: usize) {
+        while self.settled < changes
+            && let Some(change) = self.pending.pop_front()
+        {
+            apply(&mut self.durable, &change, |_| true);
+            self.settled += 1;
         }
-        self.durable.truncate(end.max(before.len()));
-        for place in self.lost.iter().flat_map(Range::clone) {
-            if let Some(byte) = self.durable.get_mut(place) {
-                *byte = before.get(place).copied().unwrap_or(0);
-            }
+    }
+
+    /// Drops the file from the page cache, unless it has unsynced changes. Returns whether it did.
+    pub fn evict(&mut self) -> bool {
+        if self.pending.is_empty() {
+            self.evicted = (0..(self.bytes.len() as u64).div_ceil(BLOCK)).collect();
         }
-        self.pending.clear();
+        self.pending.is_empty()
+    }
+
+    /// The number of bytes at the start of a range that are in the page cache.
+    pub fn cached_len(&self, range: &Range<u64>) -> u64 {
+        let first = self.evicted.range(range.start / BLOCK..).next().map_or(u64::MAX, |block| block * BLOCK);
+        first.clamp(range.start, range.end) - range.start
+    }
+
+    /// Puts a range into the page cache.
+    pub fn load(&mut self, range: &Range<u64>) {
+        (range.start / BLOCK..range.end.div_ceil(BLOCK)).for_each(|block| _ = self.evicted.remove(&block));
     }
 
     /// Fails a sync like ext4, XFS and Btrfs: the pages are marked clean and exist only in the page cache. The file's
     /// length is in the file system's journal and can still become durable.
     pub fn fail_sync(&mut self) {
-        for change in std::mem::take(&mut self.pending) {
-            match change {
-                Change::Write { offset, bytes } => {
-                    let lost = offset..(offset + bytes.len()).min(self.bytes.len());
-                    subtract(&mut self.lost, &lost);
-                    self.lost.extend((!lost.is_empty()).then_some(lost));
-                }
-                set_len @ Change::SetLen(_) => self.pending.push(set_len),
+        for change in &mut self.pending {
+            if let Change::Write { bytes, .. } = change {
+                bytes.clear();
             }
         }
     }
@@ -107,15 +123,6 @@ impl Content {
         }
         Self { durable: bytes.clone(), bytes, ..Self::default() }
     }
-}
-
-/// Removes one range from a list of ranges.
-fn subtract(ranges: &mut Vec<Range<usize>>, gone: &Range<usize>) {
-    let left = ranges
-        .drain(..)
-        .flat_map(|range| [range.start..range.end.min(gone.start), range.start.max(gone.end)..range.end].into_iter());
-    let left: Vec<Range<usize>> = left.filter(|range| !range.is_empty()).collect();
-    *ranges = left;
 }
 
 fn apply(bytes: &mut Vec<u8>, change: &Change, keep_sector: impl Fn(usize) -> bool) {

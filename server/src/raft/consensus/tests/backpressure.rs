@@ -120,6 +120,8 @@ async fn requests_are_limited_in_size_but_fit_any_batch() {
         let written = cluster.net.propose(&builder.build().unwrap()).await.unwrap().unwrap();
         assert!(written.last_offset >= 0);
     };
+    // The leader's blank entry precedes this.
+    write(1).await;
     let mut store = LogStore(cluster.replica(1).clone());
     let first = cluster.replica(1).with_log(|log| log.next_index()).unwrap();
     for bytes in [100_000, 100_000, 100_000, 1_000_000, 100_000] {

@@ -50,7 +50,7 @@ fn install(disk: &SimDisk, source: &Arc<Replica>) -> bool {
         return false;
     }
     assert_eq!(applied.len(), 5);
-    let snapshot = source.take_snapshot().unwrap();
+    let snapshot = source.pin_applied().unwrap();
     let meta: SnapshotMeta = snapshot.meta.clone();
     replica.install_snapshot(&meta, snapshot.snapshot).is_ok()
 }
@@ -61,7 +61,7 @@ fn check(disk: &SimDisk, source: &Arc<Replica>, about: &str) -> bool {
     let storage = open_inline(disk).unwrap_or_else(|error| panic!("{about}: {error}"));
     let Some((_, replica)) = storage.replicas().pop() else { return false };
     let next = replica.with_log(Log::next_index).unwrap_or_else(|error| panic!("{about}: {error}"));
-    let whole = source.take_snapshot().unwrap().meta.last_log_id.unwrap();
+    let whole = source.pin_applied().unwrap().meta.last_log_id.unwrap();
     let held = replica.read();
     let member = held.member.as_ref().unwrap();
     let installed = next > 5;

@@ -59,7 +59,7 @@ async fn a_log_is_replaced_once_there_are_descriptors_again() {
         let replica = make(&storage, ReplicaKind::Learner { node: node(1) });
         storage.sync().unwrap();
         let received = || {
-            let sent = source.replica(9).take_snapshot().unwrap();
+            let sent = source.replica(9).pin_applied().unwrap();
             let Snapshot::Pinned(pinned) = sent.snapshot else { panic!("it is whole") };
             let staging = replica.new_staging_dir().unwrap();
             copy(&staging, &pinned).unwrap();
@@ -90,7 +90,7 @@ async fn a_snapshot_for_which_descriptors_lack_does_not_end_the_group() {
     let broker = &source.running[&9];
     (0..2).for_each(|_| broker.storage.checkpoint().unwrap());
     source.disks[&9].fail(Fault::Open(".log", EMFILE));
-    assert!(broker.replica.take_snapshot().is_ok(), "what it stands for is known without a file");
+    assert!(broker.replica.pin_applied().is_ok(), "what it stands for is known without a file");
     source.disks[&9].clear_faults();
     continues(&broker.storage);
 }

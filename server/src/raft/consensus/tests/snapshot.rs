@@ -39,7 +39,7 @@ fn follower(disk: &SimDisk, source: &Replica) -> (Arc<Storage>, Arc<Replica>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_that_extends_past_a_snapshot_keeps_its_entries() {
     let source = source().await;
-    let sent = source.replica(9).take_snapshot().unwrap();
+    let sent = source.replica(9).pin_applied().unwrap();
     for round in 60..70 {
         source.write(9, round).await.unwrap();
     }
@@ -58,7 +58,7 @@ async fn a_log_that_extends_past_a_snapshot_keeps_its_entries() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_of_another_history_is_replaced_by_the_snapshot() {
     let source = source().await;
-    let mut sent = source.replica(9).take_snapshot().unwrap();
+    let mut sent = source.replica(9).pin_applied().unwrap();
     let last = sent.meta.last_log_id.unwrap();
     let (_storage, replica) = follower(&fresh(), source.replica(9));
     // Write the same index in a later term.
@@ -90,7 +90,7 @@ async fn a_log_with_a_damaged_range_is_not_sent() {
     let transport = Arc::new(CountingTransport::default());
     let mut network = Network { transport: transport.clone(), key: KEY, own: node(9), copies: Arc::default() };
     let peer = network.new_client(node(1), &EmptyNode {}).await;
-    let snapshot = source.replica(9).take_snapshot().unwrap();
+    let snapshot = source.replica(9).pin_applied().unwrap();
     assert!(peer.send_snapshot(Vote::new_committed(1, node(9)), snapshot, pending()).await.is_err());
     assert_eq!(transport.0.load(Ordering::Relaxed), 0);
 }

@@ -81,7 +81,7 @@ async fn a_member_with_a_slow_disk_still_catches_up() {
         let (groups, gate) = (late.running[&1].groups.clone(), Arc::clone(&late.gates[&1]));
         let way = Arc::new(Link { groups, gate, ends: AtomicU32::new(0), loses });
         let peer = peer(way.clone(), &Arc::default(), 1).await;
-        let send = || peer.send_snapshot(vote, source.replica(9).take_snapshot().unwrap(), pending());
+        let send = || peer.send_snapshot(vote, source.replica(9).pin_applied().unwrap(), pending());
         if loses {
             assert!(send().await.is_err());
         }

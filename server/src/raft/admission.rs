@@ -1,0 +1,48 @@
+//! Tells writers when an append would wait for the disk, so that they can wait without occupying a worker.
+//!
+//! An append only writes to the page cache. It would wait if the journal had no file to write to, if the kernel
+//! throttled it for too many unwritten pages, or if another thread synced the log under its lock.
+
+use std::{
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+};
+
+use super::replica::{Durability, Replica};
+
+impl Replica {
+    /// Whether frames of this size can be appended without waiting. If not, this starts whatever ends the wait.
+    pub(crate) fn is_ready_for(&self, bytes: usize) -> bool {
+        if self.durability() == Durability::Journaled && !self.shared.journal.has_room(bytes as u64) {
+            let shared = Arc::clone(&self.shared);
+            self.shared.journal.make_room(bytes as u64, Box::new(move || shared.ready.notify_waiters()));
+            return false;
+        }
+        !self.paused.load(Ordering::Acquire)
+    }
+
+    /// Whether clients must wait until a checkpoint has synced more of what they wrote.
+    pub(crate) fn is_backlogged(&self) -> bool {
+        self.durability() != Durability::Volatile && self.shared.scheduler.is_backlogged()
+    }
+
+    /// Waits for a condition that consists of [`Self::is_ready_for`] and [`Self::is_backlogged`].
+    pub(crate) async fn wait_until(&self, is_met: impl Fn() -> bool) {
+        while !is_met() {
+            let mut ready = pin!(self.shared.ready.notified());
+            ready.as_mut().enable();
+            if !is_met() {
+                ready.await;
+            }
+        }
+    }
+
+    /// Keeps writers waiting while `work` runs.
+    pub(super) fn with_appends_paused<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.paused.store(true, Ordering::Release);
+        let result = work();
+        self.paused.store(false, Ordering::Release);
+        self.shared.ready.notify_waiters();
+        result
+    }
+}
