@@ -46,7 +46,8 @@ fn planted_bugs_are_in_builds_for_tests_only() {
         let lines: Vec<&str> = text.lines().map(str::trim).collect();
         for (place, line) in lines.iter().enumerate().filter(|(_, line)| asks(line)) {
             let before = &lines[place.saturating_sub(4)..place];
-            assert!(before.contains(&"#[cfg(test)]"), "{path}:{}: put `#[cfg(test)]` before {line}", place + 1);
+            let guard = r#"#[cfg(any(test, feature = "test-hooks"))]"#;
+            assert!(before.contains(&guard), "{path}:{}: put `{guard}` before {line}", place + 1);
             requested += 1;
         }
     }

@@ -141,7 +141,7 @@ impl<M: StateMachine> ShardTask<M> {
     ) {
         let mut last_offset = -1;
         while let Some(PendingWrite { append, what, bytes }) = written.recv().await {
-            #[cfg(test)]
+            #[cfg(any(test, feature = "test-hooks"))]
             let append = match (append, crate::os::planted::Bug::OffsetNotCommitted.is_planted()) {
                 (crate::partition::Append::Placed(placed, Some(_)), true) => {
                     crate::partition::Append::Placed(placed, None)

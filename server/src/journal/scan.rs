@@ -228,7 +228,7 @@ impl<'a> Scanner<'a> {
 
     /// Advances to a later record whose sync mark proves that `from` was synced. Returns whether there is one.
     fn find_synced_beyond(&mut self, from: Lsn) -> Result<bool, JournalError> {
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         if crate::os::planted::Bug::DamageTakenForTheEnd.is_planted() {
             return Ok(false);
         }

@@ -210,7 +210,7 @@ impl Journal {
             Err(error) if !matches!(error, JournalError::Full { .. }) => return Err(shared.fail(state, "write", error)),
             written => written,
         };
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         let (on_synced, early) = match records {
             [Record::Entry { .. }, ..] if crate::os::planted::Bug::AckBeforeSync.is_planted() => (None, on_synced),
             _ => (on_synced, None),
@@ -223,7 +223,7 @@ impl Journal {
         shared.note_room(&state);
         let asleep = std::mem::take(&mut state.asleep);
         drop(state);
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         early.into_iter().for_each(|early| early(Ok(())));
         if asleep {
             shared.work.notify_one();

@@ -138,7 +138,7 @@ impl Log {
         log.write_metadata()?;
         log.dirty_dir = true;
         let capture = log.capture()?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         if crate::os::planted::Bug::SnapshotNotSynced.is_planted() {
             return Ok(log);
         }

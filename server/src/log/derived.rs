@@ -99,7 +99,7 @@ impl Log {
             })?;
         }
         self.producers = producers;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         if crate::os::planted::Bug::ProducersForgotten.is_planted() {
             self.producers = ProducerStates::default();
         }

@@ -66,7 +66,7 @@ impl Row {
         let long = |at: usize| u64::from_le_bytes(std::array::from_fn(|i| bytes[at + i]));
         let word = |at: usize| u32::from_le_bytes(std::array::from_fn(|i| bytes[at + i]));
         let whole = word(36) == checksum::crc32c(&bytes[..36]);
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         let whole = whole || crate::os::planted::Bug::IndexNotChecked.is_planted();
         whole.then(|| Self {
             index: long(0),

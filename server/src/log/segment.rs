@@ -192,7 +192,8 @@ impl Segment {
     ) -> Result<Option<SharedFile>, LogError> {
         let row = self.last_row(next_index, next_offset);
         let (path, last) = (self.index_path(dir), self.index.len().checked_sub(1));
-        if last.and_then(|last| self.index.row(disk, &path, last).ok()) != Some(row) {
+        // The row of a failed attempt has just been written, so it is in memory.
+        if last.and_then(|last| cached::if_cached(|| self.index.row(disk, &path, last).ok())?) != Some(row) {
             self.index.push(row);
         }
         self.index.flush(disk, &path)

@@ -20,7 +20,7 @@ impl Log {
     /// The last stable offset for a high watermark. No transaction is open below it. Frames above the high watermark do
     /// not affect it.
     pub fn last_stable_offset(&self, high_watermark: i64) -> i64 {
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         if crate::os::planted::Bug::StableEndIgnored.is_planted() {
             return high_watermark;
         }

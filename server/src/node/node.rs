@@ -22,7 +22,7 @@ use crate::{
     net::{Authenticator, HttpAdmission, TlsAcceptor},
     os::{blocking::off_runtime, clock::Clock, descriptors, disk::SharedDisk, network::Listener, random::Random},
     partition::{self, Partitions},
-    raft::{MetaProperties, ReplicaKind, Storage, StorageConfig},
+    raft::{MetaProperties, ReplicaKind, Storage, StorageConfig, StorageError},
     tasks::TaskKind,
     transport::Dependencies,
     txn::TxnCoordinator,
@@ -283,6 +283,7 @@ async fn register(
     };
     tokio::select! {
         entered = cluster.enter(storage, modules, registration, stop) => entered,
+        reason = storage.failed() => Err(StorageError::Failed { reason }.into()),
         reported_by = cluster.id_taken() => Err(StartError::IdTaken { broker_id, reported_by }),
     }
 }

@@ -14,7 +14,7 @@ pub(crate) mod jobs;
 pub mod mapped;
 pub mod memory;
 pub mod network;
-#[cfg(test)]
+#[cfg(any(test, feature = "test-hooks"))]
 pub mod planted;
 pub mod random;
 #[cfg(feature = "test-hooks")]

@@ -1,12 +1,15 @@
 //! Bugs that mutation tests can enable to prove that the test suite detects them.
 //!
-//! Every use must be behind `cfg(test)`, which `tests/architecture` enforces. `raft::consensus::tests::planted` maps
-//! each bug to its test.
+//! Only builds for tests have them, which `tests/architecture` enforces. `raft::consensus::tests::planted` maps each bug to
+//! its unit test, and the simulation must find each one too.
 
 use std::sync::OnceLock;
 
-/// The variable that names the bug.
+/// The variable that names the bug for unit tests.
+#[cfg(test)]
 pub const VARIABLE: &str = "TIDEMARK_PLANTED";
+
+static PLANTED: OnceLock<Option<Bug>> = OnceLock::new();
 
 /// A bug that a broker could have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,13 +75,20 @@ impl Bug {
         Self::OffsetNotCommitted,
     ];
 
+    /// Returns the bug with this name.
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|bug| format!("{bug:?}") == name)
+    }
+
+    /// Enables the bug in this process. Only the first call has an effect.
+    pub fn plant(self) {
+        PLANTED.get_or_init(|| Some(self));
+    }
+
     /// Whether the bug is enabled in this process.
     pub fn is_planted(self) -> bool {
-        static PLANTED: OnceLock<Option<Bug>> = OnceLock::new();
-        let named = || {
-            let name = std::env::var(VARIABLE).ok()?;
-            Self::ALL.into_iter().find(|bug| format!("{bug:?}") == name)
-        };
-        *PLANTED.get_or_init(named) == Some(self)
+        #[cfg(test)]
+        PLANTED.get_or_init(|| Self::named(&std::env::var(VARIABLE).ok()?));
+        PLANTED.get() == Some(&Some(self))
     }
 }

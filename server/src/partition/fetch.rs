@@ -171,7 +171,7 @@ pub(super) fn check_epoch<E>(
     fenced: impl FnOnce() -> E,
     unknown: impl FnOnce() -> E,
 ) -> Result<(), E> {
-    #[cfg(test)]
+    #[cfg(any(test, feature = "test-hooks"))]
     if crate::os::planted::Bug::EpochNotChecked.is_planted() {
         return Ok(());
     }
@@ -251,7 +251,7 @@ impl Partition {
         // One lock keeps the last stable offset consistent with the aborted transactions.
         let (last_stable_offset, read, log_start_offset) = self.replica.with_log(|log| {
             let last_stable_offset = log.last_stable_offset(high_watermark);
-            #[cfg(test)]
+            #[cfg(any(test, feature = "test-hooks"))]
             let high_watermark = match crate::os::planted::Bug::ReadPastHighWatermark.is_planted() {
                 true => log.log_end_offset(),
                 false => high_watermark,

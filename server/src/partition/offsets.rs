@@ -94,7 +94,7 @@ impl Partition {
         self.check_offset_epoch(current_leader_epoch)?;
         let (high_watermark, lags) = self.committed_in_epoch()?;
         let upper = if read_committed { self.last_stable_offset() } else { high_watermark };
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         let lags = lags && !crate::os::planted::Bug::StaleEnd.is_planted();
         match spec {
             OffsetSpec::Latest if lags => Err(OffsetError::OffsetNotAvailable),

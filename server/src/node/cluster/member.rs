@@ -52,7 +52,8 @@ impl Member {
         let mut shutdown_deadline: Option<Instant> = None;
         let mut checked_ms = i64::MIN;
         let mut last_contact = Instant::now();
-        loop {
+        // The sender is gone once the broker has failed.
+        while self.stop.has_changed().is_ok() {
             if *self.stop.borrow() && shutdown_deadline.is_none() {
                 shutdown_deadline = Some(Instant::now() + SHUTDOWN_TIMEOUT);
                 agent.stop();

@@ -56,6 +56,7 @@ struct State {
     /// The number of power cuts so far.
     power_cuts: u64,
     delays: Delays,
+    refuses_file_system: bool,
     /// The files whose names were evicted from the kernel's cache.
     evicted: BTreeSet<usize>,
     /// The delayed calls that tasks have made.
@@ -130,6 +131,11 @@ impl SimDisk {
     /// Makes later calls take this long.
     pub fn set_delays(&self, delays: Delays) {
         self.0.lock().delays = delays;
+    }
+
+    /// Sets whether the whole file system can be synced at once, which is the default.
+    pub fn allow_file_system_syncs(&self, allowed: bool) {
+        self.0.lock().refuses_file_system = !allowed;
     }
 
     /// Drops every file without unsynced changes from the kernel's caches.
@@ -439,7 +445,11 @@ impl Disk for SimDisk {
     }
 
     fn file_system(&self, _path: &Path) -> io::Result<SharedFileSystem> {
-        Ok(Arc::new(self.clone()))
+        if self.0.lock().refuses_file_system {
+            Err(io::ErrorKind::Unsupported.into())
+        } else {
+            Ok(Arc::new(self.clone()))
+        }
     }
 
     fn exists(&self, path: &Path) -> bool {

@@ -261,7 +261,7 @@ fn evaluate(
         }
         AppendCondition::Follows(terms) | AppendCondition::Decided(terms) => terms,
     };
-    #[cfg(test)]
+    #[cfg(any(test, feature = "test-hooks"))]
     if crate::os::planted::Bug::DuplicateAppended.is_planted() {
         return Ok(());
     }

@@ -106,12 +106,12 @@ pub(super) fn config(timing: RaftGroupTiming) -> Result<Arc<Config>, ConfigError
         notification_channel_size: Some(QUEUE_ENTRIES),
         ..Config::default()
     };
-    #[cfg(test)]
+    #[cfg(any(test, feature = "test-hooks"))]
     let config = planted(config);
     Ok(Arc::new(config.validate()?))
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "test-hooks"))]
 fn planted(config: Config) -> Config {
     use crate::os::planted::Bug;
     let enable_leader_restore = Some(Bug::LeaderRestored.is_planted());

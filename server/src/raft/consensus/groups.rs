@@ -168,6 +168,7 @@ impl RaftGroups {
     }
 
     fn run(&self, key: ReplicaKey, group: &Arc<RaftGroup>, replica: &Arc<Replica>) {
+        replica.log_step("the Raft member has started");
         replica.follow_known_leader();
         self.0.running.write().insert(key, (Arc::clone(group), Arc::clone(replica)));
         self.missed().remove(&key);

@@ -187,6 +187,7 @@ impl RaftNetworkV2<RaftTypes> for Peer {
     }
 
     async fn vote(&mut self, request: VoteRequest<RaftTypes>, option: RPCOption) -> RpcResult<VoteResponse<RaftTypes>> {
+        super::serve::log_vote(self.key, self.own, &request.vote);
         let body = message::vote(self.head(Kind::Vote), &request);
         let response = self.call(RPCTypes::Vote, body, option.hard_ttl()).await?;
         message::read_vote_response(&response).map_err(malformed)

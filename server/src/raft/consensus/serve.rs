@@ -10,11 +10,11 @@ use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 
 use super::{
-    config::Raft,
+    config::{Raft, Vote},
     groups::RaftGroups,
     message::{self, Fields, Head, Kind, MalformedMessage},
 };
-use crate::raft::node_id::NodeId;
+use crate::raft::{node_id::NodeId, storage::directory::ReplicaKey};
 
 /// Why a request was not served. No vote or acknowledgement was given.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -89,11 +89,16 @@ impl RaftGroups {
                 check_sender(from, request.vote.leader_id.voted_for)?;
                 unless_unconfirmed(group.trust.votes_for(request.last_log_id.as_ref()))?;
                 Ok(async move {
+                    let vote = request.vote;
                     let response = match head.kind {
                         Kind::Vote => raft.vote(request).await,
                         _ => raft.pre_vote(request).await,
                     };
-                    Ok(vec![message::vote_response(&response.map_err(stopped)?)])
+                    let response = response.map_err(stopped)?;
+                    if head.kind == Kind::Vote && response.vote_granted {
+                        log_vote(head.key, head.to, &vote);
+                    }
+                    Ok(vec![message::vote_response(&response)])
                 }
                 .boxed())
             }
@@ -128,6 +133,12 @@ impl RaftGroups {
             }
         }
     }
+}
+
+/// Logs a vote at the moment at which another member can learn of it.
+pub(super) fn log_vote((topic_id, partition): ReplicaKey, node: NodeId, vote: &Vote) {
+    let (term, candidate) = (vote.leader_id.term, vote.leader_id.voted_for);
+    tracing::debug!(%topic_id, partition, %node, term, %candidate, "the Raft member has voted");
 }
 
 fn transfer(raft: Raft, request: openraft::raft::TransferLeaderRequest<super::config::RaftTypes>) -> ResponseFuture {

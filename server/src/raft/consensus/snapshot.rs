@@ -26,6 +26,7 @@ use crate::{
     },
     raft::{
         commit::VisibleData,
+        node_id::NodeId,
         replica::{Replica, State},
         storage::directory::Shared,
     },
@@ -198,7 +199,7 @@ impl Replica {
         // A running sync of the old log must not count as a sync of the new one.
         let _syncing = self.syncing.lock();
         let (high_watermark, to_delete) = self.put_in_place(&last, &meta.last_membership, received)?;
-        tracing::info!(index = last.index, high_watermark, "replaced the log with a snapshot from the leader");
+        tracing::info!(node = %self.node().unwrap_or(NodeId::UNKNOWN), index = last.index, high_watermark, "replaced the log with a snapshot from the leader");
         if let Some(to_delete) = to_delete
             && let Err(error) = self.shared.disk.remove_dir_all(&to_delete)
         {
@@ -330,7 +331,7 @@ pub(super) fn copy(staging: &StagingDir, pinned: &PinnedLog) -> io::Result<()> {
             to.write_all_at(&[IoSlice::new(&piece)], at)?;
             at += piece.len() as u64;
         }
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         if crate::os::planted::Bug::SnapshotNotSynced.is_planted() {
             continue;
         }

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     journal::{Completion, JournalError, JournalFailure, Lsn, Record},
-    log::{Log, LogError},
+    log::{Log, LogError, LogIdentity},
     raft::{
         commit::VisibleData,
         error::ReplicaError,
@@ -78,7 +78,7 @@ impl Replica {
         let LockedState { state, member: Some(member) } = &mut *held else {
             return Err(io::Error::other("the replica is not a member of a Raft group"));
         };
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         let (sender, receiver) = match crate::os::planted::Bug::VoteBeforeSync.is_planted() {
             true => (drop(sender.send(Ok(()))), (oneshot::channel().0, receiver)).1,
             false => (sender, receiver),
@@ -108,6 +108,7 @@ impl Replica {
     pub(super) fn take_role_of(&self, vote: &Vote) {
         let node = self.read().member.as_ref().map(|member| member.node);
         if vote.committed && node == Some(vote.leader_id.voted_for) {
+            self.log_step("the Raft member has become the leader");
             self.set_role(Role::Leader { epoch: i32::try_from(vote.leader_id.term).unwrap_or(i32::MAX) });
         }
     }
@@ -138,7 +139,20 @@ impl Replica {
                 break;
             }
         }
+        self.log_step("the Raft member has truncated its log");
         self.flush_unjournaled().await
+    }
+
+    /// Logs a step of the member with its current term. The simulation checks Raft's rules on these lines.
+    pub(super) fn log_step(&self, message: &str) {
+        if !tracing::enabled!(tracing::Level::DEBUG) {
+            return;
+        }
+        let held = self.read();
+        if let (Ok(log), Some(member)) = (held.state.log(), &held.member) {
+            let LogIdentity { topic_id, partition } = log.identity();
+            tracing::debug!(%topic_id, partition, node = %member.node, term = member.epoch(), "{message}");
+        }
     }
 
     /// Writes a truncation record and returns the journal position after it, or `None` if there is nothing to truncate.
@@ -148,7 +162,7 @@ impl Replica {
         if next_index >= log.next_index() {
             return Ok(None);
         }
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         if crate::os::planted::Bug::TruncationNotJournaled.is_planted() {
             return Ok(Some(Lsn(u64::MAX)));
         }

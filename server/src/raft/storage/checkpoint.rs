@@ -203,7 +203,7 @@ impl Storage {
             let entries = list.by_id.iter().map(|(id, entry)| (*id, entry.clone())).collect();
             (replay_from, std::mem::take(&mut list.unsynced_names), entries)
         };
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         let unsynced_names = unsynced_names && !crate::os::planted::Bug::DirectoryNotSynced.is_planted();
         if unsynced_names && let Err(error) = StorageError::at(&shared.dir, shared.disk.sync_dir(&shared.dir)) {
             self.list().unsynced_names = true;

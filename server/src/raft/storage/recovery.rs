@@ -199,7 +199,7 @@ impl Rebuild<'_> {
     /// are exempt, since no other member relied on them.
     fn mark_unconfirmed(&mut self, torn: Option<TornTail>, end: Lsn) {
         let Some(torn) = torn else { return };
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         if crate::os::planted::Bug::TornTailTrusted.is_planted() {
             return;
         }
@@ -239,7 +239,7 @@ impl Rebuild<'_> {
 
     /// Marks the members that were given up, now or at an earlier startup, as failed.
     fn refuse_given_up(&mut self) {
-        #[cfg(test)]
+        #[cfg(any(test, feature = "test-hooks"))]
         if crate::os::planted::Bug::OldIncarnationRejoins.is_planted() {
             return;
         }

@@ -1,0 +1,53 @@
+//! Simulates whole clusters: three to five real brokers, an edge with its mirror, and clients, on simulated disks,
+//! networks, clocks and threads. One seed gives one trace. `docs/internals/simulation.md` explains what is checked.
+//!
+//! ```text
+//! cargo test --workspace --test simulation                           the kept seeds, and SEEDS more from SEEDS_FROM on
+//! cargo test --workspace --test simulation -- seed 17 [--log] [BUG]  one seed, in this process
+//! cargo test --workspace --test simulation -- planted [BUG…]         finds each planted bug
+//! ```
+#![allow(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    reason = "a panic is how a run reports a failure"
+)]
+
+mod admin;
+mod client;
+mod ending;
+mod faults;
+mod network;
+mod plan;
+mod readers;
+mod run;
+mod series;
+mod threads;
+mod trace;
+mod world;
+mod writers;
+
+use std::process::ExitCode;
+
+use tidemark_server::os::planted::Bug;
+
+fn main() -> ExitCode {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    let bugs = |names: &[&str]| -> Vec<Bug> {
+        let names = names.iter().filter(|name| **name != "--log");
+        names.map(|name| Bug::named(name).unwrap_or_else(|| panic!("{name} is none of {:?}", Bug::ALL))).collect()
+    };
+    let passed = match arguments[..] {
+        ["seed", seed, ref rest @ ..] => {
+            bugs(rest).into_iter().for_each(Bug::plant);
+            run::run(seed.parse().expect("the seed is a number"), rest.contains(&"--log"))
+        }
+        ["planted"] => series::find_planted(&Bug::ALL),
+        ["planted", ref names @ ..] => series::find_planted(&bugs(names)),
+        [] => series::run(),
+        _ => panic!("the arguments are `seed NUMBER [--log] [BUG]`, `planted [BUG…]` or none"),
+    };
+    if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}

@@ -1,0 +1,61 @@
+//! Connects brokers and clients through turmoil's TCP. The address `127.0.0.N` belongs to the host `hN`, because a broker
+//! without logins listens only on loopback addresses.
+
+use std::{io, net::SocketAddr};
+
+use futures_util::future::BoxFuture;
+use tidemark::assembly::Network;
+use tidemark_client::Connector;
+use tidemark_server::{
+    os::network::{Listener, in_process},
+    transport::{Dialer, Wire},
+};
+use tokio::io::copy_bidirectional_with_sizes;
+use turmoil::net::{TcpListener, TcpStream};
+
+pub const KAFKA_PORT: u16 = 9092;
+pub const RAFT_PORT: u16 = 9093;
+const BUFFER_BYTES: usize = 32 << 10;
+
+/// The network of every host.
+#[derive(Debug, Clone, Copy)]
+pub struct Simulated;
+
+pub fn host_of(id: i32) -> String {
+    format!("h{id}")
+}
+
+pub fn address_of(id: i32, port: u16) -> String {
+    format!("127.0.0.{id}:{port}")
+}
+
+pub async fn connect(address: String) -> io::Result<TcpStream> {
+    TcpStream::connect(address.replace("127.0.0.", "h")).await
+}
+
+impl Dialer for Simulated {
+    fn dial(&self, host: String, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Wire>>> {
+        Box::pin(async move { Ok(Box::new(connect(format!("{host}:{port}")).await?) as Box<dyn Wire>) })
+    }
+}
+
+impl Network for Simulated {
+    fn reserve(&self, address: SocketAddr) -> io::Result<Listener> {
+        let (listener, inner) = in_process();
+        tokio::spawn(async move {
+            let port = TcpListener::bind(("0.0.0.0", address.port())).await.unwrap();
+            while let Ok((mut outside, _)) = port.accept().await {
+                let inner = inner.clone();
+                tokio::spawn(async move {
+                    copy_bidirectional_with_sizes(&mut outside, &mut inner.connect().await?, BUFFER_BYTES, BUFFER_BYTES)
+                        .await
+                });
+            }
+        });
+        Ok(listener)
+    }
+
+    fn connector(&self) -> Connector {
+        Connector::new(connect)
+    }
+}

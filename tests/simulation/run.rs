@@ -1,0 +1,138 @@
+//! One run: the cluster forms, the clients work through the faults, and then everything must recover and agree.
+
+use std::{
+    cell::Cell,
+    hash::{DefaultHasher, Hash, Hasher},
+    rc::Rc,
+};
+
+use futures_util::{FutureExt, future::join_all};
+use harness::{
+    checker::{self, Event, Settings, State, Verdict},
+    rig::Recorder,
+};
+use rustix::process::{Resource, Rlimit, setrlimit};
+use tidemark_server::os::random::Random;
+use tokio::task::spawn_local;
+
+use crate::{
+    client::{Apps, Client},
+    faults::Faults,
+    network::host_of,
+    plan::{PLAIN, Plan, SHORT, SOURCE, TRANSACTED},
+    threads, trace,
+    world::{CLIENTS, World},
+};
+
+/// The time for the cluster to form, and to recover after the last fault.
+const SETTLES_WITHIN_MS: u64 = 90_000;
+
+/// A task that never waits stops the simulated time. The kernel then ends the process.
+const CPU_SECONDS_MAX: u64 = if cfg!(debug_assertions) { 300 } else { 30 };
+
+/// What the clients are doing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    CreatingTopics,
+    Writing,
+    ComparingReplicas,
+    Done,
+}
+
+/// Runs a seed, prints the hash of its trace and its counts, and ends the process. A failure is a panic.
+pub fn run(seed: u64, prints: bool) -> bool {
+    let history = tempfile::Builder::new().prefix("tidemark-history-").tempfile().unwrap().into_temp_path();
+    end_at_panic(history.to_path_buf(), prints);
+    let limit = Rlimit { current: Some(CPU_SECONDS_MAX), maximum: Some(CPU_SECONDS_MAX) };
+    setrlimit(Resource::Cpu, limit).unwrap();
+    threads::begin(seed);
+    trace::begin(prints);
+    let random = Random::seeded(!seed);
+    let plan = Rc::new(Plan::of(&random));
+    tracing::info!(?plan, "the run begins");
+    let recorder = Recorder::create(&history, Settings::default()).unwrap();
+    let apps = Rc::new(Apps::new(plan.clone(), Random::seeded(random.u64()), recorder));
+    let (mut world, stage) = (World::new(plan.clone(), random), Rc::new(Cell::new(Stage::CreatingTopics)));
+    world.sim.client(host_of(CLIENTS), work(apps.clone(), stage.clone()));
+    let reach = |world: &mut World, wanted| {
+        let reached = world.pass_until(SETTLES_WITHIN_MS, |_, _| (stage.get() >= wanted).then_some(()));
+        assert!(reached.is_some(), "the healthy cluster makes no progress while the clients are {:?}", stage.get());
+    };
+    reach(&mut world, Stage::Writing);
+    world.pass(world.random.between(0, 2000));
+    plan.faults.iter().for_each(|fault| Faults { world: &mut world, apps: &apps }.cause(*fault));
+    apps.ends.set(true);
+    reach(&mut world, Stage::Done);
+
+    apps.recorder.flush().unwrap();
+    let lines = std::fs::read(&history).unwrap();
+    let report = checker::check(&lines[..]).unwrap();
+    assert!(report.verdict == Verdict::Valid, "the history is wrong: {}\n{report}", forbidden(&report));
+    let ((logged, counts), mut hasher) = (trace::summary(), DefaultHasher::new());
+    (logged, lines).hash(&mut hasher);
+    let counts: String = counts.iter().map(|(moment, count)| format!(" {moment:?}={count}")).collect();
+    let (acknowledged, seconds) = (apps.acknowledged.borrow().len(), threads::now().as_secs());
+    println!("{:016x} Seconds={seconds} Acknowledged={acknowledged}{counts}", hasher.finish());
+    drop(history);
+    // The brokers' threads wait for turns that never come.
+    std::process::exit(0)
+}
+
+fn forbidden(report: &checker::Report) -> String {
+    let found = report.found.iter().filter(|(_, found)| found.forbidden > 0);
+    found.map(|(anomaly, _)| anomaly.name()).collect::<Vec<_>>().join(", ")
+}
+
+/// Makes a panic in any task or thread a failure, also where the broker would survive it.
+fn end_at_panic(history: std::path::PathBuf, keeps_history: bool) {
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        // The cleaner of a crashed broker may still wait on its runtime.
+        if panic.payload_as_str().is_some_and(|text| text.contains("being shutdown")) {
+            return;
+        }
+        print(panic);
+        eprintln!("The run has failed after {:.3} simulated seconds.", threads::now().as_secs_f64());
+        match keeps_history {
+            true => eprintln!("The clients' history is in {}.", history.display()),
+            false => drop(std::fs::remove_file(&history)),
+        }
+        std::process::exit(1);
+    }));
+}
+
+async fn work(apps: Rc<Apps>, stage: Rc<Cell<Stage>>) -> turmoil::Result {
+    let (client, plan) = (|| Client::new(&apps), apps.plan.clone());
+    join_all(plan.keys.iter().map(async |key| client().create(*key).await)).await;
+    stage.set(Stage::Writing);
+    let mut clients = vec![client().commit_offsets(PLAIN).boxed_local()];
+    for key in plan.keys.iter().copied() {
+        clients.push(client().consume(key).boxed_local());
+        clients.push(if key == TRANSACTED {
+            client().transact().boxed_local()
+        } else {
+            client().produce(key).boxed_local()
+        });
+        clients.extend(match key {
+            PLAIN => Some(client().produce(key).boxed_local()),
+            SHORT => Some(client().delete_old_records().boxed_local()),
+            SOURCE => Some(client().commit_offsets(key).boxed_local()),
+            _ => None,
+        });
+    }
+    if apps.random.one_in(2) {
+        clients.push(client().operate().boxed_local());
+    }
+    let highest = Rc::new(Cell::new((-1, 0)));
+    for broker in plan.core().into_iter().filter(|_| plan.pause_ms_max < 100) {
+        let (watcher, highest) = (client(), highest.clone());
+        clients.push(async move { watcher.watch_end(broker, PLAIN, &highest).await }.boxed_local());
+    }
+    join_all(clients.into_iter().map(spawn_local)).await;
+    stage.set(Stage::ComparingReplicas);
+    apps.recorder.event(Event::Final(State::Begin));
+    join_all(plan.keys.iter().map(|key| client().check_replicas(*key))).await;
+    apps.recorder.event(Event::Final(State::End));
+    stage.set(Stage::Done);
+    std::future::pending().await
+}
