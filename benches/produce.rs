@@ -1,8 +1,8 @@
 //! How much server CPU does a produced gigabyte cost, and how near is that to the least there is?
 //!
-//! Budget (server CPU against the floor in the same run): 1 KiB values in batches of 1 MB ≤ 1.4 ×; in batches of 16 KiB
-//! ≤ 1.5 ×; 100 B values over 6 partitions ≤ 1.5 ×; each with a sync before the response ≤ 2.0 × the floor that syncs;
-//! three nodes with a sync on two of them ≤ 1.5 × three floors.
+//! Budget (server CPU against the floor in the same run): without a sync, 1.4 × for batches of 1 MB and 1.5 × for the others.
+//! With a sync before the response, 1.3 × the floor that syncs for batches of 1 MB, which are written once, and 1.4 × for
+//! batches of 16 KiB. Three nodes with a sync on two of them: 1.5 × three floors.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod floor;
@@ -42,6 +42,10 @@ fn rounds(options: &Options, shape: &Shape, durability: Durability, series: &mut
     let kinds = kinds.into_iter().filter(|kind| options.kafka || *kind != Kind::Kafka);
     let servers =
         kinds.map(|kind| Server::start_nodes(kind, durability.nodes(), options)).collect::<Result<Vec<_>, _>>()?;
+    let mut runs: Vec<_> = servers.iter().map(|server| (server, durability)).collect();
+    // Users compare default settings, with which Kafka does not sync.
+    let kafka = servers.iter().find(|server| server.kind == Kind::Kafka && durability != Durability::PageCache);
+    runs.extend(kafka.map(|kafka| (kafka, Durability::PageCache)));
     for server in &servers {
         let warm_ups = if server.kind == Kind::Kafka { WARM_UPS } else { 1 };
         for _ in 0..warm_ups {
@@ -49,12 +53,15 @@ fn rounds(options: &Options, shape: &Shape, durability: Durability, series: &mut
         }
     }
     for _ in 0..options.rounds {
-        for server in &servers {
+        for (server, durability) in runs.iter().copied() {
+            let written = rig::written_bytes(&server.pids())?;
             let (bytes, used) = once(options, server, shape, durability)?;
+            let copies = (rig::written_bytes(&server.pids())? - written) as f64 / bytes as f64 / server.nodes() as f64;
             let gigabytes = bytes as f64 / 1e9;
             let mut add = |unit, value| series.add(shape.name, Some(durability), server.kind, unit, value);
             add(Unit::MB_PER_S, gigabytes * 1e3 / used.wall_s);
             add(Unit::CPU_S_PER_GB, used.server_s / gigabytes);
+            add(Unit { name: "bytes written a byte and node", digits: 2, ratio: false }, copies);
             add(Unit { name: "client CPU s/GB", digits: 2, ratio: false }, used.own_s / gigabytes);
             add(Unit { name: "peak RSS MB", digits: 0, ratio: false }, rig::status_mb(&server.pids(), "VmHWM")?);
             add(Unit::OTHERS, used.others_share());

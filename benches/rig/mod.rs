@@ -23,7 +23,7 @@ pub use load::{Shape, consume, fresh_name, produce, produce_keyed, reader};
 pub use machine::settle;
 pub use member::Member;
 pub use options::{Options, bench};
-pub use process::{Meter, Usage, cpu_s, status_mb};
+pub use process::{Meter, Usage, cpu_s, status_mb, written_bytes};
 pub use program::Kind;
 pub use raw::Raw;
 pub use series::{Series, Unit, Verdict, median};

@@ -98,3 +98,16 @@ impl Meter {
         Ok(Usage { wall_s, server_s, own_s, others_s, wakeups: wakeups(&self.pids)?.saturating_sub(self.wakeups) })
     }
 }
+
+/// The bytes that these processes have caused to be written to the disk.
+pub fn written_bytes(pids: &[u32]) -> Result<u64, Failure> {
+    let of = |pid: &u32| -> Result<u64, Failure> {
+        let counts = fs::read_to_string(format!("/proc/{pid}/io"))?;
+        Ok(counts
+            .lines()
+            .find_map(|line| line.strip_prefix("write_bytes: "))
+            .ok_or("the kernel counts no writes")?
+            .parse()?)
+    };
+    pids.iter().map(of).sum()
+}

@@ -24,9 +24,14 @@ pub struct Raw(TcpStream);
 impl Raw {
     /// Connects as soon as the port is open.
     pub fn connect(server: &Server) -> Result<Self, Failure> {
+        Self::connect_to(server, 0)
+    }
+
+    /// Connects to the node with this index.
+    pub fn connect_to(server: &Server, place: usize) -> Result<Self, Failure> {
         let since = Instant::now();
         loop {
-            match TcpStream::connect((Ipv4Addr::LOCALHOST, server.port())) {
+            match TcpStream::connect((Ipv4Addr::LOCALHOST, server.port_of(place))) {
                 Ok(stream) => {
                     stream.set_nodelay(true)?;
                     stream.set_read_timeout(Some(Duration::from_secs(120)))?;
@@ -41,19 +46,8 @@ impl Raw {
     /// Produces one record to partition 0 until it is acknowledged. The topic is created automatically.
     pub fn first_ack(&mut self, topic: &str) -> Result<(), Failure> {
         let since = Instant::now();
-        let mut batch = BatchBuilder::new();
-        batch.append_plain(harness::now_ms(), None, Some(b"first"));
-        let batch = batch.build()?;
         loop {
-            let mut body = Vec::new();
-            body.extend_from_slice(&(-1_i16).to_be_bytes());
-            body.extend_from_slice(&(-1_i16).to_be_bytes());
-            body.extend_from_slice(&30_000_i32.to_be_bytes());
-            one_partition(&mut body, topic);
-            body.extend_from_slice(&(batch.len() as i32).to_be_bytes());
-            body.extend_from_slice(&batch);
-            let response = self.call(PRODUCE, 7, &body)?;
-            match error_code(&response, topic)? {
+            match self.write(topic, 0)? {
                 0 => return Ok(()),
                 code if NOT_YET.contains(&code) && since.elapsed() < Duration::from_secs(60) => {
                     let mut body = 1_i32.to_be_bytes().to_vec();
@@ -63,6 +57,21 @@ impl Raw {
                 code => return Err(format!("the first produce was answered with error {code}").into()),
             }
         }
+    }
+
+    /// Produces one record with `acks=all`, and returns the error code.
+    pub fn write(&mut self, topic: &str, partition: i32) -> Result<i16, Failure> {
+        let mut batch = BatchBuilder::new();
+        batch.append_plain(harness::now_ms(), None, Some(b"first"));
+        let batch = batch.build()?;
+        let mut body = Vec::new();
+        body.extend_from_slice(&(-1_i16).to_be_bytes());
+        body.extend_from_slice(&(-1_i16).to_be_bytes());
+        body.extend_from_slice(&30_000_i32.to_be_bytes());
+        one_partition(&mut body, topic, partition);
+        body.extend_from_slice(&(batch.len() as i32).to_be_bytes());
+        body.extend_from_slice(&batch);
+        error_code(&self.call(PRODUCE, 7, &body)?, topic)
     }
 
     /// Creates a topic with one partition.
@@ -83,7 +92,7 @@ impl Raw {
     pub fn end_offset(&mut self, topic: &str) -> Result<i64, Failure> {
         const LATEST: i64 = -1;
         let mut body = (-1_i32).to_be_bytes().to_vec();
-        one_partition(&mut body, topic);
+        one_partition(&mut body, topic, 0);
         body.extend_from_slice(&LATEST.to_be_bytes());
         let response = self.call(LIST_OFFSETS, 1, &body)?;
         let code = error_code(&response, topic)?;
@@ -114,12 +123,12 @@ fn string(out: &mut Vec<u8>, text: &str) {
     out.extend_from_slice(text.as_bytes());
 }
 
-/// Encodes a topic array that holds only partition 0 of this topic.
-fn one_partition(out: &mut Vec<u8>, topic: &str) {
+/// Encodes a topic array that holds one partition.
+fn one_partition(out: &mut Vec<u8>, topic: &str, partition: i32) {
     out.extend_from_slice(&1_i32.to_be_bytes());
     string(out, topic);
     out.extend_from_slice(&1_i32.to_be_bytes());
-    out.extend_from_slice(&0_i32.to_be_bytes());
+    out.extend_from_slice(&partition.to_be_bytes());
 }
 
 /// Reads the error code that follows the correlation id, topic count, name, partition count and index.

@@ -94,9 +94,11 @@ impl Series {
         }
     }
 
+    /// Prefers the floor with the row's durability.
     fn floor_of(&self, row: &Row) -> Option<&Row> {
+        let floors = || self.0.iter().filter(|other| other.name == row.name && other.kind.is_floor());
         let floor = row.durability.map_or(Kind::Floor, Durability::floor);
-        self.0.iter().find(|other| other.name == row.name && other.durability == row.durability && other.kind == floor)
+        floors().find(|other| other.durability == row.durability && other.kind == floor).or_else(|| floors().next())
     }
 
     /// Whether every floor was stable.

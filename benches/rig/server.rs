@@ -174,6 +174,27 @@ impl Server {
         self.nodes.first().map_or(0, |node| node.port)
     }
 
+    /// The port of the node with this index.
+    pub fn port_of(&self, place: usize) -> u16 {
+        self.nodes[place].port
+    }
+
+    /// Removes the segments of all nodes from the page cache.
+    pub fn evict_segments(&self) -> Result<(), Failure> {
+        for node in &self.nodes {
+            let folders = fs::read_dir(&node.dir)?.flatten().filter_map(|folder| fs::read_dir(folder.path()).ok());
+            for path in folders
+                .flatten()
+                .flatten()
+                .map(|file| file.path())
+                .filter(|path| path.extension().is_some_and(|end| end == "log"))
+            {
+                rustix::fs::fadvise(fs::File::open(path)?, 0, None, rustix::fs::Advice::DontNeed)?;
+            }
+        }
+        Ok(())
+    }
+
     /// The data directory of the first node.
     pub fn data(&self) -> &Path {
         &self.nodes[0].dir

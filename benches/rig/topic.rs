@@ -92,7 +92,10 @@ impl Topics {
         }
         let since = Instant::now();
         loop {
-            let created = self.runtime.block_on(self.admin.create_topics([&topic], &AdminOptions::new()))?;
+            let created = self.runtime.block_on(self.admin.create_topics(
+                [&topic],
+                &AdminOptions::new().request_timeout(Some(TIMEOUT)).operation_timeout(Some(TIMEOUT)),
+            ))?;
             let too_few = |result: &TopicResult| {
                 matches!(
                     result,

@@ -45,6 +45,10 @@ pub enum TaskKind {
     Purge,
     /// Restarts a Raft member that has stopped on this broker.
     MemberRestart,
+    /// Loads one Raft member's instance, or runs its timers.
+    RaftMember,
+    /// Sends the heartbeats of a session with another broker, or ends that broker's session.
+    RaftSession,
     /// Installs a snapshot from another broker.
     Install,
     /// Forwards one Raft group's queued proposals once its leader has a lease.

@@ -307,7 +307,7 @@ impl Faults<'_> {
 
     fn idleness(&mut self) {
         self.apps.rests.set(true);
-        self.world.pass(one_of(&self.world.random, &[1500, 4000, 15_000]));
+        self.world.pass(one_of(&self.world.random, &[1500, 4000, 8000, 25_000]));
         let id = self.target();
         match self.between(0, 3) {
             0 => self.crash_or_stop(id),

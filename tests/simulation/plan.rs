@@ -38,6 +38,7 @@ pub struct Plan {
     pub caches: bool,
     /// Whether the disks can sync a whole file system.
     pub has_syncfs: bool,
+    pub loaded_max: u64,
     pub checkpoint_bytes: u64,
     pub segment_ms: u64,
     pub sync_ms_max: u64,
@@ -64,11 +65,12 @@ impl Plan {
             keys: [PLAIN].into_iter().chain(others).collect(),
             caches: random.one_in(6),
             has_syncfs: random.one_in(2),
+            loaded_max: one_of(random, &[0, 0, 100]),
             checkpoint_bytes: one_of(random, &[2 << 10, 16 << 10, 64 << 20]),
             segment_ms: one_of(random, &[300, 2000, 600_000]),
             sync_ms_max: one_of(random, &[1, 10, 40]),
             latency_max: Duration::from_millis(one_of(random, &[1, 10, 40])),
-            pause_ms_max: one_of(random, &[20, 100, 100, 400]),
+            pause_ms_max: one_of(random, &[20, 100, 100, 400, 2500]),
             large_one_in: one_of(random, &[u64::MAX, u64::MAX, 25]),
         }
     }

@@ -22,6 +22,7 @@ pub enum Moment {
     Snapshot,
     TornTail,
     Replacement,
+    Unload,
 }
 
 /// The beginning of the message with which a broker logs each moment.
@@ -33,6 +34,7 @@ pub const MOMENTS: &[(Moment, &str)] = &[
     (Moment::Snapshot, "replaced the log with a snapshot"),
     (Moment::TornTail, "the journal has a torn tail; this replica"),
     (Moment::Replacement, "a replica is damaged; requesting"),
+    (Moment::Unload, "the Raft member has unloaded"),
 ];
 
 /// Parts of the messages that report damage. No crash and no failed call may cause any.

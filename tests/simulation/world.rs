@@ -68,6 +68,7 @@ fn settings(plan: &Plan, id: i32) -> Settings {
         set("tidemark.mirror.prefix", &"site.");
     } else {
         let voters: Vec<String> = (1..=3).map(|id| format!("{id}@{}", address_of(id, RAFT_PORT))).collect();
+        set("tidemark.raft.loaded.max", &plan.loaded_max);
         set("controller.quorum.voters", &voters.join(","));
         set("tidemark.raft.listener", &address_of(id, RAFT_PORT));
         set("default.replication.factor", &3);

@@ -3,7 +3,10 @@
 use std::net::SocketAddr;
 
 use super::{address::plain_host_port, error::ConfigError, security::controller_address, settings::Settings};
-use crate::transport::PeerTls;
+use crate::{os::memory, transport::PeerTls};
+
+/// A loaded member takes up to 1 MB, and all together may take an eighth of the memory.
+const MEMORY_PER_LOADED_MEMBER: u64 = 8 << 20;
 
 /// The key of the port for other brokers.
 const RAFT_LISTENER: &str = "tidemark.raft.listener";
@@ -36,6 +39,8 @@ pub struct ClusterConfig {
     pub tls: Option<PeerTls>,
     /// `broker.heartbeat.interval.ms`.
     pub heartbeat_interval_ms: i64,
+    /// `tidemark.raft.loaded.max`.
+    pub loaded_members_max: usize,
 }
 
 impl ClusterConfig {
@@ -75,7 +80,11 @@ impl ClusterConfig {
             None => own.map(|voter| (voter.host.clone(), voter.port)),
         };
         let heartbeat_interval_ms = settings.value("broker.heartbeat.interval.ms")?;
-        Ok(Some(Self { raft_listener, raft_advertised, voters, tls, heartbeat_interval_ms }))
+        let loaded_members_max = match settings.value::<i64>("tidemark.raft.loaded.max")? {
+            ..0 => (memory::total_bytes() / MEMORY_PER_LOADED_MEMBER) as usize,
+            limit => limit as usize,
+        };
+        Ok(Some(Self { raft_listener, raft_advertised, voters, tls, heartbeat_interval_ms, loaded_members_max }))
     }
 }
 

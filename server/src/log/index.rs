@@ -7,11 +7,18 @@
 //!
 //! Each row has a checksum, so corruption is detected on use. The caller then rebuilds the file from the segment.
 
-use std::{io::IoSlice, path::Path, sync::OnceLock};
+use std::{
+    io::IoSlice,
+    path::Path,
+    sync::{
+        OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
+};
 
 use super::error::{LogError, at};
 use crate::os::{
-    cached, checksum,
+    cached, checksum, descriptors,
     disk::{Disk, OpenMode, SharedFile, is_shortage},
 };
 
@@ -82,9 +89,22 @@ impl Row {
 /// The rows of one segment, by rising position.
 #[derive(Debug, Default)]
 pub(super) struct SegmentIndex {
-    file: OnceLock<SharedFile>,
+    file: OnceLock<OpenIndex>,
     flushed: usize,
     tail: Vec<Row>,
+}
+
+/// The number of index files that this process keeps open.
+static OPEN: AtomicU64 = AtomicU64::new(0);
+
+/// An index file that stays open.
+#[derive(Debug)]
+struct OpenIndex(SharedFile);
+
+impl Drop for OpenIndex {
+    fn drop(&mut self) {
+        OPEN.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// Why a row cannot be read.
@@ -128,11 +148,8 @@ impl SegmentIndex {
             self.file = OnceLock::new();
         }
         let file = match self.file.get() {
-            Some(file) => file.clone(),
-            None => {
-                let file = at(path, disk.open(path, mode))?;
-                self.file.get_or_init(|| file).clone()
-            }
+            Some(open) => open.0.clone(),
+            None => self.keep(at(path, disk.open(path, mode))?),
         };
         let bytes: Vec<u8> = self.tail.iter().flat_map(Row::encode).collect();
         at(path, file.write_all_at(&[IoSlice::new(&bytes)], (self.flushed * ROW_LEN) as u64))?;
@@ -148,7 +165,7 @@ impl SegmentIndex {
         }
         let mut bytes = [0; ROW_LEN];
         let file = self.file(disk, path)?;
-        cached::read_exact(file, &mut bytes, (place * ROW_LEN) as u64)?;
+        cached::read_exact(&file, &mut bytes, (place * ROW_LEN) as u64)?;
         Row::decode(&bytes).ok_or(BadIndex::Damaged)
     }
 
@@ -203,7 +220,7 @@ impl SegmentIndex {
         for start in (0..self.flushed).step_by(SCAN_ROWS) {
             let rows = SCAN_ROWS.min(self.flushed - start);
             let piece = &mut bytes[..rows * ROW_LEN];
-            cached::read_exact(self.file(disk, path)?, piece, (start * ROW_LEN) as u64)?;
+            cached::read_exact(&self.file(disk, path)?, piece, (start * ROW_LEN) as u64)?;
             for row in piece.chunks_exact(ROW_LEN) {
                 let row = Row::decode(row).ok_or(BadIndex::Damaged)?;
                 frames.extend(row.is_of_internal_frame().then_some((row.position, row.internal_len)));
@@ -241,12 +258,20 @@ impl SegmentIndex {
         self.file = OnceLock::new();
     }
 
-    fn file(&self, disk: &dyn Disk, path: &Path) -> Result<&SharedFile, BadIndex> {
-        if let Some(file) = self.file.get() {
-            return Ok(file);
+    fn file(&self, disk: &dyn Disk, path: &Path) -> Result<SharedFile, BadIndex> {
+        match self.file.get() {
+            Some(open) => Ok(open.0.clone()),
+            None => Ok(self.keep(cached::open(disk, path, OpenMode::ReadWrite)?)),
         }
-        let file = cached::open(disk, path, OpenMode::ReadWrite)?;
-        Ok(self.file.get_or_init(|| file))
+    }
+
+    /// Keeps the file open if the limit allows that.
+    fn keep(&self, file: SharedFile) -> SharedFile {
+        if OPEN.load(Ordering::Relaxed) < descriptors::indexes_max() {
+            OPEN.fetch_add(1, Ordering::Relaxed);
+            drop(self.file.set(OpenIndex(file.clone())));
+        }
+        file
     }
 }
 

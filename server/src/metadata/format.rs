@@ -53,6 +53,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::LeaderRequest, 1..=1, 0),
     (Format::ForwardedRequest, 1..=2, 0),
     (Format::RaftRequest, 1..=8, 0),
+    (Format::RaftRequest, 9..=9, 1),
     (Format::Membership, 1..=1, 0),
     (Format::Directory, 2..=2, 0),
     (Format::Directory, 3..=3, 1),

@@ -29,6 +29,7 @@ impl Node {
             "tidemark_replicas_down",
             "replicas that are offline because their Raft group stopped or their log is damaged",
         );
+        let loaded = gauge("tidemark_raft_members_loaded", "replicas that have their Raft state in memory");
         let behind = gauge("tidemark_clock_behind", "1 while the machine's clock is known to be behind");
         let expired = registry.counter(
             "tidemark_records_expired_on_arrival_total",
@@ -43,6 +44,7 @@ impl Node {
             count.set(dir.partitions.len() as i64);
             down.set(dir.partitions.iter().filter(|partition| partition.is_down).count() as i64);
             bytes.set(i64::try_from(sizes).unwrap_or(i64::MAX));
+            loaded.set(partitions.loaded_members() as i64);
             usable.set(dir.usable_bytes);
             syncs.raise_to(storage.journal_syncs());
             scrubbed.raise_to(storage.scrubbed_bytes());

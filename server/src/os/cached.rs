@@ -43,8 +43,15 @@ enum Miss {
 struct Attempts {
     miss: Option<Miss>,
     names: Vec<PathBuf>,
-    /// The loaded ranges, and the error number at which each load stopped.
-    ranges: Vec<(SharedFile, Range<u64>, Option<i32>)>,
+    ranges: Vec<Loaded>,
+}
+
+/// A range that a job has tried to load.
+struct Loaded {
+    file: SharedFile,
+    range: Range<u64>,
+    has_failed: bool,
+    error: Option<i32>,
 }
 
 /// Runs `attempt` until everything that it reads is in memory, and returns that run's result. A run with a miss must
@@ -137,8 +144,11 @@ impl Attempts {
                 Ok(read @ 1..) => done += read,
                 Err(error) if !is_miss(&error) => return Some(Err(error)),
                 _ => {
-                    let mut loaded = self.ranges.iter().filter(|(other, ..)| Arc::ptr_eq(other, file));
-                    if let Some((.., error)) = loaded.find(|(_, range, _)| range.start <= at && end <= range.end) {
+                    // A file that is opened anew for each attempt is known only by the range that could not be loaded.
+                    let covers = |loaded: &&Loaded| loaded.range.start <= at && end <= loaded.range.end;
+                    let is_known = |loaded: &&Loaded| Arc::ptr_eq(&loaded.file, file) || loaded.has_failed;
+                    if let Some(loaded) = self.ranges.iter().filter(covers).find(is_known) {
+                        let error = loaded.error.filter(|_| Arc::ptr_eq(&loaded.file, file));
                         return error.map(|number| Err(io::Error::from_raw_os_error(number)));
                     }
                     self.miss = Some(Miss::Bytes(file.clone(), at..end));
@@ -156,17 +166,22 @@ impl Attempts {
                 return READS.run(move || drop(miss.load())).await;
             }
         };
-        let ahead = match self.ranges.iter().rfind(|(other, ..)| Arc::ptr_eq(other, &file)) {
-            Some((_, last, _)) if (last.end..last.end + SCAN_GAP_BYTES).contains(&needed.start) => {
+        let ahead = match self.ranges.iter().rfind(|loaded| Arc::ptr_eq(&loaded.file, &file)) {
+            Some(Loaded { range: last, .. }) if (last.end..last.end + SCAN_GAP_BYTES).contains(&needed.start) => {
                 AHEAD_BYTES_MAX.min(2 * (last.end - last.start))
             }
             _ => 0,
         };
         let wanted = needed.start..needed.end.max(needed.start + ahead);
-        self.ranges.push(match load(&file, wanted.clone()).await {
-            Err((at, error)) if at < needed.end => (file, needed, error.raw_os_error()),
-            Err(_) => (file, needed, None),
-            Ok(()) => (file, wanted, None),
+        let (range, error) = match load(&file, wanted.clone()).await {
+            Err((at, error)) => (needed.clone(), (at < needed.end).then_some(error)),
+            Ok(()) => (wanted, None),
+        };
+        self.ranges.push(Loaded {
+            file,
+            range,
+            has_failed: error.is_some(),
+            error: error.and_then(|error| error.raw_os_error()),
         });
     }
 }

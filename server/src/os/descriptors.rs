@@ -16,9 +16,15 @@ pub fn limit() -> u64 {
     getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)
 }
 
-/// Returns how many replicas this process can keep open. Each needs two files. A quarter of the limit, and at least 64
-/// files, remain for connections, the journal and older segments.
+/// Returns how many replicas this process can keep open. Each needs one file, and indexes take [`indexes_max`]. A quarter
+/// of the limit, and at least 64 files, remain for connections, the journal and older segments.
 pub fn replicas_max() -> u32 {
     let files = limit();
-    u32::try_from(files.saturating_sub((files / 4).max(64)) / 2).unwrap_or(u32::MAX)
+    u32::try_from(files.saturating_sub((files / 4).max(64) + files / 8)).unwrap_or(u32::MAX)
+}
+
+/// Returns how many index files may stay open. Others are opened for each search.
+pub(crate) fn indexes_max() -> u64 {
+    static MAX: std::sync::LazyLock<u64> = std::sync::LazyLock::new(|| limit() / 8);
+    *MAX
 }

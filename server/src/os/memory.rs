@@ -13,6 +13,16 @@ pub fn total_bytes() -> u64 {
     limits(&own, Path::new(CGROUPS)).fold(machine, u64::min)
 }
 
+/// Returns free pages from the middle of the heap to the system, which glibc does not do by itself.
+#[allow(unsafe_code, reason = "no safe wrapper offers this call")]
+pub(crate) fn release_unused() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: the call takes no pointer, and locks each arena while it works on it.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
 /// Returns the memory limits of the process's cgroup and its ancestors (cgroup v2), and of a container (cgroup v1).
 fn limits(own: &str, cgroups: &Path) -> impl Iterator<Item = u64> {
     let group = own.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();

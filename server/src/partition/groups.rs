@@ -4,12 +4,27 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{partition::Partition, partitions::Partitions, presence::ExpectedReplica};
+use crate::metadata::Format;
 use crate::raft::{NodeId, RaftGroupError, RaftGroups, Role};
 
 /// The delay before the start of a Raft group is retried.
 const RETRY_EVERY: Duration = Duration::from_secs(5);
 
 impl Partitions {
+    /// Lets idle Raft groups rest, once the cluster's level allows that.
+    pub(crate) fn adopt_level(&self, level: i16) {
+        if let Some(groups) =
+            self.groups.get().filter(|_| Format::RaftRequest.newest_at(level) >= RaftGroups::HEARTBEAT)
+        {
+            groups.enable_sessions();
+        }
+    }
+
+    /// The number of Raft members whose state is in memory, because they were used recently.
+    pub(crate) fn loaded_members(&self) -> usize {
+        self.groups.get().map_or(0, RaftGroups::loaded_count)
+    }
+
     /// Connects the local replicas to those on other brokers. Without this call, every partition has one replica.
     pub fn join_groups(&self, groups: RaftGroups) {
         // This is called once, at startup.
@@ -24,6 +39,7 @@ impl Partitions {
             for partition in self.all() {
                 failed |= !partition.start_group(groups).await;
             }
+            groups.accept_sessions();
             let to_delete = self.to_delete.lock().clone();
             for partition in &to_delete {
                 self.remove(groups, partition).await;

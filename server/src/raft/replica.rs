@@ -239,7 +239,13 @@ impl Replica {
             if let Some(listener) = self.listener.get() {
                 listener.on_role_change(role);
             }
+            self.stir_group();
         }
+    }
+
+    /// Makes the Raft member look at its state again.
+    pub(super) fn stir_group(&self) {
+        self.group.load().iter().for_each(RaftGroup::stir);
     }
 
     /// Raises a solo replica's leader epoch above `epoch`. A log that was recreated on an empty disk does not know

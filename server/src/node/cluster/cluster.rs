@@ -23,9 +23,9 @@ use crate::{
     metadata::{Endpoint, Format, Image},
     metrics::Registry,
     node::{LocalConnector, StartError},
-    os::{memory, network::Listener},
-    partition::Partitions,
-    raft::{NodeId, RaftGroupTiming, RaftGroups, ReplicaKind, Storage},
+    os::{memory, network::Listener, random::Random},
+    partition::{METADATA_LOG, Partitions},
+    raft::{NodeId, RaftGroupTiming, RaftGroups, ReplicaKind, SessionConfig, Storage},
     tasks::{self, TaskKind},
     transport::{Dependencies, Identity, Transport, TransportConfig},
 };
@@ -44,6 +44,7 @@ pub(in crate::node) struct Cluster {
     node: NodeId,
     voters: Vec<NodeId>,
     raft: Endpoint,
+    random: Random,
     /// Set once this broker wants to stop.
     leaving: watch::Sender<bool>,
     /// Set when the controlled shutdown is complete.
@@ -89,7 +90,7 @@ impl Cluster {
         let (node, voters) = (NodeId::new(broker_id, properties.incarnation), properties.quorum.iter());
         let voters = voters.map(|(id, _)| NodeId::new(*id, 0)).collect();
         let (config, leaving, stopped) = (config.clone(), watch::Sender::new(false), watch::Sender::new(false));
-        Ok(Self { config, links, peer_service, origin, node, voters, raft, leaving, stopped })
+        Ok(Self { config, links, peer_service, origin, node, voters, raft, random: random.clone(), leaving, stopped })
     }
 
     /// Returns the role with which the metadata replica is created if it does not exist.
@@ -112,7 +113,12 @@ impl Cluster {
         stop: watch::Receiver<bool>,
     ) -> Result<(), StartError> {
         let (partitions, controller, follower) = modules;
-        let groups = RaftGroups::new(Arc::new(self.links.clone()), RaftGroupTiming::default())?;
+        let sessions = SessionConfig {
+            ticking: Some(METADATA_LOG),
+            loaded_max: self.config.loaded_members_max,
+            random: self.random.clone(),
+        };
+        let groups = RaftGroups::with_sessions(Arc::new(self.links.clone()), RaftGroupTiming::default(), sessions)?;
         partitions.join_groups(groups.clone());
         let links = self.links.clone();
         let modules =

@@ -58,6 +58,7 @@ impl Follower {
 
     /// Closes the port for brokers and the data directory to the releases that do not support the cluster's level.
     fn adopt_level(&self, image: &Image) -> Result<(), StorageError> {
+        self.partitions.adopt_level(image.level());
         if image.level() <= self.storage.properties().level {
             return Ok(());
         }

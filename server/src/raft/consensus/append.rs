@@ -73,6 +73,9 @@ impl Replica {
         }
         drop(held);
         self.shared.note_written(bytes);
+        if members {
+            self.stir_group();
+        }
         if let Some(on_durable) = on_durable {
             // Membership must survive a power cut, like a vote. Recovery has to know whether other members relied on
             // this one.

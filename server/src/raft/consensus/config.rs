@@ -64,6 +64,11 @@ pub struct RaftGroupTiming {
 }
 
 impl RaftGroupTiming {
+    /// The time between two heartbeats of a session between brokers.
+    pub(super) fn session_interval(self) -> std::time::Duration {
+        self.lease() / 4
+    }
+
     /// How long a follower refuses to vote after the last contact with its leader.
     pub(super) fn lease(self) -> std::time::Duration {
         std::time::Duration::from_millis(self.election_ms_max)
@@ -76,7 +81,19 @@ impl Default for RaftGroupTiming {
     }
 }
 
-/// Builds the openraft configuration that all Raft groups share.
+/// Derives the configuration of an instance that `watch` times. `continues` is for a leader whose instance was unloaded.
+pub(super) fn without_timers(ticking: &Config, continues: bool) -> Arc<Config> {
+    Arc::new(Config {
+        // An idle leader has no lease, and must get one at once for the next record.
+        quorum_loss_probe_interval: None,
+        enable_leader_restore: if continues { Some(true) } else { ticking.enable_leader_restore },
+        // A new session with the follower's broker ends the pause.
+        backoff: "200ms 400ms 800ms 1600ms".to_owned(),
+        ..ticking.clone()
+    })
+}
+
+/// Builds the configuration of the instances that run openraft's own timers.
 ///
 /// # Errors
 /// Fails if the timeouts are inconsistent.

@@ -32,7 +32,6 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use openraft::ServerState;
 use tidemark_system::Mutex;
 use tokio::{
     sync::Notify,
@@ -45,7 +44,6 @@ use super::{
     member::log_id,
     message::{self, Head, Kind, LogEndReport},
     sole_voter::voters,
-    status::metrics,
     transport::Lane,
 };
 use crate::{
@@ -176,7 +174,7 @@ impl Replica {
     pub(super) fn account(&self, group: &RaftGroup) -> Option<LogEndReport> {
         // Read the role first. The log may grow meanwhile, and the report must cover at least what it held as the
         // leader.
-        let leads = metrics(&group.raft).state == ServerState::Leader;
+        let leads = self.role().leads();
         let held = self.read();
         let (log, member) = (held.state.log().ok()?, held.member.as_ref()?);
         let last = log.next_index().checked_sub(1).filter(|_| log.last_leader_epoch() >= 0);
@@ -209,7 +207,6 @@ impl RaftGroups {
 /// Starts confirming the local member if its log is unconfirmed.
 pub(super) fn begin(key: ReplicaKey, group: &Arc<RaftGroup>, replica: &Arc<Replica>) {
     if !group.trust.is_whole() {
-        group.raft.runtime_config().elect(false);
         tasks::spawn(
             TaskKind::Confirm,
             ConfirmationTask { key, group: Arc::clone(group), replica: Arc::clone(replica) }.run(),
@@ -250,8 +247,7 @@ impl ConfirmationTask {
     }
 
     fn is_current(&self) -> bool {
-        let current = self.replica.group.load();
-        !self.replica.has_failed() && current.as_ref().is_some_and(|now| Arc::ptr_eq(now, &self.group))
+        !self.replica.has_failed() && self.replica.is_run_by(&self.group)
     }
 
     /// Runs one round of queries. Returns `None` once the member is confirmed or has become unusable.
@@ -291,7 +287,7 @@ impl ConfirmationTask {
             }
             Verdict::Compared { last } => {
                 *self.group.trust.state.lock() = ConfirmationState::Compared { last };
-                self.group.raft.runtime_config().elect(own.account.last >= last);
+                self.group.allow_elections(own.account.last >= last);
             }
             Verdict::Wait { .. } => {}
         }
@@ -303,7 +299,7 @@ impl ConfirmationTask {
         let mut state = self.group.trust.state.lock();
         if !matches!(*state, ConfirmationState::LeaderKnown { term: known, .. } if known == term) {
             *state = ConfirmationState::LeaderKnown { term, last };
-            self.group.raft.runtime_config().elect(false);
+            self.group.allow_elections(false);
         }
     }
 
@@ -322,7 +318,7 @@ impl ConfirmationTask {
             member.unconfirmed = false;
         }
         self.group.trust.whole.store(true, Ordering::Release);
-        self.group.raft.runtime_config().elect(true);
+        self.group.allow_elections(true);
         tracing::info!(replica = self.replica.id.0, %by, "this replica's log is confirmed; it votes and acknowledges again");
     }
 }

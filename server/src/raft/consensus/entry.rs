@@ -198,6 +198,11 @@ impl RaftEntry for Entry {
 }
 
 impl Payload {
+    /// Whether this is a stored frame with a client's records.
+    pub fn has_records(&self) -> bool {
+        matches!(self, Self::Frame(Frame { effect: Effect::Batch | Effect::Marker, .. }))
+    }
+
     /// The size of the frame in bytes, or 0 for the small frames that the leader has yet to build.
     pub fn size(&self) -> usize {
         match self {

@@ -2,15 +2,13 @@
 //!
 //! The members campaign one after another as soon as the old leader's lease has expired, which avoids waiting for
 //! election timeouts that may collide. They start with a pre-vote, so nothing changes if the leader is still alive.
+//! In a cluster with sessions, the end of the session starts the same turns, and `watch` runs them.
 
 use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep_until};
 
-use super::{
-    groups::{RaftGroup, RaftGroups},
-    status::metrics,
-};
+use super::groups::{RaftGroup, RaftGroups};
 use crate::raft::{replica::Replica, role::Role, storage::directory::ReplicaKey};
 
 /// The delay between the attempts of two members. It is longer than most elections.
@@ -36,6 +34,7 @@ impl RaftGroups {
     /// Elects new leaders for the Raft groups led by a broker whose connections have broken. Resolves when they have
     /// leaders or this broker has used up its attempts.
     pub async fn elect_successors(&self, broker: i32) {
+        self.end_session(broker, None);
         let mut candidates: Vec<Candidate> = self.candidates(broker);
         candidates.sort_unstable_by_key(|candidate| candidate.wait);
         let mut begin = Instant::now() + self.timing().lease();
@@ -54,9 +53,12 @@ impl RaftGroups {
     }
 
     fn candidates(&self, broker: i32) -> Vec<Candidate> {
-        let affected = self.all_running().into_iter().filter(|(_, (_, replica))| follows(replica.role(), broker));
-        let candidate = |(key, (group, replica)): (ReplicaKey, (Arc<RaftGroup>, Arc<Replica>))| {
-            let (wait, epoch) = (wait(&key, &group, broker)?, replica.role().epoch());
+        let affected = self
+            .all_running()
+            .into_iter()
+            .filter(|(_, (group, replica))| !group.is_watched() && follows(replica.role(), broker));
+        let candidate = |(_, (group, replica)): (ReplicaKey, (Arc<RaftGroup>, Arc<Replica>))| {
+            let (wait, epoch) = (wait(&group, &replica, broker)?, replica.role().epoch());
             Some(Candidate { group, replica, wait, epoch })
         };
         affected.filter_map(candidate).collect()
@@ -73,17 +75,22 @@ fn is_leaderless(role: Role, gone: i32) -> bool {
 
 /// The delay before this member's turn, or `None` if it is not a voter. The order varies by partition, so that one
 /// broker does not win all elections.
-fn wait(key: &ReplicaKey, group: &RaftGroup, gone: i32) -> Option<Duration> {
-    let known = metrics(&group.raft);
-    let mut others: Vec<_> = known.membership_config.voter_ids().filter(|voter| voter.broker() != gone).collect();
-    others.sort_unstable();
+fn wait(group: &RaftGroup, replica: &Replica, gone: i32) -> Option<Duration> {
+    let others: Vec<_> = replica.members().0.into_iter().filter(|voter| voter.broker() != gone).collect();
     let place = others.iter().position(|voter| *voter == group.node)?;
-    let (topic_id, partition) = key;
+    let (topic_id, partition) = group.key;
     let number = topic_id.as_u64_pair().1.wrapping_add(u64::from(partition.unsigned_abs()));
     let first = usize::try_from(number % others.len() as u64).unwrap_or(0);
     let turn = (place + others.len() - first) % others.len();
     let spread = Duration::from_millis(number.wrapping_mul(7) % SPREAD_MS);
     Some(TURN * u32::try_from(turn).unwrap_or(u32::MAX) + spread)
+}
+
+impl RaftGroup {
+    /// How long this member leaves the election to others after the leader on a broker is lost.
+    pub(super) fn turn(&self, replica: &Replica, gone: i32) -> Duration {
+        wait(self, replica, gone).unwrap_or_default()
+    }
 }
 
 impl Candidate {
@@ -101,7 +108,8 @@ impl Candidate {
         if role.epoch() == self.epoch
             && may_lead
             && is_leaderless(role, gone)
-            && let Err(error) = self.group.raft.trigger().elect(true).await
+            && let Some(raft) = self.group.loaded()
+            && let Err(error) = raft.trigger().elect(true).await
         {
             tracing::debug!(%error, "skipped an election because the Raft group has stopped");
         }

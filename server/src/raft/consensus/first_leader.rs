@@ -27,7 +27,11 @@ impl RaftGroups {
             // The member takes part only after the others have confirmed its log.
             return;
         }
-        group.raft.runtime_config().elect(false);
+        if group.is_watched() {
+            group.standing.lock().campaign_at = Instant::now() + if is_named { Duration::ZERO } else { FIRST_FOR };
+            return group.stir();
+        }
+        group.allow_elections(false);
         tasks::spawn(TaskKind::Failover, elect(group, Arc::clone(replica), is_named));
     }
 }
@@ -44,7 +48,8 @@ async fn elect(group: Arc<RaftGroup>, replica: Arc<Replica>, is_named: bool) {
         // A new epoch means that an election is already in progress.
         if is_named
             && known == epoch
-            && let Err(error) = group.raft.trigger().elect(true).await
+            && let Ok(raft) = group.raft().await
+            && let Err(error) = raft.trigger().elect(true).await
         {
             tracing::debug!(%error, "skipped the first election because the Raft group has stopped");
             return;
@@ -53,5 +58,5 @@ async fn elect(group: Arc<RaftGroup>, replica: Arc<Replica>, is_named: bool) {
         sleep(pause).await;
         pause = PAUSE_MAX.min(pause * 2);
     }
-    group.raft.runtime_config().elect(true);
+    group.allow_elections(true);
 }

@@ -2,8 +2,10 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Weak, atomic::AtomicBool},
-    time::Duration,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use openraft::Config;
@@ -14,17 +16,18 @@ use super::{
     caught_up::{CatchUpTimes, InSyncCount},
     config::{self, Raft, RaftGroupTiming},
     confirm::{self, Confirmation},
+    instance::Slot,
     lease_queue::LeaseQueue,
-    peer::Network,
     pending::PendingProposals,
     purge,
-    state_machine::MemberStateMachine,
-    store::LogStore,
+    registration::Standing,
+    sessions::{SessionConfig, Sessions},
     transfer::IncomingSnapshot,
     transport::RaftTransport,
+    watch::Watch,
 };
 use crate::{
-    os::cached::when_cached,
+    os::{cached::when_cached, random::Random},
     raft::{node_id::NodeId, replica::Replica, role::Role, storage::directory::ReplicaKey},
 };
 
@@ -54,14 +57,22 @@ pub enum RaftGroupError {
     Storage(String),
 }
 
-/// The running Raft instance of one replica.
+/// The running Raft member of one replica.
 pub struct RaftGroup {
     pub(super) node: NodeId,
-    pub(super) raft: Raft,
+    pub(super) key: ReplicaKey,
+    pub(super) replica: Weak<Replica>,
+    pub(super) slot: Mutex<Slot>,
+    /// Whether an instance has run. Only a later one may continue as the leader.
+    pub(super) has_run: AtomicBool,
+    pub(super) may_elect: AtomicBool,
+    pub(super) standing: Mutex<Standing>,
+    pub(super) watch: Watch,
+    pub(super) sessions: Arc<Sessions>,
+    pub(super) runtime: tokio::runtime::Handle,
     pub(super) pending: Arc<PendingProposals>,
     pub(super) line: LeaseQueue,
-    /// How long this leader may write after a quorum has answered it.
-    pub(super) lease: Duration,
+    pub(super) timing: RaftGroupTiming,
     /// The snapshot that is being received, or was received last.
     pub(super) incoming: Mutex<Option<IncomingSnapshot>>,
     pub(super) started: tokio::time::Instant,
@@ -70,14 +81,18 @@ pub struct RaftGroup {
     pub(super) ended: AtomicBool,
     /// Whether the local member may vote and acknowledge entries.
     pub(super) trust: Confirmation,
-    groups: Weak<Shared>,
+    groups: WeakGroups,
     pub(super) in_sync: InSyncCount,
 }
 
 impl RaftGroup {
     /// The broker's set of Raft groups, unless it has been dropped.
     pub(super) fn groups(&self) -> Option<RaftGroups> {
-        self.groups.upgrade().map(RaftGroups)
+        self.groups.upgrade()
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.ended.load(Ordering::Acquire)
     }
 
     /// Milliseconds since the Raft group started on this broker.
@@ -96,9 +111,21 @@ impl std::fmt::Debug for RaftGroup {
 #[derive(Clone)]
 pub struct RaftGroups(Arc<Shared>);
 
+/// A handle that does not keep the groups alive.
+#[derive(Clone)]
+pub(super) struct WeakGroups(Weak<Shared>);
+
+impl WeakGroups {
+    pub fn upgrade(&self) -> Option<RaftGroups> {
+        self.0.upgrade().map(RaftGroups)
+    }
+}
+
 struct Shared {
     transport: Arc<dyn RaftTransport>,
-    config: Arc<Config>,
+    /// For instances with timers, without them, and for a leader that continues.
+    configs: [Arc<Config>; 3],
+    sessions: Arc<Sessions>,
     timing: RaftGroupTiming,
     copies: Arc<CatchUpLimits>,
     running: RwLock<HashMap<ReplicaKey, RunningGroup>>,
@@ -121,9 +148,25 @@ impl RaftGroups {
     /// # Errors
     /// Fails if the timeouts are inconsistent.
     pub fn new(transport: Arc<dyn RaftTransport>, timing: RaftGroupTiming) -> Result<Self, RaftGroupError> {
+        Self::with_sessions(
+            transport,
+            timing,
+            SessionConfig { ticking: None, loaded_max: usize::MAX, random: Random::os() },
+        )
+    }
+
+    /// Like [`Self::new`], with the settings that apply after [`Self::enable_sessions`].
+    pub(crate) fn with_sessions(
+        transport: Arc<dyn RaftTransport>,
+        timing: RaftGroupTiming,
+        sessions: SessionConfig,
+    ) -> Result<Self, RaftGroupError> {
         let config = config::config(timing).map_err(|error| RaftGroupError::Refused(error.to_string()))?;
         let (copies, running, missed) = (Arc::default(), RwLock::default(), Mutex::default());
-        Ok(Self(Arc::new(Shared { transport, config, timing, copies, running, missed })))
+        let configs =
+            [Arc::clone(&config), config::without_timers(&config, false), config::without_timers(&config, true)];
+        let sessions = Arc::new(Sessions::new(sessions));
+        Ok(Self(Arc::new(Shared { transport, configs, sessions, timing, copies, running, missed })))
     }
 
     /// Sets the replication throttles of all groups.
@@ -136,44 +179,57 @@ impl RaftGroups {
     /// # Errors
     /// Fails if the replica is solo or its log cannot be read.
     pub async fn start(&self, replica: &Arc<Replica>) -> Result<(), RaftGroupError> {
-        let (key, group) = self.build(replica).await?;
+        let group = self.create(replica)?;
+        let raft = if group.is_watched() { None } else { Some(group.build(replica).await?) };
         replica.group.store(Some(Arc::clone(&group)));
-        self.run(key, &group, replica);
+        self.run(&group, replica, raft);
         Ok(())
     }
 
-    async fn build(&self, replica: &Arc<Replica>) -> Result<(ReplicaKey, Arc<RaftGroup>), RaftGroupError> {
-        let node = replica.read().member.as_ref().map(|member| member.node).ok_or(RaftGroupError::NoMember)?;
-        let key = replica_key(replica)?;
-        let (transport, copies) = (Arc::clone(&self.0.transport), Arc::clone(&self.0.copies));
-        let network = Network { transport, key, own: node, copies };
-        let (store, machine) = (LogStore(Arc::clone(replica)), MemberStateMachine(Arc::clone(replica)));
-        let raft = Raft::build(node, Arc::clone(&self.0.config), network, store, machine).await;
-        let raft = raft.map_err(|error| RaftGroupError::Storage(error.to_string()))?;
+    fn create(&self, replica: &Arc<Replica>) -> Result<Arc<RaftGroup>, RaftGroupError> {
+        let known = replica.read().member.as_ref().map(|member| (member.node, member.epoch(), member.is_sole_voter()));
+        let (node, epoch, is_sole_voter) = known.ok_or(RaftGroupError::NoMember)?;
+        let (is_whole, started) = (!replica.is_unconfirmed(), tokio::time::Instant::now());
+        self.0.sessions.watch_disk(&replica.shared);
         let group = Arc::new(RaftGroup {
             node,
-            raft,
+            key: replica_key(replica)?,
+            replica: Arc::downgrade(replica),
+            slot: Mutex::default(),
+            has_run: AtomicBool::new(false),
+            may_elect: AtomicBool::new(is_whole),
+            standing: Mutex::new(Standing::new(epoch, started)),
+            watch: Watch::default(),
+            sessions: Arc::clone(&self.0.sessions),
+            runtime: tokio::runtime::Handle::current(),
             pending: Arc::default(),
             line: LeaseQueue::default(),
-            lease: self.0.timing.lease(),
+            timing: self.0.timing,
             incoming: Mutex::default(),
-            started: tokio::time::Instant::now(),
+            started,
             caught_up: Mutex::default(),
             ended: AtomicBool::new(false),
-            trust: Confirmation::new(!replica.is_unconfirmed()),
-            groups: Arc::downgrade(&self.0),
+            trust: Confirmation::new(is_whole),
+            groups: self.downgrade(),
             in_sync: InSyncCount::default(),
         });
-        Ok((key, group))
+        if !is_sole_voter {
+            // A leader gets time to register.
+            group.standing.lock().campaign_at += group.election_timeout() + group.turn(replica, -1);
+        }
+        Ok(group)
     }
 
-    fn run(&self, key: ReplicaKey, group: &Arc<RaftGroup>, replica: &Arc<Replica>) {
+    fn run(&self, group: &Arc<RaftGroup>, replica: &Arc<Replica>, raft: Option<Raft>) {
         replica.log_step("the Raft member has started");
         replica.follow_known_leader();
-        self.0.running.write().insert(key, (Arc::clone(group), Arc::clone(replica)));
-        self.missed().remove(&key);
-        confirm::begin(key, group, replica);
-        group.raft.run();
+        if let Some(raft) = raft {
+            group.run_instance(raft);
+        }
+        self.0.running.write().insert(group.key, (Arc::clone(group), Arc::clone(replica)));
+        self.missed().remove(&group.key);
+        confirm::begin(group.key, group, replica);
+        group.stir();
         purge::begin(replica);
     }
 
@@ -185,17 +241,17 @@ impl RaftGroups {
     pub(super) async fn restart(&self, ended: &Arc<RaftGroup>, replica: &Arc<Replica>) -> Result<bool, RaftGroupError> {
         let storage = |error: &dyn std::fmt::Display| RaftGroupError::Storage(error.to_string());
         // Wait for the old core, so that none of its writes happen after the state is reloaded.
-        let _ = ended.raft.shutdown().await;
+        ended.shut_down().await;
         when_cached(|| replica.reopen_member()).await.map_err(|error| storage(&error))?;
         // openraft assumes that everything in the log at startup is durable.
         replica.journal_synced().await.map_err(|error| storage(&error))?;
-        let (key, group) = self.build(replica).await?;
+        let group = self.create(replica)?;
+        let raft = group.build(replica).await?;
         let found = replica.group.compare_and_swap(ended, Some(Arc::clone(&group)));
         if !found.as_ref().is_some_and(|found| Arc::ptr_eq(found, ended)) {
-            let _ = group.raft.shutdown().await;
             return Ok(false);
         }
-        self.run(key, &group, replica);
+        self.run(&group, replica, Some(raft));
         Ok(true)
     }
 
@@ -205,18 +261,30 @@ impl RaftGroups {
     /// Currently never fails. Stopping a group that is not running does nothing.
     pub async fn stop(&self, replica: &Arc<Replica>) -> Result<(), RaftGroupError> {
         let Some(group) = replica.group.swap(None) else { return Ok(()) };
-        let key = replica_key(replica);
-        if let Ok(key) = key {
-            self.0.running.write().remove(&key);
-        }
-        // The core may have stopped already.
-        let _ = group.raft.shutdown().await;
+        self.0.running.write().remove(&group.key);
+        group.shut_down().await;
         replica.set_role(Role::Follower { leader: None, epoch: replica.role().epoch() });
         Ok(())
     }
 
-    pub(super) fn transport(&self) -> &dyn RaftTransport {
-        &*self.0.transport
+    pub(super) fn transport(&self) -> &Arc<dyn RaftTransport> {
+        &self.0.transport
+    }
+
+    pub(super) fn copies(&self) -> &Arc<CatchUpLimits> {
+        &self.0.copies
+    }
+
+    pub(super) fn sessions(&self) -> &Sessions {
+        &self.0.sessions
+    }
+
+    pub(super) fn downgrade(&self) -> WeakGroups {
+        WeakGroups(Arc::downgrade(&self.0))
+    }
+
+    pub(super) fn config(&self, ticks: bool, continues: bool) -> Arc<Config> {
+        Arc::clone(&self.0.configs[if ticks { 0 } else { 1 + usize::from(continues) }])
     }
 
     pub(super) fn timing(&self) -> RaftGroupTiming {

@@ -55,7 +55,7 @@ impl RaftGroups {
             return Err(RaftGroupError::NotRunning);
         }
         // Until the core has stopped, its writes may still change the voters.
-        let _ = group.raft.shutdown().await;
+        group.shut_down().await;
         let alone = self.end_and_begin(&group, replica, &is_gone).await;
         if let Err(error) = &alone {
             replica.revive(group, error.to_string());

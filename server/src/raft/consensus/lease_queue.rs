@@ -5,11 +5,16 @@
 
 use std::{sync::Arc, time::Duration};
 
-use openraft::{Instant as _, async_runtime::watch::WatchReceiver, raft::ClientWriteResult};
+use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver, raft::ClientWriteResult};
 use tidemark_system::Mutex;
 use tokio::time::{Instant, timeout};
 
-use super::{config::RaftTypes, entry::RaftCommand, groups::RaftGroup, proposal::ProposalResponder};
+use super::{
+    config::{Raft, RaftTypes},
+    entry::RaftCommand,
+    groups::RaftGroup,
+    proposal::{ProposalResponder, send},
+};
 use crate::{
     raft::error::ReplicaError,
     tasks::{self, TaskKind},
@@ -35,10 +40,11 @@ impl RaftGroup {
         response: ProposalResponder<ClientWriteResult<RaftTypes>>,
         epoch: i32,
     ) -> Result<(), ReplicaError> {
+        self.note_written();
         let mut line = self.line.0.lock();
         if line.is_empty() {
-            if self.has_lease() {
-                return self.send(order, response, Some(epoch));
+            if let Some(raft) = self.loaded().filter(|raft| self.has_lease(raft)) {
+                return send(&raft, order, response, Some(epoch));
             }
             tasks::spawn(TaskKind::Lease, hand_on(Arc::clone(self)));
         }
@@ -46,33 +52,48 @@ impl RaftGroup {
         Ok(())
     }
 
-    /// Whether openraft accepts proposals, which requires a response from a quorum within the lease.
-    pub(super) fn has_lease(&self) -> bool {
-        let acked = self.raft.data_metrics().borrow_watched().last_quorum_acked;
+    /// Whether openraft will accept a proposal, which requires a response from a quorum within the lease. A quarter of it is
+    /// left for the proposal's way to the core.
+    pub(super) fn has_lease(&self, raft: &Raft) -> bool {
+        let acked = raft.data_metrics().borrow_watched().last_quorum_acked;
         // This runs for every proposal, so the rare case of a single voter, which needs no lease, is checked last.
-        acked.is_some_and(|acked| acked.elapsed() < self.lease)
-            || self.raft.server_metrics().borrow_watched().membership_config.voter_ids().nth(1).is_none()
+        acked.is_some_and(|acked| acked.elapsed() < self.timing.lease() * 3 / 4) || {
+            let known = raft.server_metrics();
+            let known = known.borrow_watched();
+            known.state == ServerState::Leader && known.membership_config.voter_ids().nth(1).is_none()
+        }
     }
 
-    fn another_leads(&self) -> bool {
-        self.raft.server_metrics().borrow_watched().current_leader.is_some_and(|leader| leader != self.node)
+    /// Waits until the leader has a lease, another member leads, or the time is up. An idle leader renews its lease here.
+    pub(super) async fn await_lease(&self, raft: &Raft) {
+        let (mut acked, deadline, mut renew_at) = (raft.data_metrics(), Instant::now() + WAIT_MAX, Instant::now());
+        let another_leads =
+            || raft.server_metrics().borrow_watched().current_leader.is_some_and(|leader| leader != self.node);
+        while !self.has_lease(raft) && !another_leads() && Instant::now() < deadline {
+            if renew_at <= Instant::now() && self.standing.lock().lead.as_ref().is_some_and(|lead| lead.has_majority) {
+                renew_at = Instant::now() + POLL_INTERVAL;
+                // If the Raft group has stopped, the next line notices.
+                let _ = raft.trigger().heartbeat().await;
+            }
+            if matches!(timeout(POLL_INTERVAL, acked.changed()).await, Ok(Err(_))) {
+                break;
+            }
+        }
     }
 }
 
 async fn hand_on(group: Arc<RaftGroup>) {
-    let (mut acked, deadline) = (group.raft.data_metrics(), Instant::now() + WAIT_MAX);
-    while !group.has_lease() && !group.another_leads() && Instant::now() < deadline {
-        if matches!(timeout(POLL_INTERVAL, acked.changed()).await, Ok(Err(_))) {
-            // The Raft group has stopped.
-            break;
-        }
-    }
+    let Ok(raft) = group.raft().await else {
+        // Dropping a responder reports that this member does not lead.
+        return group.line.0.lock().clear();
+    };
+    group.await_lease(&raft).await;
     // New proposals wait for this lock and so stay behind the queued ones.
     let mut line = group.line.0.lock();
     for (order, response, epoch) in line.drain(..) {
         // A re-elected leader appends the clients' queued batches in its new term.
         let required = order.is_of_its_epoch().then_some(epoch);
         // If openraft rejects the command, the responder reports that.
-        let _ = group.send(order, response, required);
+        let _ = send(&raft, order, response, required);
     }
 }

@@ -103,6 +103,8 @@ pub struct RaftMember {
     unapplied: VecDeque<UnappliedFrame>,
     /// Whether a snapshot is available.
     pub snapshot: bool,
+    /// An instance is being loaded, which needs only the snapshot's position and not its files.
+    pub is_loading: bool,
     /// The member must never vote or acknowledge again. See `Replica::give_up`.
     pub given_up: bool,
     /// The log may have lost its tail. See [`confirm`](super::confirm).
@@ -146,6 +148,7 @@ impl RaftMember {
             purged,
             unapplied: VecDeque::new(),
             snapshot: purged.is_some(),
+            is_loading: false,
             given_up: recovered.kept.given_up,
             unconfirmed: recovered.kept.unconfirmed,
             log_start_waiters: Vec::new(),
@@ -187,6 +190,13 @@ impl RaftMember {
     /// The latest membership in the log.
     pub fn newest_members(&self) -> Option<&RaftMembership> {
         self.memberships.last().map(|(_, members)| members)
+    }
+
+    /// Whether the latest membership is joint or not known to be committed.
+    pub fn is_changing(&self) -> bool {
+        self.memberships
+            .last()
+            .is_some_and(|(id, members)| Some(*id) > self.applied || members.get_joint_config().len() > 1)
     }
 
     /// The memberships that may be in effect: the latest one and, until that is known to be committed, its predecessor.

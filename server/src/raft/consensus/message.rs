@@ -12,6 +12,7 @@
 //!   chunk     last log id, file u16, offset u64, data
 //!   end       vote, last log id; response: vote, or empty while the snapshot is not installed
 //!   log end   empty; response: is leader u8, is complete u8, term u64, last log id
+//!   heartbeat see `heartbeat`
 //! vote        term u64, node u64, committed u8
 //! log id      present u8, term u64, index u64
 //! ```
@@ -52,6 +53,7 @@ pub(super) enum Kind {
     SnapshotPiece = 6,
     SnapshotEnd = 7,
     LogEndReport = 8,
+    Heartbeat = 9,
 }
 
 impl Kind {
@@ -65,6 +67,7 @@ impl Kind {
             6 => Self::SnapshotPiece,
             7 => Self::SnapshotEnd,
             8 => Self::LogEndReport,
+            9 => Self::Heartbeat,
             _ => return None,
         })
     }
@@ -98,7 +101,7 @@ impl<'a> Fields<'a> {
     pub fn number<N: Number>(&mut self) -> Result<N, MalformedMessage> {
         self.reader.be().ok_or(TOO_SHORT)
     }
-    fn flag(&mut self) -> Result<bool, MalformedMessage> {
+    pub fn flag(&mut self) -> Result<bool, MalformedMessage> {
         self.reader.flag().ok_or(MalformedMessage("a flag is missing, or is neither 0 nor 1"))
     }
     /// Reads a term that fits into a leader epoch. A larger one would stop the Raft group.
@@ -106,17 +109,21 @@ impl<'a> Fields<'a> {
         let term = self.number::<u64>()?;
         i32::try_from(term).map(|_| term).map_err(|_| MalformedMessage("a term exceeds the maximum leader epoch"))
     }
-    fn vote(&mut self) -> Result<Vote, MalformedMessage> {
+    pub fn vote(&mut self) -> Result<Vote, MalformedMessage> {
         let leader_id = LeaderId { term: self.term()?, voted_for: NodeId::from(self.number::<u64>()?) };
         Ok(Vote { leader_id, committed: self.flag()? })
     }
-    fn log_id(&mut self) -> Result<Option<LogId>, MalformedMessage> {
+    pub fn log_id(&mut self) -> Result<Option<LogId>, MalformedMessage> {
         let (is_present, term, index) = (self.flag()?, self.term()?, self.number::<u64>()?);
         if index == u64::MAX {
             return Err(MalformedMessage("an index is too large"));
         }
         Ok(is_present.then(|| LogId::new_term_index(term, index)))
     }
+    pub fn key(&mut self) -> Result<ReplicaKey, MalformedMessage> {
+        Ok((self.reader.uuid().ok_or(TOO_SHORT)?, self.number()?))
+    }
+
     fn bytes(&mut self, len: usize) -> Result<Bytes, MalformedMessage> {
         Ok(self.message.slice_ref(self.reader.bytes(len).ok_or(TOO_SHORT)?))
     }
@@ -125,33 +132,36 @@ impl<'a> Fields<'a> {
     }
 }
 
-fn put_vote(out: &mut BytesMut, vote: &Vote) {
+pub(super) fn put_key(out: &mut BytesMut, (topic_id, partition): &ReplicaKey) {
+    out.put_slice(topic_id.as_bytes());
+    out.put_i32(*partition);
+}
+
+pub(super) fn put_vote(out: &mut BytesMut, vote: &Vote) {
     out.put_u64(vote.leader_id.term);
     out.put_u64(vote.leader_id.voted_for.as_u64());
     out.put_u8(vote.committed.into());
 }
 
-fn put_log_id(out: &mut BytesMut, id: Option<&LogId>) {
+pub(super) fn put_log_id(out: &mut BytesMut, id: Option<&LogId>) {
     out.put_u8(id.is_some().into());
     out.put_u64(id.map_or(0, |id| id.leader_id.term));
     out.put_u64(id.map_or(0, |id| id.index));
 }
 
 impl Head {
-    fn encode(&self, capacity: usize) -> BytesMut {
+    pub fn encode(&self, capacity: usize) -> BytesMut {
         let mut out = BytesMut::with_capacity(29 + capacity);
-        out.put_slice(self.key.0.as_bytes());
-        out.put_i32(self.key.1);
+        put_key(&mut out, &self.key);
         out.put_u8(self.kind as u8);
         out.put_u64(self.to.as_u64());
         out
     }
 
     pub fn decode(fields: &mut Fields<'_>) -> Result<Self, MalformedMessage> {
-        let topic_id = fields.reader.uuid().ok_or(TOO_SHORT)?;
-        let partition = fields.number()?;
+        let key = fields.key()?;
         let kind = Kind::from_byte(fields.number::<u8>()?).ok_or(MalformedMessage("its kind is unknown"))?;
-        Ok(Self { key: (topic_id, partition), kind, to: NodeId::from(fields.number::<u64>()?) })
+        Ok(Self { key, kind, to: NodeId::from(fields.number::<u64>()?) })
     }
 }
 

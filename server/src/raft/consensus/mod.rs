@@ -11,6 +11,8 @@
 //! sequences and compare-and-append conditions again there, and writes a void frame in place of a rejected batch.
 //! Followers store frames byte for byte.
 //!
+//! Idle groups cost next to nothing: `sessions` and `watch` replace openraft's timers, and `instance` unloads it.
+//!
 //! The replica's lock is never held across an await. `replica` handles solo replicas, and [`RaftTransport`] hides the
 //! network.
 
@@ -25,6 +27,8 @@ mod entry;
 mod failover;
 mod first_leader;
 mod groups;
+mod heartbeat;
+mod instance;
 mod key_log_ids;
 mod last_voter;
 mod lease_queue;
@@ -37,9 +41,12 @@ mod pending;
 mod proposal;
 mod purge;
 mod quorum;
+mod registration;
 mod replication_wait;
 mod restart;
 mod serve;
+mod sessions;
+mod sessions_in;
 mod snapshot;
 mod sole_voter;
 mod state_machine;
@@ -49,6 +56,7 @@ mod throttle;
 mod transfer;
 mod transport;
 mod unknown_producers;
+mod watch;
 mod write;
 
 #[cfg(test)]
@@ -66,6 +74,7 @@ pub use proposal::{Proposal, ProposalOutcome};
 pub(super) use purge::purge_for_compaction;
 pub use replication_wait::ReplicationWaitError;
 pub use serve::ServeError;
+pub(crate) use sessions::SessionConfig;
 pub(super) use snapshot::replace_dir;
 pub(super) use sole_voter::{append_sole, vote_for_itself, voters};
 pub use status::{FollowerStatus, RaftGroupStatus};

@@ -1,7 +1,11 @@
 //! openraft's network interface to another member. Requests are pipelined, in order, through the `RaftTransport`, which
 //! also detects stalled peers. `message` encodes them.
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures_util::{
@@ -22,6 +26,7 @@ use openraft::{
 use super::{
     catch_up_limits::CatchUpLimits,
     config::{LogId, RaftTypes, Vote},
+    groups::{RaftGroup, RaftGroups},
     message::{self, BeginResponse, Chunk, Head, Kind, MalformedMessage, SnapshotStart},
     snapshot::Snapshot,
     store::REQUEST_BYTES_MAX,
@@ -41,19 +46,20 @@ type RpcResult<T> = Result<T, RPCError<RaftTypes>>;
 type Snapshots = openraft::type_config::alias::SnapshotOf<RaftTypes, Snapshot>;
 
 /// Creates the peers of one Raft group.
-pub struct Network {
-    pub(super) transport: Arc<dyn RaftTransport>,
-    pub(super) key: ReplicaKey,
-    pub(super) own: NodeId,
-    pub(super) copies: Arc<CatchUpLimits>,
+pub struct Network(Peer);
+
+impl Network {
+    pub(super) fn of(group: &Arc<RaftGroup>, groups: &RaftGroups) -> Self {
+        let peer = Peer::new(Arc::clone(groups.transport()), Arc::clone(groups.copies()), group.key, group.node);
+        Self(Peer { group: Arc::downgrade(group), ..peer })
+    }
 }
 
 impl RaftNetworkFactory<RaftTypes> for Network {
     type Network = Peer;
 
     async fn new_client(&mut self, target: NodeId, _: &openraft::EmptyNode) -> Peer {
-        let (key, own) = (self.key, self.own);
-        Peer { transport: Arc::clone(&self.transport), key, own, target, copies: Arc::clone(&self.copies) }
+        self.0.clone().to(target)
     }
 }
 
@@ -61,6 +67,7 @@ impl RaftNetworkFactory<RaftTypes> for Network {
 #[derive(Clone)]
 pub struct Peer {
     transport: Arc<dyn RaftTransport>,
+    group: Weak<RaftGroup>,
     key: ReplicaKey,
     own: NodeId,
     pub(super) target: NodeId,
@@ -68,6 +75,19 @@ pub struct Peer {
 }
 
 impl Peer {
+    pub(super) fn new(
+        transport: Arc<dyn RaftTransport>,
+        copies: Arc<CatchUpLimits>,
+        key: ReplicaKey,
+        own: NodeId,
+    ) -> Self {
+        Self { transport, group: Weak::new(), key, own, target: own, copies }
+    }
+
+    pub(super) fn to(self, target: NodeId) -> Self {
+        Self { target, ..self }
+    }
+
     fn head(&self, kind: Kind) -> Head {
         Head { key: self.key, kind, to: self.target }
     }
@@ -130,7 +150,12 @@ impl Peer {
         let last: Option<LogId> = request.entries.last().map(openraft::entry::RaftEntry::log_id).or(before);
         let response =
             self.transport.call(self.target, Lane::Append, message::append(self.head(Kind::Append), request));
+        let (group, broker) = (self.group.clone(), self.target.broker());
         response.map(move |response| {
+            if let Some(group) = response.is_err().then(|| group.upgrade()).flatten() {
+                // openraft does not send a commit index again by itself.
+                group.note_behind(broker);
+            }
             let response = message::read_append_response(&response.map_err(failed)?).map_err(malformed)?;
             if response.is_conflict() && before.is_none() {
                 return Err(malformed(MalformedMessage(

@@ -33,6 +33,11 @@ impl PendingProposals {
         self.unappended.load(Ordering::Acquire) == 0
     }
 
+    /// Whether no proposal is uncommitted.
+    pub(super) fn is_empty(&self) -> bool {
+        self.count.load(Ordering::Acquire) == 0
+    }
+
     /// Whether half of a limit is used. The other half is left for callers that do not check before they propose.
     fn is_full(&self) -> bool {
         self.count.load(Ordering::Acquire) >= PENDING_MAX / 2

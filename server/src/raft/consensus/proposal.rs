@@ -17,7 +17,7 @@ use tidemark_record::BatchHeader;
 use tokio::sync::oneshot;
 
 use super::{
-    config::RaftTypes,
+    config::{Raft, RaftTypes},
     entry::{BatchCommand, RaftCommand},
     groups::RaftGroup,
     pending::{ProposalPermit, UnappendedGuard},
@@ -105,7 +105,7 @@ impl Replica {
         let (to, epoch) = (ProposalResponder { to, _admitted: Some(admitted) }, self.role().epoch());
         let sent = group.propose(RaftCommand::Batch(Box::new(order)), to, epoch);
         if let Err(ReplicaError::Storage(reason)) = &sent
-            && self.group.load().as_ref().is_some_and(|now| Arc::ptr_eq(now, &group))
+            && self.is_run_by(&group)
         {
             // openraft has stopped. The other members will elect a leader, and this one must not act as the leader
             // meanwhile.
@@ -176,25 +176,23 @@ impl Replica {
     }
 }
 
-impl RaftGroup {
-    /// Sends a command to openraft without waiting, since its queue can hold all pending proposals. If `epoch` is
-    /// given, openraft rejects the command in any other epoch.
-    pub(super) fn send(
-        &self,
-        order: RaftCommand,
-        response: ProposalResponder<ClientWriteResult<RaftTypes>>,
-        epoch: Option<i32>,
-    ) -> Result<(), ReplicaError> {
-        let mut writing = self.raft.write(order).responder(response);
-        if let Some(epoch) = epoch {
-            writing = writing.with_leader(CommittedLeaderId::new(u64::try_from(epoch).unwrap_or(0)));
-        }
-        let mut writing = pin!(tokio::task::unconstrained(writing.into_future()));
-        match writing.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(Ok(())) => Ok(()),
-            Poll::Ready(Err(fatal)) => Err(ReplicaError::Storage(fatal.to_string())),
-            Poll::Pending => Err(ReplicaError::Busy),
-        }
+/// Sends a command to openraft without waiting, since its queue can hold all pending proposals. If `epoch` is
+/// given, openraft rejects the command in any other epoch.
+pub(super) fn send(
+    raft: &Raft,
+    order: RaftCommand,
+    response: ProposalResponder<ClientWriteResult<RaftTypes>>,
+    epoch: Option<i32>,
+) -> Result<(), ReplicaError> {
+    let mut writing = raft.write(order).responder(response);
+    if let Some(epoch) = epoch {
+        writing = writing.with_leader(CommittedLeaderId::new(u64::try_from(epoch).unwrap_or(0)));
+    }
+    let mut writing = pin!(tokio::task::unconstrained(writing.into_future()));
+    match writing.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(Ok(())) => Ok(()),
+        Poll::Ready(Err(fatal)) => Err(ReplicaError::Storage(fatal.to_string())),
+        Poll::Pending => Err(ReplicaError::Busy),
     }
 }
 

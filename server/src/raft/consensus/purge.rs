@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use openraft::RaftMetrics;
 
-use super::{config::RaftTypes, groups::RaftGroup};
+use super::{config::RaftTypes, groups::RaftGroup, instance::Handle};
 use crate::{
     raft::replica::Replica,
     tasks::{self, TaskKind},
@@ -32,7 +32,7 @@ async fn purge(replica: &Replica) -> Result<(), String> {
         // Compaction may already have purged the frames of these segments.
         return replica.drop_purged().await.map_err(|error| error.to_string());
     };
-    trigger_purge(&group, upto).await
+    trigger_purge(&group, upto).await.map(drop)
 }
 
 /// Makes openraft purge all frames up to `upto` and waits for it. The files stay. Compaction needs this because
@@ -43,17 +43,21 @@ pub(in crate::raft) async fn purge_for_compaction(replica: &Replica, upto: u64) 
         return Ok(());
     }
     let group = replica.group.load_full().ok_or("the Raft group is not running on this broker")?;
-    trigger_purge(&group, upto).await?;
+    let raft = trigger_purge(&group, upto).await?;
     let gone = |metrics: &RaftMetrics<RaftTypes>| metrics.purged.is_some_and(|purged| purged.index >= upto);
-    let wait = group.raft.wait(Some(SNAPSHOT_WITHIN));
+    let wait = raft.wait(Some(SNAPSHOT_WITHIN));
     wait.metrics(gone, "a purge").await.map(drop).map_err(|error| error.to_string())
 }
 
-async fn trigger_purge(group: &RaftGroup, upto: u64) -> Result<(), String> {
-    let trigger = group.raft.trigger();
+async fn trigger_purge(group: &Arc<RaftGroup>, upto: u64) -> Result<Handle, String> {
+    let raft = group.raft().await.map_err(|error| error.to_string())?;
+    // openraft puts a purge off while it replicates the frames, and an unload would forget it.
+    group.note_written();
+    let trigger = raft.trigger();
     trigger.snapshot().await.map_err(|error| error.to_string())?;
     let taken = |metrics: &RaftMetrics<RaftTypes>| metrics.snapshot.is_some_and(|snapshot| snapshot.index >= upto);
-    let wait = group.raft.wait(Some(SNAPSHOT_WITHIN));
+    let wait = raft.wait(Some(SNAPSHOT_WITHIN));
     wait.metrics(taken, "a snapshot").await.map_err(|error| error.to_string())?;
-    trigger.purge_log(upto).await.map_err(|error| error.to_string())
+    trigger.purge_log(upto).await.map_err(|error| error.to_string())?;
+    Ok(raft)
 }

@@ -43,13 +43,20 @@ impl RaftGroups {
         replica: &Replica,
         change: ChangeMembers<NodeId, openraft::EmptyNode>,
     ) -> Result<(), RaftGroupError> {
-        let group = leading(replica)?;
+        let group = leading(replica).await?;
         let changed = tokio::time::timeout(CHANGE_WITHIN, change_membership(&group, change, true)).await;
         changed.map_err(|_| RaftGroupError::Timeout("the membership change"))?
     }
 }
 
 impl Replica {
+    /// Whether the latest membership has a member on this broker.
+    pub(super) fn has_member_on(&self, broker: i32) -> bool {
+        let held = self.read();
+        let members = held.member.as_deref().and_then(super::RaftMember::newest_members);
+        members.is_some_and(|members| members.nodes().any(|(node, _)| node.broker() == broker))
+    }
+
     /// The voters and learners according to the latest membership in the local log. Both are empty for a solo replica.
     pub fn members(&self) -> (Vec<NodeId>, Vec<NodeId>) {
         let held = self.read();

@@ -1,11 +1,11 @@
 //! Waits until more than a majority of voters have an entry, for topics whose `min.insync.replicas` exceeds the
 //! majority.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 
-use super::groups::{RaftGroup, RaftGroups};
+use super::{config::Raft, groups::RaftGroups};
 use crate::raft::{replica::Replica, role::Role};
 
 /// The polling interval. No event signals that a follower has dropped out of sync.
@@ -47,9 +47,12 @@ impl RaftGroups {
         (within_ms, needed): (u64, usize),
     ) -> Result<(), ReplicationWaitError> {
         let group = replica.group.load_full().ok_or(ReplicationWaitError::NotLeader)?;
-        let mut moved = group.raft.data_metrics();
+        let raft = group.raft().await.map_err(|_| ReplicationWaitError::NotLeader)?;
+        let mut moved = raft.data_metrics();
+        // An instance that was just loaded reports nothing before that.
+        group.await_lease(&raft).await;
         loop {
-            if holders(&group, index).ok_or(ReplicationWaitError::NotLeader)? >= needed {
+            if holders(&raft, index).ok_or(ReplicationWaitError::NotLeader)? >= needed {
                 return Ok(());
             }
             let in_sync = self.in_sync_count(replica, within_ms, needed);
@@ -63,9 +66,9 @@ impl RaftGroups {
 }
 
 /// The number of voters that the leader knows to have the entry.
-fn holders(group: &Arc<RaftGroup>, index: u64) -> Option<usize> {
-    let members = group.raft.server_metrics().borrow_watched().membership_config.clone();
-    let metrics = group.raft.data_metrics();
+fn holders(raft: &Raft, index: u64) -> Option<usize> {
+    let members = raft.server_metrics().borrow_watched().membership_config.clone();
+    let metrics = raft.data_metrics();
     let known = metrics.borrow_watched();
     let matched = known.replication.as_ref()?;
     let has = |node| matched.get(&node).is_some_and(|matched| matched.as_ref().is_some_and(|last| last.index >= index));

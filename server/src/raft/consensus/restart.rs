@@ -47,6 +47,7 @@ impl Replica {
         if group.ended.swap(true, Ordering::AcqRel) {
             return;
         }
+        group.stir();
         if self.has_failed() {
             tracing::error!(replica = self.id.0, %error, "the local Raft member has stopped; other members are not affected");
             return;
@@ -116,6 +117,7 @@ impl Replica {
         tracing::error!(log = %log.dir().display(), reason, "the log is unusable for its Raft group; the replica must be replaced");
         member.given_up = true;
         held.state = State::Failed(reason.into());
+        self.stir_group();
     }
 
     /// Rebuilds the member's state from its log, because a failed operation may have been applied partially.
@@ -132,9 +134,10 @@ impl Replica {
 }
 
 async fn revive(group: Arc<RaftGroup>, replica: Arc<Replica>, mut cause: String) {
-    let wait = group.raft.wait(Some(ENDS_WITHIN));
-    // The wait returns an error if the core is already gone.
-    let _ = wait.metrics(|metrics| metrics.running_state.is_err(), "the core's end").await;
+    if let Some(raft) = group.loaded() {
+        // The wait returns an error if the core is already gone.
+        let _ = raft.wait(Some(ENDS_WITHIN)).metrics(|metrics| metrics.running_state.is_err(), "the core's end").await;
+    }
     let mut pause = PAUSE_MIN;
     loop {
         tracing::error!(
@@ -142,7 +145,7 @@ async fn revive(group: Arc<RaftGroup>, replica: Arc<Replica>, mut cause: String)
             "the local Raft member is down; retrying"
         );
         tokio::time::sleep(pause).await;
-        let current = replica.group.load().as_ref().is_some_and(|now| Arc::ptr_eq(now, &group));
+        let current = replica.is_run_by(&group);
         let Some(groups) = group.groups().filter(|_| current && !replica.has_failed()) else { return };
         match groups.restart(&group, &replica).await {
             Ok(true) => return tracing::info!(replica = replica.id.0, "restarted the local Raft member"),

@@ -8,13 +8,16 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 
 use super::{
-    config::{Raft, Vote},
+    config::{RaftTypes, Vote},
     groups::RaftGroups,
+    heartbeat,
+    instance::Handle,
     message::{self, Fields, Head, Kind, MalformedMessage},
 };
-use crate::raft::{node_id::NodeId, storage::directory::ReplicaKey};
+use crate::raft::{node_id::NodeId, replica::Replica, storage::directory::ReplicaKey};
 
 /// Why a request was not served. No vote or acknowledgement was given.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -53,15 +56,17 @@ impl RaftGroups {
     /// so each Raft group processes requests in the order of the calls.
     #[allow(clippy::needless_pass_by_value, reason = "the signature is public")]
     pub fn serve(&self, from: NodeId, body: Bytes) -> ResponseFuture {
-        match self.begin(from, &body) {
-            Ok(serving) => poll_once(serving),
-            Err(error) => std::future::ready(Err(error)).boxed(),
-        }
+        self.sessions().note_heard(from.broker());
+        self.begin(from, &body).unwrap_or_else(|error| std::future::ready(Err(error)).boxed())
     }
 
     fn begin(&self, from: NodeId, body: &Bytes) -> Result<ResponseFuture, ServeError> {
         let mut fields = Fields::new(body);
         let head = Head::decode(&mut fields)?;
+        if head.kind == Kind::Heartbeat {
+            let response = self.serve_heartbeat(from.broker(), &heartbeat::read(&mut fields)?)?;
+            return Ok(ready(heartbeat::response(response.as_ref())));
+        }
         // A member that was given up counts as missing. An append shows that a leader exists that can fill a
         // replacement.
         let found = self.group(&head.key).filter(|(group, replica)| group.node == head.to && !replica.has_failed());
@@ -71,42 +76,29 @@ impl RaftGroups {
             }
             return Err(ServeError::NoSuchMember);
         };
-        let raft = group.raft.clone();
         match head.kind {
             Kind::Append => {
                 let request = message::read_append(&mut fields)?;
                 check_sender(from, request.vote.leader_id.voted_for)?;
                 let leader = request.vote.leader_id;
                 unless_unconfirmed(group.trust.takes(leader.voted_for, leader.term))?;
-                Ok(async move {
-                    let response = raft.append_entries(request).await.map_err(stopped)?;
-                    Ok(vec![message::append_response(&response)?])
-                }
-                .boxed())
+                group.note_append(&request.vote, request.entries.iter().any(|entry| entry.payload.has_records()));
+                Ok(group.serve_in_order(|raft| append(raft, request).boxed()))
             }
             Kind::Vote | Kind::PreVote => {
                 let request = message::read_vote(&mut fields)?;
                 check_sender(from, request.vote.leader_id.voted_for)?;
                 unless_unconfirmed(group.trust.votes_for(request.last_log_id.as_ref()))?;
-                Ok(async move {
-                    let vote = request.vote;
-                    let response = match head.kind {
-                        Kind::Vote => raft.vote(request).await,
-                        _ => raft.pre_vote(request).await,
-                    };
-                    let response = response.map_err(stopped)?;
-                    if head.kind == Kind::Vote && response.vote_granted {
-                        log_vote(head.key, head.to, &vote);
-                    }
-                    Ok(vec![message::vote_response(&response)])
+                if !request.leadership_transfer && group.has_live_leader(&replica) {
+                    return Ok(ready(refusal(&replica)));
                 }
-                .boxed())
+                Ok(group.serve_in_order(move |raft| vote(raft, head, request).boxed()))
             }
             Kind::Transfer => {
                 let request = message::read_transfer(&mut fields)?;
                 check_sender(from, request.from_leader().leader_id.voted_for)?;
                 unless_unconfirmed(group.trust.is_whole())?;
-                Ok(transfer(raft, request))
+                Ok(group.serve_in_order(|raft| transfer(raft, request).boxed()))
             }
             Kind::SnapshotBegin => {
                 let begin = message::read_begin(&mut fields)?;
@@ -126,7 +118,7 @@ impl RaftGroups {
                 let ending = group.end_receiving(&replica, vote, last)?;
                 Ok(async move { Ok(vec![message::end_response(ending.await?.as_ref())]) }.boxed())
             }
-            Kind::LogEndReport => {
+            Kind::LogEndReport | Kind::Heartbeat => {
                 fields.end()?;
                 let account = replica.account(&group).ok_or_else(|| stopped("its log cannot be used"))?;
                 Ok(ready(message::account(&account)))
@@ -141,12 +133,28 @@ pub(super) fn log_vote((topic_id, partition): ReplicaKey, node: NodeId, vote: &V
     tracing::debug!(%topic_id, partition, %node, term, %candidate, "the Raft member has voted");
 }
 
-fn transfer(raft: Raft, request: openraft::raft::TransferLeaderRequest<super::config::RaftTypes>) -> ResponseFuture {
-    async move {
-        let response = raft.handle_transfer_leader(request).await.map_err(stopped)?;
-        Ok(vec![message::transfer_response(&response)])
+async fn append(raft: Handle, request: AppendEntriesRequest<RaftTypes>) -> Result<Vec<Bytes>, ServeError> {
+    Ok(vec![message::append_response(&raft.append_entries(request).await.map_err(stopped)?)?])
+}
+
+async fn vote(raft: Handle, head: Head, request: VoteRequest<RaftTypes>) -> Result<Vec<Bytes>, ServeError> {
+    let vote = request.vote;
+    let response = if head.kind == Kind::Vote { raft.vote(request).await } else { raft.pre_vote(request).await };
+    let response = response.map_err(stopped)?;
+    if head.kind == Kind::Vote && response.vote_granted {
+        log_vote(head.key, head.to, &vote);
     }
-    .boxed()
+    Ok(vec![message::vote_response(&response)])
+}
+
+/// Refuses a vote without loading the instance.
+fn refusal(replica: &Replica) -> Bytes {
+    let own = replica.read().member.as_ref().and_then(|member| member.vote);
+    message::vote_response(&VoteResponse::new(own.unwrap_or_else(|| Vote::new(0, NodeId::default())), None, false))
+}
+
+async fn transfer(raft: Handle, request: TransferLeaderRequest<RaftTypes>) -> Result<Vec<Bytes>, ServeError> {
+    Ok(vec![message::transfer_response(&raft.handle_transfer_leader(request).await.map_err(stopped)?)])
 }
 
 fn ready(response: Bytes) -> ResponseFuture {
@@ -172,7 +180,7 @@ fn stopped(error: impl ToString) -> ServeError {
 }
 
 /// Polls the future once. That puts the request into openraft's queue, which always has capacity.
-fn poll_once(serving: ResponseFuture) -> ResponseFuture {
+pub(super) fn poll_once(serving: ResponseFuture) -> ResponseFuture {
     let mut serving: Pin<Box<_>> = Box::pin(tokio::task::unconstrained(serving));
     match serving.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(response) => std::future::ready(response).boxed(),

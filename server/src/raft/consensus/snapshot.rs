@@ -151,6 +151,9 @@ impl Replica {
         let member =
             held.member.as_ref().ok_or_else(|| io::Error::other("the replica is not a member of a Raft group"))?;
         let meta = SnapshotMeta { last_log_id: member.applied, last_membership: member.applied_membership.clone() };
+        if member.is_loading {
+            return Ok(RaftSnapshot { meta, snapshot: Snapshot::Withheld(WithholdReason::Lacking(String::new())) });
+        }
         let (log_start_offset, of) = (log.log_start_offset(), Arc::clone(self) as Arc<dyn Source>);
         let damaged = |what: String| Snapshot::Withheld(WithholdReason::Damaged(Arc::clone(&of), what));
         let pinned = log.pin(member.applied.map_or(0, |applied| applied.index + 1));
@@ -205,6 +208,7 @@ impl Replica {
         {
             tracing::warn!(dir = %to_delete.display(), %error, "failed to delete the replaced log; the next startup will remove it");
         }
+        self.stir_group();
         // The snapshot may contain a transaction marker.
         self.commit(high_watermark, VisibleData { bytes: 0, ends_transaction: true });
         Ok(())

@@ -7,6 +7,7 @@ use openraft::{ChangeMembers, EmptyNode, Instant, Precondition, RaftMetrics, Ser
 use super::{
     config::{Raft, RaftTypes},
     groups::{RaftGroup, RaftGroupError, RaftGroups},
+    instance::Handle,
 };
 use crate::raft::{node_id::NodeId, replica::Replica, role::Role};
 
@@ -71,7 +72,40 @@ impl RaftGroups {
     /// Fails if the group is not running here.
     pub fn status(&self, replica: &Replica) -> Result<RaftGroupStatus, RaftGroupError> {
         let group = running(replica)?;
-        let metrics = metrics(&group.raft);
+        let mut status = match group.loaded() {
+            Some(raft) => Self::status_of_instance(&group, replica, &metrics(&raft)),
+            None => Self::status_at_rest(&group, replica)?,
+        };
+        group.complete_followers(status.role, &mut status.followers);
+        Ok(status)
+    }
+
+    fn status_at_rest(group: &RaftGroup, replica: &Replica) -> Result<RaftGroupStatus, RaftGroupError> {
+        let held = replica.read();
+        let (member, log) = (held.member.as_deref().ok_or(RaftGroupError::NoMember)?, held.state.log().ok());
+        let members = member.newest_members();
+        Ok(RaftGroupStatus {
+            role: replica.role(),
+            node: group.node,
+            term: member.epoch().unsigned_abs().into(),
+            voters: members.iter().flat_map(|members| members.voter_ids()).collect(),
+            learners: members.iter().flat_map(|members| members.learner_ids()).collect(),
+            is_changing: member.is_changing(),
+            followers: Vec::new(),
+            commit_index: member.applied.map(|id| id.index),
+            last_index: log.and_then(|log| log.next_index().checked_sub(1)),
+            log_end_offset: log.map_or(-1, crate::log::Log::log_end_offset),
+            failure: group.has_ended().then(|| "the Raft member has stopped".to_owned()),
+        })
+    }
+
+    fn status_of_instance(group: &RaftGroup, replica: &Replica, metrics: &RaftMetrics<RaftTypes>) -> RaftGroupStatus {
+        // An instance that was just loaded has reported nothing yet.
+        if metrics.membership_config.log_id().is_none()
+            && let Ok(status) = Self::status_at_rest(group, replica)
+        {
+            return status;
+        }
         let membership = metrics.membership_config.membership();
         let contact = metrics.heartbeat.as_ref();
         let followers = metrics.replication.iter().flatten().filter(|(node, _)| **node != group.node);
@@ -82,7 +116,7 @@ impl RaftGroups {
                 .and_then(|contact| contact.get(node)?.as_ref())
                 .map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)),
         });
-        Ok(RaftGroupStatus {
+        RaftGroupStatus {
             role: replica.role(),
             node: group.node,
             term: metrics.current_term,
@@ -95,7 +129,7 @@ impl RaftGroups {
             last_index: metrics.last_log_index,
             log_end_offset: replica.with_log(crate::log::Log::log_end_offset).unwrap_or(-1),
             failure: metrics.running_state.as_ref().err().map(ToString::to_string),
-        })
+        }
     }
 
     /// Triggers an election without waiting for its result.
@@ -107,7 +141,7 @@ impl RaftGroups {
         if !group.trust.is_whole() {
             return Err(RaftGroupError::Refused("this member's log is not confirmed yet".to_owned()));
         }
-        group.raft.trigger().elect(false).await.map_err(|error| RaftGroupError::Refused(error.to_string()))
+        group.raft().await?.trigger().elect(false).await.map_err(|error| RaftGroupError::Refused(error.to_string()))
     }
 
     /// Transfers the leadership to another voter once that has caught up, and waits until it leads.
@@ -115,7 +149,7 @@ impl RaftGroups {
     /// # Errors
     /// Fails if this member is not the leader, the target is not a voter or lags, or the transfer times out.
     pub async fn transfer(&self, replica: &Replica, to: NodeId) -> Result<(), RaftGroupError> {
-        let group = leading(replica)?;
+        let group = leading(replica).await?;
         let known = metrics(&group.raft);
         if !known.membership_config.voter_ids().any(|voter| voter == to) {
             return Err(RaftGroupError::Refused(format!("{to} is not a voter of the Raft group")));
@@ -126,6 +160,9 @@ impl RaftGroups {
         let lags = |_| RaftGroupError::Refused(format!("{to} lacks committed entries"));
         wait.metrics(has_it, "the next leader's log").await.map_err(lags)?;
         let refused = |error: openraft::errors::Fatal<RaftTypes>| RaftGroupError::Refused(error.to_string());
+        if to != group.node {
+            group.member.begin_transfer();
+        }
         group.raft.trigger().transfer_leader(to).await.map_err(refused)?;
         let wait = group.raft.wait(Some(CHANGE_WITHIN));
         let elsewhere = |metrics: &RaftMetrics<RaftTypes>| metrics.current_leader == Some(to);
@@ -148,13 +185,13 @@ impl RaftGroups {
     /// # Errors
     /// Fails if this member is not the leader or another change is in progress.
     pub async fn learn(&self, replica: &Replica, node: NodeId) -> Result<(), RaftGroupError> {
-        let group = leading(replica)?;
+        let group = leading(replica).await?;
         let added = tokio::time::timeout(CHANGE_WITHIN, add_learner(&group, node)).await;
         added.map_err(|_| RaftGroupError::Timeout("new member"))?
     }
 
     async fn change_in_time(&self, replica: &Replica, voters: &[NodeId]) -> Result<(), RaftGroupError> {
-        let group = leading(replica)?;
+        let group = leading(replica).await?;
         let membership = metrics(&group.raft).membership_config;
         let nodes: BTreeSet<NodeId> = membership.membership().nodes().map(|(node, _)| *node).collect();
         let known: BTreeSet<NodeId> = membership.voter_ids().collect();
@@ -214,7 +251,7 @@ impl RaftGroups {
     }
 }
 
-async fn add_learner(group: &RaftGroup, node: NodeId) -> Result<(), RaftGroupError> {
+async fn add_learner(group: &Leading, node: NodeId) -> Result<(), RaftGroupError> {
     change_membership(group, ChangeMembers::AddNodes([(node, EmptyNode {})].into()), true).await
 }
 
@@ -224,10 +261,11 @@ async fn add_learner(group: &RaftGroup, node: NodeId) -> Result<(), RaftGroupErr
 /// A leader that has removed itself keeps leading for a moment. openraft accepts further changes from it, although they
 /// break its invariants. The precondition covers a removal that the metrics do not show yet.
 pub(super) async fn change_membership(
-    group: &RaftGroup,
+    group: &Leading,
     change: ChangeMembers<NodeId, EmptyNode>,
     retain: bool,
 ) -> Result<(), RaftGroupError> {
+    group.member.await_lease(&group.raft).await;
     let current = metrics(&group.raft).membership_config;
     if current.membership().get_node(&group.node).is_none() {
         return Err(RaftGroupError::NotLeader { leader: None });
@@ -254,10 +292,24 @@ fn running(replica: &Replica) -> Result<Arc<RaftGroup>, RaftGroupError> {
     replica.group.load_full().ok_or(RaftGroupError::NotRunning)
 }
 
-pub(super) fn leading(replica: &Replica) -> Result<Arc<RaftGroup>, RaftGroupError> {
-    let group = running(replica)?;
-    match metrics(&group.raft) {
-        metrics if metrics.state == ServerState::Leader => Ok(group),
+/// A leader with its instance, which stays loaded meanwhile.
+pub(super) struct Leading {
+    member: Arc<RaftGroup>,
+    node: NodeId,
+    raft: Handle,
+}
+
+pub(super) async fn leading(replica: &Replica) -> Result<Leading, RaftGroupError> {
+    let member = running(replica)?;
+    if let Role::Follower { leader, .. } = replica.role() {
+        return Err(RaftGroupError::NotLeader { leader });
+    }
+    let raft = member.raft().await?;
+    // An instance that was just loaded has reported nothing yet. If it has stopped, it does not lead.
+    let _ =
+        raft.wait(Some(CATCH_UP_WITHIN)).metrics(|known| known.membership_config.log_id().is_some(), "the start").await;
+    match metrics(&raft) {
+        metrics if metrics.state == ServerState::Leader => Ok(Leading { node: member.node, member, raft }),
         metrics => Err(RaftGroupError::NotLeader { leader: metrics.current_leader }),
     }
 }

@@ -9,6 +9,7 @@ use std::{
     future::Future,
     io::{self, IoSlice},
     pin::pin,
+    sync::Arc,
     time::Duration,
 };
 
@@ -282,7 +283,7 @@ impl RaftGroup {
     /// Starts or polls the installation after the last chunk. Returns the member's vote once it is done, and `None`
     /// before.
     pub(super) fn end_receiving(
-        &self,
+        self: &Arc<Self>,
         replica: &Replica,
         vote: Vote,
         last: Option<LogId>,
@@ -311,17 +312,18 @@ impl RaftGroup {
 
     /// Starts installing a snapshot and returns a receiver for the result.
     fn install(
-        &self,
+        self: &Arc<Self>,
         replica: &Replica,
         receiving: Download,
         vote: Vote,
     ) -> watch::Receiver<Option<Result<Vote, ServeError>>> {
         // If the Raft group has stopped, dropping the result deletes the files.
         let finished = replica.shared.scans.run(move || receiving.finish());
-        let (raft, (tell, done)) = (self.raft.clone(), watch::channel(None));
+        let (group, (tell, done)) = (Arc::clone(self), watch::channel(None));
         let installed = async move {
             let (meta, received) = finished.await.map_err(failed)?;
             let snapshot = Snapshots { meta, snapshot: Snapshot::Received(Box::new(received)) };
+            let raft = group.raft().await.map_err(failed)?;
             raft.install_full_snapshot(vote, snapshot).await.map(|installed| installed.vote).map_err(failed)
         };
         tasks::spawn(TaskKind::Install, async move { tell.send_replace(Some(installed.await)) });

@@ -140,6 +140,7 @@ impl Replica {
             }
         }
         self.log_step("the Raft member has truncated its log");
+        self.stir_group();
         self.flush_unjournaled().await
     }
 

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     journal::{Checkpoint, Lsn, ReplicaCheckpoint, ReplicaId},
-    os::memory,
+    os::{descriptors, memory},
     raft::{error::StorageError, replica::Replica},
 };
 
@@ -30,6 +30,9 @@ const SINGLE_SYNCS_MAX: usize = 16;
 /// For how many checkpoint intervals the journal keeps the records of a log that could not be opened.
 const KEPT_TIMES: u64 = 4;
 
+/// A checkpoint is put off until the logs have had this many bytes each on average, but at most for `SCALE_MAX` intervals.
+const BYTES_PER_LOG: u64 = 32 << 10;
+const SCALE_MAX: u64 = 8;
 /// Unsynced data may fill the memory divided by this. By default, Linux makes writers wait from about 15 % on.
 const BACKLOG_PART: u64 = 10;
 
@@ -37,6 +40,8 @@ const BACKLOG_PART: u64 = 10;
 #[derive(Debug)]
 pub(in crate::raft) struct CheckpointScheduler {
     checkpoint_bytes: u64,
+    /// The bytes between two checkpoints, which grow with the number of logs that are written.
+    interval: AtomicU64,
     /// The bytes appended since the last checkpoint.
     written: AtomicU64,
     /// The bytes that no complete checkpoint covers, and the number at which clients must wait.
@@ -63,6 +68,7 @@ impl CheckpointScheduler {
             (AtomicU64::new(0), (memory::total_bytes() / BACKLOG_PART).max(checkpoint_bytes.saturating_mul(2)));
         Self {
             checkpoint_bytes,
+            interval: AtomicU64::new(checkpoint_bytes),
             backlog,
             backlog_max,
             written,
@@ -76,7 +82,8 @@ impl CheckpointScheduler {
     pub fn note_written(&self, bytes: u64) {
         self.backlog.fetch_add(bytes, Relaxed);
         let before = self.written.fetch_add(bytes, Relaxed);
-        if before < self.checkpoint_bytes && before + bytes >= self.checkpoint_bytes {
+        let interval = self.interval.load(Relaxed);
+        if before < interval && before + bytes >= interval {
             self.request();
         }
     }
@@ -103,7 +110,17 @@ impl CheckpointScheduler {
 
     /// Schedules a checkpoint after an eighth of the usual interval.
     fn request_soon(&self) {
-        self.written.store(self.checkpoint_bytes - self.checkpoint_bytes / 8, Relaxed);
+        self.written.store(self.interval.load(Relaxed) - self.checkpoint_bytes / 8, Relaxed);
+    }
+
+    /// Adapts the interval to the number of logs that the last checkpoint has synced. Each costs it a new file.
+    fn scale_to(&self, logs: u64) {
+        let interval =
+            (logs * BYTES_PER_LOG).clamp(self.checkpoint_bytes, self.checkpoint_bytes.saturating_mul(SCALE_MAX));
+        self.interval.store(interval, Relaxed);
+        if self.written.load(Relaxed) >= interval.max(1) {
+            self.request();
+        }
     }
 
     /// Schedules a sync of one replica's log after `after_ms`.
@@ -264,37 +281,50 @@ impl Storage {
         mark
     }
 
-    /// Syncs every log and returns where each one ends. With many files it syncs the whole file system, because each
-    /// individual sync waits for the device (measured: 3.9 s for 4,000 files, 0.02 s for their file system).
+    /// Syncs every log and returns where each one ends. It takes the logs in groups, because each keeps some files open until
+    /// they are synced.
     fn sync_logs(&self, entries: &[(ReplicaId, Entry)]) -> Result<Vec<CapturedState>, StorageError> {
-        let mut capturing = Vec::with_capacity(entries.len());
-        if let Err(error) = self.capture_and_sync(entries, &mut capturing) {
-            if error.lacks_descriptors() {
-                // The next checkpoint must not assume that these files are synced.
-                for (capturing, (_, entry)) in capturing.iter().zip(entries) {
-                    capturing.iter().for_each(|capturing| entry.replica.take_back(capturing));
+        let (mut captured, mut group, mut written) = (Vec::with_capacity(entries.len()), Vec::new(), 0);
+        let (mut syncs, syncs_max) = (0, (descriptors::limit() / 16).clamp(SINGLE_SYNCS_MAX as u64 + 1, 4096) as usize);
+        for (place, (_, entry)) in entries.iter().enumerate() {
+            let capturing = entry.replica.capture().map_err(StorageError::from);
+            let mut synced = capturing.map(|capturing| {
+                let count = capturing.as_ref().map_or(0, CaptureGuard::sync_count);
+                (syncs, written) = (syncs + count, written + u64::from(count > 0));
+                group.push((entry, capturing));
+            });
+            if synced.is_ok() && (syncs >= syncs_max || place + 1 == entries.len()) {
+                synced = self.sync_group(
+                    group.iter().filter_map(|(_, capturing)| capturing.as_ref()),
+                    std::mem::take(&mut syncs),
+                );
+            } else if synced.is_ok() {
+                continue;
+            }
+            for (entry, capturing) in group.drain(..) {
+                match (&synced, &capturing) {
+                    // The next checkpoint must not assume that these files are synced.
+                    (Err(error), Some(capturing)) if error.lacks_descriptors() => entry.replica.take_back(capturing),
+                    (_, Some(capturing)) => captured.push(capturing.captured()),
+                    (_, None) => captured.push(entry.replica.not_captured(&entry.last)),
                 }
             }
-            return Err(error);
+            synced?;
         }
-        let of = |(capturing, (_, entry)): (&Option<CaptureGuard<'_>>, &(ReplicaId, Entry))| {
-            capturing.as_ref().map_or_else(|| entry.replica.not_captured(&entry.last), CaptureGuard::captured)
-        };
-        Ok(capturing.iter().zip(entries).map(of).collect())
+        self.shared.scheduler.scale_to(written);
+        Ok(captured)
     }
 
-    fn capture_and_sync<'a>(
+    /// With many files this syncs the whole file system, because each individual sync waits for the device (measured: 3.9 s
+    /// for 4,000 files, 0.02 s for their file system).
+    fn sync_group<'a>(
         &self,
-        entries: &'a [(ReplicaId, Entry)],
-        capturing: &mut Vec<Option<CaptureGuard<'a>>>,
+        mut group: impl Iterator<Item = &'a CaptureGuard<'a>>,
+        syncs: usize,
     ) -> Result<(), StorageError> {
-        for (_, entry) in entries {
-            capturing.push(entry.replica.capture()?);
-        }
-        let syncs: usize = capturing.iter().flatten().map(CaptureGuard::sync_count).sum();
         match &self.shared.file_system {
             Some(file_system) if syncs > SINGLE_SYNCS_MAX => StorageError::at(&self.shared.dir, file_system.sync()),
-            file_system => match (capturing.iter().flatten().try_for_each(CaptureGuard::sync), file_system) {
+            file_system => match (group.try_for_each(CaptureGuard::sync), file_system) {
                 // The file system handle is already open and needs no new descriptor.
                 (Err(error), Some(file_system)) if error.lacks_descriptors() => {
                     StorageError::at(&self.shared.dir, file_system.sync())

@@ -47,6 +47,8 @@ use crate::{
 /// Half a week, so that every byte is read within a week even if a restart interrupts a pass.
 const SCRUB_INTERVAL: Duration = Duration::from_millis(302_400_000);
 
+/// A new log keeps a second file open until a checkpoint has synced it.
+const CREATIONS_PER_CHECKPOINT: u64 = 1024;
 /// The most logs that are synced at once, apart from checkpoints.
 const SYNCS_MAX: usize = 4;
 /// The most logs that are read as a whole at once.
@@ -483,6 +485,9 @@ impl Storage {
             let _ = shared.disk.remove_dir_all(&path);
         })?;
         list.unsynced_names = true;
+        if id.0 % CREATIONS_PER_CHECKPOINT == CREATIONS_PER_CHECKPOINT - 1 {
+            shared.scheduler.request();
+        }
         let last = CapturedState { member, ..CapturedState::of(&log, lsn) };
         let held = held(State::Open(log), last.member.as_ref());
         let replica = Replica::new(id, self.boot_epoch, shared.clone(), held, Durability::Journaled);

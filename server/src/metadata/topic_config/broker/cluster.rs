@@ -55,9 +55,12 @@ pub(super) const CLUSTER: &[BrokerSetting] = &[
         "How often the controller looks for partitions that their preferred replica does not lead."),
     setting("metadata.log.max.record.bytes.between.snapshots", Long, Some("20971520"),
         "The bytes in the metadata log after which a snapshot replaces them."),
-    setting("tidemark.replicas.per.broker.max", Long, Some("4000"),
-        "The number of replicas of replicated partitions that one broker holds. 1,000 idle ones need about 150 MB and \
-         a fifth of a core.")
+    setting("tidemark.raft.loaded.max", Long, Some("-1"),
+        "The number of replicas that keep their Raft state in memory for 20 seconds after a write, at up to 1 MB each. \
+         Others give it up after a second. -1 allows one for every 8 MiB of memory.")
+        .valid(Min(-1)),
+    setting("tidemark.replicas.per.broker.max", Long, Some("20000"),
+        "The number of replicas of replicated partitions that one broker holds.")
         .valid(Min(0)),
 ];
 

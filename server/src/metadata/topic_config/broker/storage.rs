@@ -46,7 +46,7 @@ pub(super) const TOPICS: &[BrokerSetting] = &[
     setting("auto.create.topics.enable", Boolean, Some("true"),
         "Whether a write to an unknown topic creates the topic."),
     setting("delete.topic.enable", Boolean, Some("true"), "Whether clients may delete topics."),
-    setting("tidemark.partitions.max", Long, Some("10000"),
+    setting("tidemark.partitions.max", Long, Some("50000"),
         "The number of partitions of all topics together. Each broker's limit of open files also limits its \
          partitions.")
         .valid(Min(0)),

@@ -57,7 +57,7 @@ async fn proposals_without_a_lease_keep_their_order() {
     let others = || (1..=3).filter(|broker| *broker != leader);
     others().for_each(|broker| cluster.net.hang(broker, leader, true));
     let group = replica.group.load_full().unwrap();
-    until("the lease is over", || !group.has_lease()).await;
+    until("the lease is over", || !group.has_lease(&group.loaded().unwrap())).await;
     let mut proposals = Vec::new();
     for round in 0..50 {
         let one = bytes_of(round);
@@ -84,11 +84,11 @@ async fn queued_proposals_survive_the_reelection_of_their_leader() {
     let others: Vec<i32> = (1..=3).filter(|broker| *broker != leader).collect();
     let group_of = |broker: i32| cluster.replica(broker).group.load_full().unwrap();
     // Keep the followers from starting elections on their own.
-    others.iter().for_each(|broker| group_of(*broker).raft.runtime_config().elect(false));
+    others.iter().for_each(|broker| group_of(*broker).allow_elections(false));
     let epoch = replica.role().epoch();
     cluster.net.isolate(leader, &[1, 2, 3], true);
     let group = group_of(leader);
-    until("the lease is over", || !group.has_lease()).await;
+    until("the lease is over", || !group.has_lease(&group.loaded().unwrap())).await;
     let one = bytes_of(7);
     let header = batch::verify(&one).unwrap();
     let proposal = match replica.propose(one, &header, AppendCondition::default(), 0).unwrap() {
@@ -99,7 +99,7 @@ async fn queued_proposals_survive_the_reelection_of_their_leader() {
     let candidate = others[0];
     cluster.net.cut(candidate, others[1], true);
     let lost = cluster.net.lost(candidate, leader);
-    group_of(candidate).raft.trigger().elect(false).await.unwrap();
+    group_of(candidate).loaded().unwrap().trigger().elect(false).await.unwrap();
     until("its vote request is lost", || cluster.net.lost(candidate, leader) > lost).await;
     assert!(cluster.replica(candidate).role().epoch() > epoch);
     // The third broker stays away: it does not know the new term, and its response would renew the lease of the old

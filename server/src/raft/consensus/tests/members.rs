@@ -78,7 +78,7 @@ async fn a_leader_whose_broker_is_gone_is_succeeded_at_once() {
     let leader = cluster.leader().await;
     let end = cluster.write(leader, 1).await.unwrap().last_offset + 1;
     for broker in cluster.running.values() {
-        broker.replica.group.load_full().unwrap().raft.runtime_config().elect(false);
+        broker.replica.group.load_full().unwrap().allow_elections(false);
     }
     cluster.kill(leader, SimDisk::process_killed).await;
     let reported = cluster.running.values().map(|broker| async {

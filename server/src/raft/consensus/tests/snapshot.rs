@@ -9,7 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
-use openraft::{EmptyNode, RaftNetworkFactory, entry::RaftEntry};
+use openraft::entry::RaftEntry;
 
 use super::{cluster::*, crash::source, members::move_start, *};
 use crate::{
@@ -21,7 +21,7 @@ use crate::{
             config::Vote,
             entry::{Entry, Payload},
             member::log_id,
-            peer::Network,
+            peer::Peer,
         },
     },
 };
@@ -88,8 +88,7 @@ async fn a_log_with_a_damaged_range_is_not_sent() {
     let source = source().await;
     source.replica(9).write().state.log_mut().unwrap().quarantine(30, 33);
     let transport = Arc::new(CountingTransport::default());
-    let mut network = Network { transport: transport.clone(), key: KEY, own: node(9), copies: Arc::default() };
-    let peer = network.new_client(node(1), &EmptyNode {}).await;
+    let peer = Peer::new(transport.clone(), Arc::default(), KEY, node(9)).to(node(1));
     let snapshot = source.replica(9).pin_applied().unwrap();
     assert!(peer.send_snapshot(Vote::new_committed(1, node(9)), snapshot, pending()).await.is_err());
     assert_eq!(transport.0.load(Ordering::Relaxed), 0);

@@ -8,9 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
-use openraft::{
-    EmptyNode, RaftNetworkFactory, RaftNetworkV2, entry::RaftEntry, network::RPCOption, raft::AppendEntriesRequest,
-};
+use openraft::{RaftNetworkV2, entry::RaftEntry, network::RPCOption, raft::AppendEntriesRequest};
 use tidemark_system::Mutex;
 
 use super::{cluster::*, crash::source, gated_disk::Gate, *};
@@ -21,7 +19,7 @@ use crate::raft::{
         config::{LogId, Vote},
         entry::{Effect, Entry, Frame, Payload},
         message::Kind,
-        peer::{Network, Peer},
+        peer::Peer,
         snapshot::{PinnedLog, Snapshot, SnapshotMeta},
         store::REQUEST_BYTES_MAX,
     },
@@ -66,9 +64,8 @@ impl RaftTransport for Link {
     }
 }
 
-async fn peer(transport: Arc<dyn RaftTransport>, copies: &Arc<CatchUpLimits>, to: i32) -> Peer {
-    let mut network = Network { transport, key: KEY, own: node(9), copies: Arc::clone(copies) };
-    network.new_client(node(to), &EmptyNode {}).await
+fn peer(transport: Arc<dyn RaftTransport>, copies: &Arc<CatchUpLimits>, to: i32) -> Peer {
+    Peer::new(transport, Arc::clone(copies), KEY, node(9)).to(node(to))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -80,7 +77,7 @@ async fn a_member_with_a_slow_disk_still_catches_up() {
         late.add(1, ReplicaKind::Learner { node: node(1) }).await;
         let (groups, gate) = (late.running[&1].groups.clone(), Arc::clone(&late.gates[&1]));
         let way = Arc::new(Link { groups, gate, ends: AtomicU32::new(0), loses });
-        let peer = peer(way.clone(), &Arc::default(), 1).await;
+        let peer = peer(way.clone(), &Arc::default(), 1);
         let send = || peer.send_snapshot(vote, source.replica(9).pin_applied().unwrap(), pending());
         if loses {
             assert!(send().await.is_err());
@@ -114,7 +111,7 @@ fn copying(peer: &Peer) -> BoxFuture<'_, ()> {
 #[tokio::test]
 async fn concurrent_catch_ups_per_broker_are_limited() {
     let (silent, copies) = (Arc::new(SilentTransport::default()), Arc::default());
-    let (one, other) = (peer(silent.clone(), &copies, 1).await, peer(silent.clone(), &copies, 2).await);
+    let (one, other) = (peer(silent.clone(), &copies, 1), peer(silent.clone(), &copies, 2));
     let begun = || silent.0.lock().len();
     let mut all: Vec<_> = (0..AT_ONCE + 2).map(|_| copying(&one)).collect();
     assert!(all.iter_mut().all(|copy| copy.now_or_never().is_none()));
@@ -142,7 +139,7 @@ fn append(index: u64, committed: u64) -> AppendEntriesRequest<super::super::conf
 async fn old_entries_take_turns_and_new_ones_do_not_wait_for_them() {
     let (silent, copies) = (Arc::new(SilentTransport::default()), Arc::default());
     let sent = || silent.0.lock().len();
-    let (mut behind, mut caught_up) = (peer(silent.clone(), &copies, 1).await, peer(silent.clone(), &copies, 1).await);
+    let (mut behind, mut caught_up) = (peer(silent.clone(), &copies, 1), peer(silent.clone(), &copies, 1));
     let option = || RPCOption::new(Duration::from_secs(1));
     let old = stream::iter((1..).map(|index| append(index, 1000)));
     let mut responses = behind.stream_append(old, option()).await.unwrap();

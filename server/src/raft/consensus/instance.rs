@@ -1,0 +1,209 @@
+//! Loads a member's openraft instance when it is needed, and unloads it when it is idle.
+//!
+//! An instance takes 200 KB, and up to 1 MB once its queues have been used. Everything that it knows is also in the log and
+//! in `member`, so to a follower an unload is like a restart. A leader continues in its term, which is safe here and not
+//! after a restart: its log has lost nothing. `watch` decides when to unload.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use futures_util::FutureExt;
+use tokio::sync::oneshot;
+
+use super::{
+    config::Raft,
+    groups::{RaftGroup, RaftGroupError},
+    peer::Network,
+    serve::{ResponseFuture, ServeError, poll_once},
+    state_machine::MemberStateMachine,
+    store::LogStore,
+};
+use crate::{
+    raft::{replica::Replica, role::Role},
+    tasks::{self, TaskKind},
+};
+
+/// A running openraft instance. It is not unloaded while anybody holds a handle.
+pub(super) type Handle = Arc<Raft>;
+
+type Waiter = Box<dyn FnOnce(Result<Handle, String>) + Send>;
+
+/// Where a member keeps its instance.
+#[derive(Default)]
+pub(super) enum Slot {
+    #[default]
+    Unloaded,
+    /// A task is loading or unloading the instance. The waiters get the next one, in order.
+    Changing(Vec<Waiter>),
+    Loaded(Handle),
+    Stopped,
+}
+
+impl RaftGroup {
+    /// Returns the instance if it is loaded.
+    pub(super) fn loaded(&self) -> Option<Handle> {
+        if let Slot::Loaded(raft) = &*self.slot.lock() { Some(Arc::clone(raft)) } else { None }
+    }
+
+    /// Returns the instance, after loading it if necessary.
+    pub(super) async fn raft(self: &Arc<Self>) -> Result<Handle, RaftGroupError> {
+        let (sender, loaded) = oneshot::channel();
+        self.with_raft(Box::new(move |raft| drop(sender.send(raft))));
+        loaded.await.map_err(|_| RaftGroupError::NotRunning)?.map_err(RaftGroupError::Refused)
+    }
+
+    /// Hands a request to the instance. Requests reach it in the order of the calls, also while it is being loaded.
+    pub(super) fn serve_in_order(
+        self: &Arc<Self>,
+        serve: impl FnOnce(Handle) -> ResponseFuture + Send + 'static,
+    ) -> ResponseFuture {
+        if let Some(raft) = self.loaded() {
+            return poll_once(serve(raft));
+        }
+        let (sender, served) = oneshot::channel();
+        self.with_raft(Box::new(move |raft| drop(sender.send(raft.map(|raft| poll_once(serve(raft)))))));
+        async { served.await.unwrap_or_else(|error| Err(error.to_string())).map_err(ServeError::Stopped)?.await }
+            .boxed()
+    }
+
+    fn with_raft(self: &Arc<Self>, waiter: Waiter) {
+        let mut slot = self.slot.lock();
+        match &mut *slot {
+            Slot::Loaded(raft) => waiter(Ok(Arc::clone(raft))),
+            Slot::Stopped => waiter(Err("the Raft group has stopped".to_owned())),
+            Slot::Changing(waiters) => waiters.push(waiter),
+            Slot::Unloaded => {
+                *slot = Slot::Changing(vec![waiter]);
+                tasks::spawn(TaskKind::RaftMember, Arc::clone(self).load());
+            }
+        }
+    }
+
+    async fn load(self: Arc<Self>) {
+        let Some(replica) = self.replica.upgrade() else { return self.shut_down().await };
+        match self.build(&replica).await {
+            Ok(raft) => self.run_instance(raft),
+            Err(error) => {
+                self.shut_down().await;
+                if replica.is_run_by(&self) {
+                    replica.group_ends(&std::io::Error::other(error));
+                }
+            }
+        }
+    }
+
+    /// Creates an instance from the log. It does nothing until [`Self::run_instance`].
+    pub(super) async fn build(self: &Arc<Self>, replica: &Arc<Replica>) -> Result<Raft, RaftGroupError> {
+        let groups = self.groups().ok_or(RaftGroupError::NotRunning)?;
+        let continues = self.has_run.load(Ordering::Acquire) && matches!(replica.role(), Role::Leader { .. });
+        let ticks = !self.is_watched();
+        self.standing.lock().has_ticking_config = ticks;
+        let network = Network::of(self, &groups);
+        let (store, machine) = (LogStore(Arc::clone(replica)), MemberStateMachine(Arc::clone(replica)));
+        replica.set_loading(true);
+        // The future is large, and needed only now.
+        let built = Box::pin(Raft::build(self.node, groups.config(ticks, continues), network, store, machine)).await;
+        replica.set_loading(false);
+        built.map_err(|error| RaftGroupError::Storage(error.to_string()))
+    }
+
+    /// Starts an instance and hands it to the waiters, unless the group has stopped in the meantime.
+    pub(super) fn run_instance(self: &Arc<Self>, raft: Raft) {
+        let mut slot = self.slot.lock();
+        let waiters = match &mut *slot {
+            Slot::Stopped => return,
+            Slot::Changing(waiters) => std::mem::take(waiters),
+            Slot::Unloaded | Slot::Loaded(_) => Vec::new(),
+        };
+        raft.runtime_config().elect(self.may_elect.load(Ordering::Acquire));
+        raft.runtime_config().tick(!self.is_watched());
+        raft.run();
+        let raft = Arc::new(raft);
+        waiters.into_iter().for_each(|waiter| waiter(Ok(Arc::clone(&raft))));
+        *slot = Slot::Loaded(raft);
+        drop(slot);
+        self.has_run.store(true, Ordering::Release);
+        self.sessions.note_loaded();
+        self.standing.lock().used = tokio::time::Instant::now();
+        self.stir();
+    }
+
+    /// Unloads the instance if nobody uses it and `is_idle` holds. Returns whether it did.
+    pub(super) async fn unload(self: &Arc<Self>, replica: &Replica, is_idle: impl FnOnce(&Raft) -> bool) -> bool {
+        let raft = {
+            let mut slot = self.slot.lock();
+            let Slot::Loaded(raft) = &*slot else { return false };
+            if Arc::strong_count(raft) > 1 || !is_idle(raft) {
+                return false;
+            }
+            let raft = Arc::clone(raft);
+            *slot = Slot::Changing(Vec::new());
+            raft
+        };
+        // The core may have stopped already.
+        let _ = raft.shutdown().await;
+        drop(raft);
+        self.sessions.note_unloaded();
+        // The next instance assumes that the whole log is durable. If the journal has failed, the broker is stopping.
+        if replica.journal_synced().await.is_err() {
+            self.shut_down().await;
+            return true;
+        }
+        self.forget_replicated(replica);
+        replica.log_step("the Raft member has unloaded its instance");
+        let mut slot = self.slot.lock();
+        match &*slot {
+            Slot::Changing(waiters) if waiters.is_empty() => *slot = Slot::Unloaded,
+            Slot::Changing(_) => _ = tasks::spawn(TaskKind::RaftMember, Arc::clone(self).load_boxed()),
+            _ => {}
+        }
+        true
+    }
+
+    /// The box keeps the compiler from following the cycle of loading, watching and unloading.
+    fn load_boxed(self: Arc<Self>) -> futures_util::future::BoxFuture<'static, ()> {
+        self.load().boxed()
+    }
+
+    /// Stops the member for good, and waits until its instance writes nothing more.
+    pub(super) async fn shut_down(&self) {
+        let slot = std::mem::replace(&mut *self.slot.lock(), Slot::Stopped);
+        self.resign();
+        match slot {
+            Slot::Loaded(raft) => {
+                self.sessions.note_unloaded();
+                // The core may have stopped already.
+                let _ = raft.shutdown().await;
+            }
+            Slot::Changing(waiters) => {
+                waiters.into_iter().for_each(|waiter| waiter(Err("the Raft group has stopped".to_owned())));
+            }
+            Slot::Unloaded | Slot::Stopped => {}
+        }
+    }
+
+    /// Sets whether the member may start elections by itself.
+    pub(super) fn allow_elections(self: &Arc<Self>, allowed: bool) {
+        let slot = self.slot.lock();
+        let before = self.may_elect.swap(allowed, Ordering::AcqRel);
+        if let Slot::Loaded(raft) = &*slot {
+            raft.runtime_config().elect(allowed);
+        }
+        drop(slot);
+        if allowed && !before {
+            self.stir();
+        }
+    }
+}
+
+impl Replica {
+    /// Whether this is the replica's current group.
+    pub(super) fn is_run_by(&self, group: &Arc<RaftGroup>) -> bool {
+        self.group.load().as_ref().is_some_and(|current| Arc::ptr_eq(current, group))
+    }
+
+    fn set_loading(&self, is_loading: bool) {
+        if let Some(member) = &mut self.write().member {
+            member.is_loading = is_loading;
+        }
+    }
+}
