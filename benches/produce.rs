@@ -38,8 +38,9 @@ fn run(options: &Options) -> Result<(), Failure> {
 }
 
 fn rounds(options: &Options, shape: &Shape, durability: Durability, series: &mut Series) -> Result<(), Failure> {
-    let kinds = [durability.floor(), Kind::Tidemark, Kind::Kafka];
-    let kinds = kinds.into_iter().filter(|kind| options.kafka || *kind != Kind::Kafka);
+    let two_syncs = (durability == Durability::Synced && shape.batch_bytes > 1 << 18).then_some(Kind::TwoSyncsFloor);
+    let kinds = [Some(durability.floor()), two_syncs, Some(Kind::Tidemark), options.kafka.then_some(Kind::Kafka)];
+    let kinds = kinds.into_iter().flatten();
     let servers =
         kinds.map(|kind| Server::start_nodes(kind, durability.nodes(), options)).collect::<Result<Vec<_>, _>>()?;
     let mut runs: Vec<_> = servers.iter().map(|server| (server, durability)).collect();

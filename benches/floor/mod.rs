@@ -3,7 +3,8 @@
 //! limits or input checks.
 //!
 //! With `--sync`, it acknowledges after a group fdatasync of one file for all partitions. That file grows like a real
-//! log, since overwriting the same blocks would be unrealistically cheap. With `--followers`, it also sends the data to
+//! log, since overwriting the same blocks would be unrealistically cheap. With `--journal`, it then syncs a small
+//! record in another file, as Tidemark does for large batches. With `--followers`, it also sends the data to
 //! two other nodes and acknowledges when two of the three have synced, without terms, elections or catch-up. It runs as
 //! a separate process, so that its CPU time can be measured.
 

@@ -1,6 +1,6 @@
 //! The floor's connections. Each has one task, responds in order, and reads nothing while a fetch waits.
 
-use std::{collections::VecDeque, fs::File, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::VecDeque, fs::File, io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use rustix::net::SendFlags;
 use tokio::{
@@ -27,14 +27,17 @@ const READ_BYTES: usize = 64 * 1024;
 
 /// Serves until the process is killed. `--sync` syncs appends, `--followers PORT,PORT` replicates them, and `--follow`
 /// runs a follower.
-pub fn run(port: u16, dir: PathBuf, args: &[String]) -> io::Result<()> {
+pub fn run(port: u16, dir: &Path, args: &[String]) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
         let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], port))).await?;
         if args.iter().any(|arg| arg == "--follow") {
-            return replicas::follow(listener, &dir).await;
+            return replicas::follow(listener, dir).await;
         }
-        let mut store = Store::new(dir, args.iter().any(|arg| arg == "--sync"))?;
+        let mut store = Store::new(dir.to_path_buf(), args.iter().any(|arg| arg == "--sync"))?;
+        if let Some(synced) = store.synced.as_mut().filter(|_| args.iter().any(|arg| arg == "--journal")) {
+            synced.committed = super::sync::journal(dir, synced.committed.clone())?;
+        }
         let followers = args.windows(2).find(|args| args[0] == "--followers").and_then(|args| args.get(1));
         if let Some((synced, ports)) = store.synced.as_mut().zip(followers) {
             let (replicas, committed) = replicas::Replicas::connect(ports, synced.committed.clone()).await?;

@@ -3,6 +3,8 @@
 use std::{
     fs::File,
     io,
+    os::unix::fs::FileExt,
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -68,4 +70,20 @@ impl GroupCommit {
             self.synced.send_replace(upto);
         }
     }
+}
+
+/// Writes and syncs a small record after each sync of the data, and returns the position that these records name.
+pub fn journal(dir: &Path, mut data: watch::Receiver<u64>) -> io::Result<watch::Receiver<u64>> {
+    let file = Arc::new(File::create(dir.join("journal"))?);
+    let commit = GroupCommit::start(file.clone())?;
+    let named = commit.subscribe();
+    tokio::spawn(async move {
+        while data.changed().await.is_ok() {
+            let end = *data.borrow_and_update();
+            file.write_all_at(&end.to_le_bytes(), 0)?;
+            commit.wrote(end);
+        }
+        io::Result::Ok(())
+    });
+    Ok(named)
 }

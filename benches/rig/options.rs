@@ -70,7 +70,7 @@ pub fn bench(question: &str, run: fn(&Options) -> Result<(), Failure>) -> ExitCo
     let args: Vec<_> = std::env::args().skip(1).collect();
     let result = match args.as_slice() {
         [floor, port, dir, rest @ ..] if floor == "floor" => {
-            port.parse().map_err(Failure::from).and_then(|port| Ok(floor::run(port, dir.into(), rest)?))
+            port.parse().map_err(Failure::from).and_then(|port| Ok(floor::run(port, dir.as_ref(), rest)?))
         }
         _ => Options::parse(args.into_iter()).and_then(|options| {
             let _cleanup = machine::Cleanup;

@@ -15,6 +15,8 @@ pub enum Kind {
     Floor,
     /// The baseline that syncs before each acknowledgement.
     SyncedFloor,
+    /// The baseline that syncs the records, and then a small journal that names them.
+    TwoSyncsFloor,
     /// The baseline that syncs on two of three nodes before each acknowledgement.
     ReplicatedFloor,
     /// Tidemark.
@@ -29,6 +31,7 @@ impl Kind {
         match self {
             Self::Floor => "floor",
             Self::SyncedFloor => "floor, synced",
+            Self::TwoSyncsFloor => "floor, two syncs",
             Self::ReplicatedFloor => "floor, replicated",
             Self::Tidemark => "tidemark",
             Self::Kafka => "Apache Kafka",
@@ -37,7 +40,7 @@ impl Kind {
 
     /// Whether this server is a baseline.
     pub fn is_floor(self) -> bool {
-        matches!(self, Self::Floor | Self::SyncedFloor | Self::ReplicatedFloor)
+        matches!(self, Self::Floor | Self::SyncedFloor | Self::TwoSyncsFloor | Self::ReplicatedFloor)
     }
 }
 
@@ -61,6 +64,9 @@ pub(super) fn command(kind: Kind, program: &Path, nodes: &[Node], place: usize) 
     match (kind, place) {
         (Kind::SyncedFloor, _) => {
             command.arg("--sync");
+        }
+        (Kind::TwoSyncsFloor, _) => {
+            command.args(["--sync", "--journal"]);
         }
         (Kind::ReplicatedFloor, 0) => {
             let followers: Vec<_> = nodes[1..].iter().map(|node| node.port.to_string()).collect();

@@ -54,7 +54,7 @@ impl Durability {
             (Kind::Tidemark, Self::PageCache) => &[("write.caching", "true")],
             (Kind::Kafka, Self::Synced | Self::Majority) => &[("flush.messages", "1"), ("file.delete.delay.ms", "100")],
             (Kind::Kafka, Self::PageCache) => &[("file.delete.delay.ms", "100")],
-            (Kind::Tidemark | Kind::Floor | Kind::SyncedFloor | Kind::ReplicatedFloor, _) => &[],
+            (Kind::Tidemark | Kind::Floor | Kind::SyncedFloor | Kind::TwoSyncsFloor | Kind::ReplicatedFloor, _) => &[],
         }
     }
 }

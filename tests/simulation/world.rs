@@ -54,6 +54,7 @@ fn settings(plan: &Plan, id: i32) -> Settings {
     set("tidemark.http.listener", &"none");
     set("log.dirs", &DATA);
     set("auto.create.topics.enable", &false);
+    set("tidemark.journal.bypass.bytes", &plan.bypass_bytes);
     set("tidemark.checkpoint.bytes", &plan.checkpoint_bytes);
     set("metadata.log.max.record.bytes.between.snapshots", &plan.checkpoint_bytes.max(16 << 10));
     set("replica.lag.time.max.ms", &3000);

@@ -27,6 +27,11 @@ impl<T> Mutex<T> {
         recovered(self.0.lock())
     }
 
+    /// Returns whether a thread has the value at this moment.
+    pub fn is_locked(&self) -> bool {
+        matches!(self.0.try_lock(), Err(sync::TryLockError::WouldBlock))
+    }
+
     /// Returns the value.
     pub fn into_inner(self) -> T {
         recovered(self.0.into_inner())

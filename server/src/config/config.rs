@@ -33,6 +33,8 @@ pub struct Config {
     pub rack: Option<String>,
     /// The settings of the data directory.
     pub storage: StorageConfig,
+    /// `tidemark.journal.bypass.bytes`.
+    pub journal_bypass_bytes: usize,
     /// The settings of partitions.
     pub partitions: PartitionsConfig,
     /// The settings of the controller.
@@ -93,6 +95,7 @@ impl Config {
         storage.standalone = cluster.as_ref().is_none_or(|cluster| cluster.voters.is_empty());
         let metadata_snapshot_bytes: u64 = settings.value("metadata.log.max.record.bytes.between.snapshots")?;
         Ok(Self {
+            journal_bypass_bytes: settings.value("tidemark.journal.bypass.bytes")?,
             http_listener,
             cluster,
             rack: settings.first(&["broker.rack"]).map(str::to_owned),

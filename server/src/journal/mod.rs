@@ -37,7 +37,8 @@ mod tests;
 
 pub use checkpoint::{Checkpoint, LogEnd, MemberCheckpoint, ReplicaCheckpoint};
 pub use error::{JournalError, JournalFailure};
-pub use record::{InstalledSnapshot, Lsn, OwnedRecord, Record, ReplicaId, TornTail, fuzz_journal_record};
+pub(crate) use record::KIND_SYNCED;
+pub use record::{InstalledSnapshot, Lsn, OwnedRecord, Record, ReplicaId, SyncedLog, TornTail, fuzz_journal_record};
 pub use recovery::{Recovery, Truncations, recover};
 pub use scan::Damage;
 pub use writer::{Completion, Journal, JournalConfig};

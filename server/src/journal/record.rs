@@ -158,6 +158,24 @@ pub enum Record<'a> {
         /// The snapshot.
         installed: &'a InstalledSnapshot,
     },
+    /// A replica's segments were synced, including frames that the journal does not have.
+    Synced {
+        /// The replica.
+        replica: ReplicaId,
+        /// What was synced.
+        synced: SyncedLog,
+    },
+}
+
+/// The synced state of one log. Recovery starts from it as from a checkpoint.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SyncedLog {
+    /// The journal's records up to this position are in the segments.
+    pub captured: Lsn,
+    /// The log start offset.
+    pub log_start_offset: i64,
+    /// The end of the log.
+    pub end: LogEnd,
 }
 
 /// A log that came from another member of the group.
@@ -222,12 +240,14 @@ pub enum OwnedRecord {
     Join { replica: ReplicaId, node: Option<u64>, term: u64, committed: Option<(u64, i32, i64)> },
     /// See [`Record::Install`].
     Install { replica: ReplicaId, installed: Box<InstalledSnapshot> },
+    /// See [`Record::Synced`].
+    Synced { replica: ReplicaId, synced: SyncedLog },
     /// See [`Record::Reset`].
     Reset { replica: ReplicaId, next_index: u64, next_offset: i64, leader_epoch: i32 },
 }
 
 /// A record header's fields.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Header {
     pub kind: u8,
     pub flags: u8,
@@ -309,6 +329,12 @@ impl Header {
         (self.kind == KIND_INSTALL).then_some(ReplicaId(self.replica))
     }
 
+    /// The contents of a `Synced` record.
+    pub fn synced_log(&self, payload: &[u8]) -> Option<(ReplicaId, SyncedLog)> {
+        let end = (self.kind == KIND_SYNCED).then(|| LogEnd::decode(&mut FieldReader::new(payload)))??;
+        Some((ReplicaId(self.replica), SyncedLog { captured: Lsn(self.index), log_start_offset: self.number, end }))
+    }
+
     /// The replica of a `DeleteReplica` record.
     pub fn delete(&self) -> Option<ReplicaId> {
         (self.kind == KIND_DELETE_REPLICA).then_some(ReplicaId(self.replica))
@@ -349,8 +375,9 @@ const KIND_CREATE_MEMBER: u8 = 8;
 const KIND_JOIN: u8 = 9;
 const KIND_RESET: u8 = 10;
 const KIND_INSTALL: u8 = 11;
+pub(crate) const KIND_SYNCED: u8 = 12;
 /// The newest kind that this program knows.
-pub(super) const KIND_MAX: u8 = KIND_INSTALL;
+pub(super) const KIND_MAX: u8 = KIND_SYNCED;
 /// On an entry: the frame is the first of its segment.
 const FLAG_OPENS_SEGMENT: u8 = 1;
 /// On a boot epoch: the record overwrites a torn tail.
@@ -365,23 +392,12 @@ pub(super) struct Parts<'a> {
     pub frame: &'a [IoSlice<'a>],
 }
 
+fn plain(kind: u8, replica: ReplicaId, index: u64, number: i64, epoch: i32) -> Header {
+    Header { kind, replica: replica.0, index, number, epoch, ..Header::default() }
+}
+
 impl<'a> Record<'a> {
     pub(super) fn parts(&self) -> Parts<'a> {
-        let plain = |kind, replica: ReplicaId, index, number, epoch| Header {
-            kind,
-            flags: 0,
-            payload_len: 0,
-            lsn: Lsn(0),
-            synced: Lsn(0),
-            replica: replica.0,
-            index,
-            number,
-            epoch,
-            previous: 0,
-            payload_crc: 0,
-            frame_head_crc: 0,
-            boot_epoch: 0,
-        };
         let mut small = Vec::new();
         let mut frame_parts: &[IoSlice<'_>] = &[];
         let header = match *self {
@@ -429,6 +445,10 @@ impl<'a> Record<'a> {
             Self::Install { replica, installed } => {
                 small = installed.encode();
                 plain(KIND_INSTALL, replica, 0, 0, 0)
+            }
+            Self::Synced { replica, synced } => {
+                synced.end.encode(&mut small);
+                plain(KIND_SYNCED, replica, synced.captured.0, synced.log_start_offset, 0)
             }
         };
         let header = if small.is_empty() {
@@ -515,6 +535,7 @@ impl OwnedRecord {
                 leader_epoch: header.epoch,
             },
             KIND_INSTALL => Self::Install { replica, installed: Box::new(InstalledSnapshot::decode(payload)?) },
+            KIND_SYNCED => Self::Synced { replica, synced: header.synced_log(payload)?.1 },
             _ => return None,
         })
     }

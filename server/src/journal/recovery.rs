@@ -11,7 +11,7 @@ use super::{
     emergency,
     error::JournalError,
     file::{FILE_HEADER_LEN, FoundHeader, JournalFile, at, is_temporary, sequence_of},
-    record::{KIND_MAX, Lsn, OwnedRecord, ReplicaId, TornTail},
+    record::{KIND_MAX, Lsn, OwnedRecord, ReplicaId, SyncedLog, TornTail},
     rewrite, salt,
     salvage::{self, ReplayStart},
     scan::{Damage, Part, Scanner},
@@ -50,6 +50,7 @@ pub struct Recovery {
     damage: Vec<Damage>,
     log_starts: BTreeMap<ReplicaId, i64>,
     installs: BTreeMap<ReplicaId, Lsn>,
+    synced_logs: BTreeMap<ReplicaId, SyncedLog>,
     truncates: Truncations,
     deletes: BTreeSet<ReplicaId>,
     torn: Option<TornTail>,
@@ -94,6 +95,7 @@ pub fn recover(disk: &SharedDisk, dir: &Path, config: JournalConfig) -> Result<R
         damage: Vec::new(),
         log_starts: BTreeMap::new(),
         installs: BTreeMap::new(),
+        synced_logs: BTreeMap::new(),
         truncates: Truncations::default(),
         deletes: BTreeSet::new(),
         torn: None,
@@ -169,6 +171,7 @@ impl Recovery {
                 self.truncates.0.entry(replica).or_default().push((good.end, next_index, next_offset));
             }
             self.deletes.extend(good.header.delete());
+            self.synced_logs.extend(good.header.synced_log(scanner.payload()));
         }
         self.damage.extend(scanner.damage_at_end());
         self.torn = self.torn.or(scanner.torn());
@@ -215,6 +218,11 @@ impl Recovery {
     /// The position after each replica's last snapshot installation. Its previous log may already be deleted.
     pub fn installs(&self) -> &BTreeMap<ReplicaId, Lsn> {
         &self.installs
+    }
+
+    /// The last `Synced` record of each replica.
+    pub(crate) fn synced_logs(&self) -> &BTreeMap<ReplicaId, SyncedLog> {
+        &self.synced_logs
     }
 
     /// The truncations in the replayed records.

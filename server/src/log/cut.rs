@@ -7,6 +7,7 @@ use super::{
     LogEnd,
     error::{LogError, at},
     frame::HEADER_FRAME_LEN,
+    index::Row,
     log::Log,
     open::OpenReport,
     segment::{Segment, file_name, records_timestamp},
@@ -19,6 +20,8 @@ use crate::os::{
 
 /// Bytes read at once when a checksum is taken over a range of a segment.
 const CHUNK: usize = 1 << 20;
+/// A frame this far behind the last index row shows that rows are missing.
+const ROW_GAP_MAX: u64 = 1 << 20;
 
 impl Log {
     /// Truncates the log to the checkpointed end, and returns the position of that segment in the list.
@@ -116,12 +119,14 @@ impl Log {
         let file = segment.file(&*disk, &dir)?;
         let path = segment.path(&dir);
         let mut walk = FrameWalk::new(file.clone(), &path, position.into(), end.position);
-        let mut good = true;
+        let (mut good, mut lacks_rows) = (true, false);
         while let Some(frame) = walk.next_frame().unwrap_or_else(|_| {
             good = false;
             None
         }) {
             segment.max_timestamp = segment.max_timestamp.max(records_timestamp(&frame.header));
+            let gap = frame.position - u64::from(position);
+            lacks_rows |= gap > ROW_GAP_MAX || gap > 0 && frame.header.is_internal();
         }
         let mut first = FrameWalk::new(file, &path, 0, end.position);
         while let Ok(Some(frame)) = first.next_frame() {
@@ -135,7 +140,26 @@ impl Log {
             let from = row.map_or(self.segments[place].base_offset, |row| row.offset);
             report.damaged = Some((from, end.next_offset));
             self.quarantine(from, end.next_offset);
+        } else if let Some(row) = row.filter(|_| lacks_rows) {
+            self.index_from(place, &row)?;
         }
+        Ok(())
+    }
+
+    /// Adds the index rows that were only in memory. Without its row, an internal frame would be served as a batch.
+    fn index_from(&mut self, place: usize, last: &Row) -> Result<(), LogError> {
+        let (disk, dir, segment) = (&*self.disk, &*self.dir, &mut self.segments[place]);
+        let (mut walk, mut index) = (segment.walk_from_row(disk, dir, Some(*last))?, last.index);
+        segment.forget_from(disk, dir, last.position);
+        (segment.running_crc, segment.max_timestamp, segment.bytes_since_row) =
+            (last.running_crc, last.timestamp, u32::MAX);
+        while let Some(frame) = walk.next_frame()? {
+            let crc = checksum::crc32c(&walk.read_frame(&frame)?);
+            segment.note_frame(&frame.header, index, crc, self.config.index_interval_bytes);
+            index += u64::from(frame.position > 0);
+        }
+        // The next checkpoint writes the rows.
+        self.dirty.push(segment.file(disk, dir)?);
         Ok(())
     }
 

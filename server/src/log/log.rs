@@ -75,6 +75,13 @@ pub struct Capture {
 }
 
 impl Capture {
+    /// Leaves the directory, and perhaps the files, to the next checkpoint, for a planted bug.
+    #[cfg(any(test, feature = "test-hooks"))]
+    pub(crate) fn without(self, log: &mut Log, files_too: bool) -> Self {
+        log.take_back(&self);
+        Self { dir: None, files: if files_too { Vec::new() } else { self.files }, ..self }
+    }
+
     /// How many syncs [`Self::sync`] makes.
     pub fn sync_count(&self) -> usize {
         self.files.len() + usize::from(self.dir.is_some())
@@ -403,14 +410,19 @@ impl Log {
             }
             self.drop_old_snapshots()?;
         }
-        let dir = std::mem::take(&mut self.dirty_dir).then_some((disk, dir));
-        Ok(Capture {
+        Ok(self.capture_written())
+    }
+
+    /// Returns what must be synced, without writing the index rows and the producer state that recovery can rebuild.
+    pub(crate) fn capture_written(&mut self) -> Capture {
+        let dir = std::mem::take(&mut self.dirty_dir).then(|| (self.disk.clone(), self.dir.clone()));
+        Capture {
             end: self.end(),
             log_start_offset: self.log_start_offset,
             quarantined: self.quarantined.clone(),
             files: std::mem::take(&mut self.dirty),
             dir,
-        })
+        }
     }
 
     /// Marks captured files as dirty again after their sync failed for lack of file descriptors.

@@ -120,6 +120,11 @@ impl Log {
         self.kept_from = base_offset;
     }
 
+    /// Keeps the active segment and all later ones, until the next [`Self::keep_from`].
+    pub(crate) fn keep_active(&mut self) {
+        self.kept_from = self.kept_from.min(self.active().base_offset);
+    }
+
     /// Whether segments stay only because of [`Self::keep_from`].
     pub fn holds_back(&self) -> bool {
         self.segments
@@ -163,7 +168,7 @@ impl Log {
     /// # Errors
     /// Fails on an I/O error.
     pub fn has_purged_segments(&self, upto: u64) -> Result<bool, LogError> {
-        let Some(next) = self.segments.get(1).filter(|next| next.base_offset <= self.log_start_offset) else {
+        let Some(next) = self.segments.get(1).filter(|next| next.base_offset <= self.deletable_below()) else {
             return Ok(false);
         };
         Ok(next.read_header(&*self.disk, &self.dir)?.first_index <= upto.saturating_add(1))

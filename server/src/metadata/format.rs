@@ -59,6 +59,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::Directory, 3..=3, 1),
     (Format::Journal, 2..=2, 0),
     (Format::JournalRecord, 1..=11, 0),
+    (Format::JournalRecord, 12..=12, 1),
     (Format::Segment, 1..=2, 0),
     (Format::InternalFrame, 1..=6, 0),
 ];

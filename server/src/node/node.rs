@@ -226,6 +226,7 @@ fn open_storage(disk: SharedDisk, config: &Config, clock: &Clock, random: &Rando
         ..config.storage.clone()
     };
     let storage = Storage::open(disk, &settings, random)?;
+    storage.bypass_journal_from(config.journal_bypass_bytes);
     if let Some(tls) = tls.filter(|_| config.storage.standalone && storage.properties().cluster_id.is_empty()) {
         storage.join_cluster(&tls.name.cluster_id(), &[], storage.properties().incarnation)?;
     }

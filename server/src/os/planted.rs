@@ -50,11 +50,17 @@ pub enum Bug {
     StableEndIgnored,
     /// An offset commit is acknowledged before a majority has it.
     OffsetNotCommitted,
+    /// The journal says that a segment is synced before it is.
+    SyncedTooEarly,
+    /// A new segment with frames that bypass the journal is synced without its directory.
+    SegmentNameNotSynced,
+    /// A vote completes before earlier frames that bypass the journal.
+    VoteOvertakesSync,
 }
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 21] = [
         Self::AckBeforeSync,
         Self::VoteBeforeSync,
         Self::DirectoryNotSynced,
@@ -73,6 +79,9 @@ impl Bug {
         Self::EpochNotChecked,
         Self::StableEndIgnored,
         Self::OffsetNotCommitted,
+        Self::SyncedTooEarly,
+        Self::SegmentNameNotSynced,
+        Self::VoteOvertakesSync,
     ];
 
     /// Returns the bug with this name.

@@ -4,10 +4,10 @@ use tokio::sync::oneshot;
 
 use super::{
     error::ReplicaError,
-    replica::{Durability, Replica},
+    replica::{Durability, LockedState, Replica},
     role::Role,
 };
-use crate::journal::{JournalError, JournalFailure, Record};
+use crate::journal::{JournalError, JournalFailure};
 
 impl Replica {
     /// Advances the log start offset to `offset`. It never decreases. In a Raft group, every member applies the change
@@ -22,7 +22,8 @@ impl Replica {
         }
         let (sender, receiver) = oneshot::channel();
         let mut held = self.write_alone()?;
-        let log = held.state.log_mut()?;
+        let LockedState { state, bypass, .. } = &mut *held;
+        let log = state.log_mut()?;
         let start = log.log_start_offset().max(offset.min(log.log_end_offset()));
         if self.durability() == Durability::Volatile || start == log.durable_log_start() {
             log.set_log_start(start);
@@ -30,14 +31,13 @@ impl Replica {
             let _ = sender.send(());
             return Ok((start, receiver));
         }
-        let record = Record::LogStart { replica: self.id, log_start_offset: start };
         let on_synced = Box::new(move |result: Result<(), JournalFailure>| {
             if result.is_ok() {
                 let _ = sender.send(());
             }
         });
-        match self.shared.write_record(&record, Some(on_synced)) {
-            Ok(_) => {
+        match self.journal_log_start(bypass, start, on_synced) {
+            Ok(()) => {
                 log.begin_log_start(start);
                 Ok((start, receiver))
             }

@@ -7,29 +7,27 @@
 //!
 //! `consensus` handles the appends of a Raft member, and `partition` validates batches.
 
-use std::{
-    io::IoSlice,
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering},
-    },
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering},
 };
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use tidemark_record::{BatchHeader, batch::PATCHED_LEN};
+use tidemark_record::BatchHeader;
 use tidemark_system::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::{
     commit::{CommitListener, VisibleData},
+    condition::AppendCondition,
     consensus::{RaftGroup, RaftMember},
     error::ReplicaError,
     node_id::NodeId,
     role::Role,
-    storage::directory::Shared,
+    storage::{bypass::BypassState, directory::Shared},
 };
 use crate::{
-    journal::{Completion, JournalError, JournalFailure, Record, ReplicaId},
-    log::{AppendError, AppendedFrame, CorruptRange, Log, LogConfig, LogError, ProducerConditions, SequenceCheck},
+    journal::{Completion, JournalError, JournalFailure, ReplicaId},
+    log::{AppendError, CorruptRange, Log, LogConfig, LogError, ProducerConditions},
     os::{cached::when_cached, disk::is_shortage},
 };
 
@@ -96,6 +94,7 @@ pub(super) struct LockedState {
     pub state: State,
     /// The Raft state, unless the replica is solo.
     pub member: Option<Box<RaftMember>>,
+    pub bypass: BypassState,
 }
 
 /// The log, or why there is none.
@@ -157,7 +156,7 @@ impl Replica {
         Arc::new(Self {
             id,
             shared,
-            held: RwLock::new(LockedState { state, member }),
+            held: RwLock::new(LockedState { state, member, bypass: BypassState::default() }),
             role: ArcSwap::from_pointee(role),
             group: ArcSwapOption::empty(),
             durability: AtomicU8::new(durability as u8),
@@ -340,17 +339,7 @@ impl Replica {
         terms: &ProducerConditions,
         now_ms: i64,
     ) -> Result<BatchPosition, ReplicaError> {
-        let mut held = self.write_alone()?;
-        let log = held.state.log_mut()?;
-        if let SequenceCheck::Duplicate { base_offset, last_offset, timestamp } =
-            log.check_producer(batch, header, terms)?
-        {
-            let log_start_offset = log.log_start_offset();
-            return Ok(BatchPosition { base_offset, last_offset, log_start_offset, duplicate_of: Some(timestamp) });
-        }
-        let before = log.next_index();
-        let appended = log.append(batch, header, self.leader_epoch(), now_ms);
-        self.finish(held, appended, before, batch, header)
+        self.append_alone(batch, header, AppendCondition::Follows(*terms), now_ms)
     }
 
     /// Compare-and-append: appends the batch at its own base offset if the log ends at `expected_end`.
@@ -364,21 +353,22 @@ impl Replica {
         expected_end: i64,
         now_ms: i64,
     ) -> Result<BatchPosition, ReplicaError> {
-        let mut held = self.write_alone()?;
-        let log = held.state.log_mut()?;
-        let before = log.next_index();
-        let appended = log.append_at(batch, header, self.leader_epoch(), expected_end, now_ms);
-        self.finish(held, appended, before, batch, header)
+        self.append_alone(batch, header, AppendCondition::EndsAt(expected_end), now_ms)
     }
 
-    fn finish(
+    pub(super) fn append_alone(
         self: &Arc<Self>,
-        mut held: RwLockWriteGuard<'_, LockedState>,
-        appended: Result<AppendedFrame, AppendError>,
-        index_before: u64,
         batch: &[u8],
         header: &BatchHeader,
+        condition: AppendCondition,
+        now_ms: i64,
     ) -> Result<BatchPosition, ReplicaError> {
+        let mut held = self.write_alone()?;
+        let log = held.state.log_mut()?;
+        if let Some(duplicate) = condition.check(log, batch, header)? {
+            return Ok(duplicate);
+        }
+        let appended = condition.append(log, batch, header, self.leader_epoch(), now_ms);
         let appended = appended.map_err(|error| self.append_failed(&mut held.state, error))?;
         let log = held.state.log_mut()?;
         log.settle(self.committed.load(Ordering::Acquire));
@@ -392,14 +382,10 @@ impl Replica {
         };
         match self.durability() {
             Durability::Journaled => {
-                let frame = [IoSlice::new(&appended.prefix), IoSlice::new(&batch[PATCHED_LEN..])];
                 let this = Arc::clone(self);
                 let synced: Completion = Box::new(move |result| this.synced(result, end, visible));
-                let written = self.shared.write_record(&self.record_of(&appended, &frame), Some(synced));
-                if let Err(error) = written {
-                    return Err(self.journal_refused(&mut held.state, &error, index_before));
-                }
-                drop(held);
+                self.make_durable(&mut held, &[(&appended, batch)], true, Some(synced))?;
+                self.unlock_appended(held);
             }
             Durability::WriteCaching => {
                 drop(held);
@@ -417,19 +403,6 @@ impl Replica {
         }
         self.shared.note_written(batch.len() as u64);
         Ok(done)
-    }
-
-    /// Builds the journal record for an appended frame.
-    pub(super) fn record_of<'a>(&self, appended: &AppendedFrame, frame: &'a [IoSlice<'a>]) -> Record<'a> {
-        Record::Entry {
-            replica: self.id,
-            index: appended.index,
-            leader_epoch: appended.leader_epoch,
-            base_offset: appended.base_offset,
-            frame,
-            frame_crc: appended.frame_crc,
-            opens_segment: appended.opens_segment,
-        }
     }
 
     /// Applies retention to a volatile log at each segment roll, because its memory use cannot wait for the periodic

@@ -3,13 +3,13 @@
 //! `write` handles votes, truncations and purges.
 
 use std::{
-    io::{self, IoSlice},
+    io,
     iter::{self, Peekable},
     sync::Arc,
 };
 
 use openraft::entry::RaftEntry;
-use tidemark_record::{BatchHeader, batch::PATCHED_LEN};
+use tidemark_record::BatchHeader;
 use tokio::sync::oneshot;
 
 use super::{
@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     journal::Completion,
-    log::{AppendError, AppendedFrame, InternalKind, Log, SequenceCheck, SequenceError},
+    log::{AppendError, AppendedFrame, InternalKind, Log, SequenceError},
     raft::{
         condition::AppendCondition,
         error::ReplicaError,
@@ -39,39 +39,21 @@ struct AppendedEntry {
     responder: Option<AppendResponder>,
 }
 
+/// What one call has appended.
+struct Appended {
+    bytes: u64,
+    records: i64,
+    members: bool,
+}
+
 impl Replica {
     /// Appends entries in order, and calls `on_durable` when they and all earlier entries are durable. Frames that
     /// arrived in one request are written together.
-    pub(super) fn append_entries(
-        self: &Arc<Self>,
-        entries: impl IntoIterator<Item = Entry>,
-        on_durable: OnDurable,
-    ) -> io::Result<()> {
-        let mut held = self.write();
-        let mut entries = entries.into_iter().peekable();
-        let mut on_durable = Some(on_durable);
-        let (mut bytes, mut records, mut members) = (0, 0, false);
-        // Read this only once. Write caching can be enabled at any time, and the callback would be lost if the two
-        // paths below saw different values.
-        let journaled = self.durability() == Durability::Journaled;
-        while let Some(entry) = entries.next() {
-            let taken = self.store_entries(&mut held, entry, &mut entries)?;
-            if journaled {
-                let last = entries.peek().is_none();
-                self.journal_entries(&mut held, &taken, if last { on_durable.take() } else { None })?;
-            }
-            for taken in taken {
-                members |= matches!(taken.frame.effect, Effect::Membership(_));
-                bytes += taken.frame.size as u64;
-                records += taken.appended.last_offset - taken.appended.base_offset + 1;
-                self.note(&mut held, taken)?;
-            }
-        }
-        let LockedState { state, member } = &mut *held;
-        if let (Ok(log), Some(member)) = (state.log_mut(), member) {
-            log.settle(member.high_watermark());
-        }
-        drop(held);
+    pub(super) fn append_entries(self: &Arc<Self>, entries: impl IntoIterator<Item = Entry>, on_durable: OnDurable) -> io::Result<()> {
+        let (mut held, mut on_durable) = (self.write(), Some(on_durable));
+        let stored = self.store_all(&mut held, entries.into_iter().collect(), &mut on_durable);
+        self.unlock_appended(held);
+        let Appended { bytes, records, members } = stored?;
         self.shared.note_written(bytes);
         if members {
             self.stir_group();
@@ -82,6 +64,38 @@ impl Replica {
             self.when_flushed(records, members, on_durable);
         }
         Ok(())
+    }
+
+    /// Takes `on_durable` unless the log uses write caching.
+    fn store_all(
+        &self,
+        held: &mut LockedState,
+        entries: Vec<Entry>,
+        on_durable: &mut Option<OnDurable>,
+    ) -> io::Result<Appended> {
+        // Recovery learns the memberships from the journal.
+        let members = entries.iter().any(changes_members);
+        let (mut entries, mut all) = (entries.into_iter().peekable(), Appended { bytes: 0, records: 0, members });
+        // Read this only once. Write caching can be enabled at any time, and the callback would be lost if the two
+        // paths saw different values.
+        let journaled = self.durability() == Durability::Journaled;
+        while let Some(entry) = entries.next() {
+            let taken = self.store_entries(held, entry, &mut entries)?;
+            if journaled {
+                let frames: Vec<_> = taken.iter().map(|taken| (&taken.appended, &taken.frame.bytes[..])).collect();
+                let on_synced = on_durable.take_if(|_| entries.peek().is_none()).map(completion);
+                self.make_durable(held, &frames, !members, on_synced).map_err(io::Error::other)?;
+            }
+            for taken in taken {
+                all.bytes += taken.frame.size as u64;
+                all.records += taken.appended.last_offset - taken.appended.base_offset + 1;
+                self.note(held, taken)?;
+            }
+        }
+        if let (Ok(log), Some(member)) = (held.state.log_mut(), &held.member) {
+            log.settle(member.high_watermark());
+        }
+        Ok(all)
     }
 
     /// Appends one entry to the log. If it is a frame from the leader, the frames that follow it are appended too.
@@ -143,18 +157,14 @@ impl Replica {
 
     /// Appends a client's batch, or a void frame if the batch is rejected.
     fn store_batch(&self, held: &mut LockedState, id: LogId, order: BatchCommand) -> io::Result<Vec<AppendedEntry>> {
-        let LockedState { state, member } = &mut *held;
+        let LockedState { state, member, .. } = &mut *held;
         let log = state.log_mut().map_err(io::Error::other)?;
         if let Err(refused) = evaluate(log, member.as_deref_mut(), &order) {
             respond(order.appended, refused);
             return self.store_internal(held, id, InternalKind::Void, &[]);
         }
         let BatchCommand { batch, header, condition, now_ms, appended: responder, unappended } = order;
-        let epoch = epoch_of(&id);
-        let appended = match condition {
-            AppendCondition::EndsAt(end) => log.append_at(&batch, &header, epoch, end, now_ms),
-            AppendCondition::Follows(_) | AppendCondition::Decided(_) => log.append(&batch, &header, epoch, now_ms),
-        };
+        let appended = condition.append(log, &batch, &header, epoch_of(&id), now_ms);
         drop(unappended);
         let appended = appended.map_err(|error| self.not_taken(held, &id, error))?;
         let header = BatchHeader { base_offset: appended.base_offset, ..header };
@@ -170,24 +180,6 @@ impl Replica {
             }
             error => self.diverged(held, first, &error.to_string()),
         }
-    }
-
-    /// Writes entries to the journal after the log has accepted them.
-    fn journal_entries(
-        &self,
-        held: &mut LockedState,
-        taken: &[AppendedEntry],
-        on_durable: Option<OnDurable>,
-    ) -> io::Result<()> {
-        let frames = taken.iter().map(|AppendedEntry { frame, appended, .. }| {
-            [IoSlice::new(&appended.prefix), IoSlice::new(&frame.bytes[PATCHED_LEN..])]
-        });
-        let frames: Vec<[IoSlice<'_>; 2]> = frames.collect();
-        let records = taken.iter().zip(&frames).map(|(taken, frame)| self.record_of(&taken.appended, frame));
-        let records: Vec<_> = records.collect();
-        let written = self.shared.write_records(&records, on_durable.map(completion));
-        let first = taken.first().map_or(0, |taken| taken.id.index);
-        written.map(drop).map_err(|error| io::Error::other(self.journal_refused(&mut held.state, &error, first)))
     }
 
     /// Updates the member's state for an appended entry and notifies the proposer.
@@ -256,34 +248,25 @@ fn evaluate(
     member: Option<&mut RaftMember>,
     order: &BatchCommand,
 ) -> Result<(), Result<BatchPosition, ReplicaError>> {
-    let end = log.log_end_offset();
-    let terms = match order.condition {
-        AppendCondition::EndsAt(expected) => {
-            let fits = end == expected && order.header.base_offset >= expected;
-            return if fits { Ok(()) } else { Err(Err(ReplicaError::WrongEnd { end, expected })) };
-        }
-        AppendCondition::Follows(terms) | AppendCondition::Decided(terms) => terms,
-    };
+    let checked = order.condition.check(log, &order.batch, &order.header);
+    if matches!(order.condition, AppendCondition::EndsAt(_)) {
+        return checked.map(drop).map_err(Err);
+    }
     #[cfg(any(test, feature = "test-hooks"))]
     if crate::os::planted::Bug::DuplicateAppended.is_planted() {
         return Ok(());
     }
-    match log.check_producer(&order.batch, &order.header, &terms) {
-        Ok(SequenceCheck::Fresh) => {
-            let BatchHeader { producer_id, base_sequence: sequence, .. } = order.header;
-            let may_miss = log.is_unknown_past_first(&order.header);
-            match member.filter(|_| may_miss).is_some_and(|member| member.unknown_producers.rejects_once(&order.header))
-            {
-                true => Err(Err(SequenceError::Unknown { producer_id, sequence }.into())),
-                false => Ok(()),
-            }
-        }
-        Ok(SequenceCheck::Duplicate { base_offset, last_offset, timestamp }) => {
-            let log_start_offset = log.log_start_offset();
-            Err(Ok(BatchPosition { base_offset, last_offset, log_start_offset, duplicate_of: Some(timestamp) }))
-        }
-        Err(error) => Err(Err(error.into())),
+    checked.transpose().map_or(Ok(()), Err)?;
+    let BatchHeader { producer_id, base_sequence: sequence, .. } = order.header;
+    let may_miss = log.is_unknown_past_first(&order.header);
+    match member.filter(|_| may_miss).is_some_and(|member| member.unknown_producers.rejects_once(&order.header)) {
+        true => Err(Err(SequenceError::Unknown { producer_id, sequence }.into())),
+        false => Ok(()),
     }
+}
+
+pub(super) fn changes_members(entry: &Entry) -> bool {
+    matches!(&entry.payload, Payload::Membership(_) | Payload::Frame(Frame { effect: Effect::Membership(_), .. }))
 }
 
 fn respond(responder: Option<AppendResponder>, what: Result<BatchPosition, ReplicaError>) {

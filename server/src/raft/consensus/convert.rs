@@ -50,6 +50,7 @@ impl RaftGroups {
             return Err(RaftGroupError::Refused("the Raft group has other members".to_owned()));
         }
         self.stop(replica).await?;
+        replica.bypass_ended().await.map_err(|error| RaftGroupError::Storage(error.to_string()))?;
         let (durable, epoch) = replica.leave().map_err(|error| RaftGroupError::Storage(error.to_string()))?;
         written(durable).await?;
         replica.become_solo(epoch);
@@ -75,8 +76,16 @@ pub(super) fn sync_callback() -> (Completion, SyncReceiver) {
 }
 
 impl Replica {
-    /// Waits until everything written to the journal is durable.
+    /// Waits until the frames that bypass the journal are durable. The caller must append none meanwhile.
+    pub(in crate::raft) async fn bypass_ended(&self) -> io::Result<()> {
+        let (on_synced, synced) = sync_callback();
+        let is_held_back = self.write().bypass.hold_back(on_synced).is_none();
+        if is_held_back { written(synced).await.map_err(io::Error::other) } else { Ok(()) }
+    }
+
+    /// Waits until everything written to the journal or past it is durable.
     pub(super) async fn journal_synced(&self) -> io::Result<()> {
+        self.bypass_ended().await?;
         let (on_synced, synced) = sync_callback();
         self.shared.journal.when_synced(on_synced).map_err(io::Error::other)?;
         written(synced).await.map_err(io::Error::other)
@@ -91,7 +100,8 @@ impl Replica {
         }
         let (completion, durable) = sync_callback();
         // A sync that is already running must not count the new frame as synced.
-        let _syncing = self.syncing.lock();
+        let syncing = self.syncing.lock();
+        self.with_appends_paused(|| self.end_bypass(&syncing))?;
         let mut held = self.write();
         let joined = self.join_locked(&mut held, node, epoch, completion);
         if let Err(reason) = joined {
@@ -127,15 +137,7 @@ impl Replica {
             log.append_internal(InternalKind::Membership, &words, epoch).map_err(|error| error.to_string())?;
         if self.durability() == Durability::Journaled {
             let parts = [IoSlice::new(&frame)];
-            let entry = Record::Entry {
-                replica: self.id,
-                index,
-                leader_epoch: epoch,
-                base_offset: appended.base_offset,
-                frame: &parts,
-                frame_crc: appended.frame_crc,
-                opens_segment: appended.opens_segment,
-            };
+            let entry = self.record_of(&appended, &parts);
             shared.write_record(&entry, None).map_err(|error| error.to_string())?;
         } else {
             log.capture().and_then(|capture| capture.sync()).map_err(|error| error.to_string())?;
@@ -154,7 +156,7 @@ impl Replica {
     fn leave(&self) -> Result<(SyncReceiver, i32), ReplicaError> {
         let (completion, durable) = sync_callback();
         let mut held = self.write();
-        let LockedState { state, member } = &mut *held;
+        let LockedState { state, member, .. } = &mut *held;
         let log = state.log_mut()?;
         let Some(member) = member.as_deref() else { return Err(ReplicaError::Deleted) };
         if !is_alone(member) {

@@ -22,14 +22,11 @@ use super::{
     groups::RaftGroup,
     pending::{ProposalPermit, UnappendedGuard},
 };
-use crate::{
-    log::SequenceCheck,
-    raft::{
-        condition::AppendCondition,
-        error::ReplicaError,
-        replica::{BatchPosition, Replica},
-        role::Role,
-    },
+use crate::raft::{
+    condition::AppendCondition,
+    error::ReplicaError,
+    replica::{BatchPosition, Replica},
+    role::Role,
 };
 
 /// The immediate result of proposing a batch.
@@ -81,19 +78,14 @@ impl Replica {
         now_ms: i64,
     ) -> Result<ProposalOutcome, ReplicaError> {
         if matches!(self.role(), Role::Solo { .. }) {
-            let appended = match condition {
-                AppendCondition::EndsAt(end) => self.append_at(&batch, header, end, now_ms),
-                AppendCondition::Follows(terms) | AppendCondition::Decided(terms) => {
-                    self.append_under(&batch, header, &terms, now_ms)
-                }
-            };
-            return appended.map(ProposalOutcome::Appended);
+            return self.append_alone(&batch, header, condition, now_ms).map(ProposalOutcome::Appended);
         }
         let group = self.leading_group()?;
         // While other proposals are unappended, the final state of the log is unknown, so only the append can check the
         // condition.
         if group.pending.all_appended()
-            && let Some(duplicate) = self.check_early(&batch, header, condition)?
+            && let Some(duplicate) = self.with_log(|log| condition.check(log, &batch, header))??
+            && duplicate.last_offset < self.high_watermark()
         {
             return Ok(ProposalOutcome::Appended(duplicate));
         }
@@ -120,32 +112,6 @@ impl Replica {
         match (self.role(), self.group.load_full()) {
             (Role::Leader { .. }, Some(group)) => Ok(group),
             _ => Err(self.not_leader()),
-        }
-    }
-
-    /// Checks the condition before proposing. A duplicate of a committed batch is answered immediately.
-    fn check_early(
-        &self,
-        batch: &[u8],
-        header: &BatchHeader,
-        condition: AppendCondition,
-    ) -> Result<Option<BatchPosition>, ReplicaError> {
-        let held = self.read();
-        let log = held.state.log()?;
-        let terms = match condition {
-            AppendCondition::EndsAt(expected) => {
-                let end = log.log_end_offset();
-                let fits = end == expected && header.base_offset >= expected;
-                return if fits { Ok(None) } else { Err(ReplicaError::WrongEnd { end, expected }) };
-            }
-            AppendCondition::Follows(terms) | AppendCondition::Decided(terms) => terms,
-        };
-        match log.check_producer(batch, header, &terms)? {
-            SequenceCheck::Duplicate { base_offset, last_offset, timestamp } if last_offset < self.high_watermark() => {
-                let log_start_offset = log.log_start_offset();
-                Ok(Some(BatchPosition { base_offset, last_offset, log_start_offset, duplicate_of: Some(timestamp) }))
-            }
-            _ => Ok(None),
         }
     }
 

@@ -123,7 +123,7 @@ impl Replica {
     /// Rebuilds the member's state from its log, because a failed operation may have been applied partially.
     pub(super) fn reopen_member(&self) -> Result<(), ReplicaError> {
         let mut held = self.write();
-        let LockedState { state, member } = &mut *held;
+        let LockedState { state, member, .. } = &mut *held;
         let log = state.log()?;
         let Some(known) = member.as_ref() else { return Err(ReplicaError::Deleted) };
         let opened =

@@ -200,7 +200,8 @@ impl Replica {
             Snapshot::Withheld(_) => return Err(io::Error::other("the snapshot was withheld")),
         };
         // A running sync of the old log must not count as a sync of the new one.
-        let _syncing = self.syncing.lock();
+        let syncing = self.syncing.lock();
+        self.end_bypass(&syncing).map_err(io::Error::other)?;
         let (high_watermark, to_delete) = self.put_in_place(&last, &meta.last_membership, received)?;
         tracing::info!(node = %self.node().unwrap_or(NodeId::UNKNOWN), index = last.index, high_watermark, "replaced the log with a snapshot from the leader");
         if let Some(to_delete) = to_delete
@@ -282,6 +283,7 @@ impl Replica {
         if let Some(member) = &mut held.member {
             member.note_installed(*last, high_watermark, members.clone());
         }
+        held.bypass.note_installed(shared.journal.written());
         let replaced = std::mem::replace(&mut held.state, State::Open(log));
         drop((held, replaced));
         sync_names(shared).map_err(|error| io::Error::other(self.fail(&mut self.write().state, &error.to_string())))?;

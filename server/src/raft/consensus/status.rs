@@ -301,7 +301,7 @@ pub(super) struct Leading {
 
 pub(super) async fn leading(replica: &Replica) -> Result<Leading, RaftGroupError> {
     let member = running(replica)?;
-    if let Role::Follower { leader, .. } = replica.role() {
+    if let (Role::Follower { leader, .. }, None) = (replica.role(), member.loaded()) {
         return Err(RaftGroupError::NotLeader { leader });
     }
     let raft = member.raft().await?;

@@ -186,6 +186,9 @@ impl RaftLogStorage<RaftTypes> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
+        if entries.iter().any(super::append::changes_members) {
+            self.0.bypass_ended().await.inspect_err(|error| self.0.group_ends(error))?;
+        }
         let bytes = entries.iter().map(|entry| entry.payload.size()).sum();
         self.0.wait_until(|| self.0.is_ready_for(bytes)).await;
         let appended = self.0.append_entries(entries, Box::new(move |result| callback.io_completed(result)));

@@ -75,7 +75,7 @@ impl Replica {
         }
         let (sender, receiver) = oneshot::channel();
         let mut held = self.write();
-        let LockedState { state, member: Some(member) } = &mut *held else {
+        let LockedState { state, member: Some(member), .. } = &mut *held else {
             return Err(io::Error::other("the replica is not a member of a Raft group"));
         };
         #[cfg(any(test, feature = "test-hooks"))]
@@ -128,6 +128,7 @@ impl Replica {
 
     /// Truncates the frames from `next_index` on.
     pub(super) async fn truncate_frames(self: &Arc<Self>, next_index: u64) -> io::Result<()> {
+        self.bypass_ended().await?;
         // This loads the frames that the truncation reads under the lock, which reports any error.
         drop(self.read_log(|log| log.end_before(next_index.min(log.next_index()))).await);
         // Journal the truncation first. If the files are shorter than the last checkpoint, recovery must find the
@@ -250,7 +251,7 @@ impl Replica {
     /// Applies committed frames and advances the high watermark. Returns whether a command moved the log start offset.
     pub(super) fn apply_frames(&self, frames: &[(LogId, Frame)]) -> io::Result<bool> {
         let mut held = self.write();
-        let LockedState { state, member: Some(member) } = &mut *held else {
+        let LockedState { state, member: Some(member), bypass } = &mut *held else {
             return Err(io::Error::other("the replica is not a member of a Raft group"));
         };
         let (mut visible, mut log_start, mut left) = (VisibleData::default(), None, false);
@@ -285,8 +286,7 @@ impl Replica {
                     }
                 }
             });
-            let record = Record::LogStart { replica: self.id, log_start_offset: offset };
-            if let Err(error) = self.shared.write_record(&record, Some(on_synced)) {
+            if let Err(error) = self.journal_log_start(bypass, offset, on_synced) {
                 return Err(io::Error::other(self.refused(state, &error)));
             }
             state.log_mut().map_err(io::Error::other)?.set_log_start(offset);

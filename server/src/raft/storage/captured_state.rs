@@ -16,6 +16,8 @@ pub(in crate::raft) struct CaptureGuard<'a> {
     pub lsn: Lsn,
     pub unjournaled: bool,
     pub member: Option<RecoveredMember>,
+    /// Whether appends wait for the lock.
+    pub is_awaited: bool,
     pub _syncing: MutexGuard<'a, ()>,
 }
 

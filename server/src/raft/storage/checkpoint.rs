@@ -6,7 +6,7 @@
 use std::{
     sync::{
         Arc, Weak,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -47,6 +47,7 @@ pub(in crate::raft) struct CheckpointScheduler {
     /// The bytes that no complete checkpoint covers, and the number at which clients must wait.
     backlog: AtomicU64,
     backlog_max: u64,
+    is_running: AtomicBool,
     /// The bytes that the scrub has read.
     pub scrubbed: AtomicU64,
     work: Mutex<Work>,
@@ -71,6 +72,7 @@ impl CheckpointScheduler {
             interval: AtomicU64::new(checkpoint_bytes),
             backlog,
             backlog_max,
+            is_running: AtomicBool::new(false),
             written,
             scrubbed,
             work: Mutex::default(),
@@ -106,6 +108,13 @@ impl CheckpointScheduler {
     pub fn request(&self) {
         self.work.lock().checkpoint = true;
         self.wake.notify_one();
+    }
+
+    /// Asks for a checkpoint, unless one is running.
+    pub fn request_once(&self) {
+        if !self.is_running.load(Relaxed) {
+            self.request();
+        }
     }
 
     /// Schedules a checkpoint after an eighth of the usual interval.
@@ -199,7 +208,9 @@ impl Storage {
         // After a failed sync the kernel marks the lost pages as clean, so another sync would wrongly succeed.
         self.shared.check()?;
         let backlog = &self.shared.scheduler.backlog;
+        self.shared.scheduler.is_running.store(true, Relaxed);
         let (covered, written) = (backlog.load(Relaxed), self.write_checkpoint());
+        self.shared.scheduler.is_running.store(false, Relaxed);
         // After a failure, clients go on too, and get their own errors.
         backlog.fetch_sub(covered, Relaxed);
         self.shared.ready.notify_waiters();
@@ -235,7 +246,7 @@ impl Storage {
             // The replica was deleted meanwhile, and the journal records that after the mark.
             let Some(known) = list.by_id.get_mut(&id) else { continue };
             known.last = captured.clone();
-            written.push((entry.replica, captured.kept_from()));
+            written.push((entry.replica, captured.clone()));
             let (topic_id, partition) = entry.key;
             let (vote, member) = captured.member.map_or((None, None), |member| (member.vote, Some(member.kept)));
             replicas.push(ReplicaCheckpoint {
@@ -257,7 +268,7 @@ impl Storage {
         let boot_epoch = self.boot_epoch;
         let checkpoint = Checkpoint { replay_from, previous: 0, boot_epoch, next_replica_id, replicas };
         shared.journal.checkpoint(&checkpoint)?;
-        written.iter().for_each(|(replica, kept_from)| replica.checkpointed(*kept_from));
+        written.iter().for_each(|(replica, captured)| replica.checkpointed(captured));
         Ok(())
     }
 
@@ -284,47 +295,54 @@ impl Storage {
     /// Syncs every log and returns where each one ends. It takes the logs in groups, because each keeps some files open until
     /// they are synced.
     fn sync_logs(&self, entries: &[(ReplicaId, Entry)]) -> Result<Vec<CapturedState>, StorageError> {
-        let (mut captured, mut group, mut written) = (Vec::with_capacity(entries.len()), Vec::new(), 0);
+        let (mut captured, mut group, mut written) = (vec![None; entries.len()], Vec::new(), 0);
         let (mut syncs, syncs_max) = (0, (descriptors::limit() / 16).clamp(SINGLE_SYNCS_MAX as u64 + 1, 4096) as usize);
-        for (place, (_, entry)) in entries.iter().enumerate() {
-            let capturing = entry.replica.capture().map_err(StorageError::from);
-            let mut synced = capturing.map(|capturing| {
-                let count = capturing.as_ref().map_or(0, CaptureGuard::sync_count);
-                (syncs, written) = (syncs + count, written + u64::from(count > 0));
-                group.push((entry, capturing));
-            });
-            if synced.is_ok() && (syncs >= syncs_max || place + 1 == entries.len()) {
-                synced = self.sync_group(
-                    group.iter().filter_map(|(_, capturing)| capturing.as_ref()),
-                    std::mem::take(&mut syncs),
-                );
-            } else if synced.is_ok() {
-                continue;
-            }
-            for (entry, capturing) in group.drain(..) {
-                match (&synced, &capturing) {
+        let mut settle = |group: Vec<(usize, CaptureGuard<'_>)>, before: Result<(), StorageError>| {
+            let synced = before.and_then(|()| self.sync_group(&group));
+            for (place, capturing) in group {
+                match &synced {
                     // The next checkpoint must not assume that these files are synced.
-                    (Err(error), Some(capturing)) if error.lacks_descriptors() => entry.replica.take_back(capturing),
-                    (_, Some(capturing)) => captured.push(capturing.captured()),
-                    (_, None) => captured.push(entry.replica.not_captured(&entry.last)),
+                    Err(error) if error.is_retryable() => entries[place].1.replica.take_back(&capturing),
+                    // A job that waits for the log's lock must not sync it again.
+                    Err(error) => self.shared.fail(&error.to_string()),
+                    Ok(()) => captured[place] = Some(capturing.captured()),
                 }
             }
-            synced?;
+            synced
+        };
+        for (place, (_, entry)) in entries.iter().enumerate() {
+            let capturing = match entry.replica.capture() {
+                Ok(Some(capturing)) => capturing,
+                Ok(None) => continue,
+                Err(error) => return settle(group, Err(error.into())).map(|()| Vec::new()),
+            };
+            written += u64::from(capturing.sync_count() > 0);
+            if !capturing.is_awaited {
+                syncs += capturing.sync_count();
+                group.push((place, capturing));
+            } else if let Err(error) = settle(vec![(place, capturing)], Ok(())) {
+                return settle(group, Err(error)).map(|()| Vec::new());
+            }
+            if syncs >= syncs_max {
+                syncs = 0;
+                settle(std::mem::take(&mut group), Ok(()))?;
+            }
         }
+        settle(group, Ok(()))?;
         self.shared.scheduler.scale_to(written);
-        Ok(captured)
+        let all = captured.into_iter().zip(entries);
+        Ok(all
+            .map(|(captured, (_, entry))| captured.unwrap_or_else(|| entry.replica.not_captured(&entry.last)))
+            .collect())
     }
 
     /// With many files this syncs the whole file system, because each individual sync waits for the device (measured: 3.9 s
     /// for 4,000 files, 0.02 s for their file system).
-    fn sync_group<'a>(
-        &self,
-        mut group: impl Iterator<Item = &'a CaptureGuard<'a>>,
-        syncs: usize,
-    ) -> Result<(), StorageError> {
+    fn sync_group(&self, group: &[(usize, CaptureGuard<'_>)]) -> Result<(), StorageError> {
+        let syncs: usize = group.iter().map(|(_, capturing)| capturing.sync_count()).sum();
         match &self.shared.file_system {
             Some(file_system) if syncs > SINGLE_SYNCS_MAX => StorageError::at(&self.shared.dir, file_system.sync()),
-            file_system => match (group.try_for_each(CaptureGuard::sync), file_system) {
+            file_system => match (group.iter().try_for_each(|(_, capturing)| capturing.sync()), file_system) {
                 // The file system handle is already open and needs no new descriptor.
                 (Err(error), Some(file_system)) if error.lacks_descriptors() => {
                     StorageError::at(&self.shared.dir, file_system.sync())

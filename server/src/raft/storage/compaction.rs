@@ -166,7 +166,7 @@ impl Replica {
             return Err(self.names_failed(error));
         }
         let mut held = self.write();
-        let LockedState { state, member } = &mut *held;
+        let LockedState { state, member, .. } = &mut *held;
         let purged = member.as_deref().map(|member| member.purged.map_or(0, |purged| purged.index + 1));
         let State::Open(log) = state else { return Ok(false) };
         let swapped = match purged.is_none_or(|purged| cleaned.next_index() <= purged) {

@@ -5,7 +5,10 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::{Arc, atomic::AtomicU64},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, AtomicUsize},
+    },
     thread::JoinHandle,
     time::Duration,
 };
@@ -17,6 +20,7 @@ use uuid::Uuid;
 
 use super::{
     boot,
+    bypass::BypassLimits,
     captured_state::CapturedState,
     checkpoint::{self, CheckpointScheduler},
     compaction::CompactionThread,
@@ -146,6 +150,7 @@ pub(in crate::raft) struct Shared {
     pub journal: Journal,
     pub free_space: FreeSpace,
     pub scheduler: CheckpointScheduler,
+    pub bypass: BypassLimits,
     /// A handle opened at startup for syncing the whole file system. `None` if such a sync could miss a failed write.
     pub file_system: Option<SharedFileSystem>,
     /// Numbers the staging directories of snapshots. A number is never reused, even after a restart, because the
@@ -224,6 +229,8 @@ pub struct Storage {
     /// Ensures that only one checkpoint runs at a time.
     pub(in crate::raft) checkpointing: Mutex<()>,
     properties: ArcSwap<MetaProperties>,
+    /// `tidemark.journal.bypass.bytes`.
+    pub(super) bypass_bytes: AtomicUsize,
     thread: Mutex<Option<JoinHandle<()>>>,
     pub(in crate::raft) compacting: CompactionThread,
     pub(in crate::raft) random: Random,
@@ -258,11 +265,15 @@ impl Replicas {
         shared: &Arc<Shared>,
     ) -> Self {
         let mut replicas = Self { by_id: BTreeMap::new(), next_id, unsynced_names: true };
-        for (id, found) in found {
+        for (id, mut found) in found {
             let durability = if found.last.unjournaled { Durability::WriteCaching } else { Durability::Journaled };
+            if let State::Open(log) = &mut found.state {
+                log.keep_from(
+                    found.last.kept_from().min(found.synced.map_or(i64::MAX, |synced| synced.end.segment_base_offset)),
+                );
+            }
             let held = held(found.state, found.last.member.as_ref());
             let replica = Replica::new(id, boot_epoch, shared.clone(), held, durability);
-            replica.checkpointed(found.last.kept_from());
             if let Some(member) = found.last.member.as_ref().filter(|_| replica.has_failed()) {
                 // The replica is still a member, although its log is unreadable.
                 replica.set_role(Role::Follower { leader: None, epoch: member.epoch() });
@@ -316,6 +327,7 @@ impl Storage {
             dir: dir.clone(),
             journal: recovered.journal,
             scheduler: CheckpointScheduler::new(config.checkpoint_bytes),
+            bypass: BypassLimits::default(),
             file_system,
             installs: AtomicU64::new(u64::from(recovered.boot_epoch.unsigned_abs()) << 32),
             kept: BatchCache::default(),
@@ -333,6 +345,7 @@ impl Storage {
             boot_epoch: recovered.boot_epoch,
             checkpointing: Mutex::new(()),
             properties: ArcSwap::from_pointee(properties),
+            bypass_bytes: AtomicUsize::new(usize::MAX),
             thread: Mutex::new(None),
             compacting: CompactionThread::default(),
             random: random.clone(),
@@ -399,6 +412,7 @@ impl Storage {
         change(&mut properties);
         off_runtime(|| properties.write(&self.shared.disk, &self.shared.dir))?;
         self.properties.store(Arc::new(properties));
+        self.adopt_level();
         Ok(())
     }
 

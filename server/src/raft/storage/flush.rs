@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The pause before a sync is tried again after file descriptors ran out.
-const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(100);
 
 impl Replica {
     /// Counts records that bypass the journal, and calls `done` after any sync that `flush.messages` or `must_sync`
@@ -93,6 +93,11 @@ impl Replica {
 
     /// Syncs the entries that bypass the journal, in a job.
     pub(in crate::raft) async fn flush_unjournaled(self: &Arc<Self>) -> io::Result<()> {
+        #[cfg(any(test, feature = "test-hooks"))]
+        if crate::os::planted::Bug::VoteOvertakesSync.is_planted() && self.durability() == Durability::Journaled {
+            return Ok(());
+        }
+        self.bypass_ended().await?;
         if self.durability() != Durability::WriteCaching {
             return Ok(());
         }
@@ -112,7 +117,7 @@ impl Replica {
     pub(in crate::raft) fn capture(&self) -> Result<Option<CaptureGuard<'_>>, LogError> {
         let syncing = self.syncing.lock();
         let mut held = self.write();
-        let LockedState { state, member } = &mut *held;
+        let LockedState { state, member, bypass } = &mut *held;
         let State::Open(log) = state else { return Ok(None) };
         let idle = !log.is_dirty();
         let capture = log.capture()?;
@@ -123,15 +128,16 @@ impl Replica {
         let member = member.as_deref().map(RaftMember::captured);
         let lsn = self.shared.journal.written();
         self.captured.store(lsn.0, Ordering::Release);
-        Ok(Some(CaptureGuard { capture, lsn, unjournaled, member, _syncing: syncing }))
+        Ok(Some(CaptureGuard { capture, lsn, unjournaled, member, is_awaited: bypass.is_running(), _syncing: syncing }))
     }
 
-    /// Records that the durable checkpoint needs the segments from `kept_from` on ([`CapturedState::kept_from`]). Under
-    /// write caching, entries after the checkpoint exist only in those segments, and recovery needs them to rebuild the
-    /// producer state.
-    pub(in crate::raft) fn checkpointed(&self, kept_from: i64) {
-        if let State::Open(log) = &mut self.write().state {
-            log.keep_from(kept_from);
+    /// Records a durable checkpoint, and keeps the segments that recovery needs. Where entries after the checkpoint exist only
+    /// in the segments, it rebuilds the producer state from them.
+    pub(in crate::raft) fn checkpointed(&self, captured: &CapturedState) {
+        let mut held = self.write();
+        let has_bypassed = held.bypass.note_checkpointed(captured);
+        if let State::Open(log) = &mut held.state {
+            log.keep_from(if has_bypassed { captured.end.segment_base_offset } else { captured.kept_from() });
         }
     }
 

@@ -3,6 +3,7 @@
 //! `consensus` handles replication.
 
 mod boot;
+pub(super) mod bypass;
 mod captured_state;
 mod checkpoint;
 mod clock_file;

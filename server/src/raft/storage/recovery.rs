@@ -1,4 +1,4 @@
-//! Restores the replicas at startup by opening each log at its checkpoint and replaying the journal in order.
+//! Restores the replicas at startup by opening each log at its checkpoint, or at a later `Synced` record, and replaying the journal in order.
 //!
 //! Frames are always rewritten, because after `kill -9` or a failed sync the page cache can show bytes that are not on
 //! disk. Complete frames after the checkpoint are kept only if the journal is damaged or the log bypasses it. `logs`
@@ -15,7 +15,9 @@ use uuid::Uuid;
 
 use super::{boot::LastShutdown, captured_state::CapturedState, directory::ReplicaKey};
 use crate::{
-    journal::{self, Damage, Journal, JournalConfig, Lsn, OwnedRecord, Record, ReplicaId, TornTail, Truncations},
+    journal::{
+        self, Damage, Journal, JournalConfig, Lsn, OwnedRecord, Record, ReplicaId, SyncedLog, TornTail, Truncations,
+    },
     log::{AppendError, InternalKind, Log},
     os::{
         disk::{FileSystem, SharedDisk},
@@ -54,6 +56,8 @@ pub(in crate::raft) struct RecoveredReplica {
     pub last: CapturedState,
     /// The journal has records for this log that could not be applied.
     pub lacks_records: bool,
+    /// The state at which the log was opened, if that is newer than the checkpoint.
+    pub synced: Option<SyncedLog>,
     /// Journal records before this position are covered by the checkpoint or predate the replica.
     since: Lsn,
 }
@@ -61,7 +65,7 @@ pub(in crate::raft) struct RecoveredReplica {
 impl RecoveredReplica {
     fn new(key: ReplicaKey, dir: String, state: State, last: CapturedState) -> Self {
         let since = last.lsn;
-        Self { key, dir, state, last, lacks_records: false, since }
+        Self { key, dir, state, last, lacks_records: false, synced: None, since }
     }
 
     /// Gives up a member that may have lost votes or acknowledged entries, and returns whether that changed anything. A
@@ -83,6 +87,8 @@ struct Rebuild<'a> {
     installs: BTreeMap<ReplicaId, Lsn>,
     /// The final log start offsets in the journal.
     starts: BTreeMap<ReplicaId, i64>,
+    /// Each replica's last `Synced` record.
+    synced_logs: BTreeMap<ReplicaId, SyncedLog>,
     /// The truncations in the journal.
     truncates: Truncations,
     /// The replicas that the journal deletes. They are neither opened nor created, because another replica may own
@@ -134,6 +140,7 @@ pub(in crate::raft) fn recover(
         last_boot_epoch: -1,
         installs: recovery.installs().clone(),
         starts: recovery.log_starts().clone(),
+        synced_logs: recovery.synced_logs().clone(),
         truncates: recovery.truncates().clone(),
         deletes: recovery.deletes().clone(),
         replay_from: recovery.checkpoint().map_or(Lsn(0), |checkpoint| checkpoint.replay_from),
@@ -323,6 +330,7 @@ impl Rebuild<'_> {
                     found.last.member = node.map(|node| RecoveredMember::joined(NodeId::from(node), term, committed));
                 }
             }
+            OwnedRecord::Synced { replica, synced } => self.take_synced(end, replica, &synced)?,
             OwnedRecord::Install { replica, installed } => self.install(end, replica, &installed)?,
             OwnedRecord::Reset { replica, next_index, next_offset, leader_epoch } => {
                 if let Some(log) = self.log_behind(replica, end) {
@@ -330,6 +338,22 @@ impl Rebuild<'_> {
                     self.evaluate(replica, reset)?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// The log was usually opened at this record or a later one. After damage, it may lack the synced frames.
+    fn take_synced(&mut self, end: Lsn, replica: ReplicaId, synced: &SyncedLog) -> Result<(), StorageError> {
+        let lowest = self.truncates.lowest_since(replica, synced.captured);
+        let (next_index, next_offset) =
+            lowest.unwrap_or((u64::MAX, 0)).min((synced.end.next_index, synced.end.next_offset));
+        if let Some(log) = self.log_behind(replica, end) {
+            let skipped = skip_lost(log, next_index, next_offset);
+            log.restore_log_start(synced.log_start_offset);
+            return self.evaluate(replica, skipped);
+        }
+        if let Some(found) = self.replicas.get_mut(&replica) {
+            found.lacks_records |= end > found.last.lsn;
         }
         Ok(())
     }
@@ -354,8 +378,9 @@ impl Rebuild<'_> {
 
     /// The replica's log, unless its synced files already contain the record that ends at `end`.
     fn log_behind(&mut self, replica: ReplicaId, end: Lsn) -> Option<&mut Log> {
-        let found = self.replicas.get_mut(&replica).filter(|found| end > found.last.lsn)?;
-        match &mut found.state {
+        let is_behind =
+            |found: &&mut RecoveredReplica| end > found.synced.map_or(found.last.lsn, |synced| synced.captured);
+        match &mut self.replicas.get_mut(&replica).filter(is_behind)?.state {
             State::Open(log) => Some(log),
             _ => None,
         }

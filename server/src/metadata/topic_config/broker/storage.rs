@@ -17,6 +17,10 @@ pub(super) const STORAGE: &[BrokerSetting] = &[
     setting("tidemark.checkpoint.bytes", Long, Some("67108864"),
         "The bytes written between two checkpoints. A start replays at most about this much.")
         .valid(Min(0)),
+    setting("tidemark.journal.bypass.bytes", Long, Some("262144"),
+        "The size from which a batch is written only to its segment, and not to the journal too. That halves the bytes \
+         written, and costs a second sync before the acknowledgement.")
+        .valid(Min(1)),
     setting("tidemark.scrub.interval.ms", Long, Some("302400000"),
         "The time in which the broker reads all closed segments once to find damaged bytes (at most 32 MiB/s).")
         .valid(Min(0)),

@@ -13,6 +13,10 @@ fn finder(bug: Bug) -> &'static str {
         Bug::AckBeforeSync | Bug::DirectoryNotSynced => {
             "raft::storage::tests::committed_batches_survive_a_power_cut_and_written_ones_a_kill_at_every_step"
         }
+        Bug::SyncedTooEarly | Bug::SegmentNameNotSynced => {
+            "raft::storage::tests::random::random_work_agrees_with_a_model_after_a_crash_at_any_call"
+        }
+        Bug::VoteOvertakesSync => "raft::consensus::tests::traps::a_vote_waits_for_frames_that_bypass_the_journal",
         Bug::VoteBeforeSync => "raft::consensus::tests::traps::a_vote_does_not_overtake_an_entry",
         Bug::TruncationNotJournaled => "raft::consensus::tests::crash::truncated_frames_do_not_reappear",
         Bug::DamageTakenForTheEnd => "journal::tests::corruption_below_a_synced_mark_is_damage_and_never_a_clean_end",

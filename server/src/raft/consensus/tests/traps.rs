@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     log::Log,
+    os::blocking::off_runtime,
     raft::consensus::{
         config::{LogId, Vote},
         entry::{Entry, Payload},
@@ -53,11 +54,21 @@ async fn a_leader_that_restarts_does_not_continue_in_its_term() {
 /// Pitfall 2: a vote must not become durable before the entries that precede it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_vote_does_not_overtake_an_entry() {
+    vote_follows_entries(usize::MAX).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_vote_waits_for_frames_that_bypass_the_journal() {
+    vote_follows_entries(1).await;
+}
+
+async fn vote_follows_entries(bypass_bytes: usize) {
     for seed in 0..8 {
         let (disk, gate) = (fresh(), Gate::new(Duration::ZERO));
         let storage = open_storage(Arc::new(GatedDisk { disk: disk.clone(), gate: gate.clone() }), 1);
         let replica = make(&storage, ReplicaKind::Learner { node: node(1) });
-        storage.sync().unwrap();
+        off_runtime(|| storage.raise_level(1).and_then(|()| storage.checkpoint())).unwrap();
+        storage.bypass_journal_from(bypass_bytes);
         gate.close();
         let order = Arc::new(Mutex::new(Vec::new()));
         for index in 0..20 {
@@ -75,7 +86,7 @@ async fn a_vote_does_not_overtake_an_entry() {
         assert!(early.is_err(), "the vote is durable before the entries are");
         assert!(order.lock().is_empty());
         // A power cut never leaves the vote without the earlier entries.
-        let left = open_storage(Arc::new(disk.power_cut(seed)), 1);
+        let left = open_storage(Arc::new(if seed == 0 { disk.process_killed() } else { disk.power_cut(seed) }), 1);
         if let Some((_, replica)) = left.replicas().pop() {
             let voted = replica.read().member.as_ref().and_then(|member| member.vote);
             let entries = replica.with_log(Log::next_index).unwrap();

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::{Rebuild, RecoveredReplica};
 use crate::{
-    journal::{InstalledSnapshot, Lsn, ReplicaCheckpoint, ReplicaId},
+    journal::{InstalledSnapshot, Lsn, ReplicaCheckpoint, ReplicaId, SyncedLog},
     log::{Extent, Log, LogConfig, LogEnd, LogError, LogIdentity, OpenReport},
     os::disk::is_shortage,
     raft::{
@@ -50,11 +50,21 @@ impl Rebuild<'_> {
             self.await_install(id, RecoveredReplica::new(key, dir, State::Deleted, last));
             return Ok(());
         }
-        let state = match self.open_captured(replica, key, missed) {
+        // Frames that bypass the journal do not advance its position.
+        let order = |captured: Lsn, end: &LogEnd| (captured, end.next_index, end.segment_base_offset);
+        let synced = self.synced_logs.get(&id).copied();
+        let synced = synced.filter(|synced| order(synced.captured, &synced.end) > order(since, &replica.end));
+        let newer = synced.map(|SyncedLog { captured, log_start_offset, end }| ReplicaCheckpoint {
+            captured,
+            log_start_offset,
+            end,
+            ..replica.clone()
+        });
+        let state = match self.open_captured(newer.as_ref().unwrap_or(replica), key, missed) {
             Ok(log) => State::Open(log),
             Err(error) => self.refuse(&dir, error)?,
         };
-        let mut found = RecoveredReplica::new(key, dir, state, last);
+        let mut found = RecoveredReplica { synced, ..RecoveredReplica::new(key, dir, state, last) };
         if missed {
             self.note_kept(&mut found);
         }

@@ -94,6 +94,11 @@ impl Story {
     /// Runs operations until the disk fails or enough have run.
     fn work(&mut self, disk: &SimDisk) {
         let Ok(storage) = open(disk) else { return };
+        // Half of the batches are this large.
+        storage.bypass_journal_from(if self.seed.is_multiple_of(3) { usize::MAX } else { 400 });
+        if storage.properties().level == 0 && storage.raise_level(1).is_err() {
+            return;
+        }
         for (key, replica) in storage.replicas() {
             if let Some(known) = self.known.get_mut(&key.0.as_u128()) {
                 known.cached = replica.durability() == Durability::WriteCaching;
@@ -205,6 +210,10 @@ impl Story {
         known.batches.tried = known.sent.len();
         let appended = replica.append(&bytes, &batch::verify(&bytes).unwrap(), 0).map_err(|_| PowerCut)?;
         assert_eq!((appended.base_offset, appended.duplicate_of), (base, None));
+        if replica.has_failed() {
+            // The batch has bypassed the journal, and the sync that its acknowledgement waits for has failed.
+            return Err(PowerCut);
+        }
         known.batches.written = known.sent.len();
         *sequence += count as i32;
         Ok(())
