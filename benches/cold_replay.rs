@@ -15,7 +15,6 @@ use std::{
 };
 
 use rig::{Durability, Failure, Kind, Options, Series, Server, Shape, Topics, Unit};
-use tidemark_client::{Client, ClientConfig};
 
 const OLD: &str = "old";
 const RECORDS_PER_S: u32 = 1000;
@@ -86,12 +85,6 @@ fn read(server: &Server, replay: Replay, partitions: i32, bytes: u64, stop: &Ato
 
 /// Returns the sum of the leader epochs of the old topic and of this one.
 fn epochs(server: &Server, topic: &str) -> Result<i32, Failure> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-        let client = Client::connect(ClientConfig::new(server.address().split(','))).await?;
-        let mut sum = 0;
-        for (_, topic) in client.admin().describe_topics(&[OLD, topic]).await? {
-            sum += topic?.partitions.iter().map(|partition| partition.leader_epoch.max(1)).sum::<i32>();
-        }
-        Ok(sum)
-    })
+    let all = [rig::partitions(server, OLD)?, rig::partitions(server, topic)?];
+    Ok(all.iter().flatten().map(|partition| partition.leader_epoch.max(1)).sum())
 }

@@ -1,7 +1,7 @@
 //! What do replicated partitions cost that get no records, or one every few seconds? Three brokers hold a replica of each.
 //!
 //! Budget for a broker: 1 % of a core and 100 MB with 1,000 idle partitions, and 5 % and 1 GB with 10,000. The first write to
-//! an idle partition takes 20 ms (p99). After `kill -9` of a broker, all 10,000 accept writes again within 10 s.
+//! an idle partition takes 20 ms (p99). After `kill -9` of a broker, its third of the 10,000 accepts writes again within 10 s.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod floor;
@@ -13,12 +13,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rig::{Durability, Failure, Kind, Latency, Meter, Options, Raw, Series, Server, Shape, Topics, Unit};
+use rig::{Durability, Failure, Kind, Latency, Meter, Options, Raw, Series, Server, Topics, Unit};
 
 const NODES: usize = 3;
 const TOPIC: &str = "many";
 /// A member keeps its Raft state in memory for 20 seconds after a write.
 const IDLE_AFTER: Duration = Duration::from_secs(30);
+/// The partitions are added this many at a time.
+const STEP: i32 = 1000;
 const FIRST_WRITES: i32 = 500;
 /// This many partitions each get a record in every `TRICKLE_PERIOD`.
 const TRICKLING: i32 = 1000;
@@ -33,6 +35,7 @@ fn run(options: &Options) -> Result<(), Failure> {
         for (name, partitions) in [("1,000 partitions", 1000), ("10,000 partitions", 10_000)] {
             for _ in (0..options.rounds).filter(|_| options.wants(name)) {
                 let add = |column, digits, value| {
+                    eprintln!("{name}: {column}: {value:.digits$}");
                     series.add(name, None, Kind::Tidemark, Unit { name: column, digits, ratio: false }, value);
                 };
                 measure(options, partitions, add)?;
@@ -48,9 +51,13 @@ fn measure(options: &Options, partitions: i32, mut add: impl FnMut(&'static str,
     // A first topic waits until the brokers know each other.
     topics.create("first", 1, Durability::Majority, &[])?;
     let since = Instant::now();
-    topics.create(TOPIC, partitions, Durability::Majority, &[])?;
-    let one_each = Shape { name: "", value_bytes: 100, batch_bytes: 16_384, partitions, mb: 1 };
-    rig::produce(&server, TOPIC, &one_each)?;
+    topics.create(TOPIC, STEP, Durability::Majority, &[])?;
+    for count in (STEP..=partitions).step_by(STEP as usize) {
+        if count > STEP {
+            topics.grow(TOPIC, count)?;
+        }
+        rig::produce_one_each(&server, TOPIC, &(count - STEP..count).collect::<Vec<_>>())?;
+    }
     add("created and written, s", 1, since.elapsed().as_secs_f64());
     drop(topics);
 
@@ -77,9 +84,15 @@ fn measure(options: &Options, partitions: i32, mut add: impl FnMut(&'static str,
 
     thread::sleep(IDLE_AFTER);
     let since = Instant::now();
+    rig::produce_one_each(&server, TOPIC, &(0..partitions).collect::<Vec<_>>())?;
+    add("all woken at once, s", 1, since.elapsed().as_secs_f64());
+
+    thread::sleep(IDLE_AFTER);
+    let orphans = rig::partitions(&server, TOPIC)?.into_iter().filter(|partition| partition.leader == Some(1));
+    let (orphans, since): (Vec<_>, _) = (orphans.map(|led| led.partition).collect(), Instant::now());
     server.kill_node(0)?;
-    rig::produce(&server, TOPIC, &one_each)?;
-    add("all written again after a kill, s", 1, since.elapsed().as_secs_f64());
+    rig::produce_one_each(&server, TOPIC, &orphans)?;
+    add("a killed broker's partitions written again, s", 1, since.elapsed().as_secs_f64());
     add("peak RSS MB", 0, rig::status_mb(&server.pids()[1..], "VmHWM")?);
     Ok(())
 }

@@ -65,7 +65,24 @@ pub fn produce_keyed(server: &Server, topic: &str, shape: &Shape, keys: u64) -> 
     write(server, topic, shape, |number| Some((number % keys).to_be_bytes()))
 }
 
+/// Writes one small record to each of these partitions, and waits for every response.
+pub fn produce_one_each(server: &Server, topic: &str, partitions: &[i32]) -> Result<(), Failure> {
+    let shape = Shape { name: "", value_bytes: 100, batch_bytes: 16_384, partitions: 0, mb: 0 };
+    send(server, topic, &shape, partitions.iter().map(|partition| (*partition, None))).map(drop)
+}
+
 fn write(server: &Server, topic: &str, shape: &Shape, key: impl Fn(u64) -> Option<[u8; 8]>) -> Result<u64, Failure> {
+    let numbers = 0..(shape.mb * 1_000_000 / shape.value_bytes) as u64;
+    send(server, topic, shape, (0..shape.partitions).cycle().zip(numbers.map(key)))
+}
+
+/// Sends a record for each pair of a partition and a key.
+fn send(
+    server: &Server,
+    topic: &str,
+    shape: &Shape,
+    records: impl Iterator<Item = (i32, Option<[u8; 8]>)>,
+) -> Result<u64, Failure> {
     let producer: BaseProducer<Acks> = ClientConfig::new()
         .set("bootstrap.servers", server.address())
         .set("acks", "all")
@@ -77,12 +94,10 @@ fn write(server: &Server, topic: &str, shape: &Shape, key: impl Fn(u64) -> Optio
         .set("queue.buffering.max.kbytes", "65536")
         .create_with_context(Acks::default())?;
     let value: Vec<u8> = (0..shape.value_bytes).map(|place| (place * 31 % 251) as u8).collect();
-    let count = (shape.mb * 1_000_000 / shape.value_bytes) as u64;
-    let partitions = u64::try_from(shape.partitions)?;
-    for number in 0..count {
-        let key = key(number);
-        let mut record = BaseRecord::<[u8], [u8]>::to(topic).payload(&value);
-        record = record.partition(i32::try_from(number % partitions)?);
+    let mut count = 0;
+    for (partition, key) in records {
+        let mut record = BaseRecord::<[u8], [u8]>::to(topic).payload(&value).partition(partition);
+        count += 1;
         record.key = key.as_ref().map(<[u8; 8]>::as_slice);
         while let Err((error, back)) = producer.send(record) {
             if error != KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull) {
@@ -91,7 +106,7 @@ fn write(server: &Server, topic: &str, shape: &Shape, key: impl Fn(u64) -> Optio
             producer.poll(Duration::from_millis(10));
             record = back;
         }
-        if number % 256 == 0 {
+        if count % 256 == 0 {
             producer.poll(Duration::ZERO);
         }
     }

@@ -19,7 +19,7 @@ mod topic;
 
 pub use failure::Failure;
 pub use latency::{Latency, at_fixed_rate};
-pub use load::{Shape, consume, fresh_name, produce, produce_keyed, reader};
+pub use load::{Shape, consume, fresh_name, produce, produce_keyed, produce_one_each, reader};
 pub use machine::settle;
 pub use member::Member;
 pub use options::{Options, bench};
@@ -28,4 +28,4 @@ pub use program::Kind;
 pub use raw::Raw;
 pub use series::{Series, Unit, Verdict, median};
 pub use server::Server;
-pub use topic::{Durability, Topics};
+pub use topic::{Durability, Topics, partitions};

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use rdkafka::{
     ClientConfig,
-    admin::{AdminClient, AdminOptions, NewTopic, TopicReplication, TopicResult},
+    admin::{AdminClient, AdminOptions, NewPartitions, NewTopic, TopicReplication, TopicResult},
     client::DefaultClientContext,
     error::RDKafkaErrorCode,
 };
@@ -92,10 +92,7 @@ impl Topics {
         }
         let since = Instant::now();
         loop {
-            let created = self.runtime.block_on(self.admin.create_topics(
-                [&topic],
-                &AdminOptions::new().request_timeout(Some(TIMEOUT)).operation_timeout(Some(TIMEOUT)),
-            ))?;
+            let created = self.runtime.block_on(self.admin.create_topics([&topic], &AdminOptions::new()))?;
             let too_few = |result: &TopicResult| {
                 matches!(
                     result,
@@ -110,6 +107,15 @@ impl Topics {
         }
     }
 
+    /// Adds partitions to a topic until it has this many.
+    pub fn grow(&self, name: &str, partitions: i32) -> Result<(), Failure> {
+        let (grown, options) = (
+            NewPartitions::new(name, usize::try_from(partitions)?),
+            AdminOptions::new().operation_timeout(Some(TIMEOUT)),
+        );
+        self.check(self.runtime.block_on(self.admin.create_partitions([&grown], &options))?)
+    }
+
     /// Deletes a topic.
     pub fn delete(&self, name: &str) -> Result<(), Failure> {
         let deleted = self.runtime.block_on(self.admin.delete_topics(&[name], &AdminOptions::new()))?;
@@ -122,4 +128,13 @@ impl Topics {
         }
         Ok(())
     }
+}
+
+/// Returns the partitions of a topic, with their leaders.
+pub fn partitions(server: &Server, topic: &str) -> Result<Vec<tidemark_client::cluster::PartitionMetadata>, Failure> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+        let client =
+            tidemark_client::Client::connect(tidemark_client::ClientConfig::new(server.address().split(','))).await?;
+        Ok(client.topic(topic).await?.partitions.clone())
+    })
 }

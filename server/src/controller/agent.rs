@@ -3,7 +3,7 @@
 //! It registers the broker, sends heartbeats, reports leaderships that the metadata lacks, and asks for replacements of
 //! damaged replicas. The caller sends the requests and runs the timers.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use uuid::Uuid;
 
@@ -67,7 +67,7 @@ pub struct Agent {
     pause_until_ms: i64,
     waiting: bool,
     /// Accepted reports that the image does not reflect yet, each with the time at which it is repeated.
-    reported: Vec<(Leadership, i64)>,
+    reported: BTreeMap<(Uuid, i32), (Leadership, i64)>,
     /// The local replicas that need a replacement.
     damaged: VecDeque<DamagedReplica>,
     /// The reason and the time of a rejected registration.
@@ -90,7 +90,7 @@ impl Agent {
             heartbeat_due_ms: i64::MIN,
             pause_until_ms: i64::MIN,
             waiting: false,
-            reported: Vec::new(),
+            reported: BTreeMap::new(),
             damaged: VecDeque::new(),
             refused: None,
             controller: None,
@@ -156,7 +156,7 @@ impl Agent {
         if view.now_ms < self.pause_until_ms {
             return Step::WaitUntil(self.pause_until_ms);
         }
-        self.reported.retain(|(_, until_ms)| view.now_ms < *until_ms);
+        self.reported.retain(|_, (_, until_ms)| view.now_ms < *until_ms);
         let request = if !self.registered {
             Request::Register(self.registration.clone())
         } else if let Some(replicas_max) = self.new_capacity(view.image) {
@@ -171,7 +171,7 @@ impl Agent {
         } else if let Some((topic_id, partition, replica)) = self.damaged.pop_front() {
             Request::ReplaceReplica { incarnation: self.registration.incarnation, topic_id, partition, replica }
         } else {
-            let again_ms = self.reported.iter().map(|(_, until_ms)| *until_ms).min();
+            let again_ms = self.reported.values().map(|(_, until_ms)| *until_ms).min();
             return Step::WaitUntil(again_ms.map_or(self.heartbeat_due_ms, |again| again.min(self.heartbeat_due_ms)));
         };
         self.waiting = true;
@@ -196,7 +196,8 @@ impl Agent {
 
     fn news(&self, view: &View) -> Option<Vec<Leadership>> {
         let me = self.registration.broker_id;
-        let reported = |leadership: &Leadership| self.reported.iter().any(|(reported, _)| reported == leadership);
+        let reported =
+            |led: &Leadership| self.reported.get(&(led.topic_id, led.partition)).is_some_and(|(known, _)| known == led);
         let news = view
             .led
             .iter()
@@ -217,7 +218,10 @@ impl Agent {
             Some(ControllerReply::Done) => {
                 self.has_sent_capacity |= matches!(request, Request::Capacity { .. });
                 if let Request::Report { leaderships, .. } = request {
-                    let reported = leaderships.iter().cloned().map(|led| (led, now_ms + REPORT_REPEAT_MS));
+                    let reported = leaderships
+                        .iter()
+                        .cloned()
+                        .map(|led| ((led.topic_id, led.partition), (led, now_ms + REPORT_REPEAT_MS)));
                     self.reported.extend(reported);
                 }
             }

@@ -3,6 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::FutureExt;
 use tokio::{
     sync::watch,
     time::{Instant, timeout_at},
@@ -20,7 +21,11 @@ use crate::{
 };
 
 /// The in-sync replicas change without an event, so they are polled.
-const CHECK_INTERVAL_MS: i64 = 1000;
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// With thousands of partitions, polling takes at most one part in this many of a core.
+const POLLING_PART: u32 = 200;
+/// The same for the scans after changes, of which a failover brings thousands.
+const CHANGES_PART: u32 = 10;
 /// The interval between two warnings about a missing controller.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The advice in that warning.
@@ -42,6 +47,26 @@ pub(in crate::node) struct Member {
     pub stopped: watch::Sender<bool>,
 }
 
+/// The partitions that this broker has found to lead.
+struct Scan {
+    led: Vec<Leadership>,
+    at: Instant,
+    took: Duration,
+    metadata_offset: i64,
+    /// A role or the metadata has changed since.
+    is_stale: bool,
+}
+
+impl Scan {
+    fn interval(&self) -> Duration {
+        (self.took * POLLING_PART).clamp(CHECK_INTERVAL, CHECK_INTERVAL * 5)
+    }
+
+    fn due(&self) -> Instant {
+        self.at + if self.is_stale { (self.took * CHANGES_PART).min(CHECK_INTERVAL) } else { self.interval() }
+    }
+}
+
 impl Member {
     /// Runs until the broker may stop.
     pub async fn run(mut self) {
@@ -50,7 +75,7 @@ impl Member {
         let started = Instant::now();
         let now_ms = || i64::try_from(started.elapsed().as_millis()).unwrap_or(i64::MAX);
         let mut shutdown_deadline: Option<Instant> = None;
-        let mut checked_ms = i64::MIN;
+        let (mut scan, mut checked) = (self.scan(-1), started);
         let mut last_contact = Instant::now();
         // The sender is gone once the broker has failed.
         while self.stop.has_changed().is_ok() {
@@ -66,9 +91,13 @@ impl Member {
                 self.stopped.send_replace(true);
                 return;
             }
-            let led = self.led();
             let (image, metadata_offset) = (self.controller.image(), self.controller.image_handle().applied());
-            let view = View { now_ms: now_ms(), image: &image, metadata_offset, led: &led };
+            scan.is_stale |=
+                self.partitions.role_changed().now_or_never().is_some() || scan.metadata_offset != metadata_offset;
+            if scan.due() <= Instant::now() {
+                scan = self.scan(metadata_offset);
+            }
+            let view = View { now_ms: now_ms(), image: &image, metadata_offset, led: &scan.led };
             match agent.next(&view) {
                 Step::Send(request) => {
                     let response = match shutdown_deadline {
@@ -94,39 +123,41 @@ impl Member {
                     }
                 }
                 Step::WaitUntil(until_ms) => {
-                    if now_ms().saturating_sub(checked_ms) > CHECK_INTERVAL_MS {
-                        checked_ms = now_ms();
+                    if checked.elapsed() > scan.interval() {
+                        checked = Instant::now();
                         agent.replace(self.damaged().await);
                     } else {
-                        self.wait(until_ms.saturating_sub(now_ms()).min(CHECK_INTERVAL_MS)).await;
+                        let wait =
+                            Duration::from_millis(until_ms.saturating_sub(now_ms()).clamp(0, i32::MAX.into()) as u64);
+                        scan.is_stale |= self.wait(scan.due().min(Instant::now() + wait), !scan.is_stale).await;
                     }
                 }
             }
         }
     }
 
-    async fn wait(&mut self, ms: i64) {
-        let wait = Duration::from_millis(u64::try_from(ms).unwrap_or(0));
+    /// Returns whether a role has changed.
+    async fn wait(&mut self, until: Instant, watches: bool) -> bool {
         let mut image = self.controller.image_handle().follow();
         let stopping = *self.stop.borrow();
         tokio::select! {
-            () = tokio::time::sleep(wait) => {}
-            () = self.partitions.role_changed() => {}
-            _ = image.changed() => {}
-            _ = self.stop.changed(), if !stopping => {}
+            () = tokio::time::sleep_until(until) => false,
+            () = self.partitions.role_changed(), if watches => true,
+            _ = image.changed(), if watches => false,
+            _ = self.stop.changed(), if !stopping => false,
         }
     }
 
-    fn led(&self) -> Vec<Leadership> {
-        let led = self.partitions.leaderships().into_iter();
-        led.map(|led| Leadership {
+    fn scan(&self, metadata_offset: i64) -> Scan {
+        let (at, led) = (Instant::now(), self.partitions.leaderships().into_iter());
+        let led = led.map(|led| Leadership {
             topic_id: led.topic_id,
             partition: led.partition,
             leader_epoch: led.leader_epoch,
             isr: led.in_sync,
             members: led.members,
-        })
-        .collect()
+        });
+        Scan { led: led.collect(), at, took: at.elapsed(), metadata_offset, is_stale: false }
     }
 
     async fn ask(&self, request: &Request) -> Option<ControllerReply> {

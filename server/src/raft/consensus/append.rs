@@ -49,7 +49,11 @@ struct Appended {
 impl Replica {
     /// Appends entries in order, and calls `on_durable` when they and all earlier entries are durable. Frames that
     /// arrived in one request are written together.
-    pub(super) fn append_entries(self: &Arc<Self>, entries: impl IntoIterator<Item = Entry>, on_durable: OnDurable) -> io::Result<()> {
+    pub(super) fn append_entries(
+        self: &Arc<Self>,
+        entries: impl IntoIterator<Item = Entry>,
+        on_durable: OnDurable,
+    ) -> io::Result<()> {
         let (mut held, mut on_durable) = (self.write(), Some(on_durable));
         let stored = self.store_all(&mut held, entries.into_iter().collect(), &mut on_durable);
         self.unlock_appended(held);

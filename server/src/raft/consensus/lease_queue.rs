@@ -83,10 +83,16 @@ impl RaftGroup {
 }
 
 async fn hand_on(group: Arc<RaftGroup>) {
+    let permit = if group.loaded().is_none() { group.sessions.wakings.acquire().await.ok() } else { None };
     let Ok(raft) = group.raft().await else {
         // Dropping a responder reports that this member does not lead.
         return group.line.0.lock().clear();
     };
+    if permit.is_some() {
+        // A group without a quorum must not hold up the others for long.
+        let _ = timeout(group.timing.session_interval(), group.await_lease(&raft)).await;
+        drop(permit);
+    }
     group.await_lease(&raft).await;
     // New proposals wait for this lock and so stay behind the queued ones.
     let mut line = group.line.0.lock();

@@ -9,10 +9,17 @@ use super::{
     config::{LogId, Raft, Vote},
     groups::RaftGroup,
     heartbeat::{Change, Offer},
-    member::RaftMember,
+    member::{RaftMember, log_id},
     status::{FollowerStatus, metrics},
 };
-use crate::raft::{node_id::NodeId, replica::Replica, role::Role};
+use crate::{
+    os::cached::if_cached,
+    raft::{
+        node_id::NodeId,
+        replica::{LockedState, Replica, State},
+        role::Role,
+    },
+};
 
 /// The broker and the id of an incoming session.
 type Session = (i32, u64);
@@ -254,15 +261,21 @@ impl RaftGroup {
         is_complete
     }
 
-    /// Lets the leader's next instance start where all followers are. Otherwise it would search their logs for that
-    /// position, with a round trip and a read for each step. A member that joins later gets a snapshot.
+    /// Lets the leader's next instance start at the last entry that all followers have, by hiding the earlier ones. Otherwise
+    /// it would search their logs for that position, with a round trip and a read for each step. Without any entry it would
+    /// send snapshots. A member that joins later gets one.
     pub(super) fn forget_replicated(&self, replica: &Replica) {
         let mut held = replica.write();
-        let (Some(member), standing) = (held.member.as_deref_mut(), self.standing.lock()) else { return };
+        let LockedState { state: State::Open(log), member: Some(member), .. } = &mut *held else { return };
+        let standing = self.standing.lock();
         let Some(lead) = standing.lead.as_ref().filter(|lead| member.vote == Some(lead.vote)) else { return };
         let everywhere = |applied: &LogId| lead.links.iter().all(|link| link.matched >= Some(applied.index));
-        if let Some(applied) = member.applied.filter(everywhere) {
-            (member.purged, member.snapshot) = (member.purged.max(Some(applied)), true);
+        let Some(index) = member.applied.filter(everywhere).and_then(|applied| applied.index.checked_sub(1)) else {
+            return;
+        };
+        if let Some(Ok(Some(header))) = if_cached(|| log.header_at(index)) {
+            (member.purged, member.snapshot) =
+                (member.purged.max(Some(log_id(header.partition_leader_epoch, index))), true);
         }
     }
 }

@@ -42,14 +42,17 @@ use crate::{
 const IN_FLIGHT_MAX: usize = 8;
 /// Changes wait this long for others, so that thousands of them need only a few heartbeats.
 const LINGER: Duration = Duration::from_millis(10);
-/// The most groups that hold an election at once, and the most whose leaders are loaded for a follower that is behind.
-const AT_ONCE: usize = 128;
+/// The most groups that hold an election at once, that repair a follower, and that are loaded for a record. Thousands at once
+/// would delay the heartbeats until the sessions end, and that would cause even more work.
+const AT_ONCE: usize = 32;
 /// A broker whose journal has synced nothing for this long leaves the leadership to others.
 const DISK_STALL: Duration = Duration::from_secs(3);
 /// After this many failed attempts, the broker checks whether it still shares a group with the other one.
 const ATTEMPTS_PER_CHECK: u32 = 240;
-/// The memory of unloaded instances is returned to the system after this time, which batches the work.
+/// The memory of unloaded instances is returned to the system once none was unloaded for this time, or after `TRIM_PAUSES_MAX`
+/// of them. That holds up all allocations for a moment.
 const TRIM_AFTER: Duration = Duration::from_secs(2);
+const TRIM_PAUSES_MAX: u32 = 30;
 
 /// How the Raft groups of a broker rest.
 #[derive(Debug, Clone)]
@@ -72,9 +75,11 @@ pub(super) struct Sessions {
     pub incoming: Mutex<BTreeMap<i32, Incoming>>,
     pub elections: Semaphore,
     pub repairs: Semaphore,
+    pub wakings: Semaphore,
     outgoing: Mutex<BTreeMap<i32, Outgoing>>,
     loaded: AtomicUsize,
-    is_trimming: AtomicBool,
+    /// The instances that were unloaded since memory was last returned.
+    untrimmed: AtomicUsize,
     storage: OnceLock<Weak<Shared>>,
     /// The journal's synced position while it lags, and since when it has been there.
     stuck: Mutex<Option<(Lsn, Instant)>>,
@@ -94,8 +99,8 @@ struct Outgoing {
 
 impl Sessions {
     pub fn new(config: SessionConfig) -> Self {
-        let (is_enabled, is_accepting, incoming, outgoing, loaded, is_trimming, storage, stuck) = Default::default();
-        let (elections, repairs) = (Semaphore::new(AT_ONCE), Semaphore::new(AT_ONCE));
+        let (is_enabled, is_accepting, incoming, outgoing, loaded, untrimmed, storage, stuck) = Default::default();
+        let [elections, repairs, wakings] = [AT_ONCE; 3].map(Semaphore::new);
         Self {
             config,
             is_enabled,
@@ -103,9 +108,10 @@ impl Sessions {
             incoming,
             elections,
             repairs,
+            wakings,
             outgoing,
             loaded,
-            is_trimming,
+            untrimmed,
             storage,
             stuck,
         }
@@ -137,11 +143,17 @@ impl Sessions {
 
     pub fn note_unloaded(self: &Arc<Self>) {
         self.loaded.fetch_sub(1, Ordering::Relaxed);
-        if self.is_enabled.load(Ordering::Relaxed) && !self.is_trimming.swap(true, Ordering::AcqRel) {
+        if self.is_enabled.load(Ordering::Relaxed) && self.untrimmed.fetch_add(1, Ordering::AcqRel) == 0 {
             let sessions = Arc::clone(self);
             tasks::spawn(TaskKind::RaftSession, async move {
-                sleep(TRIM_AFTER).await;
-                sessions.is_trimming.store(false, Ordering::Release);
+                for _ in 0..TRIM_PAUSES_MAX {
+                    let before = sessions.untrimmed.load(Ordering::Acquire);
+                    sleep(TRIM_AFTER).await;
+                    if sessions.untrimmed.load(Ordering::Acquire) == before {
+                        break;
+                    }
+                }
+                sessions.untrimmed.store(0, Ordering::Release);
                 memory::release_unused();
             });
         }

@@ -157,9 +157,6 @@ impl RaftLogStorage<RaftTypes> for LogStore {
 
     async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypes>> {
         self.read(|log, purged| {
-            if purged.is_some_and(|purged| purged.index + 1 == log.next_index()) {
-                return Ok(LogState { last_purged_log_id: purged, last_log_id: purged });
-            }
             let empty = log.first_index().map_err(io::Error::other)? == log.next_index();
             let last = (!empty).then(|| log_id(log.last_leader_epoch(), log.next_index() - 1));
             Ok(LogState { last_purged_log_id: purged, last_log_id: last.max(purged) })
