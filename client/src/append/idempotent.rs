@@ -11,7 +11,7 @@ use tidemark_system::Mutex;
 use tokio::{sync::OnceCell, time::timeout_at};
 use uuid::Uuid;
 
-use super::{conditional::check, fallback::Fallback};
+use super::{shared_batch::SharedBatches, conditional::check, fallback::Fallback};
 use crate::{
     Client, ClientError, KafkaError, ProducerRecord, RetryConfig,
     cluster::{Creation, Purpose},
@@ -46,13 +46,14 @@ pub struct IdempotentWriter {
     /// By broker id. All requests to a broker are pipelined on one connection.
     links: Mutex<HashMap<i32, Arc<OnceCell<Link>>>>,
     pub(super) fallback: Fallback,
+    pub(super) shared: SharedBatches,
 }
 
 impl IdempotentWriter {
     /// Creates a writer whose calls fail after `timeout`.
     pub fn new(client: Client, timeout: Duration) -> Self {
         let retry = RetryConfig { timeout, ..*client.cluster().retry() };
-        Self { fallback: Fallback::new(client.clone()), client, retry, links: Mutex::default() }
+        Self { fallback: Fallback::new(client.clone()), client, retry, links: Mutex::default(), shared: SharedBatches::default() }
     }
 
     /// Returns the number of partitions of a topic. Like a producer, it lets the broker create a missing topic. Cached
@@ -76,6 +77,7 @@ impl IdempotentWriter {
     }
 
     /// Appends the new ones of up to 10,000 records as one batch, waits for the commit, and returns a verdict for each.
+    /// A single record without a sequence may share its batch with those of simultaneous calls.
     ///
     /// # Errors
     /// The topic rejects the batch, or the timeout passes. The call can safely be repeated.
@@ -85,6 +87,20 @@ impl IdempotentWriter {
         partition: i32,
         records: &[StampedRecord],
         gaps: Gaps,
+    ) -> Result<Vec<Verdict>, ClientError> {
+        match records {
+            [record] if SharedBatches::admits(record) => self.append_shared(topic, partition, record).await.map(|one| vec![one]),
+            _ => self.send((topic, partition), records, gaps, false).await,
+        }
+    }
+
+    /// Sends one batch. `was_sent` says that an earlier request may have had its first record.
+    pub(super) async fn send(
+        &self,
+        (topic, partition): (&str, i32),
+        records: &[StampedRecord],
+        gaps: Gaps,
+        was_sent: bool,
     ) -> Result<Vec<Verdict>, ClientError> {
         let allow_gaps = i8::from(gaps == Gaps::Allow);
         let request =
@@ -105,7 +121,7 @@ impl IdempotentWriter {
                 });
             }
             // The request in progress is probably an earlier attempt of this call.
-            if is_retry && verdicts.first() == Some(&Verdict::InProgress) {
+            if (is_retry || was_sent) && verdicts.first() == Some(&Verdict::InProgress) {
                 return Err(timed_out(topic));
             }
             Ok(verdicts)

@@ -5,6 +5,7 @@
 //! them. `readiness` asks whether a write would succeed, and `retention` how long it would be kept.
 
 mod attempts;
+mod shared_batch;
 mod conditional;
 mod fallback;
 mod idempotent;

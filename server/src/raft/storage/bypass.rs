@@ -19,7 +19,7 @@ use tidemark_system::{Mutex, MutexGuard};
 
 use super::{captured_state::CapturedState, directory::Storage, flush::DESCRIPTOR_PAUSE};
 use crate::{
-    journal::{Completion, JournalError, KIND_SYNCED, Lsn, Record, SyncedLog},
+    journal::{Completion, Journal, JournalError, KIND_SYNCED, Lsn, Record, SyncedLog},
     log::{AppendedFrame, Capture},
     metadata::Format,
     os::thread,
@@ -57,6 +57,8 @@ pub(in crate::raft) struct BypassState {
     installed: Lsn,
     /// The position at which the last `Synced` record was captured.
     synced: Option<Lsn>,
+    /// The bytes that the log has journaled since the last sync ended, and the position that this sync had reached.
+    journaled: (usize, Lsn),
     running: Option<Box<Bypass>>,
 }
 
@@ -81,6 +83,13 @@ impl Drop for Bypass {
 impl BypassState {
     pub fn is_running(&self) -> bool {
         self.running.is_some()
+    }
+
+    /// Returns the bytes that wait for the journal's next sync. A fast stream of small batches counts like a large one.
+    fn add_to_sync(&mut self, journal: &Journal, bytes: usize) -> usize {
+        let synced = journal.synced();
+        self.journaled = (bytes + if self.journaled.1 == synced { self.journaled.0 } else { 0 }, synced);
+        self.journaled.0
     }
 
     /// Takes a callback if it must wait for frames that bypass the journal, and returns it otherwise.
@@ -133,7 +142,7 @@ impl Replica {
     ) -> Result<(), ReplicaError> {
         let bytes: usize = frames.iter().map(|(_, bytes)| bytes.len()).sum();
         let bytes_min = self.shared.bypass.bytes_min.load(Ordering::Relaxed);
-        if may_bypass && bytes >= bytes_min && !held.bypass.is_running() {
+        if !held.bypass.is_running() && held.bypass.add_to_sync(&self.shared.journal, bytes) >= bytes_min && may_bypass {
             self.begin_bypass(held)?;
         }
         let Some(bypass) = &mut held.bypass.running else {
