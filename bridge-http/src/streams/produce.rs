@@ -250,7 +250,8 @@ pub(crate) fn written(
     expired: Option<Expired>,
     minimal: bool,
 ) -> Response {
-    let mut headers = HeaderMap::new();
+    // The server adds two more headers.
+    let mut headers = HeaderMap::with_capacity(6);
     let RecordPosition { partition, offset, timestamp_ms } = stored.position;
     if stored.is_repeat {
         headers.insert(IDEMPOTENCY_REPLAYED, HeaderValue::from_static("true"));
@@ -273,7 +274,10 @@ pub(crate) fn written(
         r#"{{"topic":"{topic}","partition":{partition},"offset":{offset},"timestamp":{timestamp_ms}{warning}}}"#
     );
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    (if stored.is_repeat { StatusCode::OK } else { StatusCode::CREATED }, headers, body).into_response()
+    let mut response = Response::new(body.into());
+    *response.status_mut() = if stored.is_repeat { StatusCode::OK } else { StatusCode::CREATED };
+    *response.headers_mut() = headers;
+    response
 }
 
 fn insert(headers: &mut HeaderMap, name: HeaderName, value: String) {

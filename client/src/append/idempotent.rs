@@ -11,7 +11,7 @@ use tidemark_system::Mutex;
 use tokio::{sync::OnceCell, time::timeout_at};
 use uuid::Uuid;
 
-use super::{shared_batch::SharedBatches, conditional::check, fallback::Fallback};
+use super::{conditional::check, fallback::Fallback, shared_batch::SharedBatches};
 use crate::{
     Client, ClientError, KafkaError, ProducerRecord, RetryConfig,
     cluster::{Creation, Purpose},
@@ -53,7 +53,13 @@ impl IdempotentWriter {
     /// Creates a writer whose calls fail after `timeout`.
     pub fn new(client: Client, timeout: Duration) -> Self {
         let retry = RetryConfig { timeout, ..*client.cluster().retry() };
-        Self { fallback: Fallback::new(client.clone()), client, retry, links: Mutex::default(), shared: SharedBatches::default() }
+        Self {
+            fallback: Fallback::new(client.clone()),
+            client,
+            retry,
+            links: Mutex::default(),
+            shared: SharedBatches::default(),
+        }
     }
 
     /// Returns the number of partitions of a topic. Like a producer, it lets the broker create a missing topic. Cached
@@ -89,7 +95,9 @@ impl IdempotentWriter {
         gaps: Gaps,
     ) -> Result<Vec<Verdict>, ClientError> {
         match records {
-            [record] if SharedBatches::admits(record) => self.append_shared(topic, partition, record).await.map(|one| vec![one]),
+            [record] if SharedBatches::admits(record) => {
+                self.append_shared(topic, partition, record).await.map(|one| vec![one])
+            }
             _ => self.send((topic, partition), records, gaps, false).await,
         }
     }

@@ -5,12 +5,12 @@
 //! them. `readiness` asks whether a write would succeed, and `retention` how long it would be kept.
 
 mod attempts;
-mod shared_batch;
 mod conditional;
 mod fallback;
 mod idempotent;
 mod readiness;
 mod retention;
+mod shared_batch;
 
 pub use conditional::ConditionalAppend;
 pub use idempotent::{IdempotentWriter, StampedRecord};

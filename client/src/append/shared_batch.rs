@@ -50,7 +50,12 @@ impl SharedBatches {
     fn join<'a>(&'a self, topic: &'a str, partition: i32, record: &StampedRecord) -> Turn<'a> {
         let mut open = self.0.lock();
         let Some(batch) = open.iter_mut().find(|batch| batch.is_for(topic, partition)) else {
-            open.push(OpenBatch { topic: topic.to_owned(), partition, records: vec![record.clone()], callers: Vec::new() });
+            open.push(OpenBatch {
+                topic: topic.to_owned(),
+                partition,
+                records: vec![record.clone()],
+                callers: Vec::new(),
+            });
             return Turn::First(Opener(self, topic, partition));
         };
         if batch.records.len() == RECORDS_MAX || batch.records.iter().any(|other| other.stamp.id == record.stamp.id) {
@@ -88,7 +93,12 @@ impl Drop for Opener<'_> {
 }
 
 impl IdempotentWriter {
-    pub(super) async fn append_shared(&self, topic: &str, partition: i32, record: &StampedRecord) -> Result<Verdict, ClientError> {
+    pub(super) async fn append_shared(
+        &self,
+        topic: &str,
+        partition: i32,
+        record: &StampedRecord,
+    ) -> Result<Verdict, ClientError> {
         let outcome = match self.shared.join(topic, partition, record) {
             Turn::First(opener) => {
                 tokio::task::yield_now().await;
@@ -103,7 +113,8 @@ impl IdempotentWriter {
         if let Ok(Some(outcome)) = outcome {
             return outcome;
         }
-        let verdicts = self.send((topic, partition), std::slice::from_ref(record), Gaps::Reject, outcome.is_err()).await;
+        let verdicts =
+            self.send((topic, partition), std::slice::from_ref(record), Gaps::Reject, outcome.is_err()).await;
         verdicts.map(|mut verdicts| verdicts.pop().unwrap_or(Verdict::Aborted))
     }
 

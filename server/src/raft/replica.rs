@@ -13,6 +13,7 @@ use std::sync::{
 };
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use bytes::Bytes;
 use tidemark_record::BatchHeader;
 use tidemark_system::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -339,7 +340,7 @@ impl Replica {
         terms: &ProducerConditions,
         now_ms: i64,
     ) -> Result<BatchPosition, ReplicaError> {
-        self.append_alone(batch, header, AppendCondition::Follows(*terms), now_ms)
+        self.append_alone(&Bytes::copy_from_slice(batch), header, AppendCondition::Follows(*terms), now_ms)
     }
 
     /// Compare-and-append: appends the batch at its own base offset if the log ends at `expected_end`.
@@ -353,12 +354,12 @@ impl Replica {
         expected_end: i64,
         now_ms: i64,
     ) -> Result<BatchPosition, ReplicaError> {
-        self.append_alone(batch, header, AppendCondition::EndsAt(expected_end), now_ms)
+        self.append_alone(&Bytes::copy_from_slice(batch), header, AppendCondition::EndsAt(expected_end), now_ms)
     }
 
     pub(super) fn append_alone(
         self: &Arc<Self>,
-        batch: &[u8],
+        batch: &Bytes,
         header: &BatchHeader,
         condition: AppendCondition,
         now_ms: i64,

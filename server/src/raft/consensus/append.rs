@@ -86,7 +86,7 @@ impl Replica {
         while let Some(entry) = entries.next() {
             let taken = self.store_entries(held, entry, &mut entries)?;
             if journaled {
-                let frames: Vec<_> = taken.iter().map(|taken| (&taken.appended, &taken.frame.bytes[..])).collect();
+                let frames: Vec<_> = taken.iter().map(|taken| (&taken.appended, &taken.frame.bytes)).collect();
                 let on_synced = on_durable.take_if(|_| entries.peek().is_none()).map(completion);
                 self.make_durable(held, &frames, !members, on_synced).map_err(io::Error::other)?;
             }

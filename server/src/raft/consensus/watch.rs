@@ -138,8 +138,9 @@ impl RaftGroup {
         former.into_iter().flat_map(|lead| lead.links).for_each(|mut link| self.withdraw(&mut link));
         let stale = standing.registered.take_if(|(_, vote)| !is_followed(member, vote));
         if std::mem::replace(&mut standing.epoch, member.epoch()) != member.epoch() {
-            // An election is under way.
+            // An election is under way. After a failover, clients are likely to wait for it.
             standing.campaign_at = Instant::now() + self.election_timeout();
+            standing.written = standing.written.max((member.epoch() > 1).then(Instant::now));
         }
         let next = match leads.filter(|vote| vote.committed && vote.leader_id.voted_for == self.node) {
             Some(vote) => {

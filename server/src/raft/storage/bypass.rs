@@ -14,6 +14,7 @@ use std::{
     },
 };
 
+use bytes::Bytes;
 use tidemark_record::batch::PATCHED_LEN;
 use tidemark_system::{Mutex, MutexGuard};
 
@@ -33,7 +34,7 @@ use crate::{
 const LOGS_MAX: usize = 4;
 
 /// A frame in the log, and its bytes from before the append.
-pub(in crate::raft) type WrittenFrame<'a> = (&'a AppendedFrame, &'a [u8]);
+pub(in crate::raft) type WrittenFrame<'a> = (&'a AppendedFrame, &'a Bytes);
 
 /// What the logs of a directory share.
 #[derive(Debug)]
@@ -65,8 +66,8 @@ pub(in crate::raft) struct BypassState {
 /// What has happened since the job last captured the log.
 struct Bypass {
     has_job: bool,
-    /// Copies of the frames, unless they are large enough for another sync.
-    frames: Option<Vec<(AppendedFrame, Vec<u8>)>>,
+    /// The frames, unless they are large enough for another sync.
+    frames: Option<Vec<(AppendedFrame, Bytes)>>,
     bytes: usize,
     has_moved_start: bool,
     /// The mutex only makes the callbacks `Sync`.
@@ -142,7 +143,8 @@ impl Replica {
     ) -> Result<(), ReplicaError> {
         let bytes: usize = frames.iter().map(|(_, bytes)| bytes.len()).sum();
         let bytes_min = self.shared.bypass.bytes_min.load(Ordering::Relaxed);
-        if !held.bypass.is_running() && held.bypass.add_to_sync(&self.shared.journal, bytes) >= bytes_min && may_bypass {
+        if !held.bypass.is_running() && held.bypass.add_to_sync(&self.shared.journal, bytes) >= bytes_min && may_bypass
+        {
             self.begin_bypass(held)?;
         }
         let Some(bypass) = &mut held.bypass.running else {
@@ -151,9 +153,10 @@ impl Replica {
             return written.map_err(|error| self.journal_refused(&mut held.state, &error, first));
         };
         bypass.bytes += bytes;
-        bypass.frames.take_if(|_| bypass.bytes >= bytes_min);
-        if let Some(copies) = &mut bypass.frames {
-            copies.extend(frames.iter().map(|(appended, bytes)| (**appended, bytes.to_vec())));
+        // A lower limit keeps a steady stream from changing its way all the time.
+        bypass.frames.take_if(|_| bypass.bytes >= bytes_min / 2);
+        if let Some(kept) = &mut bypass.frames {
+            kept.extend(frames.iter().map(|(appended, bytes)| (**appended, Bytes::clone(bytes))));
         }
         bypass.waiting.lock().extend(on_synced);
         Ok(())
@@ -289,7 +292,7 @@ impl Replica {
             let served = Arc::clone(&served);
             move |result| take(&mut *served.lock()).into_iter().for_each(|each: Completion| each(result.clone()))
         });
-        let frames: Vec<_> = bypass.frames.iter().flatten().map(|(appended, bytes)| (appended, &bytes[..])).collect();
+        let frames: Vec<_> = bypass.frames.iter().flatten().map(|(appended, bytes)| (appended, bytes)).collect();
         let start = (ends && bypass.has_moved_start).then_some(Record::LogStart { replica: self.id, log_start_offset });
         let written =
             self.journal_frames(Some(Record::Synced { replica: self.id, synced }), &frames, start, Some(on_synced));
