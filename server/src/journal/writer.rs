@@ -128,6 +128,7 @@ struct State {
     chains: VecDeque<(Lsn, u32)>,
     generation: u64,
     failed: Option<JournalFailure>,
+    on_failure: Option<Completion>,
     closing: bool,
     /// The sync thread is waiting and must be woken. Otherwise it notices new work by itself.
     asleep: bool,
@@ -160,6 +161,7 @@ impl Journal {
             chains: VecDeque::from([(start.replay_from, start.replay_chain)]),
             generation: start.generation,
             failed: None,
+            on_failure: None,
             closing: false,
             asleep: false,
         };
@@ -249,6 +251,15 @@ impl Journal {
         drop(state);
         completion(Ok(()));
         Ok(())
+    }
+
+    /// Calls `on_failure` when a write or a sync fails, even one that nobody waits for.
+    pub(crate) fn when_failed(&self, on_failure: Completion) {
+        let mut state = self.0.lock();
+        match state.failed.clone() {
+            Some(failed) => on_failure(Err(failed)),
+            None => state.on_failure = Some(on_failure),
+        }
     }
 
     /// The position after the last written record.
@@ -526,9 +537,9 @@ impl Shared {
         let failed = JournalFailure { action, cause: Arc::new(cause) };
         state.failed = Some(failed.clone());
         self.note_room(&state);
-        let waiting = std::mem::take(&mut state.waiting);
+        let (waiting, on_failure) = (std::mem::take(&mut state.waiting), state.on_failure.take());
         drop(state);
-        for (_, completion) in waiting {
+        for completion in waiting.into_iter().map(|(_, completion)| completion).chain(on_failure) {
             completion(Err(failed.clone()));
         }
         self.work.notify_all();

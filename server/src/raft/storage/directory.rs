@@ -181,6 +181,13 @@ impl Shared {
         });
     }
 
+    fn end_with_journal(self: &Arc<Self>) {
+        let shared = Arc::downgrade(self);
+        self.journal.when_failed(Box::new(move |result| {
+            shared.upgrade().zip(result.err()).inspect(|(shared, failed)| shared.fail(&failed.to_string()));
+        }));
+    }
+
     /// Fails if the storage has had a fatal error.
     pub fn check(&self) -> Result<(), StorageError> {
         match &*self.failure.borrow() {
@@ -337,6 +344,7 @@ impl Storage {
             ready: Notify::new(),
             failure: watch::Sender::new(None),
         });
+        shared.end_with_journal();
         let replicas =
             Replicas::recovered(recovered.replicas, (recovered.next_replica_id, recovered.boot_epoch), &shared);
         let storage = Arc::new(Self {
