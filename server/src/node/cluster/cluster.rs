@@ -30,7 +30,7 @@ use crate::{
     transport::{Dependencies, Identity, Transport, TransportConfig},
 };
 
-/// The timeout of the controlled shutdown. A pending request to the controller may delay its start.
+/// The longest wait for the controlled shutdown, whose own timeout is shorter.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(8);
 
 /// A broker that knows which cluster it belongs to.

@@ -102,13 +102,13 @@ impl Member {
                 Step::Send(request) => {
                     let response = match shutdown_deadline {
                         Some(deadline) => timeout_at(deadline, self.ask(&request)).await.ok().flatten(),
-                        None => self.ask(&request).await,
+                        None => self.ask_until_stopped(&request).await,
                     };
                     let decides = !matches!(
                         response,
                         None | Some(ControllerReply::Refused(RejectionReason::NotController { .. }))
                     );
-                    if decides || last_contact.elapsed() > LOG_INTERVAL {
+                    if decides || last_contact.elapsed() > LOG_INTERVAL && !*self.stop.borrow() {
                         if !decides {
                             tracing::warn!(
                                 next_step = NO_MAJORITY,
@@ -169,6 +169,15 @@ impl Member {
                 tracing::debug!(controller, %error, "the controller does not answer");
                 None
             }
+        }
+    }
+
+    /// A controller without a majority answers late, and the controlled shutdown must not wait for that.
+    async fn ask_until_stopped(&self, request: &Request) -> Option<ControllerReply> {
+        let mut stop = self.stop.clone();
+        tokio::select! {
+            response = self.ask(request) => response,
+            _ = stop.wait_for(|stops| *stops) => None,
         }
     }
 
