@@ -7,7 +7,7 @@ _default:
 check:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets -- -D warnings
-    cargo clippy --workspace --test differential -- -D warnings
+    cargo clippy --workspace --test differential --test simulation -- -D warnings
     cargo test --workspace
 
 # Run one suite or test: `just test single_broker`, `just test wire::attacks`
@@ -32,6 +32,10 @@ crash seed="1" endings="60":
 # Inject faults into three brokers under load and check the history
 faults seconds="120" seed="1" dir="/tmp" story="three_brokers::a_mix" disk="kept":
     FAULTS_SECONDS={{seconds}} FAULTS_SEED={{seed}} FAULTS_DIR={{dir}} FAULTS_DISK={{disk}} cargo test --workspace --test suites -- --include-ignored --nocapture faults::{{story}}
+
+# Simulate whole clusters with so many seeds
+simulate seeds="40" from="0":
+    SEEDS={{seeds}} SEEDS_FROM={{from}} cargo test --workspace --test simulation --profile long
 
 # Check recorded histories
 verdict +histories:

@@ -63,6 +63,33 @@ async fn of_simultaneous_posts_with_one_key_exactly_one_is_written() {
     assert_eq!(consume(broker.kafka(), "t", 1).len(), 10);
 }
 
+/// The bridge puts such posts into one batch.
+#[tokio::test(flavor = "multi_thread")]
+async fn simultaneous_posts_with_different_keys_each_get_their_own_result() {
+    let (broker, mut http) = with_topic(1).await;
+    let mut connections: Vec<_> = (0..16).map(|_| Http::open(&broker)).collect();
+    for round in 0..10 {
+        let key = |place: usize| format!("{round}-{place}");
+        let first = [3, 9].map(|place| http.post("t", &[("Idempotency-Key", &key(place))], key(place).as_bytes()));
+        for (place, http) in connections.iter_mut().enumerate() {
+            let body = if place == 9 { "another".to_owned() } else { key(place) };
+            http.send("POST", "/v1/streams/t/records", &[("Idempotency-Key", &key(place))], body.as_bytes());
+        }
+        for (place, response) in connections.iter_mut().map(Http::receive).enumerate() {
+            match place {
+                3 => assert_eq!((response.status, response.json()), (200, first[0].json())),
+                9 => assert_eq!((response.status, &*response.problem()), (422, "identity-reused")),
+                _ => {
+                    assert_eq!(response.status, 201, "{response:?}");
+                    let stored = http.get(response.header("location").unwrap()).json();
+                    assert_eq!(stored["records"][0]["value"], json!(key(place)));
+                }
+            }
+        }
+    }
+    assert_eq!(consume(broker.kafka(), "t", 1).len(), 160);
+}
+
 fn numbered(http: &mut Http, partition: u8, epoch: &str, number: &str) -> HttpResponse {
     let headers = [("Producer-Id", "gw7"), ("Producer-Epoch", epoch), ("Producer-Seq", number)];
     http.send("POST", &format!("/v1/streams/t/records?partition={partition}"), &headers, b"x");

@@ -49,8 +49,8 @@ fn a_topic_is_refused_if_its_partitions_would_exceed_the_limit_of_open_files() {
     let limit = Rlimit { current: Some(128), maximum: Some(128) };
     prlimit(Pid::from_raw(broker.id().cast_signed()), Resource::Nofile, limit).unwrap();
     let refused = tidemark(&broker, &["topic", "create", "wide", "-p", "150"]).error();
-    assert!(refused.contains("limit of open files allows 32") && refused.contains("ulimit -n"), "{refused}");
-    tidemark(&broker, &["topic", "create", "wide", "-p", "32"]).success();
-    tidemark(&broker, &["produce", "wide", "1", "--partition", "31"]).success();
-    assert!(tidemark(&broker, &["topic", "create", "more"]).error().contains("would hold 33 partitions"));
+    assert!(refused.contains("limit of open files allows 48") && refused.contains("ulimit -n"), "{refused}");
+    tidemark(&broker, &["topic", "create", "wide", "-p", "48"]).success();
+    tidemark(&broker, &["produce", "wide", "1", "--partition", "47"]).success();
+    assert!(tidemark(&broker, &["topic", "create", "more"]).error().contains("would hold 49 partitions"));
 }

@@ -9,6 +9,7 @@ mod first_leaders;
 mod grow;
 mod http;
 mod idempotence;
+mod idle;
 mod largest;
 mod local;
 mod loggers;

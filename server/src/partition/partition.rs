@@ -195,9 +195,7 @@ impl Partition {
                     let last_index = self.replica.with_log(|log| log.next_index().saturating_sub(1))?;
                     return Ok(Append::Repeated(placed, Box::new(spread), last_index));
                 }
-                // acks=1 promises that the batch survives `kill -9`.
-                let waits = acks == AckLevel::All || acks == AckLevel::Leader && self.replica.is_bypassing();
-                let committed = waits.then(|| self.waiters.committed(appending.last_offset + 1));
+                let committed = (acks == AckLevel::All).then(|| self.waiters.committed(appending.last_offset + 1));
                 Append::Placed(placed, committed)
             }
             ProposalOutcome::Pending(proposal) => {

@@ -127,11 +127,6 @@ impl Storage {
 }
 
 impl Replica {
-    /// Whether the last frames are only in the page cache, and recovery would drop them even after `kill -9`.
-    pub(crate) fn is_bypassing(&self) -> bool {
-        self.read().bypass.is_running()
-    }
-
     /// Makes frames durable that the log has just accepted. `on_synced` runs when they and all earlier ones are. The caller
     /// must pass its lock to [`Self::unlock_appended`].
     pub(in crate::raft) fn make_durable(
@@ -211,7 +206,7 @@ impl Replica {
     /// Syncs once, and queues again behind the other logs if that was not enough.
     fn run_bypass(self: Arc<Self>) {
         let synced = self.sync_bypassed(&self.syncing.lock());
-        if synced.is_err() && self.is_bypassing() {
+        if synced.is_err() && self.read().bypass.is_running() {
             if self.shared.scheduler.is_closing() {
                 return self.write().bypass.running = None;
             }

@@ -26,6 +26,7 @@ use crate::{
     tests::fresh,
 };
 
+mod bypass;
 mod compacted;
 mod corruption;
 mod descriptors;
