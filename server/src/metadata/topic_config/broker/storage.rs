@@ -15,7 +15,7 @@ pub(super) const STORAGE: &[BrokerSetting] = &[
         "With less free space than this, the broker refuses writes and continues to serve reads.")
         .valid(Min(0)),
     setting("tidemark.checkpoint.bytes", Long, Some("67108864"),
-        "The bytes written between two checkpoints. A start replays at most about this much.")
+        "The bytes written between two checkpoints. A start replays about this much, or up to eight times as much if thousands of partitions were written to.")
         .valid(Min(0)),
     setting("tidemark.journal.bypass.bytes", Long, Some("262144"),
         "The size from which a batch is written only to its segment, and not to the journal too. That halves the bytes \
