@@ -5,11 +5,12 @@
 //! `sync_dir`. Data dropped by a failed sync stays readable, but is not durable until it is written again.
 
 mod content;
+mod names;
 #[cfg(test)]
 mod tests;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     fmt,
     io::{self, IoSlice},
     ops::Range,
@@ -20,7 +21,10 @@ use std::{
 
 use tidemark_system::Mutex;
 
-use self::content::Content;
+use self::{
+    content::Content,
+    names::{DurableNames, Names, Node, dir_at},
+};
 use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedDisk, SharedFile, SharedFileSystem};
 use crate::os::{blocking::may_wait, random::Random, thread};
 
@@ -42,8 +46,10 @@ impl fmt::Debug for SimDisk {
 #[derive(Debug, Default)]
 struct State {
     /// The visible names, and those that survive a power cut.
-    names: BTreeMap<PathBuf, Node>,
-    durable_names: BTreeMap<PathBuf, Node>,
+    names: Names,
+    durable_names: DurableNames,
+    /// The number of directories so far.
+    dirs: usize,
     files: Vec<Content>,
     locks: BTreeSet<PathBuf>,
     steps: u64,
@@ -72,12 +78,6 @@ pub struct Delays {
     pub sync: Duration,
     /// The removal of a file or directory.
     pub remove: Duration,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Node {
-    Dir,
-    File(usize),
 }
 
 /// One planned failure.
@@ -194,23 +194,13 @@ impl SimDisk {
     pub fn power_cut(&self, seed: u64) -> Self {
         let random = Random::seeded(seed);
         let state = self.0.lock();
-        let mut names = state.durable_names.clone();
-        let dirs: BTreeSet<PathBuf> =
-            state.names.keys().filter_map(|path| path.parent().map(Path::to_path_buf)).collect();
-        for dir in dirs {
-            if random.below(2) == 0 {
-                settle(&mut names, &state.names, &dir);
-            }
-        }
-        let orphan = |path: &PathBuf, names: &BTreeMap<PathBuf, Node>| {
-            path.ancestors().skip(1).any(|above| above.parent().is_some() && names.get(above) != Some(&Node::Dir))
-        };
-        let known = names.clone();
-        names.retain(|path, _| !orphan(path, &known));
-        let files = state.named_files([&names, &names], |content| content.after_power_cut(&random));
-        let (power_cuts, failing) = (state.power_cuts + 1, state.lost_blocks());
-        let durable_names = names.clone();
-        Self(Arc::new(Mutex::new(State { durable_names, names, files, power_cuts, failing, ..State::default() })))
+        let mut durable = state.durable_names.clone();
+        let dirs: BTreeSet<&Path> = state.names.keys().filter_map(|path| path.parent()).collect();
+        dirs.into_iter().filter(|_| random.below(2) == 0).for_each(|dir| durable.sync(&state.names, dir));
+        let names = durable.paths();
+        let files = state.named_files(names.values(), |content| content.after_power_cut(&random));
+        let (power_cuts, durable_names) = (state.power_cuts + 1, DurableNames::of(&names));
+        Self(Arc::new(Mutex::new(State { durable_names, names, files, power_cuts, ..state.restarted() })))
     }
 
     /// The disk after kill -9 of the process: the page cache lives on.
@@ -218,18 +208,9 @@ impl SimDisk {
     pub fn process_killed(&self) -> Self {
         let state = self.0.lock();
         let (names, durable_names) = (state.names.clone(), state.durable_names.clone());
-        let files = state.named_files([&names, &durable_names], Content::clone);
-        let (power_cuts, failing) = (state.power_cuts, state.lost_blocks());
-        Self(Arc::new(Mutex::new(State { names, durable_names, files, power_cuts, failing, ..State::default() })))
+        let files = state.named_files(names.values().chain(durable_names.nodes()), Content::clone);
+        Self(Arc::new(Mutex::new(State { names, durable_names, files, ..state.restarted() })))
     }
-}
-
-/// Copies the direct entries of `dir` from `current` to `names`.
-fn settle(names: &mut BTreeMap<PathBuf, Node>, current: &BTreeMap<PathBuf, Node>, dir: &Path) {
-    names.retain(|path, _| path.parent() != Some(dir));
-    names.extend(
-        current.iter().filter(|(path, _)| path.parent() == Some(dir)).map(|(path, node)| (path.clone(), *node)),
-    );
 }
 
 /// Checks the length of the path's last component.
@@ -278,15 +259,20 @@ impl State {
     }
 
     /// Copies the files that have one of these names, and leaves the others empty.
-    fn named_files(&self, names: [&BTreeMap<PathBuf, Node>; 2], copy: impl Fn(&Content) -> Content) -> Vec<Content> {
-        let named: BTreeSet<Node> = names.into_iter().flat_map(BTreeMap::values).copied().collect();
+    fn named_files<'a>(
+        &self,
+        names: impl Iterator<Item = &'a Node>,
+        copy: impl Fn(&Content) -> Content,
+    ) -> Vec<Content> {
+        let named: BTreeSet<Node> = names.copied().collect();
         let kept = |(file, content)| if named.contains(&Node::File(file)) { copy(content) } else { Content::default() };
         self.files.iter().enumerate().map(kept).collect()
     }
 
-    /// The faults of the medium, which persist across restarts.
-    fn lost_blocks(&self) -> Vec<Fault> {
-        self.failing.iter().filter(|fault| matches!(fault, Fault::Block(..))).cloned().collect()
+    /// Returns what persists across restarts besides the files, such as the faults of the medium.
+    fn restarted(&self) -> Self {
+        let failing = self.failing.iter().filter(|fault| matches!(fault, Fault::Block(..))).cloned().collect();
+        Self { failing, dirs: self.dirs, power_cuts: self.power_cuts, ..Self::default() }
     }
 
     /// Applies a write to lost blocks, which it either repairs or fails on.
@@ -323,7 +309,7 @@ impl FileSystem for SimDisk {
             return Err(io::Error::from_raw_os_error(5));
         }
         state.files.iter_mut().zip(changes).for_each(|(content, changes)| content.sync(changes));
-        state.durable_names = state.names.clone();
+        state.durable_names = DurableNames::of(&state.names);
         Ok(())
     }
 }
@@ -343,12 +329,12 @@ impl Disk for SimDisk {
         state.openable(path)?;
         let file = match (state.names.get(path).copied(), mode) {
             (Some(Node::File(file)), OpenMode::Read | OpenMode::ReadWrite) => file,
-            (Some(Node::Dir), _) => return Err(io::ErrorKind::IsADirectory.into()),
+            (Some(Node::Dir(_)), _) => return Err(io::ErrorKind::IsADirectory.into()),
             (None, OpenMode::Read | OpenMode::ReadWrite) => return Err(io::ErrorKind::NotFound.into()),
             (_, OpenMode::Create) => {
                 nameable(path)?;
                 state.rename_step()?;
-                if path.parent().is_some_and(|dir| dir.parent().is_some() && state.names.get(dir) != Some(&Node::Dir)) {
+                if path.parent().is_some_and(|dir| dir_at(&state.names, dir).is_none()) {
                     return Err(io::ErrorKind::NotFound.into());
                 }
                 state.files.push(Content::default());
@@ -366,9 +352,9 @@ impl Disk for SimDisk {
         state.powered()?;
         nameable(path)?;
         for dir in path.ancestors().filter(|dir| dir.parent().is_some()).map(Path::to_path_buf) {
-            if let std::collections::btree_map::Entry::Vacant(place) = state.names.entry(dir) {
-                place.insert(Node::Dir);
-            }
+            state.dirs += 1;
+            let new = Node::Dir(state.dirs);
+            state.names.entry(dir).or_insert(new);
         }
         state.rename_step()
     }
@@ -376,13 +362,13 @@ impl Disk for SimDisk {
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
         let state = self.0.lock();
         state.powered()?;
-        if state.node(path)? != Node::Dir {
+        if let Node::File(_) = state.node(path)? {
             return Err(io::ErrorKind::NotADirectory.into());
         }
         let below = state.names.iter().filter(|(name, _)| name.parent() == Some(path));
         let entry = |(name, node): (&PathBuf, &Node)| DirEntry {
             name: name.file_name().unwrap_or_default().to_string_lossy().into_owned(),
-            is_dir: *node == Node::Dir,
+            is_dir: matches!(node, Node::Dir(_)),
             len: if let Node::File(file) = node { state.files[*file].len() as u64 } else { 0 },
         };
         Ok(below.map(entry).collect())
@@ -398,10 +384,6 @@ impl Disk for SimDisk {
             let rest = name.strip_prefix(from).unwrap_or(Path::new(""));
             let target = if rest.as_os_str().is_empty() { to.to_path_buf() } else { to.join(rest) };
             if let Some(node) = state.names.remove(&name) {
-                // The durable entries of a directory move with it.
-                if let Some(durable) = state.durable_names.get(&name).copied().filter(|_| name != from) {
-                    state.durable_names.insert(target.clone(), durable);
-                }
                 state.names.insert(target, node);
             }
         }
@@ -440,7 +422,7 @@ impl Disk for SimDisk {
             return Err(io::Error::from_raw_os_error(5));
         }
         let State { names, durable_names, .. } = &mut *state;
-        settle(durable_names, names, path);
+        durable_names.sync(names, path);
         Ok(())
     }
 

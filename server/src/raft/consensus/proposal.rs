@@ -68,8 +68,8 @@ impl Replica {
     /// leader appends it later, and checks `condition` and its leadership again at that point.
     ///
     /// # Errors
-    /// Returns the errors that are known immediately: this replica is not the leader, the sequence or the log end
-    /// offset is wrong, too many proposals are pending, or the disk has failed.
+    /// Returns the errors that are known immediately: this replica is not the leader, too many proposals are pending,
+    /// or the disk has failed. A solo replica also reports a wrong sequence or log end offset here.
     pub fn propose(
         self: &Arc<Self>,
         batch: Bytes,
@@ -81,10 +81,10 @@ impl Replica {
             return self.append_alone(&batch, header, condition, now_ms).map(ProposalOutcome::Appended);
         }
         let group = self.leading_group()?;
-        // While other proposals are unappended, the final state of the log is unknown, so only the append can check the
-        // condition.
+        // Only the append may reject a batch, because it has a lease. Another member may lead already and have the
+        // producer's earlier batches.
         if group.pending.all_appended()
-            && let Some(duplicate) = self.with_log(|log| condition.check(log, &batch, header))??
+            && let Ok(Some(duplicate)) = self.with_log(|log| condition.check(log, &batch, header))?
             && duplicate.last_offset < self.high_watermark()
         {
             return Ok(ProposalOutcome::Appended(duplicate));

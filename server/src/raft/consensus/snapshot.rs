@@ -154,7 +154,10 @@ impl Replica {
         if member.is_loading {
             return Ok(RaftSnapshot { meta, snapshot: Snapshot::Withheld(WithholdReason::Lacking(String::new())) });
         }
-        let (log_start_offset, of) = (log.log_start_offset(), Arc::clone(self) as Arc<dyn Source>);
+        // After a restart, the log may start above the last frame that is known to be applied. The later frames move the
+        // receiver's start.
+        let log_start_offset = log.log_start_offset().min(member.high_watermark());
+        let of = Arc::clone(self) as Arc<dyn Source>;
         let damaged = |what: String| Snapshot::Withheld(WithholdReason::Damaged(Arc::clone(&of), what));
         let pinned = log.pin(member.applied.map_or(0, |applied| applied.index + 1));
         let snapshot = match (log.quarantined().first(), pinned) {

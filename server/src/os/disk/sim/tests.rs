@@ -122,3 +122,18 @@ fn a_lost_block_is_repaired_by_a_write_of_all_of_it() {
     file.write_all_at(&[IoSlice::new(&[2; 4_096])], 4_096).unwrap();
     assert_eq!(file.read_at(&mut [0; 10_000], 0).unwrap(), 10_000);
 }
+
+#[test]
+fn a_directory_that_takes_the_name_of_another_does_not_get_its_files() {
+    let (disk, path) = (SimDisk::new(), Path::new);
+    for (dir, file) in [("/log", "/log/old"), ("/staged", "/staged/new")] {
+        disk.create_dir_all(path(dir)).unwrap();
+        put(&disk, file, b"bytes", true);
+    }
+    disk.sync_dir(path("/")).unwrap();
+    disk.rename(path("/log"), path("/replaced")).unwrap();
+    disk.rename(path("/staged"), path("/log")).unwrap();
+    for seed in 0..20 {
+        assert_eq!(disk.power_cut(seed).read_dir(path("/log")).unwrap().len(), 1, "seed {seed}");
+    }
+}

@@ -374,6 +374,32 @@ async fn a_member_detects_duplicates_after_installing_a_snapshot() {
     }
 }
 
+/// A producer gives up on a wrong sequence, so only a leader that has all its batches may report one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deposed_leader_does_not_report_a_gap_in_a_sequence() {
+    let cluster = Cluster::of(3).await;
+    let old = cluster.leader().await;
+    let propose = async |broker, sequence| {
+        let mut builder = BatchBuilder::new().producer(7, 0, sequence);
+        builder.append_plain(0, None, Some(b"value"));
+        let batch = builder.build().unwrap();
+        let header = tidemark_record::BatchHeader::parse(&batch).unwrap();
+        cluster.replica(broker).propose(batch, &header, AppendCondition::default(), 0)
+    };
+    let Ok(ProposalOutcome::Pending(first)) = propose(old, 0).await else { panic!("the leader refuses") };
+    first.committed().await.unwrap();
+    let others: Vec<i32> = (1..=3).filter(|broker| *broker != old).collect();
+    cluster.net.isolate(old, &others, true);
+    until("another member leads", || others.iter().any(|other| cluster.replica(*other).role().leads())).await;
+    let proposed = propose(old, 2).await;
+    cluster.net.isolate(old, &others, false);
+    let result = match proposed {
+        Ok(ProposalOutcome::Pending(proposal)) => proposal.committed().await.err(),
+        proposed => proposed.err(),
+    };
+    assert!(matches!(result, Some(ReplicaError::NotLeader { .. })), "{result:?}");
+}
+
 /// The previous leader may just have rejected the first batch, and librdkafka would treat it as written once the second
 /// is acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

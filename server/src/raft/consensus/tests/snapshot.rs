@@ -71,6 +71,19 @@ async fn a_log_of_another_history_is_replaced_by_the_snapshot() {
     assert_eq!(rounds(&replica), (0..60).collect::<Vec<_>>());
 }
 
+/// The journal has the new log start offset at once, but only a checkpoint has the commit index.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_does_not_start_above_its_last_frame() {
+    let source = source().await;
+    let sender = source.replica(9);
+    sender.write().state.log_mut().unwrap().restore_log_start(200);
+    let sent = sender.pin_applied().unwrap();
+    let storage = open_storage(Arc::new(fresh()), 1);
+    let replica = make(&storage, ReplicaKind::Learner { node: node(1) });
+    replica.install_snapshot(&sent.meta, sent.snapshot).unwrap();
+    assert_eq!(replica.with_log(Log::log_end_offset).unwrap(), 180);
+}
+
 /// Counts calls.
 #[derive(Default)]
 struct CountingTransport(AtomicU32);
