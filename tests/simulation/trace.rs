@@ -61,6 +61,7 @@ struct Trace {
     /// The brokers whose disks were corrupted.
     corrupted: BTreeSet<i32>,
     violation: Option<String>,
+    damage: Option<String>,
 }
 
 static TRACE: Mutex<Option<Trace>> = Mutex::new(None);
@@ -77,12 +78,15 @@ pub fn begin(prints: bool) {
     tracing_subscriber::registry().with(Follower { prints }).init();
 }
 
-/// Returns the moments since the last call.
+/// Returns the moments since the last call. A disk without power fails reads, which its broker takes for damage.
 ///
 /// # Panics
 /// A broker has broken a rule.
-pub fn take_moments() -> Vec<(Moment, i32)> {
-    let (violation, recent) = with(|trace| (trace.violation.take(), std::mem::take(&mut trace.recent)));
+pub fn take_moments(have_all_power: bool) -> Vec<(Moment, i32)> {
+    let (violation, recent) = with(|trace| {
+        let damage = trace.damage.take().filter(|_| have_all_power);
+        (trace.violation.take().or(damage), std::mem::take(&mut trace.recent))
+    });
     violation.map_or(recent, |violation| panic!("{violation}"))
 }
 
@@ -117,7 +121,11 @@ impl<S: Subscriber> Layer<S> for Follower {
         }
         with(|trace| {
             line.hash(trace.hasher.get_or_insert_default());
-            if let Err(rule) = trace.check(&message, &fields, *event.metadata().level()) {
+            if *event.metadata().level() == Level::ERROR && trace.is_unexpected_damage(&message, &line) {
+                let rule = "a broker has found damage although nothing was corrupted";
+                trace.damage.get_or_insert(format!("{rule}: {}", line.trim()));
+            }
+            if let Err(rule) = trace.check(&message, &fields) {
                 trace.violation.get_or_insert(format!("{rule}: {}", line.trim()));
             }
         });
@@ -125,16 +133,13 @@ impl<S: Subscriber> Layer<S> for Follower {
 }
 
 impl Trace {
-    fn check(&mut self, message: &str, fields: &BTreeMap<&str, String>, level: Level) -> Result<(), &'static str> {
-        // A crashed broker goes on for a moment, with a disk that fails every call.
-        let is_of_crash = fields.values().any(|value| value.contains("the simulated disk has no power"));
-        if level == Level::ERROR
-            && !is_of_crash
-            && self.corrupted.is_empty()
-            && DAMAGE.iter().any(|part| message.contains(part))
-        {
-            return Err("a broker has found damage although nothing was corrupted");
-        }
+    fn is_unexpected_damage(&self, message: &str, line: &str) -> bool {
+        // The threads of a crashed broker go on for a moment, with a disk that fails every call.
+        let is_of_crash = line.contains("the simulated disk has no power");
+        !is_of_crash && self.corrupted.is_empty() && DAMAGE.iter().any(|part| message.contains(part))
+    }
+
+    fn check(&mut self, message: &str, fields: &BTreeMap<&str, String>) -> Result<(), &'static str> {
         let Some((moment, _)) = MOMENTS.iter().find(|(_, start)| message.starts_with(start)) else { return Ok(()) };
         let field = |name| fields.get(name).cloned().unwrap_or_default();
         let (node, term) = (field("node"), field("term").parse().unwrap_or(0));

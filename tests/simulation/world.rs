@@ -127,6 +127,7 @@ impl World {
     fn step(&mut self) -> Vec<(Moment, i32)> {
         self.sim.step().unwrap();
         threads::run_until(self.sim.elapsed());
+        let have_all_power = self.hosts.values().all(|host| host.borrow().disk.has_power());
         for id in self.ids() {
             let mut host = self.host(id);
             host.clock.set(wall_ms() + host.clock_error_ms);
@@ -138,7 +139,7 @@ impl World {
                 self.kill(id);
             }
         }
-        trace::take_moments()
+        trace::take_moments(have_all_power)
     }
 
     pub fn pass(&mut self, ms: u64) {

@@ -138,6 +138,11 @@ impl SimDisk {
         self.0.lock().refuses_file_system = !allowed;
     }
 
+    /// Whether the step of [`Self::crash_at`] is still ahead.
+    pub fn has_power(&self) -> bool {
+        self.0.lock().powered().is_ok()
+    }
+
     /// Drops every file without unsynced changes from the kernel's caches.
     pub fn evict(&self) {
         let mut state = self.0.lock();

@@ -305,9 +305,11 @@ pub(super) async fn leading(replica: &Replica) -> Result<Leading, RaftGroupError
         return Err(RaftGroupError::NotLeader { leader });
     }
     let raft = member.raft().await?;
-    // An instance that was just loaded has reported nothing yet. If it has stopped, it does not lead.
-    let _ =
-        raft.wait(Some(CATCH_UP_WITHIN)).metrics(|known| known.membership_config.log_id().is_some(), "the start").await;
+    // The metrics lag behind a load and behind an election. If the instance has stopped, it does not lead.
+    let is_current = |known: &RaftMetrics<RaftTypes>| {
+        known.membership_config.log_id().is_some() && (known.state == ServerState::Leader || !replica.role().leads())
+    };
+    let _ = raft.wait(Some(CATCH_UP_WITHIN)).metrics(is_current, "the role").await;
     match metrics(&raft) {
         metrics if metrics.state == ServerState::Leader => Ok(Leading { node: member.node, member, raft }),
         metrics => Err(RaftGroupError::NotLeader { leader: metrics.current_leader }),

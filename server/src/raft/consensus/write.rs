@@ -18,6 +18,7 @@ use super::{
 use crate::{
     journal::{Completion, JournalError, JournalFailure, Lsn, Record},
     log::{Log, LogError, LogIdentity},
+    os::blocking::off_runtime,
     raft::{
         commit::VisibleData,
         error::ReplicaError,
@@ -129,14 +130,15 @@ impl Replica {
     /// Truncates the frames from `next_index` on.
     pub(super) async fn truncate_frames(self: &Arc<Self>, next_index: u64) -> io::Result<()> {
         self.bypass_ended().await?;
-        // This loads the frames that the truncation reads under the lock, which reports any error.
+        // This loads most of what the truncation reads under the lock, which reports any error.
         drop(self.read_log(|log| log.end_before(next_index.min(log.next_index()))).await);
         // Journal the truncation first. If the files are shorter than the last checkpoint, recovery must find the
         // reason.
         loop {
             let Some(journaled) = self.journal_truncation(next_index)? else { return Ok(()) };
             self.journal_synced().await?;
-            if self.truncate_journaled(next_index, journaled)? {
+            // After a restart, the producer state is rebuilt from the files.
+            if off_runtime(|| self.truncate_journaled(next_index, journaled))? {
                 break;
             }
         }
