@@ -26,7 +26,7 @@ use crate::{
 pub enum Fault {
     /// A broker is killed, loses its power, or shuts down.
     Crash,
-    /// All brokers crash at once.
+    /// All brokers crash at once, right after an acknowledgement.
     Blackout,
     /// A disk stops within a few calls, possibly again during the recovery.
     CutWithinCall,
@@ -84,7 +84,7 @@ impl Faults<'_> {
         tracing::info!(?fault, id, "FAULT: begin");
         match fault {
             Fault::Crash => self.crash_or_stop(id),
-            Fault::Blackout => self.world.ids().into_iter().for_each(|id| self.crash(id)),
+            Fault::Blackout => self.blackout(),
             Fault::CutWithinCall => self.cut_within_call(id),
             Fault::AimedCrash => self.aimed_crash(id),
             Fault::Isolation => self.isolation(id),
@@ -153,6 +153,18 @@ impl Faults<'_> {
         }
         tracing::info!(id, "FAULT: kill");
         self.world.kill(id);
+    }
+
+    fn blackout(&mut self) {
+        // Slow syncs leave more that is written but not durable.
+        for id in self.world.ids().into_iter().filter(|_| self.world.random.one_in(2)) {
+            let delays = self.world.host(id).delays;
+            self.disk(id).set_delays(Delays { sync: Duration::from_millis(200), ..delays });
+        }
+        self.pass(0, 500);
+        let (apps, before) = (self.apps, self.apps.acknowledged.borrow().len());
+        self.world.pass_until(2000, |_, _| (apps.acknowledged.borrow().len() > before).then_some(()));
+        self.world.ids().into_iter().for_each(|id| self.crash(id));
     }
 
     fn crash_or_stop(&mut self, id: i32) {

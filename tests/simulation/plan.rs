@@ -67,7 +67,7 @@ impl Plan {
             caches: random.one_in(6),
             has_syncfs: random.one_in(2),
             loaded_max: one_of(random, &[0, 0, 100]),
-            bypass_bytes: one_of(random, &[1, 200, 200, 256 << 10]),
+            bypass_bytes: one_of(random, &[1, 200, 256 << 10, 256 << 10]),
             checkpoint_bytes: one_of(random, &[2 << 10, 16 << 10, 64 << 20]),
             segment_ms: one_of(random, &[300, 2000, 600_000]),
             sync_ms_max: one_of(random, &[1, 10, 40]),

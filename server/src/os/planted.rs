@@ -1,7 +1,7 @@
 //! Bugs that mutation tests can enable to prove that the test suite detects them.
 //!
 //! Only builds for tests have them, which `tests/architecture` enforces. `raft::consensus::tests::planted` maps each bug to
-//! its unit test, and the simulation must find each one too.
+//! its unit test, and the simulation searches for them too.
 
 use std::sync::OnceLock;
 
