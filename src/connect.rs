@@ -3,7 +3,7 @@
 use std::{future::Future, pin::pin, time::Duration};
 
 use clap::Args;
-use tidemark_client::{Client, ClientConfig, ClientError};
+use tidemark_client::{Admin, Client, ClientConfig, ClientError, cluster::TopicMetadata};
 use tokio::time::timeout;
 
 use crate::{address, client_file::ClientFile, failure::Failure, logging, output, runtime::block_on};
@@ -117,4 +117,12 @@ pub(crate) fn run<T>(command: impl Future<Output = Result<T, Failure>>) -> Resul
     // A normal shutdown would wait forever for a thread that is blocked on stdin.
     runtime.shutdown_background();
     result
+}
+
+pub(crate) async fn all_topics(admin: &Admin) -> Result<Vec<TopicMetadata>, Failure> {
+    let names: Vec<String> = admin.list_topics().await?.into_iter().map(|topic| topic.name).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let described = if names.is_empty() { Vec::new() } else { admin.describe_topics(&names).await? };
+    // A topic that was deleted in the meantime is skipped.
+    Ok(described.into_iter().filter_map(|(_, topic)| topic.ok()).collect())
 }

@@ -7,6 +7,7 @@ use tidemark_client::{Admin, admin::PartitionMove, cluster::TopicMetadata};
 
 use super::target::Target;
 use crate::{
+    connect::all_topics,
     failure::Failure,
     output,
     partition::{begin, moved, watch},
@@ -83,14 +84,6 @@ impl Drain {
         known.sort_unstable();
         Err(Failure::new(format!("the cluster has no broker {id}")).next(format!("it has {}", output::ids(&known))))
     }
-}
-
-pub(super) async fn all_topics(admin: &Admin) -> Result<Vec<TopicMetadata>, Failure> {
-    let names: Vec<String> = admin.list_topics().await?.into_iter().map(|topic| topic.name).collect();
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let described = if names.is_empty() { Vec::new() } else { admin.describe_topics(&names).await? };
-    // A topic that was deleted in the meantime is skipped.
-    Ok(described.into_iter().filter_map(|(_, topic)| topic.ok()).collect())
 }
 
 /// The rack of each broker, by broker id.

@@ -9,12 +9,11 @@ use tidemark_client::{Admin, KafkaError};
 use tokio::time::Instant;
 
 use super::{
-    drain::all_topics,
     local::LocalCluster,
     target::Target,
     voters::{Reporter, report_change, report_nothing, set_voters},
 };
-use crate::{failure::Failure, output};
+use crate::{connect::all_topics, failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:

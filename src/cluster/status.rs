@@ -16,9 +16,9 @@ use tidemark_client::{
 };
 use tokio::time::Instant;
 
-use super::{descriptions::Descriptions, drain::all_topics, target::Target};
+use super::{descriptions::Descriptions, target::Target};
 use crate::{
-    connect::BROKER_TIMEOUT,
+    connect::{BROKER_TIMEOUT, all_topics},
     failure::Failure,
     output::{self, ids, table},
 };

@@ -1,14 +1,14 @@
 //! Checks a partition and classifies each problem: lost data, repaired at the next start, or an index to rebuild.
 //!
-//! A checkpoint records how far a log was synced. Everything below it must exist. Above it, the journal has every
-//! acknowledged record, and the next start rewrites the segments from there. `tidemark_server::log` reads the files.
+//! A checkpoint or a later journal record says how far a log was synced. Everything below must exist. Above it, the journal
+//! has every acknowledged record, and the next start rewrites the segments from there. `tidemark_server::log` reads the files.
 
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use tidemark_server::{
-    journal::{self, JournalConfig, Recovery, ReplicaCheckpoint},
-    log::{Finding, FindingKind, Log, SegmentCheck, check_locked_segment, segments_in},
+    journal::{self, JournalConfig, Recovery},
+    log::{Finding, FindingKind, Log, LogEnd, SegmentCheck, check_locked_segment, segments_in},
     os::disk::Disk,
 };
 
@@ -60,24 +60,27 @@ pub(super) fn read_journal(directory: &Directory) -> Option<Result<Recovery, Str
 
 /// How much of a log the journal and the checkpoint cover.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Coverage<'a> {
+pub(super) enum Coverage {
     /// The partition is outside a data directory, so only its valid frames count.
     Alone,
     /// The journal covers the whole log, because no checkpoint was written since it was created.
     Journal,
-    /// The log is synced up to the checkpoint, and the journal covers the rest.
-    Checkpoint(&'a ReplicaCheckpoint),
+    /// The indexes are synced up to `checkpoint` and the segments up to `synced`. The journal covers the rest.
+    Checkpoint { checkpoint: LogEnd, synced: LogEnd },
 }
 
-pub(super) fn coverage<'a>(journal: Option<&'a Result<Recovery, String>>, dir: &Path) -> Coverage<'a> {
+pub(super) fn coverage(journal: Option<&Result<Recovery, String>>, dir: &Path) -> Coverage {
     let Some(Ok(recovery)) = journal else { return Coverage::Alone };
     let name = name(dir);
     let known = recovery.checkpoint().and_then(|known| known.replicas.iter().find(|replica| replica.dir == name));
-    known.map_or(Coverage::Journal, Coverage::Checkpoint)
+    known.map_or(Coverage::Journal, |known| Coverage::Checkpoint {
+        checkpoint: known.end,
+        synced: recovery.synced_end(known),
+    })
 }
 
 /// Checks every byte of a partition.
-pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage<'_>) -> Result<Audit, Failure> {
+pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage) -> Result<Audit, Failure> {
     let disk = &*directory.disk;
     let bases = segments_in(disk, dir).map_err(Failure::new)?;
     let mut audit = Audit { dir: dir.to_path_buf(), segments: Vec::new(), remarks: Vec::new() };
@@ -98,15 +101,17 @@ pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage<'_>) -
     Ok(audit)
 }
 
-fn remedy(check: &SegmentCheck, finding: &Finding, active: bool, coverage: Coverage<'_>) -> Remedy {
+fn remedy(check: &SegmentCheck, finding: &Finding, active: bool, coverage: Coverage) -> Remedy {
     let base_offset = check.base_offset;
     if finding.kind == FindingKind::Index {
-        return Remedy::Index { base_offset, active };
+        let has_grown = |end: &LogEnd| is_above(end, base_offset, check.bytes.saturating_sub(1));
+        let is_unsynced = matches!(coverage, Coverage::Checkpoint { checkpoint, synced } if checkpoint != synced && has_grown(&checkpoint));
+        return if is_unsynced { Remedy::Start } else { Remedy::Index { base_offset, active } };
     }
     let drop = Remedy::Drop { base_offset, position: finding.position, offset: finding.offset };
     match coverage {
         Coverage::Journal => Remedy::Start,
-        Coverage::Checkpoint(known) if is_above(known, base_offset, finding.position) => Remedy::Start,
+        Coverage::Checkpoint { synced, .. } if is_above(&synced, base_offset, finding.position) => Remedy::Start,
         Coverage::Alone if finding.kind == FindingKind::Tail && active => {
             Remedy::Cut { base_offset, position: finding.position }
         }
@@ -114,9 +119,8 @@ fn remedy(check: &SegmentCheck, finding: &Finding, active: bool, coverage: Cover
     }
 }
 
-/// Returns whether a position is beyond the synced end that the checkpoint records.
-fn is_above(known: &ReplicaCheckpoint, base_offset: i64, position: u64) -> bool {
-    let end = &known.end;
+/// Returns whether a position is at or beyond an end.
+fn is_above(end: &LogEnd, base_offset: i64, position: u64) -> bool {
     base_offset > end.segment_base_offset || base_offset == end.segment_base_offset && position >= end.position
 }
 
@@ -168,19 +172,19 @@ impl Audit {
     }
 
     /// Checks that everything that was synced exists.
-    fn check_synced_end(&mut self, coverage: Coverage<'_>) {
-        let Coverage::Checkpoint(known) = coverage else { return };
-        let base_offset = known.end.segment_base_offset;
+    fn check_synced_end(&mut self, coverage: Coverage) {
+        let Coverage::Checkpoint { synced, .. } = coverage else { return };
+        let base_offset = synced.segment_base_offset;
         let segment = self.segments.iter().find(|segment| segment.base_offset == base_offset);
         let bytes = segment.map_or(0, |segment| segment.bytes);
-        if bytes >= known.end.position {
+        if bytes >= synced.position {
             return;
         }
         let text = match segment {
             Some(_) => {
-                format!("{base_offset:020}.log has {bytes} bytes of the {} that were synced", known.end.position)
+                format!("{base_offset:020}.log has {bytes} bytes of the {} that were synced", synced.position)
             }
-            None => format!("{base_offset:020}.log is missing, and {} bytes of it were synced", known.end.position),
+            None => format!("{base_offset:020}.log is missing, and {} bytes of it were synced", synced.position),
         };
         let last = self.segments.last();
         let remedy = last.map_or(Remedy::None, |last| Remedy::Drop {

@@ -2,9 +2,16 @@
 
 use clap::Args;
 use serde_json::json;
-use tidemark_client::KafkaError;
+use tidemark_client::{
+    KafkaError,
+    admin::{Admin, PartitionOutcomes},
+};
 
-use crate::{connect::Bootstrap, failure::Failure, output};
+use crate::{
+    connect::{Bootstrap, all_topics},
+    failure::Failure,
+    output,
+};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -18,6 +25,9 @@ With --json, a line per partition; `elected` is false if the preferred replica w
 ///
 /// A partition's preferred replica is the first in its list of replicas. The cluster also does this automatically every
 /// few minutes.
+/// A request with thousands of elections would time out.
+const REQUEST_PARTITIONS_MAX: usize = 100;
+
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Elect {
@@ -38,10 +48,25 @@ impl Elect {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
         let one = self.topic.as_deref().zip(self.partition);
-        let outcomes = admin.elect_leaders(one.as_ref().map(std::slice::from_ref)).await?;
-        if outcomes.is_empty() && !self.json {
-            return Ok(output::print_line("every partition is led by its preferred replica")?);
+        let misplaced = if one.is_none() { misplaced(&admin).await.unwrap_or_default() } else { Vec::new() };
+        let mut failed = false;
+        if misplaced.len() <= REQUEST_PARTITIONS_MAX {
+            let outcomes = admin.elect_leaders(one.as_ref().map(std::slice::from_ref)).await?;
+            if outcomes.is_empty() && !self.json {
+                output::print_line("every partition is led by its preferred replica")?;
+            }
+            failed = self.print(outcomes)?;
+        } else {
+            for some in misplaced.chunks(REQUEST_PARTITIONS_MAX) {
+                let some: Vec<_> = some.iter().map(|(topic, partition)| (topic.as_str(), *partition)).collect();
+                failed |= self.print(admin.elect_leaders(Some(&some)).await?)?;
+            }
         }
+        if failed { Err(Failure::already_reported()) } else { Ok(()) }
+    }
+
+    /// Returns whether an election has failed.
+    fn print(&self, outcomes: PartitionOutcomes<()>) -> Result<bool, Failure> {
         let mut failed = false;
         for (topic, partition, outcome) in outcomes {
             let idle = |error: &KafkaError| error.code == KafkaError::ELECTION_NOT_NEEDED;
@@ -62,6 +87,17 @@ impl Elect {
                 }
             }
         }
-        if failed { Err(Failure::already_reported()) } else { Ok(()) }
+        Ok(failed)
     }
+}
+
+/// Lists the partitions that their preferred replica does not lead.
+async fn misplaced(admin: &Admin) -> Result<Vec<(String, i32)>, Failure> {
+    let mut misplaced = Vec::new();
+    for topic in all_topics(admin).await? {
+        let others =
+            topic.partitions.iter().filter(|partition| partition.leader != partition.replicas.first().copied());
+        misplaced.extend(others.map(|partition| (topic.name.clone(), partition.partition)));
+    }
+    Ok(misplaced)
 }

@@ -123,3 +123,31 @@ fn a_copy_with_a_torn_tail_is_cut() {
         assert!(verify.wait_with_output().unwrap().status.code().is_some(), "a signal ended it");
     }
 }
+
+/// The journal has no copy of large batches, so no start can restore them.
+#[test]
+fn damage_in_a_large_batch_is_reported_after_a_kill() {
+    for is_cut in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let (data, segment) = (dir.path().join("data"), dir.path().join("data/t-0/00000000000000000000.log"));
+        let mut first = broker().data(&data).start();
+        tidemark(&first, &["produce", "t", "first"]).success();
+        first.terminate();
+        let mut running = first.restart();
+        for _ in 0..4 {
+            tidemark_with(&running, &["produce", "t"], &"x".repeat(400_000)).success();
+        }
+        running.kill();
+        let data = data.to_str().unwrap();
+        assert!(!without_broker(&["log", "verify", data]).success().contains("BAD"));
+        match is_cut {
+            true => OpenOptions::new().write(true).open(&segment).unwrap().set_len(1_000_000).unwrap(),
+            false => flip(&segment, 1_000_000),
+        }
+        assert!(without_broker(&["log", "verify", data]).error().contains("is damaged"));
+        assert_eq!(without_broker(&["log", "repair", data]).error(), "tidemark: some damage remains\n");
+        without_broker(&["log", "repair", data, "--drop-damaged", "--yes"]).success();
+        without_broker(&["log", "verify", data]).success();
+        assert_eq!(tidemark(&broker().data(data).start(), &["consume", "t"]).success().lines().count(), 3);
+    }
+}

@@ -5,7 +5,7 @@ use harness::{
     requests::{create_request, metadata_request, produce_request, produced},
     wait::TIMEOUT,
 };
-use kafka_protocol::messages::{TopicName, metadata_response::MetadataResponsePartition};
+use kafka_protocol::messages::{MetadataRequest, TopicName, metadata_response::MetadataResponsePartition};
 use tidemark_record::BatchBuilder;
 
 use crate::brokers::ThreeBrokers;
@@ -24,6 +24,19 @@ fn produce(leader: &Broker, topic: &TopicName, partition: i32) -> i16 {
     let mut builder = BatchBuilder::new();
     builder.append_plain(1_700_000_000_000, None, Some(b"value"));
     produced(&mut leader.connect(), &produce_request(topic, partition, builder.build().unwrap())).error_code
+}
+
+#[test]
+fn a_broker_is_unfenced_as_soon_as_it_listens() {
+    let mut three = ThreeBrokers::start();
+    for _ in 0..3 {
+        three.stop(3);
+        let broker = three.begin(3).listening().unwrap();
+        let known = broker.connect().ask(&MetadataRequest::default(), 9).brokers;
+        assert!(known.iter().any(|known| known.node_id == 3), "{known:?}");
+        drop(broker);
+        three.start_again(&[3]);
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Partitions without traffic unload their Raft members. They must still stay in sync, keep their leaders, and elect new ones.
 
 use harness::wait::until;
+use kafka_protocol::messages::{GroupId, OffsetFetchRequest};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -43,6 +44,22 @@ fn unloaded_partitions_stay_in_sync_and_take_writes_in_the_same_epoch() {
     }
     assert_eq!(three.read(3, "t"), (0..300).collect::<Vec<_>>());
     assert_eq!(leaders(&three, 1), before);
+}
+
+/// The others might have elected a successor, which may have newer offsets.
+#[test]
+fn a_coordinator_that_reaches_no_majority_does_not_report_offsets() {
+    const NOT_COORDINATOR: i16 = 16;
+    let three = with_idle_topic();
+    three.run(&["consume", "t", "--group", "g", "-n", "100"]).success();
+    await_unloaded(&three);
+    let request = OffsetFetchRequest::default().with_group_id(GroupId("g".into())).with_topics(None);
+    let fetch = |id: usize| three.broker(id).connect().ask(&request, 7);
+    let coordinator = (1..=3).find(|id| !fetch(*id).topics.is_empty()).unwrap();
+    let others = || (1..=3).filter(|id| *id != coordinator).map(|id| three.broker(id));
+    others().for_each(|broker| broker.signal(Signal::STOP));
+    until("the lease ends", || fetch(coordinator).error_code == NOT_COORDINATOR);
+    others().for_each(|broker| broker.signal(Signal::CONT));
 }
 
 #[test]

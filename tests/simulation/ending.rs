@@ -37,7 +37,7 @@ impl Client {
                 let start = contents.iter().filter_map(|content| content.keys().next().copied()).max().unwrap_or(0);
                 let start = if key == SHORT { start } else { 0 };
                 let agree = contents.iter().all(|content| content.range(start..).eq(contents[0].range(start..)));
-                assert!(agree, "the replicas of {key} differ");
+                assert!(agree, "the replicas of {key} differ: {contents:?}");
                 return contents.into_iter().next().unwrap();
             }
             self.apps.pause(500).await;

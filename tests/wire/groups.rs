@@ -27,8 +27,8 @@ fn coordinator(attacked: &TargetBroker) -> Connection {
     let mut connection = attacked.broker.connect();
     until("a coordinator of groups", || {
         let found = connection.ask(&FindCoordinatorRequest::default().with_key(text("g")), 3);
-        let known = connection.ask(&consumer("none", "m", 1), 1).error_code == GroupIdNotFound.code();
-        found.error_code == 0 && known
+        let mut is_loaded = |group| connection.ask(&consumer(group, "m", 1), 1).error_code == GroupIdNotFound.code();
+        found.error_code == 0 && is_loaded("none") && is_loaded("g")
     });
     connection
 }

@@ -63,6 +63,8 @@ pub struct Agent {
     has_sent_capacity: bool,
     /// The time of the next heartbeat, counted from the last successful one.
     heartbeat_due_ms: i64,
+    /// The metadata offset in the last heartbeat. A fenced broker reports a newer one at once.
+    sent_offset: i64,
     /// The end of the pause after a failed request.
     pause_until_ms: i64,
     waiting: bool,
@@ -88,6 +90,7 @@ impl Agent {
             capacity: None,
             has_sent_capacity: false,
             heartbeat_due_ms: i64::MIN,
+            sent_offset: i64::MAX,
             pause_until_ms: i64::MIN,
             waiting: false,
             reported: BTreeMap::new(),
@@ -163,7 +166,8 @@ impl Agent {
             // This precedes the heartbeat that unfences the broker, and so the first new partition.
             let Registration { broker_id, incarnation, .. } = self.registration;
             Request::Capacity { broker_id, incarnation, replicas_max }
-        } else if view.now_ms >= self.heartbeat_due_ms {
+        } else if view.now_ms >= self.heartbeat_due_ms || self.fenced && view.metadata_offset > self.sent_offset {
+            self.sent_offset = view.metadata_offset;
             Request::Heartbeat(self.heartbeat(view))
         } else if let Some(leaderships) = self.news(view) {
             let Registration { broker_id, incarnation, .. } = self.registration;

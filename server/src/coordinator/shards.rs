@@ -1,7 +1,9 @@
 //! Holds the shards of one internal topic, and replaces them if the topic is recreated.
 
+use std::collections::BTreeSet;
 use std::{fmt, sync::Arc};
 
+use futures_util::future::join_all;
 use tokio::{sync::watch, task::JoinHandle};
 use uuid::Uuid;
 
@@ -131,6 +133,16 @@ impl<M: StateMachine> Shards<M> {
         let topic = self.topic.borrow();
         let shard = topic.as_ref().zip(index).and_then(|(topic, index)| topic.shards.get(index));
         shard.cloned().ok_or(CoordinatorError::NotCoordinator)
+    }
+
+    /// Returns those of the partitions whose leadership cannot be confirmed. Their shards may lack later writes.
+    pub(crate) async fn unconfirmed(&self, partitions: BTreeSet<i32>) -> BTreeSet<i32> {
+        let topic_id = self.topic.borrow().as_ref().map(|topic| topic.id);
+        let doubt = async |index| {
+            let partition = self.partitions.get(topic_id?, index).filter(|partition| partition.role().leads())?;
+            (!partition.confirm_leadership().await).then_some(index)
+        };
+        join_all(partitions.into_iter().map(doubt)).await.into_iter().flatten().collect()
     }
 
     /// All shards, by partition.

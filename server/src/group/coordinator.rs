@@ -18,7 +18,7 @@ use super::{
     shard::GroupShard,
 };
 use crate::{
-    coordinator::{Shard, Shards},
+    coordinator::{CoordinatorError, Shard, Shards},
     metadata::Image,
     os::{clock::Clock, random::Random},
     partition::{AppendOptions, Partitions, VerifiedAt},
@@ -219,6 +219,20 @@ impl GroupCoordinator {
     /// Fails if this broker cannot serve the group.
     pub fn fetch_offsets(&self, request: &FetchOffsets) -> Result<FetchedOffsets, GroupError> {
         self.shard(&request.group_id)?.with(|active, _| active.fetch(request))?
+    }
+
+    /// Returns a [`Self::fetch_offsets`] for these groups that fails where another broker may have taken over. A consumer
+    /// would otherwise repeat records whose offsets it has committed there.
+    pub(crate) async fn confirm(
+        &self,
+        group_ids: &[&str],
+    ) -> impl Fn(&FetchOffsets) -> Result<FetchedOffsets, GroupError> + use<'_> {
+        let partitions = group_ids.iter().filter_map(|id| self.shards.partition_for(id)).collect();
+        let unconfirmed = self.shards.unconfirmed(partitions).await;
+        move |request| match self.shards.partition_for(&request.group_id) {
+            Some(partition) if unconfirmed.contains(&partition) => Err(CoordinatorError::NotCoordinator.into()),
+            _ => self.fetch_offsets(request),
+        }
     }
 
     /// Deletes offsets of topics that the group does not subscribe to.

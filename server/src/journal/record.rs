@@ -14,7 +14,7 @@ use std::io::IoSlice;
 use bytes::Bytes;
 use tidemark_record::FieldReader;
 
-use super::checkpoint::LogEnd;
+use super::checkpoint::{LogEnd, ReplicaCheckpoint};
 use crate::os::checksum;
 
 /// Bytes before a payload.
@@ -176,6 +176,14 @@ pub struct SyncedLog {
     pub log_start_offset: i64,
     /// The end of the log.
     pub end: LogEnd,
+}
+
+impl SyncedLog {
+    /// Frames that bypass the journal do not advance its position, so the ends are compared too.
+    pub(crate) fn is_later_than(&self, known: &ReplicaCheckpoint) -> bool {
+        let order = |captured: Lsn, end: &LogEnd| (captured, end.next_index, end.segment_base_offset);
+        order(self.captured, &self.end) > order(known.captured, &known.end)
+    }
 }
 
 /// A log that came from another member of the group.

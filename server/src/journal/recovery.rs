@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    checkpoint::{self, Checkpoint},
+    checkpoint::{self, Checkpoint, LogEnd, ReplicaCheckpoint},
     emergency,
     error::JournalError,
     file::{FILE_HEADER_LEN, FoundHeader, JournalFile, at, is_temporary, sequence_of},
@@ -218,6 +218,21 @@ impl Recovery {
     /// The position after each replica's last snapshot installation. Its previous log may already be deleted.
     pub fn installs(&self) -> &BTreeMap<ReplicaId, Lsn> {
         &self.installs
+    }
+
+    /// Returns how far a checkpointed log is synced. Large batches may have extended that, and the journal has no copy of
+    /// them.
+    pub fn synced_end(&self, known: &ReplicaCheckpoint) -> LogEnd {
+        let id = known.replica;
+        let is_intact = |synced: &&SyncedLog| {
+            let is_replaced = self.installs().get(&id).is_some_and(|install| *install > known.captured);
+            let lowest = self.truncates().lowest_since(id, synced.captured);
+            let has_expired = self.log_starts().get(&id).is_some_and(|start| *start >= synced.end.next_offset);
+            let is_truncated = lowest.is_some_and(|(next_index, _)| next_index < synced.end.next_index);
+            !is_replaced && !is_truncated && !has_expired && !self.deletes().contains(&id)
+        };
+        let later = self.synced_logs.get(&id).filter(|synced| synced.is_later_than(known));
+        later.filter(is_intact).map_or(known.end, |synced| synced.end)
     }
 
     /// The last `Synced` record of each replica.

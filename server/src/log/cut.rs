@@ -138,12 +138,37 @@ impl Log {
         segment.running_crc = end.running_crc;
         if !whole || !good {
             let from = row.map_or(self.segments[place].base_offset, |row| row.offset);
-            report.damaged = Some((from, end.next_offset));
-            self.quarantine(from, end.next_offset);
+            let narrowed = row.filter(|_| good).and_then(|row| Some((row, self.bad_batches(place, row, end)?)));
+            let (from, to) = narrowed.map_or((from, end.next_offset), |(_, bad)| bad);
+            report.damaged = Some((from, to));
+            self.quarantine(from, to);
+            narrowed.map_or(Ok(()), |(row, _)| self.index_from(place, &row))?;
         } else if let Some(row) = row.filter(|_| lacks_rows) {
             self.index_from(place, &row)?;
         }
         Ok(())
+    }
+
+    /// Returns the offsets from the first to the last batch behind an index row whose own checksum is wrong. Large batches
+    /// are synced without their rows, so the range behind the last row can be long.
+    fn bad_batches(&self, place: usize, row: Row, end: &LogEnd) -> Option<(i64, i64)> {
+        let mut walk = self.segments[place].walk_from_row(&*self.disk, &self.dir, Some(row)).ok()?;
+        let (mut from, mut to, mut next_offset) = (None, None, row.offset);
+        while let Some(frame) = walk.next_frame().ok()? {
+            let is_intact = tidemark_record::batch::verify(&walk.read_frame(&frame).ok()?).is_ok();
+            // No checksum of its own covers a base offset, and a Raft entry cannot be left out.
+            if !(next_offset..=end.next_offset).contains(&frame.header.base_offset)
+                || !is_intact && frame.header.is_internal()
+            {
+                return None;
+            }
+            if is_intact {
+                (to, next_offset) = (to.or(from.and(Some(frame.header.base_offset))), frame.header.next_offset());
+            } else {
+                (from, to) = (from.or(Some(next_offset)), None);
+            }
+        }
+        Some((from?, to.unwrap_or(end.next_offset))).filter(|(from, to)| from < to)
     }
 
     /// Adds the index rows that were only in memory. Without its row, an internal frame would be served as a batch.

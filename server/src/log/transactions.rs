@@ -111,7 +111,7 @@ impl Log {
     }
 
     /// Writes the active segment's pending aborted transactions to its index file.
-    pub(super) fn flush_txn_index(&mut self) -> Result<(), LogError> {
+    pub(crate) fn flush_txn_index(&mut self) -> Result<(), LogError> {
         let (disk, dir) = (self.disk.clone(), self.dir.clone());
         let active = self.active_mut();
         let path = active.txn_index_path(&dir);

@@ -12,6 +12,7 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
+use super::blocking::off_runtime;
 use super::{
     disk::{Disk, OpenMode, SharedDisk, SharedFile},
     jobs::Jobs,
@@ -99,8 +100,11 @@ pub(crate) fn open(disk: &dyn Disk, path: &Path, mode: OpenMode) -> io::Result<S
 
 /// Fills `buf`. Outside an attempt, this is an ordinary read.
 pub(crate) fn read_exact(file: &SharedFile, buf: &mut [u8], offset: u64) -> io::Result<()> {
-    let cached = CURRENT.with_borrow_mut(|current| current.as_mut()?.read_exact(file, buf, offset));
-    cached.unwrap_or_else(|| file.read_exact_at(buf, offset))
+    match CURRENT.with_borrow_mut(|current| Some(current.as_mut()?.read_exact(file, buf, offset))) {
+        Some(Some(read)) => read,
+        Some(None) => off_runtime(|| file.read_exact_at(buf, offset)),
+        None => file.read_exact_at(buf, offset),
+    }
 }
 
 /// Returns whether the first and the last byte of a range are in memory. The kernel loads and evicts neighbouring pages

@@ -248,6 +248,11 @@ impl Partition {
         found.map_err(|error| ReplicaError::Sequence(error).into())
     }
 
+    /// Returns whether this broker leads the partition, and no other can. It may have to ask a majority.
+    pub(crate) async fn confirm_leadership(&self) -> bool {
+        self.replica.confirm_leadership().await
+    }
+
     /// Returns whether an append is accepted now without waiting. If not, use [`Self::wait_for_capacity`].
     pub fn has_capacity(&self) -> bool {
         self.has_capacity_for(0)

@@ -22,11 +22,11 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
-        reply::HandlerAction,
+        reply::{HandlerAction, Reply},
         topic::text,
         topic_ids::TOPIC_IDS_SINCE,
     },
-    group::{FetchOffsets, FetchedOffset, TopicFetch},
+    group::{FetchOffsets, FetchedOffset, FetchedOffsets, GroupError, TopicFetch},
     metadata::{Image, Operation},
 };
 
@@ -68,20 +68,28 @@ const GROUPS_SINCE: i16 = 8;
 const WHOLE_ERROR_SINCE: i16 = 2;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: OffsetFetchRequest) -> HandlerAction {
-    let (version, image) = (context.version, context.broker.controller.image());
-    if version >= GROUPS_SINCE {
-        let stable = request.require_stable;
-        let groups = request.groups.into_iter().map(|group| fetched(context, &image, group, stable).in_groups());
-        return HandlerAction::ready(&OffsetFetchResponse::default().with_groups(groups.collect()), version);
-    }
+    let (context, version, stable) = (context.clone(), context.version, request.require_stable);
     let topics = request.topics.map(|topics| {
         let topic = |topic: OffsetFetchRequestTopic| {
             OffsetFetchRequestTopics::default().with_name(topic.name).with_partition_indexes(topic.partition_indexes)
         };
         topics.into_iter().map(topic).collect()
     });
-    let group = OffsetFetchRequestGroup::default().with_group_id(request.group_id).with_topics(topics);
-    HandlerAction::ready(&fetched(context, &image, group, request.require_stable).alone(version), version)
+    let alone = OffsetFetchRequestGroup::default().with_group_id(request.group_id).with_topics(topics);
+    let groups = request.groups;
+    HandlerAction::now_or_exclusive(async move {
+        let requested = if version >= GROUPS_SINCE { &groups[..] } else { std::slice::from_ref(&alone) };
+        let ids: Vec<&str> = requested.iter().map(|group| &**group.group_id).collect();
+        let fetch = context.broker.groups.confirm(&ids).await;
+        let image = context.broker.controller.image();
+        let fetched = |group| fetched(&context, &image, group, stable, &fetch);
+        let response = match version >= GROUPS_SINCE {
+            true => OffsetFetchResponse::default()
+                .with_groups(groups.into_iter().map(|group| fetched(group).in_groups()).collect()),
+            false => fetched(alone).alone(version),
+        };
+        Reply::encode(&response, version)
+    })
 }
 
 /// The result for one group.
@@ -103,6 +111,7 @@ fn fetched(
     image: &Image,
     requested: OffsetFetchRequestGroup,
     require_stable: bool,
+    fetch: impl Fn(&FetchOffsets) -> Result<FetchedOffsets, GroupError>,
 ) -> FetchedGroup {
     let version = context.version;
     let (group_id, wants_all) = (requested.group_id, requested.topics.is_none());
@@ -121,7 +130,7 @@ fn fetched(
         topics: (!wants_all).then_some(topics),
         require_stable,
     };
-    match context.broker.groups.fetch_offsets(&request) {
+    match fetch(&request) {
         Ok(found) => {
             let id_of = |name: &str| match wants_all {
                 true => image.topic(name).map(|topic| topic.id),

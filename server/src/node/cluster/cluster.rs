@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use tokio::sync::watch;
-use uuid::Uuid;
 
 use super::{
     discovery::{Origin, discover_cluster, foreign_cluster, introduce},
@@ -11,7 +10,7 @@ use super::{
     follower::Follower,
     join::{JoinClient, JoinRequest},
     links::Links,
-    member::Member,
+    member::{HAND_OVER_MAX, Member},
     metadata::Metadata,
     peer_service::{Modules, PeerService},
     reconcile::reconcile,
@@ -20,7 +19,7 @@ use crate::{
     api::BrokerServices,
     config::ClusterConfig,
     controller::{Controller, Registration},
-    metadata::{Endpoint, Format, Image},
+    metadata::{Broker, Endpoint, Format, Image},
     metrics::Registry,
     node::{LocalConnector, StartError},
     os::{memory, network::Listener, random::Random},
@@ -31,7 +30,7 @@ use crate::{
 };
 
 /// The longest wait for the controlled shutdown, whose own timeout is shorter.
-const HAND_OVER_WITHIN: Duration = Duration::from_secs(8);
+const HAND_OVER_WITHIN: Duration = HAND_OVER_MAX.saturating_add(Duration::from_secs(3));
 
 /// A broker that knows which cluster it belongs to.
 #[derive(Debug)]
@@ -161,7 +160,7 @@ impl Cluster {
         };
         tasks::spawn(TaskKind::Membership, member.run());
         tokio::select! {
-            () = self.registered(controller, incarnation) => {}
+            () = self.await_registration(controller, |own| own.incarnation == incarnation) => {}
             replaced = join_client.stay_known() => return Err(replaced),
             foreign_cluster = foreign_cluster(&self.links.transport, storage, &self.config) => return Err(foreign_cluster),
         }
@@ -169,14 +168,15 @@ impl Cluster {
         until_stopped(TaskKind::RaftGroups, stop.clone(), partitions.clone().run_groups());
         let image = controller.image_handle().clone();
         until_stopped(TaskKind::Reconcile, stop, reconcile(partitions.clone(), image));
+        // A topic that is created while this broker is fenced would never prefer it as a leader.
+        self.await_registration(controller, |own| !own.fenced).await;
         Ok(())
     }
 
-    /// Waits until the image has this process's registration, and therefore all earlier records.
-    async fn registered(&self, controller: &Controller, incarnation: Uuid) {
+    /// Waits until the image has such a registration of this broker, and therefore all earlier records.
+    async fn await_registration(&self, controller: &Controller, is_awaited: impl Fn(&Broker) -> bool) {
         let mut followed = controller.image_handle().follow();
-        let known =
-            |image: &Image| image.broker(self.links.broker_id).is_some_and(|own| own.incarnation == incarnation);
+        let known = |image: &Image| image.broker(self.links.broker_id).is_some_and(&is_awaited);
         while !known(&controller.image()) {
             if followed.changed().await.is_err() {
                 return;

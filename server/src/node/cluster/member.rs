@@ -31,8 +31,31 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The advice in that warning.
 pub(super) const NO_MAJORITY: &str =
     "start more than half of the metadata's voters; if their disks are lost: `tidemark cluster recover`";
-/// The time that other brokers get to take over before this broker stops anyway.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// A broker stops anyway once no other has taken over a partition for this long, or after `HAND_OVER_MAX`. That is less than
+/// the 30 s after which Kubernetes kills it.
+const HAND_OVER_PAUSE_MAX: Duration = Duration::from_secs(5);
+pub(super) const HAND_OVER_MAX: Duration = Duration::from_secs(22);
+
+/// The progress of a controlled shutdown.
+struct HandOver {
+    began: Instant,
+    deadline: Instant,
+    led: usize,
+}
+
+impl HandOver {
+    fn begin(led: usize) -> Self {
+        Self { began: Instant::now(), deadline: Instant::now() + HAND_OVER_PAUSE_MAX, led }
+    }
+
+    /// Takes the number of partitions that this broker still leads, and returns whether the time is up.
+    fn has_expired(&mut self, led: usize) -> bool {
+        if led < self.led {
+            (self.led, self.deadline) = (led, (Instant::now() + HAND_OVER_PAUSE_MAX).min(self.began + HAND_OVER_MAX));
+        }
+        Instant::now() >= self.deadline
+    }
+}
 
 /// The session with the controller.
 #[derive(Debug)]
@@ -74,19 +97,22 @@ impl Member {
         agent = agent.with_capacity(descriptors::replicas_max());
         let started = Instant::now();
         let now_ms = || i64::try_from(started.elapsed().as_millis()).unwrap_or(i64::MAX);
-        let mut shutdown_deadline: Option<Instant> = None;
+        let mut hand_over: Option<HandOver> = None;
         let (mut scan, mut checked) = (self.scan(-1), started);
         let mut last_contact = Instant::now();
         // The sender is gone once the broker has failed.
         while self.stop.has_changed().is_ok() {
-            if *self.stop.borrow() && shutdown_deadline.is_none() {
-                shutdown_deadline = Some(Instant::now() + SHUTDOWN_TIMEOUT);
+            if *self.stop.borrow() && hand_over.is_none() {
+                hand_over = Some(HandOver::begin(scan.led.len()));
                 agent.stop();
             }
-            if shutdown_deadline.is_some_and(|deadline| agent.may_stop() || Instant::now() >= deadline) {
+            if hand_over.as_mut().is_some_and(|hand_over| agent.may_stop() || hand_over.has_expired(scan.led.len())) {
                 if !agent.may_stop() {
                     // This is normal if the other brokers have already stopped.
-                    tracing::info!("no other broker took over this broker's partitions; stopping anyway");
+                    tracing::info!(
+                        led = scan.led.len(),
+                        "other brokers have not taken over all partitions; stopping anyway"
+                    );
                 }
                 self.stopped.send_replace(true);
                 return;
@@ -100,8 +126,10 @@ impl Member {
             let view = View { now_ms: now_ms(), image: &image, metadata_offset, led: &scan.led };
             match agent.next(&view) {
                 Step::Send(request) => {
-                    let response = match shutdown_deadline {
-                        Some(deadline) => timeout_at(deadline, self.ask(&request)).await.ok().flatten(),
+                    let response = match &hand_over {
+                        Some(HandOver { deadline, .. }) => {
+                            timeout_at(*deadline, self.ask(&request)).await.ok().flatten()
+                        }
                         None => self.ask_until_stopped(&request).await,
                     };
                     let decides = !matches!(
@@ -190,5 +218,22 @@ impl Member {
                 (topic_id, partition, node.into())
             })
             .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_hand_over_goes_on_while_it_makes_progress_up_to_a_limit() {
+        for (moved_per_second, expected) in [(0, HAND_OVER_PAUSE_MAX), (1, HAND_OVER_MAX)] {
+            let (mut hand_over, mut led) = (HandOver::begin(100), 100);
+            while !hand_over.has_expired(led) {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                led -= moved_per_second;
+            }
+            assert_eq!(hand_over.began.elapsed(), expected);
+        }
     }
 }

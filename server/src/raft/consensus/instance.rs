@@ -7,7 +7,10 @@
 use std::sync::{Arc, atomic::Ordering};
 
 use futures_util::FutureExt;
-use tokio::sync::oneshot;
+use tokio::{
+    sync::oneshot,
+    time::{Duration, Instant, sleep},
+};
 
 use super::{
     config::Raft,
@@ -103,6 +106,11 @@ impl RaftGroup {
         // The future is large, and needed only now.
         let built = Box::pin(Raft::build(self.node, groups.config(ticks, continues), network, store, machine)).await;
         replica.set_loading(false);
+        // openraft refuses votes until the clock has moved, which takes a while where it is coarse.
+        let built_at = Instant::now();
+        if Instant::now() == built_at {
+            sleep(Duration::from_millis(1)).await;
+        }
         built.map_err(|error| RaftGroupError::Storage(error.to_string()))
     }
 
@@ -123,7 +131,7 @@ impl RaftGroup {
         drop(slot);
         self.has_run.store(true, Ordering::Release);
         self.sessions.note_loaded();
-        self.standing.lock().used = tokio::time::Instant::now();
+        self.standing.lock().used = Instant::now();
         self.stir();
     }
 

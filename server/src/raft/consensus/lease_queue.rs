@@ -16,7 +16,7 @@ use super::{
     proposal::{ProposalResponder, send},
 };
 use crate::{
-    raft::error::ReplicaError,
+    raft::{error::ReplicaError, replica::Replica, role::Role},
     tasks::{self, TaskKind},
 };
 
@@ -101,5 +101,17 @@ async fn hand_on(group: Arc<RaftGroup>) {
         let required = order.is_of_its_epoch().then_some(epoch);
         // If openraft rejects the command, the responder reports that.
         let _ = send(&raft, order, response, required);
+    }
+}
+
+impl Replica {
+    /// Returns whether this replica leads and no other can. A leader that is cut off may not know of its successor.
+    pub(crate) async fn confirm_leadership(&self) -> bool {
+        let role = self.role();
+        let (Role::Leader { .. }, Some(group)) = (role, self.group.load_full()) else { return role.leads() };
+        let Ok(raft) = group.raft().await else { return false };
+        group.note_written();
+        let _ = timeout(group.timing.lease() * 2, group.await_lease(&raft)).await;
+        group.has_lease(&raft) && self.role() == role
     }
 }

@@ -16,6 +16,7 @@ use super::{
     heartbeat,
     instance::Handle,
     message::{self, Fields, Head, Kind, MalformedMessage},
+    registration::is_followed,
 };
 use crate::raft::{node_id::NodeId, replica::Replica, storage::directory::ReplicaKey};
 
@@ -81,7 +82,9 @@ impl RaftGroups {
                 let request = message::read_append(&mut fields)?;
                 check_sender(from, request.vote.leader_id.voted_for)?;
                 let leader = request.vote.leader_id;
-                unless_unconfirmed(group.trust.takes(leader.voted_for, leader.term))?;
+                // A leader of an older term cannot confirm this member, so it must learn of the newer one and make way.
+                let is_deposed = || replica.read().member.as_ref().is_some_and(|own| !is_followed(own, &request.vote));
+                unless_unconfirmed(group.trust.takes(leader.voted_for, leader.term) || is_deposed())?;
                 group.note_append(&request.vote, request.entries.iter().any(|entry| entry.payload.has_records()));
                 Ok(group.serve_in_order(|raft| append(raft, request).boxed()))
             }

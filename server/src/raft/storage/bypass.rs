@@ -220,7 +220,7 @@ impl Replica {
 
     /// Syncs the log and journals that. Returns whether the bypass goes on.
     fn sync_bypassed(&self, _syncing: &MutexGuard<'_, ()>) -> Result<bool, ReplicaError> {
-        let Some((capture, captured, waiting)) = self.capture_bypassed() else { return Ok(false) };
+        let Some((capture, captured, waiting)) = self.capture_bypassed()? else { return Ok(false) };
         #[cfg(any(test, feature = "test-hooks"))]
         let capture = self.plant_bugs(capture);
         let synced = capture.sync();
@@ -258,18 +258,29 @@ impl Replica {
     }
 
     /// Returns the files to sync, the journal's position, and the callbacks that the sync serves.
-    fn capture_bypassed(&self) -> Option<(Capture, Lsn, Vec<Completion>)> {
+    fn capture_bypassed(&self) -> Result<Option<(Capture, Lsn, Vec<Completion>)>, ReplicaError> {
         let mut held = self.write();
         let LockedState { state, bypass, .. } = &mut *held;
         // After a failed sync, another one would wrongly succeed.
-        let Some(log) = state.log_mut().ok().filter(|_| self.shared.check().is_ok()) else {
+        let (Some(log), Some(running)) =
+            (state.log_mut().ok().filter(|_| self.shared.check().is_ok()), &mut bypass.running)
+        else {
             bypass.running = None;
-            return None;
+            return Ok(None);
         };
-        let (bypass, captured) = (bypass.running.as_mut()?, self.shared.journal.written());
-        (bypass.frames, bypass.bytes, bypass.has_moved_start) = (Some(Vec::new()), 0, false);
+        // Recovery trusts a producer snapshot at the synced end, and a later roll or checkpoint may write one.
+        match log.flush_txn_index() {
+            Ok(()) => {}
+            Err(error) if error.is_shortage() => return Err(ReplicaError::Storage(error.to_string())),
+            Err(error) => {
+                bypass.running = None;
+                return Err(self.fail(state, &error.to_string()));
+            }
+        }
+        let captured = self.shared.journal.written();
+        (running.frames, running.bytes, running.has_moved_start) = (Some(Vec::new()), 0, false);
         self.captured.store(captured.0, Ordering::Release);
-        Some((log.capture_written(), captured, take(&mut *bypass.waiting.lock())))
+        Ok(Some((log.capture_written(), captured, take(&mut *running.waiting.lock()))))
     }
 
     /// Writes the `Synced` record, and after it what was held back, if that is small. Returns whether it was not. An error

@@ -175,7 +175,7 @@ impl BrokerSetting {
             ("metric", "the metrics are at /metrics of the HTTP port"),
             ("kafka.metrics.", "the metrics are at /metrics of the HTTP port"),
             ("metadata.log.dir", "the metadata log lies in the data directory"),
-            ("controlled.shutdown.", "a broker always hands over its partitions before it stops"),
+            ("controlled.shutdown.", "a broker always hands over its partitions before it stops, for up to 22 s"),
             ("telemetry.", "there is no client telemetry"),
             ("transaction.two.", "there is no two-phase commit"),
             ("unclean.", "a replica that lacks acknowledged records never leads"),

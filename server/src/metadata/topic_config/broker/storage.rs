@@ -18,8 +18,9 @@ pub(super) const STORAGE: &[BrokerSetting] = &[
         "The bytes written between two checkpoints. A start replays about this much, or up to eight times as much if thousands of partitions were written to.")
         .valid(Min(0)),
     setting("tidemark.journal.bypass.bytes", Long, Some("262144"),
-        "The size from which a batch is written only to its segment, and not to the journal too. That halves the bytes \
-         written, and costs a second sync before the acknowledgement.")
+        "The size from which a batch is written only to its segment, and not to the journal too. Smaller batches \
+         count together if they arrive during one sync. That halves the bytes written and costs a second sync, and the \
+         journal cannot repair these batches. It needs feature level 1.")
         .valid(Min(1)),
     setting("tidemark.scrub.interval.ms", Long, Some("302400000"),
         "The time in which the broker reads all closed segments once to find damaged bytes (at most 32 MiB/s).")

@@ -221,6 +221,26 @@ async fn a_majority_elects_when_the_others_stay_away() {
     }
 }
 
+/// The member has lost an election that the others never heard of.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_torn_member_with_a_newer_term_than_its_leader_is_confirmed() {
+    let mut cluster = Cluster::of(3).await;
+    let leader = cluster.leader().await;
+    let (follower, epoch) = (leader % 3 + 1, cluster.replica(leader).role().epoch());
+    cluster.write(leader, 0).await.unwrap();
+    agree(&cluster, 3).await;
+    let others: Vec<i32> = (1..=3).filter(|other| *other != follower).collect();
+    cluster.net.isolate(follower, &others, true);
+    let vote = crate::raft::consensus::config::Vote::new(u64::from(epoch.unsigned_abs()) + 1, node(follower));
+    cluster.replica(follower).write_vote(&vote).unwrap().await.unwrap().unwrap();
+    cluster.kill(follower, torn).await;
+    cluster.write(leader, 1).await.unwrap();
+    cluster.start(follower).await;
+    assert!(cluster.replica(follower).is_unconfirmed());
+    cluster.net.isolate(follower, &others, false);
+    all_confirmed(&cluster).await;
+}
+
 /// An unconfirmed learner acknowledges nothing until a leader has reported its log end.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_torn_learner_is_confirmed_by_the_member_that_contacts_it() {

@@ -50,10 +50,7 @@ impl Rebuild<'_> {
             self.await_install(id, RecoveredReplica::new(key, dir, State::Deleted, last));
             return Ok(());
         }
-        // Frames that bypass the journal do not advance its position.
-        let order = |captured: Lsn, end: &LogEnd| (captured, end.next_index, end.segment_base_offset);
-        let synced = self.synced_logs.get(&id).copied();
-        let synced = synced.filter(|synced| order(synced.captured, &synced.end) > order(since, &replica.end));
+        let synced = self.synced_logs.get(&id).copied().filter(|synced| synced.is_later_than(replica));
         let newer = synced.map(|SyncedLog { captured, log_start_offset, end }| ReplicaCheckpoint {
             captured,
             log_start_offset,
@@ -102,7 +99,12 @@ impl Rebuild<'_> {
         }
         log.restore_log_start(replica.log_start_offset);
         replica.quarantined.iter().for_each(|(from, to)| log.quarantine(*from, *to));
-        if !report.rebuilt.is_empty() {
+        // A `Synced` record covers only the segments. A checkpoint keeps what was learnt by reading them.
+        let has_bypassed = self.synced_logs.contains_key(&replica.replica);
+        self.repaired |= has_bypassed && report.damaged.is_some();
+        if !report.rebuilt.is_empty() && has_bypassed {
+            tracing::debug!(log = %path.display(), files = ?report.rebuilt, "rebuilt unsynced files from the segments");
+        } else if !report.rebuilt.is_empty() {
             tracing::warn!(log = %path.display(), files = ?report.rebuilt, "rebuilt missing or corrupt files from the segments");
         }
         Ok(log)

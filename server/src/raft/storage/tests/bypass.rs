@@ -1,5 +1,7 @@
 //! Large batches go only to their segment. `random` mixes them with crashes at every step.
 
+use tidemark_record::{EndTransactionMarker, TransactionResult};
+
 use super::*;
 use crate::log::InternalKind;
 
@@ -63,14 +65,35 @@ fn an_internal_frame_is_not_served_as_a_batch_after_a_power_cut() {
 }
 
 #[test]
-fn a_corrupt_batch_without_a_copy_in_the_journal_is_reported_and_not_dropped() {
+fn a_corrupt_batch_without_a_copy_in_the_journal_is_refused_and_its_neighbours_are_served() {
     let (disk, storage, replica) = bypassing(1);
     (0..3).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.sync().unwrap();
     let disk = disk.power_cut(1);
-    disk.corrupt(&Path::new(DIR).join(SEGMENT), bytes_of(0).len() + 100, 1);
-    let replica = only_replica(&open(&disk).unwrap());
-    assert_eq!(replica.with_log(|log| log.log_end_offset()).unwrap(), 9);
-    let read = replica.with_log(|log| log.read(3, 1, true, 9)).unwrap();
-    assert!(matches!(read, Err(ReadError::Damaged { .. })), "{:?}", read.err());
+    disk.corrupt(&Path::new(DIR).join(SEGMENT), bytes_of(0).len() * 2, 1);
+    for _ in 0..2 {
+        let replica = only_replica(&open(&disk).unwrap());
+        let read = |offset| replica.with_log(|log| log.read(offset, 1 << 20, true, 9)).unwrap();
+        assert!(matches!(read(3), Err(ReadError::Damaged { from: 3, to: 6 })), "{:?}", read(3).err());
+        for round in [0, 2] {
+            assert_eq!(read(round * 3).unwrap().to_vec().unwrap()[16..], bytes_of(round)[16..]);
+        }
+    }
+}
+
+#[test]
+fn an_aborted_transaction_stays_aborted_if_the_power_fails_during_a_checkpoint() {
+    let (disk, storage, replica) = bypassing(1);
+    let mut builder = BatchBuilder::new().producer(7, 0, 0).transactional();
+    builder.append_plain(0, None, Some(b"aborted"));
+    let marker = EndTransactionMarker { result: TransactionResult::Abort, coordinator_epoch: 0 }.batch(7, 0, 0);
+    for bytes in [builder.build().unwrap(), marker] {
+        replica.append(&bytes, &batch::verify(&bytes).unwrap(), 0).unwrap();
+    }
+    storage.sync().unwrap();
+    let _unsynced = replica.write().state.log_mut().unwrap().capture().unwrap();
+    for seed in 0..60 {
+        let replica = only_replica(&open(&disk.power_cut(seed)).unwrap());
+        assert_eq!(replica.with_log(|log| log.aborted_between(0, 2)).unwrap().unwrap().len(), 1, "seed {seed}");
+    }
 }
