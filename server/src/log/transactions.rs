@@ -9,12 +9,13 @@ use tidemark_record::TransactionResult;
 
 use super::{
     append::unless_lacking,
-    error::{LogError, ReadError, SequenceError},
+    error::{LogError, ReadError, SequenceError, at},
     log::Log,
     producer_state::{EndedTransaction, VerifiedAt},
     read::ReadSlices,
     txn_index::AbortedTransaction,
 };
+use crate::os::blocking::off_runtime;
 
 impl Log {
     /// The last stable offset for a high watermark. No transaction is open below it. Frames above the high watermark do
@@ -146,8 +147,9 @@ impl Log {
         for segment in &mut self.segments {
             let path = segment.txn_index_path(&self.dir);
             if let Some(file) = unless_lacking(segment.txn_index.flush(&*self.disk, &path))?.flatten() {
+                // These entries replace synced ones, and the next start trusts them if it finds a later producer snapshot.
+                at(&path, off_runtime(|| file.sync_data()))?;
                 self.dirty_dir = true;
-                self.dirty.push(file);
             }
         }
         Ok(())

@@ -10,7 +10,7 @@ use super::directory::Storage;
 use crate::{
     journal::ReplicaId,
     log::Log,
-    os::disk,
+    os::{blocking::off_runtime, disk},
     raft::{
         error::StorageError,
         replica::{Replica, State},
@@ -26,6 +26,8 @@ impl Storage {
         let entry = self.forget(replica.id())?;
         let state = replica.take();
         let Some(entry) = entry else { return Ok(()) };
+        // After a power cut, a log whose directory is gone must not be in the journal any more.
+        off_runtime(|| self.sync())?;
         // The files of a member that was given up can be deleted, because other replicas have its data.
         let is_given_up = entry.last.member.is_some_and(|member| member.kept.given_up);
         let cleared = match state {

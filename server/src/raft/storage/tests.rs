@@ -248,6 +248,14 @@ fn a_moved_log_start_and_deleted_replicas_stay_so() {
 }
 
 #[test]
+fn a_deleted_replica_is_not_reported_as_damaged_after_a_power_cut() {
+    let (disk, storage, replica) = one_replica();
+    storage.checkpoint().unwrap();
+    storage.delete_replica(&replica).unwrap();
+    (0..20).for_each(|seed| assert!(open(&disk.power_cut(seed)).unwrap().replicas().is_empty()));
+}
+
+#[test]
 fn write_caching_survives_kill_and_keeps_what_was_flushed() {
     let (disk, storage, replica) = one_replica();
     (0..4).for_each(|round| assert!(append(&replica, round).is_ok()));

@@ -82,7 +82,7 @@ fn a_corrupt_batch_without_a_copy_in_the_journal_is_refused_and_its_neighbours_a
 }
 
 #[test]
-fn an_aborted_transaction_stays_aborted_if_the_power_fails_during_a_checkpoint() {
+fn an_aborted_transaction_stays_aborted_if_a_checkpoint_of_a_start_fails() {
     let (disk, storage, replica) = bypassing(1);
     let mut builder = BatchBuilder::new().producer(7, 0, 0).transactional();
     builder.append_plain(0, None, Some(b"aborted"));
@@ -91,9 +91,13 @@ fn an_aborted_transaction_stays_aborted_if_the_power_fails_during_a_checkpoint()
         replica.append(&bytes, &batch::verify(&bytes).unwrap(), 0).unwrap();
     }
     storage.sync().unwrap();
-    let _unsynced = replica.write().state.log_mut().unwrap().capture().unwrap();
-    for seed in 0..60 {
-        let replica = only_replica(&open(&disk.power_cut(seed)).unwrap());
-        assert_eq!(replica.with_log(|log| log.aborted_between(0, 2)).unwrap().unwrap().len(), 1, "seed {seed}");
+    for nth in 1..12 {
+        let disk = disk.process_killed();
+        disk.fail(Fault::Sync(nth));
+        drop(open(&disk).and_then(|storage| storage.checkpoint()));
+        let disk = disk.process_killed();
+        open(&disk).unwrap().checkpoint().unwrap();
+        let replica = only_replica(&open(&disk.power_cut(nth)).unwrap());
+        assert_eq!(replica.with_log(|log| log.aborted_between(0, 2)).unwrap().unwrap().len(), 1, "sync {nth}");
     }
 }
