@@ -73,6 +73,7 @@ struct ClusterState {
     fenced: Vec<Broker>,
     /// `None` if the brokers do not report a metadata quorum.
     quorum: Option<QuorumDescription>,
+    is_quorum_late: bool,
     topics: Vec<TopicMetadata>,
     moves: Vec<OngoingMove>,
     /// Replicas that cannot be used, as (broker, topic, partition).
@@ -87,11 +88,18 @@ struct ClusterState {
 impl Status {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.target.client().await?.admin();
+        // A request that waits for a lost controller holds up all later ones on its connection.
+        let forwarding = self.target.client().await?.admin();
         let started = Instant::now();
-        let mut found = query_cluster(&admin).await?;
+        let mut found = query_cluster(&admin, &forwarding).await?;
         while found.is_settling() && started.elapsed() < SETTLE_MAX {
             tokio::time::sleep(POLL_INTERVAL).await;
-            found = query_cluster(&admin).await?;
+            found = query_cluster(&admin, &forwarding).await?;
+        }
+        if found.is_cut_off() {
+            output::note(
+                "warning: no majority of the metadata's voters answers, so leaders and in-sync replicas may be out of date",
+            );
         }
         let mut out = output::stdout();
         if self.json {
@@ -103,13 +111,16 @@ impl Status {
     }
 }
 
-async fn query_cluster(admin: &Admin) -> Result<ClusterState, Failure> {
+async fn query_cluster(admin: &Admin, forwarding: &Admin) -> Result<ClusterState, Failure> {
     let cluster = admin.describe_cluster().await?;
     let fenced = admin.fenced_brokers().await?;
     // These requests are optional, so that brokers and partitions are still shown for a cluster that does not support
     // them.
-    let quorum = tokio::time::timeout(BROKER_TIMEOUT, admin.describe_quorum()).await.ok().and_then(Result::ok);
-    let moves = tokio::time::timeout(BROKER_TIMEOUT, admin.list_partition_reassignments()).await;
+    let (quorum, moves) = tokio::join!(
+        tokio::time::timeout(BROKER_TIMEOUT, forwarding.describe_quorum()),
+        tokio::time::timeout(BROKER_TIMEOUT, forwarding.list_partition_reassignments())
+    );
+    let (is_quorum_late, quorum) = (quorum.is_err(), quorum.ok().and_then(Result::ok));
     let moves = moves.ok().and_then(Result::ok).unwrap_or_default();
     let topics = all_topics(admin).await?;
     let (mut damaged, mut lags, mut reached) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
@@ -127,7 +138,7 @@ async fn query_cluster(admin: &Admin) -> Result<ClusterState, Failure> {
     }
     let responding: Vec<_> = cluster.brokers.iter().filter(|broker| reached.contains(&broker.id)).cloned().collect();
     let descriptions = Descriptions::query(admin, &responding).await;
-    Ok(ClusterState { cluster, fenced, quorum, topics, moves, damaged, lags, reached, descriptions })
+    Ok(ClusterState { cluster, fenced, quorum, is_quorum_late, topics, moves, damaged, lags, reached, descriptions })
 }
 
 /// One row of the partition table.
@@ -229,6 +240,15 @@ impl ClusterState {
         let is_late = |row: &Row| row.behind().any(|lag| lag.caught_up_ms.is_some());
         let has_cause = |row: &Row| row.moves() || !row.damaged.is_empty() || !row.offline.is_empty() || is_late(row);
         self.rows(false).iter().any(|row| !has_cause(row) && row.replicas.iter().all(is_up))
+    }
+
+    /// Returns whether the metadata may have changed without the broker that has answered.
+    fn is_cut_off(&self) -> bool {
+        let lacks_majority = |quorum: &QuorumDescription| {
+            let answering = quorum.voters.iter().filter(|voter| self.reached.contains(&voter.broker_id));
+            answering.count() * 2 <= quorum.voters.len() && !self.reached.is_empty()
+        };
+        self.is_quorum_late || self.quorum.as_ref().is_some_and(lacks_majority)
     }
 
     fn leads(&self, broker: i32) -> usize {

@@ -85,3 +85,13 @@ fn the_partitions_of_a_silent_broker_elect_leaders_without_client_traffic() {
     three.write(1, "t", 100..200);
     assert_eq!(three.read(2, "t"), (0..200).collect::<Vec<_>>());
 }
+
+#[test]
+fn the_status_of_a_cluster_without_a_majority_is_shown_with_a_warning() {
+    let mut three = with_idle_topic();
+    let controller = three.broker(1).connect().ask(&harness::requests::metadata_request("t"), 9).controller_id.0;
+    let survivor = controller as usize % 3 + 1;
+    (1..=3).filter(|id| *id != survivor).for_each(|id| three.kill(id));
+    let status = three.run(&["cluster", "status"]);
+    assert!(status.out.contains("does not answer") && status.err.contains("may be out of date"), "{status:?}");
+}
