@@ -20,7 +20,10 @@ impl Client {
         for ((_, offset), value) in self.apps.acknowledged.borrow().range((key, start)..(key, i64::MAX)) {
             assert_eq!(content.get(offset), Some(value), "{key} has lost the acknowledged record at offset {offset}");
         }
-        while key == SOURCE {
+        if key != SOURCE {
+            return;
+        }
+        loop {
             let copy = self.agreed_content(COPY).await;
             assert!(copy.iter().zip(&content).all(|(copied, own)| copied == own), "the copy differs from its source");
             if copy == content {

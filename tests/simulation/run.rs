@@ -52,7 +52,7 @@ pub fn run(seed: u64, prints: bool) -> bool {
     tracing::info!(?plan, "the run begins");
     let recorder = Recorder::create(&history, Settings::default()).unwrap();
     let apps = Rc::new(Apps::new(plan.clone(), Random::seeded(random.u64()), recorder));
-    let (mut world, stage) = (World::new(plan.clone(), random), Rc::new(Cell::new(Stage::CreatingTopics)));
+    let (mut world, stage) = (World::new(&plan, random), Rc::new(Cell::new(Stage::CreatingTopics)));
     world.sim.client(host_of(CLIENTS), work(apps.clone(), stage.clone()));
     let reach = |world: &mut World, wanted| {
         let reached = world.pass_until(SETTLES_WITHIN_MS, |_, _| (stage.get() >= wanted).then_some(()));

@@ -92,7 +92,7 @@ async fn run_broker(host: Rc<RefCell<Host>>, settings: Settings, random: Random)
 }
 
 impl World {
-    pub fn new(plan: Rc<Plan>, random: Random) -> Self {
+    pub fn new(plan: &Rc<Plan>, random: Random) -> Self {
         let mut builder = turmoil::Builder::new();
         builder.rng_seed(random.u64()).enable_random_order().tick_duration(STEP).simulation_duration(Duration::MAX);
         builder.min_message_latency(Duration::ZERO).max_message_latency(plan.latency_max).tcp_capacity(1024);
