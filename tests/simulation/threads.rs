@@ -250,7 +250,6 @@ unsafe extern "C" fn clock_nanosleep(
     left: *mut timespec,
 ) -> c_int {
     type Sleep = unsafe extern "C" fn(clockid_t, c_int, *const timespec, *mut timespec) -> c_int;
-    // SAFETY: the type is that of the manual, and the pointers are the caller's.
     let Some(own) = OWN.get() else {
         // SAFETY: The C function gets the arguments that its caller has given.
         return unsafe { original::<Sleep>(c"clock_nanosleep")(clock, flags, time, left) };

@@ -196,7 +196,8 @@ fn a_deleted_log_that_comes_back_leaves_the_next_one_of_its_name_alone() {
         storage.set_write_caching(std::slice::from_ref(&old), false).unwrap();
         append(&old, 32).unwrap();
         storage.sync().unwrap();
-        storage.delete_replica(&old).unwrap();
+        // Unlike a deletion, this does not wait for the journal.
+        storage.abandon_replica(&old).unwrap();
         let next = storage.create_replica((Uuid::from_u128(8), 0), "t-0", log_config(), ReplicaKind::Solo).unwrap();
         append(&next, 0).unwrap();
         drop((old, next, storage));
