@@ -16,7 +16,7 @@ pub fn limit() -> u64 {
     getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)
 }
 
-/// Returns how many replicas this process can keep open. Each needs one file, and indexes take [`indexes_max`]. A quarter
+/// Returns how many replicas this process can keep open. Each needs one file, and indexes take an eighth. A quarter
 /// of the limit, and at least 64 files, remain for connections, the journal and older segments.
 pub fn replicas_max() -> u32 {
     let files = limit();
