@@ -21,13 +21,13 @@ Examples:
 With --json, a line per partition; `elected` is false if the preferred replica was already the leader:
   {\"topic\":\"orders\",\"partition\":0,\"elected\":true}";
 
+/// A request with thousands of elections would time out.
+const REQUEST_PARTITIONS_MAX: usize = 100;
+
 /// Makes the preferred replicas the leaders
 ///
 /// A partition's preferred replica is the first in its list of replicas. The cluster also does this automatically every
 /// few minutes.
-/// A request with thousands of elections would time out.
-const REQUEST_PARTITIONS_MAX: usize = 100;
-
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Elect {
