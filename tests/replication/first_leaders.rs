@@ -55,3 +55,20 @@ fn the_preferred_replica_leads_as_soon_as_the_topic_is_visible() {
         assert_eq!(produce(leader, &topic, partition.partition_index), 0, "{partition:?}");
     }
 }
+
+/// The partitions are idle, so no lease keeps the third replica from campaigning, and the target has had no append since
+/// its start. They are also more than fit into one request.
+#[test]
+fn partition_elect_returns_idle_partitions_to_a_restarted_broker() {
+    let mut three = ThreeBrokers::start_with(|_, options| options.set("auto.leader.rebalance.enable", "false"));
+    three.run(&["topic", "create", "t", "-p", "330", "--replication-factor", "3"]).success();
+    three.stop(3);
+    three.start_again(&[3]);
+    let all = || partitions(three.broker(1), &harness::requests::name("t"));
+    let misplaced = || all().iter().filter(|partition| partition.leader_id != partition.replica_nodes[0]).count();
+    eventually("broker 3 is in sync", TIMEOUT, || all().iter().all(|one| one.isr_nodes.len() == 3).then_some(()));
+    assert!(misplaced() >= 110);
+    let printed = three.run(&["partition", "elect"]).success();
+    assert!(printed.matches("the preferred replica leads").count() >= 110, "{printed}");
+    eventually("the preferred replicas lead", TIMEOUT, || (misplaced() == 0).then_some(()));
+}

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use openraft::Instant as _;
-use tokio::time::Instant;
+use tokio::time::{Duration, Instant};
 
 use super::{
     config::{LogId, Raft, Vote},
@@ -116,14 +116,14 @@ impl RaftGroup {
         Some(member.vote == Some(offer.vote) && member.applied >= offer.committed && self.trust.is_whole())
     }
 
-    /// Ends the registration from a session. The members then campaign one after another.
-    pub(super) fn release(self: &Arc<Self>, replica: &Replica, session: Session) {
+    /// Ends the registration from a session. After `pause`, the members campaign one after another.
+    pub(super) fn release(self: &Arc<Self>, replica: &Replica, session: Session, pause: Duration) {
         let turn = self.turn(replica, session.0);
         let mut standing = self.standing.lock();
         if standing.registered.take_if(|(own, _)| *own == session).is_some() {
             // openraft honours the lease of the last append.
             let lease_end = standing.heard.take().map_or_else(Instant::now, |heard| heard + self.timing.lease());
-            standing.campaign_at = lease_end.max(Instant::now()) + turn;
+            standing.campaign_at = lease_end.max(Instant::now() + pause) + turn;
             drop(standing);
             self.stir();
         }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::atomic::Ordering};
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Duration, Instant, sleep_until};
 
 use super::{
     groups::{RaftGroups, WeakGroups},
@@ -87,7 +87,8 @@ impl RaftGroups {
             }
             _ => {
                 session.registered.remove(&change.key);
-                group.release(&replica, (broker, id));
+                // The leader may be transferring its leadership, and its successor must campaign first.
+                group.release(&replica, (broker, id), Duration::from_millis(self.timing().election_ms_min));
                 false
             }
         }
@@ -101,7 +102,7 @@ impl RaftGroups {
         drop(incoming);
         tracing::debug!(broker, registered = ended.registered.len(), "a broker's session has ended");
         for (group, replica) in ended.registered.iter().filter_map(|key| self.group(key)) {
-            group.release(&replica, (broker, ended.id));
+            group.release(&replica, (broker, ended.id), Duration::ZERO);
         }
     }
 }

@@ -147,7 +147,8 @@ impl RaftGroups {
     /// Transfers the leadership to another voter once that has caught up, and waits until it leads.
     ///
     /// # Errors
-    /// Fails if this member is not the leader, the target is not a voter or lags, or the transfer times out.
+    /// Fails if this member is not the leader, the target is not a voter, lags or loses the election, or the transfer
+    /// times out.
     pub async fn transfer(&self, replica: &Replica, to: NodeId) -> Result<(), RaftGroupError> {
         let group = leading(replica).await?;
         let known = metrics(&group.raft);
@@ -161,13 +162,20 @@ impl RaftGroups {
         wait.metrics(has_it, "the next leader's log").await.map_err(lags)?;
         let refused = |error: openraft::errors::Fatal<RaftTypes>| RaftGroupError::Refused(error.to_string());
         if to != group.node {
+            // The target takes over only if its instance knows that the log is durable. A new one learns that from an append.
+            group.raft.trigger().heartbeat().await.map_err(refused)?;
             group.member.begin_transfer();
         }
         group.raft.trigger().transfer_leader(to).await.map_err(refused)?;
         let wait = group.raft.wait(Some(CHANGE_WITHIN));
-        let elsewhere = |metrics: &RaftMetrics<RaftTypes>| metrics.current_leader == Some(to);
-        wait.metrics(elsewhere, "leader transfer").await.map_err(|_| RaftGroupError::Timeout("leader transfer"))?;
-        Ok(())
+        let is_decided = |metrics: &RaftMetrics<RaftTypes>| {
+            metrics.current_leader.is_some_and(|leader| leader == to || metrics.current_term > known.current_term)
+        };
+        let decided = wait.metrics(is_decided, "leader transfer").await;
+        match decided.map_err(|_| RaftGroupError::Timeout("leader transfer"))?.current_leader {
+            Some(other) if other != to => Err(RaftGroupError::Refused(format!("{other} was elected instead of {to}"))),
+            _ => Ok(()),
+        }
     }
 
     /// Replaces the set of voters. New members first catch up as learners. Then the voters change in one step, and all
