@@ -298,6 +298,12 @@ impl Faults<'_> {
         self.world.heal_network();
         self.world.start(victim);
         self.pass(1000, 3000);
+        if leader.is_some() {
+            // The next fault must not prolong the absence: three replicas do not survive the loss of two copies.
+            self.pass(0, 3000);
+            self.heal();
+            self.world.pass(4000);
+        }
     }
 
     /// Flips a bit that lies `back` bytes before a position of the journal.
