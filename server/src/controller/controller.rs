@@ -66,7 +66,7 @@ pub struct Controller {
     pub(super) random: Random,
     pub(super) producer_ids: Mutex<ProducerIdBlock>,
     pub(super) log: Box<dyn MetadataLog>,
-    pub(super) peers: Box<dyn Peers>,
+    pub(super) peers: Arc<dyn Peers>,
     pub(super) role_period: watch::Sender<RolePeriod>,
     /// The change lock, which is held from the validation of a change to its commit.
     pub(super) change_lock: Mutex<()>,
@@ -98,7 +98,7 @@ impl Controller {
             sessions: StdMutex::new(Sessions::new(config.session_timeout_ms)),
             publisher: Publisher::new(image.clone(), listener),
             producer_ids: Mutex::new(ProducerIdBlock::default()),
-            peers: Box::new(NoPeers),
+            peers: Arc::new(NoPeers),
             role_period: watch::Sender::new(RolePeriod::ALONE),
             change_lock: Mutex::new(()),
             in_flight: Arc::default(),
@@ -114,7 +114,7 @@ impl Controller {
     /// Makes the controller part of a cluster. It makes no changes until [`Self::set_role`] activates it.
     #[must_use]
     pub fn in_cluster(mut self, peers: Box<dyn Peers>) -> Self {
-        self.peers = peers;
+        self.peers = peers.into();
         self.set_role(Role::Observer { leader: None });
         self
     }

@@ -1,5 +1,5 @@
-//! Sends the orders that transfer leaderships: a few at a time, and at most one for each partition. Each order has a
-//! task until its response arrives. `balance` chooses the transfers.
+//! Sends the orders that transfer leaderships: a few at a time, and at most one for each partition. `balance`
+//! chooses the transfers.
 
 use std::{
     collections::HashSet,
@@ -7,10 +7,12 @@ use std::{
         Arc,
         atomic::{AtomicI64, Ordering},
     },
+    vec::IntoIter,
 };
 
 use futures_util::future::join_all;
 use tidemark_system::Mutex;
+use tokio::time::{Duration, Instant};
 use uuid::Uuid;
 
 use super::{
@@ -18,12 +20,14 @@ use super::{
     controller::Controller,
     error::ControllerError,
     message::{LeaderRequest, LeaderResponse},
-    peers::MessageKind,
+    peers::{MessageKind, Peers},
 };
 use crate::tasks::{self, TaskKind};
 
 /// The largest number of orders in flight. The clients of a partition wait during its transfer.
 const ORDERS_MAX: usize = 10;
+/// After this time, the transfers that still wait are dropped and chosen again from newer metadata.
+const CHOICE_LASTS: Duration = Duration::from_secs(2);
 
 /// The partitions that have an order in flight.
 #[derive(Debug, Default)]
@@ -46,18 +50,20 @@ impl Drop for Slot {
 }
 
 impl InFlight {
-    fn enter(self: &Arc<Self>, partition: (Uuid, i32)) -> Option<Slot> {
+    /// Takes the next transfer whose partition has no order in flight, unless the limit is reached.
+    fn next(self: &Arc<Self>, waiting: &Mutex<IntoIter<Transfer>>) -> Option<(Transfer, Slot)> {
         let mut partitions = self.partitions.lock();
-        if partitions.len() >= ORDERS_MAX || !partitions.insert(partition) {
+        if partitions.len() >= ORDERS_MAX {
             return None;
         }
-        Some(Slot { in_flight: self.clone(), partition })
+        let transfer = waiting.lock().find(|transfer| partitions.insert((transfer.topic_id, transfer.partition)))?;
+        Some((transfer, Slot { in_flight: self.clone(), partition: (transfer.topic_id, transfer.partition) }))
     }
 }
 
 impl Controller {
-    /// Moves leaderships to the preferred replicas, at most once in `balance_interval_ms`. Transfers beyond the limit
-    /// in flight follow in the next call.
+    /// Moves leaderships to the preferred replicas, at most once in `balance_interval_ms`. If there are more transfers than
+    /// the limit in flight, the next call checks again.
     pub(super) fn balance(&self) {
         let Some(interval_ms) = self.config.balance_interval_ms else { return };
         let (now_ms, balanced_ms) = (self.now_ms(), &self.in_flight.balanced_ms);
@@ -71,36 +77,26 @@ impl Controller {
         self.order(transfers);
     }
 
-    /// Starts as many transfers as the limit allows, without waiting for them. The next check finds those that were
-    /// skipped or have failed.
+    /// Starts as many transfers as the limit allows, without waiting for them, and another one whenever one has ended. A
+    /// later check finds those that were skipped or have failed.
     pub(super) fn order(&self, transfers: Vec<Transfer>) {
-        for transfer in transfers {
-            let Some(slot) = self.in_flight.enter((transfer.topic_id, transfer.partition)) else { continue };
-            let response = self.send(transfer);
+        let (waiting, until) = (Arc::new(Mutex::new(transfers.into_iter())), Instant::now() + CHOICE_LASTS);
+        while let Some(first) = self.in_flight.next(&waiting) {
+            let (peers, in_flight, waiting) = (self.peers.clone(), self.in_flight.clone(), waiting.clone());
             tasks::spawn(TaskKind::LeaderRequest, async move {
-                let Transfer { topic_id, partition, from, to } = transfer;
-                if let Err(why) = response.await {
-                    tracing::info!(%topic_id, partition, from, to = to.broker_id, why, "the leadership could not be transferred");
+                let mut next = Some(first);
+                while let Some((transfer, slot)) = next {
+                    let Transfer { topic_id, partition, from, to } = transfer;
+                    match send(&*peers, transfer).await {
+                        // The metadata does not show the latest transfers yet, so some are ordered twice.
+                        Ok(_) => drop(slot),
+                        Err(why) => {
+                            return tracing::info!(%topic_id, partition, from, to = to.broker_id, why, "the leadership could not be transferred");
+                        }
+                    }
+                    next = (Instant::now() < until).then(|| in_flight.next(&waiting)).flatten();
                 }
-                drop(slot);
             });
-        }
-    }
-
-    /// Orders a leader to transfer its leadership, and resolves when it has done so.
-    fn send(&self, transfer: Transfer) -> impl Future<Output = Result<(), String>> + Send + 'static + use<> {
-        let Transfer { topic_id, partition, from, to } = transfer;
-        let calling = self.peers.call(
-            from,
-            MessageKind::LeaderRequest,
-            LeaderRequest::Transfer { topic_id, partition, to }.encode(),
-        );
-        async move {
-            match LeaderResponse::decode(&calling.await?).map_err(|error| error.to_string())? {
-                LeaderResponse::Done => Ok(()),
-                LeaderResponse::NotLeader => Err("the broker no longer leads the partition".to_owned()),
-                LeaderResponse::Failed(why) => Err(why),
-            }
         }
     }
 
@@ -124,7 +120,8 @@ impl Controller {
         for some in judged.chunks(ORDERS_MAX) {
             let sent = some.iter().map(|judged| async {
                 let transfer = judged.clone()?;
-                self.send(transfer).await.map_err(|why| {
+                let led = |led: bool| led.then_some(()).ok_or_else(|| "the broker no longer leads the partition".to_owned());
+                send(&*self.peers, transfer).await.and_then(led).map_err(|why| {
                     tracing::info!(topic_id = %transfer.topic_id, partition = transfer.partition, why, "a leader election failed");
                     ControllerError::PreferredLeaderNotAvailable
                 })
@@ -132,5 +129,17 @@ impl Controller {
             responses.extend(join_all(sent).await);
         }
         responses
+    }
+}
+
+/// Orders a leader to transfer its leadership, and waits until it has done so. Returns whether it was still the leader.
+async fn send(peers: &dyn Peers, transfer: Transfer) -> Result<bool, String> {
+    let Transfer { topic_id, partition, from, to } = transfer;
+    let request = LeaderRequest::Transfer { topic_id, partition, to }.encode();
+    let response = peers.call(from, MessageKind::LeaderRequest, request).await?;
+    match LeaderResponse::decode(&response).map_err(|error| error.to_string())? {
+        LeaderResponse::Done => Ok(true),
+        LeaderResponse::NotLeader => Ok(false),
+        LeaderResponse::Failed(why) => Err(why),
     }
 }
