@@ -473,6 +473,25 @@ async fn only_a_power_cut_gives_up_a_write_caching_member() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_was_given_up_after_a_truncation_can_still_be_inspected() {
+    let disk = fresh();
+    let storage = caching(&disk, &[node(1), node(2)]);
+    storage.sync().unwrap();
+    let replica = storage.replicas().pop().unwrap().1;
+    storage.set_write_caching(std::slice::from_ref(&replica), false).unwrap();
+    storage.set_write_caching(std::slice::from_ref(&replica), true).unwrap();
+    replica.truncate_frames(10).await.unwrap();
+    storage.sync().unwrap();
+    for seed in 0..20 {
+        let cut = disk.power_cut(seed);
+        open_inline(&cut).unwrap().checkpoint().unwrap();
+        let config = StorageConfig { recovers: true, reserve_bytes: 0, ..StorageConfig::new("/data/broker".into(), 1) };
+        let inspected = Storage::open(Arc::new(cut.process_killed()), &config, &Random::os()).unwrap();
+        assert!(!inspected.replicas()[0].1.has_failed(), "seed {seed}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_lost_cached_entries_is_refilled_as_a_new_incarnation() {
     let mut cluster = Cluster::of(3).await;
     for broker in cluster.running.values() {

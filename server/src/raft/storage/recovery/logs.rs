@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::{Rebuild, RecoveredReplica};
 use crate::{
     journal::{InstalledSnapshot, Lsn, ReplicaCheckpoint, ReplicaId, SyncedLog},
-    log::{Extent, Log, LogConfig, LogEnd, LogError, LogIdentity, OpenReport},
+    log::{Extent, Log, LogConfig, LogEnd, LogError, LogIdentity, OpenReport, segments_in},
     os::disk::is_shortage,
     raft::{
         consensus::{RecoveredMember, names_members, replace_dir},
@@ -74,7 +74,10 @@ impl Rebuild<'_> {
         let keep_tail = self.damaged || replica.unjournaled || missed;
         let mut end = replica.end;
         let taken_back = self.truncates.lowest_since(replica.replica, replica.captured);
+        // A member that was given up keeps its old checkpoint, also when the journal has forgotten a later truncation.
+        let is_given_up = replica.member.as_ref().is_some_and(|member| member.given_up);
         let extent = match taken_back.filter(|(next_index, _)| *next_index < end.next_index) {
+            _ if replica.unjournaled && is_given_up => Extent::LastSegment,
             Some(_) if replica.unjournaled => Extent::LastSegment,
             // Replay writes the frames after the truncation.
             Some((next_index, next_offset)) => {
@@ -87,8 +90,7 @@ impl Rebuild<'_> {
         // The log start offset may have advanced before or after the checkpoint.
         let moved_start = self.moved_start(replica.replica).max(replica.log_start_offset);
         let (mut log, report) = match Log::open(self.disk.clone(), &path, identity, LogConfig::default(), extent) {
-            // Retention has deleted the checkpointed segments.
-            Err(LogError::Missing { .. }) if moved_start >= end.next_offset => {
+            Err(error) if self.has_expired(&path, &error, (moved_start, &end), keep_tail) => {
                 self.repaired = true;
                 self.open_behind(&path, identity, &end, keep_tail)?
             }
@@ -144,6 +146,18 @@ impl Rebuild<'_> {
 
     fn moved_start(&self, replica: ReplicaId) -> i64 {
         self.starts.get(&replica).copied().unwrap_or(0)
+    }
+
+    /// Whether a log cannot be opened at `end` because retention has deleted the segments up to there. An earlier startup
+    /// may also have lost its power while it replaced them by an empty one.
+    fn has_expired(&self, path: &Path, error: &LogError, (start, end): (i64, &LogEnd), keep_tail: bool) -> bool {
+        let is_empty = || segments_in(&**self.disk, path).is_ok_and(|segments| segments.is_empty());
+        start >= end.next_offset
+            && match error {
+                LogError::Missing { .. } => true,
+                LogError::Damaged { .. } => start > 0 && (!keep_tail || is_empty()),
+                _ => false,
+            }
     }
 
     /// Opens a log whose checkpointed segments are gone. Later frames are either kept as found or replayed from the
@@ -217,8 +231,7 @@ impl Rebuild<'_> {
             false => Extent::Checkpoint(&installed.end),
         };
         let (mut log, _) = match Log::open(self.disk.clone(), &place, identity, LogConfig::default(), extent) {
-            // The snapshot's segments have been purged since.
-            Err(LogError::Missing { .. }) if self.moved_start(replica) >= installed.end.next_offset => {
+            Err(error) if self.has_expired(&place, &error, (self.moved_start(replica), &installed.end), keep_tail) => {
                 self.repaired = true;
                 self.open_behind(&place, identity, &installed.end, keep_tail)?
             }

@@ -217,3 +217,27 @@ fn a_deleted_log_that_comes_back_leaves_the_next_one_of_its_name_alone() {
     }
     assert!(came_near > 0, "no deleted log reappeared in the place of another");
 }
+
+#[test]
+fn a_power_cut_at_any_step_of_a_start_spares_a_log_whose_checkpointed_segments_have_expired() {
+    let (disk, storage, replica) = one_replica();
+    (0..5).for_each(|round| assert!(append(&replica, round).is_ok()));
+    storage.checkpoint().unwrap();
+    replica.move_log_start(i64::MAX).unwrap();
+    storage.sync().unwrap();
+    assert!(replica.delete_old_segments().unwrap() > 0);
+    (5..8).for_each(|round| assert!(append(&replica, round).is_ok()));
+    storage.sync().unwrap();
+    for step in 1.. {
+        let starting = disk.process_killed();
+        starting.crash_at(starting.steps() + step);
+        let has_started = open(&starting).is_ok_and(|storage| storage.checkpoint().is_ok());
+        for seed in 0..20 {
+            let replica = only_replica(&open(&starting.power_cut(seed)).unwrap());
+            assert!(!replica.has_failed() && rounds(&replica) == [5, 6, 7], "step {step}, seed {seed}");
+        }
+        if has_started {
+            break;
+        }
+    }
+}
