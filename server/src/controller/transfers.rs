@@ -83,18 +83,19 @@ impl Controller {
         let (waiting, until) = (Arc::new(Mutex::new(transfers.into_iter())), Instant::now() + CHOICE_LASTS);
         while let Some(first) = self.in_flight.next(&waiting) {
             let (peers, in_flight, waiting) = (self.peers.clone(), self.in_flight.clone(), waiting.clone());
+            let begin = move |(transfer, slot)| (transfer, slot, send(&*peers, transfer));
+            let mut next = Some(begin(first));
             tasks::spawn(TaskKind::LeaderRequest, async move {
-                let mut next = Some(first);
-                while let Some((transfer, slot)) = next {
+                while let Some((transfer, slot, response)) = next {
                     let Transfer { topic_id, partition, from, to } = transfer;
-                    match send(&*peers, transfer).await {
+                    match response.await {
                         // The metadata does not show the latest transfers yet, so some are ordered twice.
                         Ok(_) => drop(slot),
                         Err(why) => {
                             return tracing::info!(%topic_id, partition, from, to = to.broker_id, why, "the leadership could not be transferred");
                         }
                     }
-                    next = (Instant::now() < until).then(|| in_flight.next(&waiting)).flatten();
+                    next = (Instant::now() < until).then(|| in_flight.next(&waiting)).flatten().map(&begin);
                 }
             });
         }
@@ -132,14 +133,16 @@ impl Controller {
     }
 }
 
-/// Orders a leader to transfer its leadership, and waits until it has done so. Returns whether it was still the leader.
-async fn send(peers: &dyn Peers, transfer: Transfer) -> Result<bool, String> {
+/// Orders a leader to transfer its leadership, and resolves when it has done so. The result is false if it no longer led.
+fn send(peers: &dyn Peers, transfer: Transfer) -> impl Future<Output = Result<bool, String>> + Send + use<> {
     let Transfer { topic_id, partition, from, to } = transfer;
     let request = LeaderRequest::Transfer { topic_id, partition, to }.encode();
-    let response = peers.call(from, MessageKind::LeaderRequest, request).await?;
-    match LeaderResponse::decode(&response).map_err(|error| error.to_string())? {
-        LeaderResponse::Done => Ok(true),
-        LeaderResponse::NotLeader => Ok(false),
-        LeaderResponse::Failed(why) => Err(why),
+    let calling = peers.call(from, MessageKind::LeaderRequest, request);
+    async move {
+        match LeaderResponse::decode(&calling.await?).map_err(|error| error.to_string())? {
+            LeaderResponse::Done => Ok(true),
+            LeaderResponse::NotLeader => Ok(false),
+            LeaderResponse::Failed(why) => Err(why),
+        }
     }
 }
