@@ -142,7 +142,8 @@ async fn story(seed: u64) {
     for (writer, task) in (0..).zip(writers) {
         reported.insert(writer, tokio::time::timeout(SOON, task).await.expect("a writer did not finish").unwrap());
     }
-    let last = cluster.write_somewhere(7).await;
+    // A retry may store this batch twice, so its timestamp belongs to none of the writers.
+    let last = cluster.write_somewhere(WRITERS * 100_000).await;
     for broker in 1..=3 {
         cluster.committed(broker, last.last_offset + 1).await;
     }
