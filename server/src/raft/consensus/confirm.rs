@@ -9,10 +9,12 @@
 //!   nothing is truncated and the member votes at once. A record below another record's sync mark is never truncated:
 //!   if it is bad, the journal is damaged and the member is given up. A vote is synced before anything that depends on
 //!   it is written, so the vote under which a truncated entry was acknowledged is always known.
-//! * *With a leader.* A leader whose term is at least that of this member's vote was elected without the truncated data
-//!   and has all committed entries. The member is confirmed once it holds the last entry that the leader had when it
-//!   was asked, because it then holds everything it may have acknowledged. It may acknowledge that leader's appends as
-//!   soon as the leader has responded, since acknowledging an entry implies holding all earlier ones.
+//! * *With a leader.* A leader whose term is at least that of this member's vote has all committed entries. The member is
+//!   confirmed once it holds the last entry that the leader had when it was asked, because it then holds everything it
+//!   may have acknowledged. It may acknowledge that leader's appends before that, since acknowledging an entry implies
+//!   holding all earlier ones. But the truncated data may be a vote that has elected a successor, whose entries would
+//!   later replace what this leader commits. Therefore every voter must have reported first, and no log may end in a
+//!   later term. After [`ABSENT_VOTER_WAIT`], the leader's report suffices.
 //! * *Without a leader.* A majority must still be able to elect one, or the group would never recover from a power cut
 //!   on all brokers. Once every voter has reported the end of its log, the member votes for any candidate whose log is
 //!   at least as long as the longest one reported. An entry therefore survives the corruption of one copy. After
@@ -20,7 +22,7 @@
 //!   only copies are on an absent voter and, corrupted, on this member: a double fault, which three replicas do not
 //!   tolerate anyway.
 //! * *Remaining risk.* A truncated vote is forgotten unless its whole header survived. This matters only if the
-//!   candidate is still collecting votes for that term after this member has restarted.
+//!   candidate is still collecting votes for that term after this member has restarted, or is absent for that long.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -135,19 +137,25 @@ enum Verdict {
 struct LocalMember {
     node: NodeId,
     account: LogEndReport,
+    /// Whether an earlier round has had a result, so that the member has heard from all voters or has waited for them.
+    has_waited: bool,
 }
 
 /// Evaluates the reports of the other members. With `all`, every voter must have responded.
 fn evaluate(own: LocalMember, voters: &[Vec<NodeId>], accounts: &BTreeMap<NodeId, LogEndReport>, all: bool) -> Verdict {
-    let leads = |account: &&LogEndReport| account.leads && account.term >= own.account.term;
-    if let Some(leader) = accounts.values().filter(leads).max_by_key(|account| account.term) {
-        return Verdict::LeaderKnown { term: leader.term, last: leader.last };
-    }
     let has_reported = |node: &&NodeId| **node == own.node || accounts.contains_key(node);
     let enough = |voters: &Vec<NodeId>| {
         let count = voters.iter().filter(has_reported).count();
         if all { count == voters.len() } else { count > voters.len() / 2 }
     };
+    let ends = accounts.values().filter_map(|account| account.last);
+    let term_min = ends.map(|last| last.leader_id.term).fold(own.account.term, u64::max);
+    let leaders = accounts.values().filter(|account| account.leads && account.term >= term_min);
+    if let Some(leader) = leaders.max_by_key(|account| account.term)
+        && (own.has_waited || !all || voters.iter().all(enough))
+    {
+        return Verdict::LeaderKnown { term: leader.term, last: leader.last };
+    }
     if !voters.is_empty() && voters.iter().all(enough) {
         let last = accounts.values().map(|account| account.last).chain([own.account.last]).max().flatten();
         return Verdict::Compared { last };
@@ -257,7 +265,8 @@ impl ConfirmationTask {
         requested.append(&mut self.group.trust.callers.lock());
         requested.remove(&self.group.node);
         let accounts = groups.accounts(self.key, requested).await;
-        let own = LocalMember { node: self.group.node, account: self.replica.account(&self.group)? };
+        let has_waited = *self.group.trust.state.lock() != ConfirmationState::Cut;
+        let own = LocalMember { node: self.group.node, account: self.replica.account(&self.group)?, has_waited };
         if own.account.leads {
             // The voters compared this log with their own when they elected it.
             self.confirm(own.node).await;
@@ -267,11 +276,11 @@ impl ConfirmationTask {
         if let (Verdict::Wait { missing }, false) = (&verdict, waits_for_all) {
             let missing = *missing;
             verdict = evaluate(own, &voters, &accounts, false);
-            if matches!(verdict, Verdict::Compared { .. }) {
+            if !matches!(verdict, Verdict::Wait { .. }) {
                 tracing::warn!(
                     replica = self.replica.id.0,
                     missing,
-                    "some voters are not responding; allowing an election without comparing their logs"
+                    "some voters are not responding; continuing without comparing their logs"
                 );
             }
         }
@@ -339,7 +348,7 @@ mod tests {
 
     #[test]
     fn all_voters_are_compared_before_a_majority_is() {
-        let own = LocalMember { node: VOTERS[0], account: account(false, 3, (2, 9)) };
+        let own = LocalMember { node: VOTERS[0], account: account(false, 3, (2, 9)), has_waited: true };
         let voters = [VOTERS.to_vec()];
         let two = BTreeMap::from([(VOTERS[1], account(false, 3, (3, 4)))]);
         assert_eq!(evaluate(own, &voters, &two, true), Verdict::Wait { missing: 1 });
@@ -356,7 +365,7 @@ mod tests {
 
     #[test]
     fn while_members_change_each_list_needs_its_own_responses() {
-        let own = LocalMember { node: VOTERS[0], account: account(false, 3, (2, 9)) };
+        let own = LocalMember { node: VOTERS[0], account: account(false, 3, (2, 9)), has_waited: true };
         let other = NodeId::new(4, 0);
         let voters = [VOTERS.to_vec(), vec![VOTERS[0], other]];
         let two = BTreeMap::from([(VOTERS[1], account(false, 3, (2, 4)))]);
@@ -367,12 +376,24 @@ mod tests {
 
     #[test]
     fn a_leader_of_an_older_term_than_its_vote_confirms_nothing() {
-        let own = LocalMember { node: VOTERS[0], account: account(false, 3, (2, 9)) };
+        let own = LocalMember { node: VOTERS[0], account: account(false, 3, (2, 9)), has_waited: true };
         let voters = [VOTERS.to_vec()];
         let led = |term| BTreeMap::from([(VOTERS[1], account(true, term, (2, 7)))]);
         let last = Some(LogId::new_term_index(2, 7));
         assert_eq!(evaluate(own, &voters, &led(3), true), Verdict::LeaderKnown { term: 3, last });
         assert_eq!(evaluate(own, &voters, &led(2), true), Verdict::Wait { missing: 1 });
+    }
+
+    #[test]
+    fn a_leader_confirms_nothing_while_a_forgotten_vote_may_have_elected_its_successor() {
+        let own = LocalMember { node: VOTERS[0], account: account(false, 2, (2, 7)), has_waited: false };
+        let (voters, leader) = ([VOTERS.to_vec()], (VOTERS[1], account(true, 2, (2, 7))));
+        let known = Verdict::LeaderKnown { term: 2, last: leader.1.last };
+        assert_eq!(evaluate(own, &voters, &BTreeMap::from([leader]), true), Verdict::Wait { missing: 1 });
+        assert_eq!(evaluate(own, &voters, &BTreeMap::from([leader]), false), known);
+        let with_third = |last| BTreeMap::from([leader, (VOTERS[2], account(false, 3, last))]);
+        assert_eq!(evaluate(own, &voters, &with_third((2, 7)), true), known);
+        assert_eq!(evaluate(own, &voters, &with_third((3, 8)), true), compared((3, 8)));
     }
 
     #[test]
