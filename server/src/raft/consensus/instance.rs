@@ -157,6 +157,7 @@ impl RaftGroup {
             return true;
         }
         self.forget_replicated(replica);
+        self.renew_offers();
         replica.log_step("the Raft member has unloaded its instance");
         let mut slot = self.slot.lock();
         match &*slot {

@@ -195,6 +195,17 @@ impl RaftGroup {
         }
     }
 
+    /// Makes the leader offer its commit index again. openraft may not have sent it to a follower that acknowledged late.
+    pub(super) fn renew_offers(self: &Arc<Self>) {
+        let mut standing = self.standing.lock();
+        let Some(lead) = &mut standing.lead else { return };
+        for link in lead.links.iter_mut().filter(|link| link.state == LinkState::Current) {
+            (link.heard, link.state) = (self.last_contact(link), LinkState::Due);
+        }
+        drop(standing);
+        self.stir();
+    }
+
     pub(super) fn withdraw(&self, link: &mut Link) {
         link.heard = self.last_contact(link);
         if let Some(session) = link.session.take() {

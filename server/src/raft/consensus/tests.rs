@@ -22,6 +22,7 @@ mod crash;
 mod descriptors;
 mod gated_disk;
 mod hostile;
+mod idle;
 mod last_voter;
 mod members;
 mod partial_write;

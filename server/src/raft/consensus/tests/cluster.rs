@@ -26,6 +26,7 @@ use crate::{
     raft::{
         AppendCondition, BatchPosition, CommitListener, Lane, ProposalOutcome, RaftGroupTiming, RaftGroups,
         RaftTransport, RaftTransportError, ReplicaError, Role, VisibleData,
+        consensus::{message, sessions::SessionConfig},
     },
 };
 
@@ -55,6 +56,8 @@ pub struct Net {
     lost: Mutex<BTreeMap<(i32, i32), usize>>,
     /// The links that deliver requests but hold back responses.
     hung: watch::Sender<BTreeSet<(i32, i32)>>,
+    /// Whether appends lose their commit index.
+    pub hides_commits: AtomicBool,
 }
 
 impl Net {
@@ -142,6 +145,7 @@ impl RaftTransport for Wire {
         if !self.alive.load(Ordering::SeqCst) {
             return gone();
         }
+        let body = if net.hides_commits.load(Ordering::SeqCst) { without_commit(body) } else { body };
         let serving = groups.serve(NodeId::new(own, 0), Bytes::from(body.concat()));
         let mut hung = net.hung.subscribe();
         let answered = async move {
@@ -161,6 +165,18 @@ impl RaftTransport for Wire {
         }
         .boxed()
     }
+}
+
+fn without_commit(body: Vec<Bytes>) -> Vec<Bytes> {
+    let whole = Bytes::from(body.concat());
+    let mut fields = message::Fields::new(&whole);
+    let head = message::Head::decode(&mut fields).unwrap();
+    if head.kind != message::Kind::Append {
+        return body;
+    }
+    let mut request = message::read_append(&mut fields).unwrap();
+    request.leader_commit = None;
+    message::append(head, request)
 }
 
 /// The events that a replica has reported to its listener.
@@ -248,7 +264,8 @@ impl Cluster {
     pub async fn run(&mut self, broker: i32, storage: Arc<Storage>, replica: Arc<Replica>) {
         let alive = Arc::new(AtomicBool::new(true));
         let wire = Arc::new(Wire { own: broker, alive: Arc::clone(&alive), net: Arc::downgrade(&self.net) });
-        let groups = RaftGroups::new(wire, TIMING).unwrap();
+        let sessions = SessionConfig { ticking: None, loaded_max: 0, random: Random::os() };
+        let groups = RaftGroups::with_sessions(wire, TIMING, sessions).unwrap();
         let heard =
             RecordingListener { high_watermark: watch::Sender::new(replica.high_watermark()), roles: Mutex::default() };
         let heard = Arc::new(heard);
