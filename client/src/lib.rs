@@ -101,7 +101,7 @@ pub use reader::{
 };
 pub use record::{Header, Record};
 pub use retry::RetryConfig;
-pub use security::{Login, Security, SettingError};
+pub use security::{HttpEndpoint, Login, Security, SettingError};
 pub use tidemark_record::Compression;
 pub use tidemark_system::{Environment, Random};
 pub use tidemark_wire as wire;

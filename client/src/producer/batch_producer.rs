@@ -160,6 +160,15 @@ impl BatchProducer {
         Ok(outcomes.collect())
     }
 
+    /// Aborts the open transaction, if there is one. Call [`Self::restart`] before writing again.
+    ///
+    /// # Errors
+    /// The producer was fenced, no transaction is open, or the coordinator did not respond.
+    pub async fn abort(&mut self) -> Result<(), ClientError> {
+        let Some(transactional) = &self.transactional else { return Ok(()) };
+        transactional.end(self.identity, false).await.map(drop)
+    }
+
     /// Commits the open transaction, if there is one.
     ///
     /// # Errors

@@ -69,6 +69,13 @@ impl Tls {
         Self::new(settings)
     }
 
+    /// Trusts the CAs in a PEM file, or those of the operating system.
+    pub(super) fn trusting(ca_file: Option<&str>) -> Result<Self, SettingError> {
+        let mut settings = Settings::read(&Properties::new(ca_file.map(|path| ("ssl.ca.location", path))))?;
+        "a CA file for this server".clone_into(&mut settings.truststore_name);
+        Self::new(settings)
+    }
+
     fn new(settings: Settings) -> Result<Self, SettingError> {
         let stores = settings.snapshot();
         let loaded = settings.load(&stores)?;

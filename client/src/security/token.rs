@@ -1,33 +1,24 @@
 //! Tokens for OAUTHBEARER: fixed, from a file, or from an identity provider (client credentials, RFC 6749 section 4.4).
 
-use std::{error::Error, fmt, path::PathBuf, time::Duration};
+use std::{fmt, path::PathBuf, time::Duration};
 
-use base64::{Engine, prelude::BASE64_STANDARD};
-use bytes::Bytes;
-use http_body_util::{BodyExt, Limited};
-use hyper::{Request, StatusCode, Uri, client::conn::http1, header};
-use hyper_util::rt::TokioIo;
+use hyper::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tidemark_properties::{placeholders::read_file, shown_path};
-use tokio::{
-    sync::Mutex,
-    time::{Instant, timeout},
-};
+use tokio::{sync::Mutex, time::Instant};
 
-use super::{Properties, SettingError, advice::explain, tls::Tls};
-use crate::{
-    ClientError,
-    retry::after,
-    stream::{self, Stream},
-    wire::Secret,
+use super::{
+    HttpEndpoint, Properties, SettingError,
+    endpoint::{basic, tls_advice},
+    tls::Tls,
 };
+use crate::{ClientError, retry::after, wire::Secret};
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
 const CLIENT_SECRET: &str = "sasl.oauthbearer.client.credentials.client.secret";
 const RESPONSE_BYTES_MAX: usize = 256 * 1024;
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) enum TokenSource {
     Fixed(Secret),
@@ -48,11 +39,7 @@ impl fmt::Debug for TokenSource {
 
 #[derive(Debug)]
 pub(crate) struct Endpoint {
-    url: Uri,
-    /// The `host:port` of the URL.
-    address: String,
-    tls: Option<Tls>,
-    authorization: Secret,
+    server: HttpEndpoint,
     form: String,
     /// The last token, and the time from which a new one is requested.
     cached: Mutex<Option<(Secret, Instant)>>,
@@ -66,12 +53,7 @@ impl TokenSource {
         if let Some(path) = url.strip_prefix("file:") {
             return Ok(Self::File(path.strip_prefix("//").unwrap_or(path).into()));
         }
-        let url: Uri = url.parse().map_err(|_| invalid())?;
-        let (tls, default_port) = match url.scheme_str() {
-            Some("https") => (Some(Tls::for_endpoint(properties, options)?), 443),
-            Some("http") => (None, 80),
-            _ => return Err(invalid()),
-        };
+        let mut server = HttpEndpoint::parse(url, || Tls::for_endpoint(properties, options))?.ok_or_else(invalid)?;
         let find =
             |keys: &[&'static str], option| properties.first(keys).map(|(_, value)| value).or(options.get(option));
         let missing = |key| SettingError::new(key, "the token endpoint needs this setting");
@@ -80,11 +62,9 @@ impl TokenSource {
         let account = format!("{id}:{}", secret.ok_or_else(|| missing(CLIENT_SECRET))?);
         let scope = find(&["sasl.oauthbearer.scope"], "scope")
             .map(|scope| format!("&scope={}", utf8_percent_encode(scope, NON_ALPHANUMERIC)));
+        server.authorization = Some(basic(account.as_bytes()));
         Ok(Self::Endpoint(Box::new(Endpoint {
-            address: format!("{}:{}", url.host().ok_or_else(invalid)?, url.port_u16().unwrap_or(default_port)),
-            url,
-            tls,
-            authorization: format!("Basic {}", BASE64_STANDARD.encode(account)).into(),
+            server,
             form: format!("grant_type=client_credentials{}", scope.unwrap_or_default()),
             cached: Mutex::default(),
         })))
@@ -110,8 +90,8 @@ impl Endpoint {
         if let Some((token, _)) = cached.as_ref().filter(|(_, refresh_at)| Instant::now() < *refresh_at) {
             return Ok(token.clone());
         }
-        let name = format!("the token endpoint {}", self.address);
-        let response = timeout(REQUEST_TIMEOUT, self.post()).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
+        let name = format!("the token endpoint {}", self.server.address());
+        let response = self.server.post(self.form.clone(), RESPONSE_BYTES_MAX).await;
         let (status, body) = response.map_err(|cause| match tls_advice(&*cause) {
             Some(advice) => ClientError::Invalid(format!("{name}: {advice}")),
             None => ClientError::Connect { address: name.clone(), cause: cause.to_string() },
@@ -129,29 +109,4 @@ impl Endpoint {
         *cached = Some((token.into(), after(lifetime / 2)));
         Ok(token.into())
     }
-
-    async fn post(&self) -> Result<(StatusCode, Bytes), Box<dyn Error + Send + Sync>> {
-        let mut stream: Box<dyn Stream> = Box::new(stream::tcp(self.address.clone()).await?);
-        if let Some(tls) = &self.tls {
-            stream = tls.encrypt(&self.address, stream).await?;
-        }
-        let request = Request::post(self.url.path_and_query().map_or("/", |path| path.as_str()))
-            .header(header::HOST, self.url.authority().map_or("", |authority| authority.as_str()))
-            .header(header::AUTHORIZATION, self.authorization.expose())
-            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
-            .header(header::ACCEPT, "application/json")
-            .body(self.form.clone())?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        let exchange = async move {
-            let (head, body) = sender.send_request(request).await?.into_parts();
-            Ok((head.status, Limited::new(body, RESPONSE_BYTES_MAX).collect().await?.to_bytes()))
-        };
-        // The connection ends when `exchange` drops the sender, and its errors also reach `exchange`.
-        tokio::join!(exchange, connection).0
-    }
-}
-
-/// Finds a failure of TLS among the causes of an error.
-fn tls_advice(error: &(dyn Error + 'static)) -> Option<String> {
-    error.downcast_ref().and_then(explain).or_else(|| tls_advice(error.source()?))
 }

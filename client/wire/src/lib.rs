@@ -18,6 +18,7 @@ pub mod mirror;
 mod own_message;
 mod response;
 pub mod retries;
+pub mod route;
 pub mod scram;
 mod secret;
 pub mod shape;

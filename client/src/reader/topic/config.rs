@@ -89,7 +89,7 @@ impl Default for TopicReaderConfig {
 
 impl TopicReaderConfig {
     /// Returns the timestamps that the range selects, unless it selects all.
-    pub(super) fn timestamps(&self) -> Option<Range<i64>> {
+    pub fn timestamps(&self) -> Option<Range<i64>> {
         match (&self.from, &self.to) {
             (Bound::Timestamp(from), Bound::Timestamp(to)) => Some(*from..*to),
             (_, Bound::Timestamp(to)) => Some(i64::MIN..*to),

@@ -1,4 +1,4 @@
-//! Parses the positions of `--from` and `--to`. The topic reader and `group::plan` resolve them to offsets.
+//! Parses the positions at which a range begins and ends. The topic reader resolves them to offsets.
 
 use std::str::FromStr;
 
@@ -8,7 +8,7 @@ use crate::time::Moment;
 
 /// A position that can be resolved in any partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Position {
+pub enum Position {
     /// The first available record.
     Earliest,
     /// The end of the log.
@@ -21,7 +21,7 @@ pub(crate) enum Position {
 
 impl Position {
     /// Returns the position as one end of a reader's range.
-    pub(crate) fn bound(self, now_ms: i64) -> Bound {
+    pub fn bound(self, now_ms: i64) -> Bound {
         match self {
             Self::Earliest => Bound::Earliest,
             Self::Latest => Bound::Latest,
@@ -59,7 +59,7 @@ impl FromStr for Position {
 }
 
 /// Whether a number that was given as an offset was probably meant as a time in seconds or milliseconds.
-pub(crate) fn looks_like_time(offset: i64) -> bool {
+pub fn looks_like_time(offset: i64) -> bool {
     /// The year 2001 in milliseconds. A larger offset that does not exist was probably meant as a time.
     const TIME_MIN_MS: i64 = 1_000_000_000_000;
     tidemark_client::timestamp::for_search(offset) != offset || offset > TIME_MIN_MS

@@ -1,0 +1,85 @@
+//! Applies a query to records, for readers and copiers whose result is records again.
+
+use std::sync::Arc;
+
+use tidemark_client::{Header, Record};
+
+use crate::{Decoder, Query, Row, SchemaError, Tally};
+
+const CONTENT_TYPE: &str = "content-type";
+
+/// A query, with the state of its use on a sequence of records.
+#[derive(Debug)]
+pub struct RecordFilter {
+    query: Arc<Query>,
+    decoder: Option<Decoder>,
+    is_copying: bool,
+    /// What the query has met so far.
+    pub tally: Tally,
+}
+
+impl RecordFilter {
+    /// Creates a filter for a reader, which gets Avro as JSON. Returns `None` if there is nothing to do.
+    pub fn for_reading(query: Arc<Query>, decoder: Option<Decoder>) -> Option<Self> {
+        (!query.is_empty() || decoder.is_some())
+            .then(|| Self { is_copying: false, ..Self::for_copying(query, decoder) })
+    }
+
+    /// Creates a filter for a copy of a topic. Records keep their bytes unless the query has columns. A tombstone stays
+    /// one, and passes unless the condition is false whatever the deleted value was. Its key would otherwise never be
+    /// deleted from the copy.
+    pub fn for_copying(query: Arc<Query>, decoder: Option<Decoder>) -> Self {
+        Self { query, decoder, is_copying: true, tally: Tally::default() }
+    }
+
+    /// Returns the record if it matches. If the query has columns, they replace its value as a JSON object.
+    ///
+    /// # Errors
+    /// The record is Avro, and the source of its schema cannot be read.
+    pub async fn apply(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        mut record: Record,
+    ) -> Result<Option<Record>, SchemaError> {
+        let original = (self.is_copying && self.decoder.is_some()).then(|| (record.key.clone(), record.value.clone()));
+        let mut is_json = match &mut self.decoder {
+            Some(decoder) => decoder.decode(topic, partition, &mut record).await?.is_some(),
+            None => false,
+        };
+        let Some(columns) = self.evaluate(topic, partition, &record) else { return Ok(None) };
+        if let Some(original) = original {
+            ((record.key, record.value), is_json) = (original, false);
+        }
+        if let Some(columns) = columns {
+            (record.value, is_json) = (Some(columns.into()), true);
+        }
+        if is_json {
+            record.headers.retain(|header| !header.name.eq_ignore_ascii_case(CONTENT_TYPE.as_bytes()));
+            record.headers.insert(0, Header { name: CONTENT_TYPE.into(), value: Some("application/json".into()) });
+        }
+        Ok(Some(record))
+    }
+
+    /// Returns `None` if the record does not match, and otherwise its new value if it gets one.
+    fn evaluate(&mut self, topic: &str, partition: i32, record: &Record) -> Option<Option<Vec<u8>>> {
+        let mut row = Row::new(topic, partition, record);
+        let is_tombstone = self.is_copying && record.value.is_none() && record.key.is_some();
+        row.has_unknown_value = is_tombstone;
+        let truth = self.query.test(&row);
+        let columns =
+            truth.unwrap_or(is_tombstone).then(|| (!is_tombstone).then(|| self.query.project(&row)).flatten());
+        self.tally.add(&row);
+        columns
+    }
+
+    /// Returns the number of records that could not be decoded or evaluated. A record may count twice.
+    pub fn failures(&self) -> u64 {
+        self.tally.unreadable.records + self.decoder.as_ref().map_or(0, |decoder| decoder.undecoded.records)
+    }
+
+    /// Returns sentences about the records that could not be decoded or evaluated.
+    pub fn notes(&self) -> Vec<String> {
+        self.decoder.iter().filter_map(Decoder::note).chain(self.tally.notes(&self.query)).collect()
+    }
+}

@@ -1,0 +1,84 @@
+//! Reads JSON one level at a time without copying it, so that numbers keep the digits with which they were sent.
+
+use std::{borrow::Cow, fmt};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde::{
+    Deserialize, Deserializer,
+    de::{MapAccess, Visitor},
+};
+use serde_json::value::RawValue;
+
+/// The name of a member, and the JSON of its value.
+pub type Member<'a> = (Cow<'a, str>, &'a str);
+
+const BASE64_BEGIN: &str = r#"{"base64":""#;
+
+/// A string that is borrowed unless it has escapes.
+#[derive(Deserialize)]
+struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
+
+struct Members<'a, 'o>(&'o mut Vec<Member<'a>>);
+
+impl<'a> Visitor<'a> for Members<'a, '_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<(), A::Error> {
+        while let Some((Text(name), value)) = object.next_entry::<_, &RawValue>()? {
+            self.0.push((name, value.get()));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the members of an object in their order, or `None` if the text is not one.
+pub fn members(text: &str) -> Option<Vec<Member<'_>>> {
+    if !text.starts_with('{') {
+        return None;
+    }
+    let (mut members, mut reader) = (Vec::with_capacity(8), serde_json::Deserializer::from_str(text));
+    reader.deserialize_map(Members(&mut members)).and_then(|()| reader.end()).ok()?;
+    Some(members)
+}
+
+/// Returns one element of an array.
+pub(crate) fn element(text: &str, index: usize) -> Option<&str> {
+    Some(serde_json::from_str::<Vec<&RawValue>>(text).ok()?.get(index)?.get())
+}
+
+/// Returns the content of a JSON string, or `None` if it has half of a surrogate pair.
+pub(crate) fn text(json: &str) -> Option<Cow<'_, str>> {
+    match json.contains('\\') {
+        true => serde_json::from_str::<Text<'_>>(json).ok().map(|text| text.0),
+        false => json.get(1..json.len() - 1).map(Cow::Borrowed),
+    }
+}
+
+/// Whether the text is one JSON value.
+pub(crate) fn is_valid(text: &str) -> bool {
+    serde_json::from_str::<&RawValue>(text).is_ok()
+}
+
+/// Writes a JSON string.
+pub fn write_text(out: &mut Vec<u8>, text: &str) {
+    // Writing to a `Vec` cannot fail.
+    let _ = serde_json::to_writer(out, text);
+}
+
+/// Writes an integer, or a double with the fewest digits that identify it.
+pub fn write_number(out: &mut Vec<u8>, number: impl serde::Serialize) {
+    let _ = serde_json::to_writer(out, &number);
+}
+
+/// Returns UTF-8 as it is, and other bytes as `{"base64":"…"}`. Text that begins like that is encoded too, so the bytes
+/// can always be recovered.
+pub fn readable(bytes: &[u8]) -> Cow<'_, str> {
+    match str::from_utf8(bytes) {
+        Ok(text) if !text.starts_with(BASE64_BEGIN) => Cow::Borrowed(text),
+        _ => Cow::Owned(format!("{BASE64_BEGIN}{}\"}}", STANDARD.encode(bytes))),
+    }
+}

@@ -1,0 +1,121 @@
+//! Computes an expression for a record, with SQL's three truth values. Types that do not fit give NULL, and the row
+//! remembers that.
+
+use std::{borrow::Cow, cmp::Ordering};
+
+use super::{Arithmetic, Expression, Field, expression::Operator};
+use crate::{Row, Value};
+
+impl Expression {
+    pub(crate) fn evaluate<'a>(&'a self, row: &Row<'a>) -> Value<'a> {
+        let operand = |index: usize| self.operands[index].evaluate(row);
+        let truth = |truth: Option<bool>| truth.map_or(Value::Null, Value::Boolean);
+        match &self.operator {
+            Operator::Literal(Value::Text(text)) => Value::Text(Cow::Borrowed(text)),
+            Operator::Literal(value) => value.clone(),
+            Operator::Field(field) => row.field(*field),
+            Operator::Path(field, steps, number) => row.path(*field, steps, *number),
+            Operator::And => truth(all(self.operands.iter().map(|operand| operand.test(row)))),
+            Operator::Or => truth(any(self.operands.iter().map(|operand| operand.test(row)))),
+            Operator::Not => truth(self.operands[0].test(row).map(|truth| !truth)),
+            Operator::IsNull if matches!(self.operands[0].operator, Operator::Field(Field::Value)) => {
+                Value::Boolean(operand(0) == Value::Null)
+            }
+            // The value that a tombstone deletes may have had the field.
+            Operator::IsNull | Operator::Coalesce if self.uses_value && row.has_unknown_value => Value::Null,
+            Operator::IsNull => Value::Boolean(operand(0) == Value::Null),
+            Operator::Coalesce => {
+                (0..self.operands.len()).map(operand).find(|value| *value != Value::Null).unwrap_or(Value::Null)
+            }
+            Operator::Compare(holds) => truth(compare(row, &operand(0), &operand(1)).map(holds)),
+            Operator::In => {
+                let left = operand(0);
+                truth(any(
+                    (1..self.operands.len()).map(|index| compare(row, &left, &operand(index)).map(Ordering::is_eq))
+                ))
+            }
+            Operator::Between => {
+                let value = operand(0);
+                let low = compare(row, &value, &operand(1)).map(Ordering::is_ge);
+                truth(all([low, compare(row, &value, &operand(2)).map(Ordering::is_le)].into_iter()))
+            }
+            operator => {
+                let (first, second) =
+                    (operand(0), if self.operands.len() > 1 { operand(1) } else { Value::Integer(0) });
+                if first == Value::Null || second == Value::Null {
+                    return Value::Null;
+                }
+                apply(operator, first, &second).unwrap_or_else(|| row.unreadable())
+            }
+        }
+    }
+
+    /// Returns `None` for NULL.
+    pub(crate) fn test<'a>(&'a self, row: &Row<'a>) -> Option<bool> {
+        match self.evaluate(row) {
+            Value::Boolean(truth) => return Some(truth),
+            Value::Null => {}
+            _ => drop(row.unreadable()),
+        }
+        None
+    }
+}
+
+fn compare(row: &Row<'_>, one: &Value<'_>, other: &Value<'_>) -> Option<Ordering> {
+    if *one == Value::Null || *other == Value::Null {
+        return None;
+    }
+    let order = one.compare(other);
+    if order.is_none() {
+        row.unreadable();
+    }
+    order
+}
+
+fn any(truths: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+    let mut result = Some(false);
+    for truth in truths {
+        match truth {
+            Some(true) => return Some(true),
+            Some(false) => {}
+            None => result = None,
+        }
+    }
+    result
+}
+
+fn all(truths: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+    any(truths.map(|truth| truth.map(|truth| !truth))).map(|truth| !truth)
+}
+
+/// Applies an operator to values that are not null.
+fn apply<'a>(operator: &Operator, first: Value<'a>, second: &Value<'_>) -> Option<Value<'a>> {
+    Some(match (operator, first) {
+        (Operator::Arithmetic(operator), first) => first.compute(*operator, second)?,
+        (Operator::Cast(to), first) => first.cast(*to)?,
+        (Operator::Like(pattern), Value::Text(text) | Value::Json(text)) => Value::Boolean(pattern.is_match(&text)),
+        (Operator::Like(pattern), Value::Digits(digits)) => Value::Boolean(pattern.is_match(digits)),
+        (Operator::Lower, Value::Text(text) | Value::Json(text)) => Value::Text(text.to_lowercase().into()),
+        (Operator::Upper, Value::Text(text) | Value::Json(text)) => Value::Text(text.to_uppercase().into()),
+        (Operator::Abs, first) if first.double()? < 0.0 => {
+            Value::Integer(0).compute(Arithmetic::Subtract, &first.number()?)?
+        }
+        (Operator::Abs, first) => first.number()?,
+        (Operator::Floor | Operator::Round, first) => {
+            let digits = second.integer()?.clamp(-308, 308) as i32;
+            match first.number()? {
+                Value::Integer(whole) if digits >= 0 => Value::Integer(whole),
+                number if matches!(operator, Operator::Floor) => Value::Double(number.double()?.floor()),
+                number => Value::from_double(round(number.double()?, digits)),
+            }
+        }
+        _ => return None,
+    })
+}
+
+/// Rounds halves away from zero.
+fn round(number: f64, digits: i32) -> f64 {
+    let scale = 10_f64.powi(digits.abs());
+    let rounded = if digits < 0 { (number / scale).round() * scale } else { (number * scale).round() / scale };
+    if rounded.is_finite() { rounded } else { number }
+}

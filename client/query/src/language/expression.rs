@@ -1,0 +1,203 @@
+//! The tree of an expression. Its constructor checks the types that are known without a record.
+
+use std::{cmp::Ordering, ops::Range};
+
+use regex::Regex;
+
+use super::error::{Mistake, mistake};
+use crate::{Value, time};
+
+/// The deepest nesting of parentheses and operators. A chain of `AND` or `OR`, and the list of `IN`, count as one level.
+pub const NESTING_MAX: usize = 64;
+
+/// What is known of the values of an expression.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Type {
+    /// The record decides.
+    Any,
+    /// `TRUE` or `FALSE`.
+    Boolean,
+    /// An integer of 64 bits.
+    Integer,
+    /// A double.
+    Double,
+    /// An integer or a double.
+    Number,
+    /// Text.
+    Text,
+    /// A time.
+    Time,
+}
+
+impl Type {
+    fn is_numeric(self) -> bool {
+        matches!(self, Self::Integer | Self::Double | Self::Number | Self::Time)
+    }
+
+    fn fits(self, other: Self) -> bool {
+        self == other || self == Self::Any || other == Self::Any || self.is_numeric() && other.is_numeric()
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Boolean => "a condition",
+            Self::Text => "text",
+            Self::Time => "a time",
+            _ => "a number",
+        }
+    }
+}
+
+/// A part of a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Field {
+    Topic,
+    Partition,
+    Offset,
+    Timestamp,
+    Key,
+    Value,
+    Headers,
+}
+
+/// One step into JSON.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Step {
+    Member(String),
+    Element(usize),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Arithmetic {
+    Add,
+    Subtract,
+    Multiply,
+    Divide,
+    Remainder,
+}
+
+impl Arithmetic {
+    /// Whether the result is a time, given whether each operand is one.
+    pub(crate) fn gives_time(self, left: bool, right: bool) -> bool {
+        self == Self::Add && left != right || self == Self::Subtract && left && !right
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Operator {
+    Literal(Value<'static>),
+    Field(Field),
+    /// A place within a field, and its number among the paths of the query.
+    Path(Field, Vec<Step>, usize),
+    Arithmetic(Arithmetic),
+    Compare(fn(Ordering) -> bool),
+    And,
+    Or,
+    Not,
+    IsNull,
+    /// The first operand is compared with the others.
+    In,
+    Between,
+    Like(Regex),
+    Cast(Type),
+    Coalesce,
+    Lower,
+    Upper,
+    Abs,
+    Round,
+    Floor,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Expression {
+    pub(super) operator: Operator,
+    pub(super) operands: Vec<Expression>,
+    pub(crate) result: Type,
+    /// Its bytes in the text.
+    pub(super) at: Range<usize>,
+    /// Whether it reads the record's value.
+    pub(super) uses_value: bool,
+    height: usize,
+}
+
+impl Expression {
+    pub(super) fn new(operator: Operator, mut operands: Vec<Self>, at: Range<usize>) -> Result<Self, Mistake> {
+        let height = operands.iter().map(|operand| operand.height + 1).max().unwrap_or(0);
+        if height > NESTING_MAX {
+            return Err(too_deep(&at));
+        }
+        let result = check(&operator, &mut operands)?;
+        let uses_value = matches!(operator, Operator::Field(Field::Value) | Operator::Path(Field::Value, ..))
+            || operands.iter().any(|operand| operand.uses_value);
+        Ok(Self { operator, operands, result, at, uses_value, height })
+    }
+
+    /// Fails unless the expression can have this type.
+    pub(super) fn require(&self, wanted: Type) -> Result<(), Mistake> {
+        if self.result.fits(wanted) {
+            return Ok(());
+        }
+        let advice = match wanted {
+            Type::Boolean => "compare it with something",
+            Type::Text => "write text in single quotes, or use CAST(… AS TEXT)",
+            Type::Time => "use CAST(… AS TIMESTAMP)",
+            _ => "write numbers without quotes, or use CAST(… AS DOUBLE)",
+        };
+        mistake(&self.at, format!("this is {}, but {} is needed here; {advice}", self.result.name(), wanted.name()))
+    }
+
+    /// Turns quoted text into a time.
+    fn read_as_time(&mut self) -> Result<(), Mistake> {
+        if let Operator::Literal(Value::Text(text)) = &self.operator {
+            let ms = time::date(text).or_else(|cause| mistake(&self.at, cause))?;
+            (self.operator, self.result) = (Operator::Literal(Value::from_ms(ms).unwrap_or(Value::Null)), Type::Time);
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn too_deep(at: &Range<usize>) -> Mistake {
+    Mistake(at.clone(), format!("the expression is nested more than {NESTING_MAX} levels deep"))
+}
+
+/// Checks the operands, and returns the type of the result.
+fn check(operator: &Operator, operands: &mut [Expression]) -> Result<Type, Mistake> {
+    let all = |operands: &[Expression], wanted| operands.iter().try_for_each(|operand| operand.require(wanted));
+    Ok(match operator {
+        Operator::Literal(Value::Boolean(_)) | Operator::IsNull => Type::Boolean,
+        Operator::Literal(Value::Integer(_)) | Operator::Field(Field::Partition | Field::Offset) => Type::Integer,
+        Operator::Literal(Value::Double(_)) => Type::Double,
+        Operator::Literal(Value::Text(_))
+        | Operator::Field(Field::Topic | Field::Key)
+        | Operator::Path(Field::Headers, ..) => Type::Text,
+        Operator::Field(Field::Timestamp) => Type::Time,
+        Operator::Literal(_) | Operator::Field(_) | Operator::Path(..) => Type::Any,
+        Operator::Cast(to) => *to,
+        Operator::And | Operator::Or | Operator::Not => all(operands, Type::Boolean).map(|()| Type::Boolean)?,
+        Operator::Like(_) => all(operands, Type::Text).map(|()| Type::Boolean)?,
+        Operator::Lower | Operator::Upper => all(operands, Type::Text).map(|()| Type::Text)?,
+        Operator::Abs | Operator::Round | Operator::Floor => all(operands, Type::Number).map(|()| Type::Number)?,
+        Operator::Compare(_) | Operator::In | Operator::Between | Operator::Coalesce => {
+            if operands.iter().any(|operand| operand.result == Type::Time) {
+                operands.iter_mut().try_for_each(Expression::read_as_time)?;
+            }
+            let known = operands.iter().map(|operand| operand.result).find(|result| *result != Type::Any);
+            let known = known.unwrap_or(Type::Any);
+            all(operands, known)?;
+            match operator {
+                Operator::Coalesce if operands.iter().all(|operand| operand.result == known) => known,
+                Operator::Coalesce => Type::Any,
+                _ => Type::Boolean,
+            }
+        }
+        Operator::Arithmetic(operator) => {
+            all(operands, Type::Number)?;
+            match [operands[0].result, operands[1].result] {
+                _ if *operator == Arithmetic::Divide => Type::Double,
+                [left, right] if operator.gives_time(left == Type::Time, right == Type::Time) => Type::Time,
+                [Type::Integer | Type::Time, Type::Integer | Type::Time] => Type::Integer,
+                _ => Type::Number,
+            }
+        }
+    })
+}

@@ -1,0 +1,16 @@
+//! The language of `where` and `select`: `lexer` and `parser` turn text into an `expression`, which checks the types of its
+//! operands, and `evaluate` computes it for a record.
+
+mod error;
+mod evaluate;
+mod expression;
+mod lexer;
+mod parser;
+#[cfg(test)]
+mod tests;
+
+pub use error::QueryError;
+pub(crate) use expression::{Arithmetic, Expression, Field, Step};
+pub use expression::{NESTING_MAX, Type};
+pub(crate) use parser::Parser;
+pub use parser::{COLUMNS_MAX, TEXT_BYTES_MAX};

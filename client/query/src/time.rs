@@ -1,0 +1,179 @@
+//! Parses and formats times and durations.
+
+use std::time::Duration;
+
+use jiff::{Timestamp, civil, fmt::temporal::DateTimePrinter, tz::TimeZone};
+use tidemark_client::timestamp;
+
+/// An absolute or relative point in time, in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Moment {
+    /// Since 1970.
+    At(i64),
+    /// Before now.
+    Ago(i64),
+}
+
+impl Moment {
+    /// Returns milliseconds since 1970.
+    pub fn resolve(self, now_ms: i64) -> i64 {
+        match self {
+            Self::At(ms) => ms,
+            Self::Ago(ms) => now_ms.saturating_sub(ms),
+        }
+    }
+
+    /// Parses a search time: a date, `@` with a date or with milliseconds or seconds since 1970, or a time ago such as
+    /// `1h30m` or `-1h30m`.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        if let Some(absolute) = text.strip_prefix('@') {
+            return number(absolute)
+                .map_or_else(|| date(absolute), |number| number.map(timestamp::for_search))
+                .map(Self::At);
+        }
+        if let Some(back) = text.strip_prefix('-') {
+            return span_ms(back).map(Self::Ago);
+        }
+        // Only dates contain a hyphen or a colon.
+        if text.contains(['-', ':']) { date(text).map(Self::At) } else { span_ms(text).map(Self::Ago) }
+    }
+}
+
+/// Parses the timestamp of a new record: a date, or milliseconds since 1970.
+pub fn of_record(text: &str) -> Result<i64, String> {
+    let stored = |number| timestamp::for_record(number).map_err(|cause| cause.to_string());
+    number(text).map_or_else(|| date(text), |number| number.and_then(stored))
+}
+
+/// Parses a number. Returns `None` if the text is not all digits.
+fn number(text: &str) -> Option<Result<i64, String>> {
+    let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    digits.then(|| text.parse().map_err(|_| format!("`{text}` milliseconds are out of range")))
+}
+
+/// Parses a date with an optional time and offset, such as `2026-11-23T10:00:00Z`. The default zone is UTC.
+pub fn date(text: &str) -> Result<i64, String> {
+    if let Ok(timestamp) = text.parse::<Timestamp>() {
+        return Ok(timestamp.as_millisecond());
+    }
+    let civil = text.parse::<civil::DateTime>().map_err(|cause| {
+        format!("`{text}` is not a time ({cause}): write 2026-11-23T10:00:00Z, 2026-11-23 or milliseconds since 1970")
+    })?;
+    let zoned = civil.to_zoned(TimeZone::UTC).map_err(|cause| format!("`{text}` is out of range ({cause})"))?;
+    Ok(zoned.timestamp().as_millisecond())
+}
+
+/// Parses a duration such as `90s`, `1h30m` or `2d`.
+pub fn span(text: &str) -> Result<Duration, String> {
+    Ok(Duration::from_millis(span_ms(text)?.unsigned_abs()))
+}
+
+fn span_ms(text: &str) -> Result<i64, String> {
+    let wrong = |why: &str| format!("`{text}` {why}: write a number and a unit, such as 90s, 15m, 1h30m, 2d or 1w");
+    let mut total: i64 = 0;
+    let mut rest = text;
+    while !rest.is_empty() {
+        let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
+        let number: i64 = rest[..digits].parse().map_err(|_| wrong("has no number before its unit"))?;
+        rest = &rest[digits..];
+        let letters = rest.bytes().take_while(u8::is_ascii_alphabetic).count();
+        let unit_ms = match &rest[..letters] {
+            "ms" => 1,
+            "s" => 1_000,
+            "m" => 60_000,
+            "h" => 3_600_000,
+            "d" => 86_400_000,
+            "w" => 604_800_000,
+            "" => return Err(wrong("has no unit")),
+            _ => return Err(wrong("has an unknown unit")),
+        };
+        rest = &rest[letters..];
+        let part = number.checked_mul(unit_ms).and_then(|part| total.checked_add(part));
+        total = part.ok_or_else(|| wrong("is too long"))?;
+    }
+    if text.is_empty() { Err(wrong("has no number before its unit")) } else { Ok(total) }
+}
+
+/// Formats a timestamp in UTC with milliseconds. A negative or invalid timestamp gives an empty string.
+pub fn format(timestamp_ms: i64) -> String {
+    let mut text = Vec::new();
+    if let (Ok(timestamp), 0..) = (Timestamp::from_millisecond(timestamp_ms), timestamp_ms) {
+        write(&mut text, timestamp, 3);
+    }
+    String::from_utf8(text).unwrap_or_default()
+}
+
+/// Writes a time as RFC 3339 in UTC, with this many digits after the seconds.
+pub fn write(out: &mut Vec<u8>, timestamp: Timestamp, digits: u8) {
+    // Writing to a `Vec` cannot fail.
+    let _ = DateTimePrinter::new().precision(Some(digits)).print_timestamp(&timestamp, out);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEN: i64 = 1_795_428_000_000;
+
+    #[test]
+    fn absolute_times_are_taken_in_every_usual_form() {
+        for text in [
+            "@2026-11-23T10:00:00Z",
+            "@2026-11-23T12:00:00+02:00",
+            "@2026-11-23T10:00",
+            "2026-11-23T10:00:00Z",
+            "2026-11-23 10:00",
+            "@1795428000000",
+            "@1795428000",
+        ] {
+            assert_eq!(Moment::parse(text), Ok(Moment::At(TEN)), "{text}");
+        }
+        assert_eq!(Moment::parse("@2026-11-23"), Ok(Moment::At(TEN - 36_000_000)));
+        assert_eq!(Moment::parse("@2026-11-23T10:00:00.250Z"), Ok(Moment::At(TEN + 250)));
+    }
+
+    #[test]
+    fn relative_durations_add_up() {
+        assert_eq!(Moment::parse("-1h30m"), Ok(Moment::Ago(5_400_000)));
+        assert_eq!(Moment::parse("1h"), Ok(Moment::Ago(3_600_000)));
+        assert_eq!(Moment::parse("-250ms"), Ok(Moment::Ago(250)));
+        assert_eq!(Moment::parse("-1w").unwrap().resolve(604_800_005), 5);
+    }
+
+    #[test]
+    fn a_record_timestamp_in_seconds_is_rejected() {
+        assert_eq!(of_record("1795428000000"), Ok(TEN));
+        assert_eq!(of_record("2026-11-23T10:00:00Z"), Ok(TEN));
+        assert_eq!(of_record("1970-01-21T18:43:48Z"), Ok(TEN / 1000));
+        assert!(of_record("1795428000").unwrap_err().contains("milliseconds since 1970: write 1795428000000"));
+    }
+
+    #[test]
+    fn an_invalid_time_is_rejected_with_an_example() {
+        for text in [
+            "",
+            "@",
+            "@yesterday",
+            "yesterday",
+            "@2026-13-01",
+            "2026-13-01",
+            "-",
+            "-1",
+            "-h",
+            "-1y",
+            "-99999999999999999w",
+            "-1h30",
+            "1h30",
+            "@-5",
+        ] {
+            let message = Moment::parse(text).expect_err(text);
+            assert!(message.contains("write"), "{text}: {message}");
+        }
+    }
+
+    #[test]
+    fn times_are_shown_in_utc_with_milliseconds() {
+        assert_eq!(format(TEN + 7), "2026-11-23T10:00:00.007Z");
+        assert_eq!(format(-1), "");
+    }
+}

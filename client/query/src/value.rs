@@ -1,0 +1,285 @@
+//! The values of the language, and what its operators do with them. `None` as a result means that the types do not fit.
+
+use std::{borrow::Cow, cmp::Ordering};
+
+use jiff::Timestamp;
+
+use crate::{Type, json, language::Arithmetic, time};
+
+/// The result of an expression.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Value<'a> {
+    /// No value, or an unknown one.
+    Null,
+    /// `TRUE` or `FALSE`.
+    Boolean(bool),
+    /// An integer.
+    Integer(i64),
+    /// A finite number.
+    Double(f64),
+    /// A JSON number as it was sent.
+    Digits(&'a str),
+    /// Text.
+    Text(Cow<'a, str>),
+    /// Bytes that are not UTF-8.
+    Bytes(&'a [u8]),
+    /// The JSON of an object or an array, or of a string that is not valid Unicode.
+    Json(Cow<'a, str>),
+    /// A time.
+    Time(Timestamp),
+}
+
+/// The first double above all 64-bit integers.
+const INTEGERS_END: f64 = 9_223_372_036_854_775_808.0;
+
+impl<'a> Value<'a> {
+    /// Takes valid JSON without surrounding white space.
+    pub fn from_json(text: &'a str) -> Self {
+        match text.as_bytes().first() {
+            Some(b'"') => json::text(text).map_or(Self::Json(text.into()), Self::Text),
+            Some(b'{' | b'[') => Self::Json(text.into()),
+            Some(first @ (b't' | b'f')) => Self::Boolean(*first == b't'),
+            Some(b'n') | None => Self::Null,
+            Some(_) => Self::Digits(text),
+        }
+    }
+
+    /// Takes a key or a header.
+    pub fn from_bytes(bytes: Option<&'a [u8]>) -> Self {
+        bytes.map_or(Self::Null, |bytes| {
+            str::from_utf8(bytes).map_or(Self::Bytes(bytes), |text| Self::Text(text.into()))
+        })
+    }
+
+    /// Takes milliseconds since 1970. Returns `None` beyond the years 0 to 9999, which RFC 3339 cannot write.
+    pub fn from_ms(ms: i64) -> Option<Self> {
+        const YEAR_0_MS: i64 = -62_167_219_200_000;
+        Timestamp::from_millisecond(ms).ok().filter(|_| ms >= YEAR_0_MS).map(Self::Time)
+    }
+
+    pub(crate) fn from_double(number: f64) -> Self {
+        if number.is_finite() { Self::Double(number) } else { Self::Null }
+    }
+
+    /// Returns an integer or a double. A time counts as its milliseconds.
+    pub(crate) fn number(&self) -> Option<Value<'static>> {
+        match self {
+            Self::Integer(number) => Some(Value::Integer(*number)),
+            Self::Double(number) => Some(Value::Double(*number)),
+            Self::Time(time) => Some(Value::Integer(time.as_millisecond())),
+            Self::Digits(digits) => parse_number(digits),
+            _ => None,
+        }
+    }
+
+    /// Returns the number if it is whole and has 64 bits.
+    pub fn integer(&self) -> Option<i64> {
+        match self.number()? {
+            Value::Integer(number) => Some(number),
+            Value::Double(number) if number.fract() == 0.0 && number.abs() < INTEGERS_END => {
+                self.exact_double().map(|number| number as i64)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the number if a double loses none of its digits.
+    pub fn exact_double(&self) -> Option<f64> {
+        match (self, self.number()?) {
+            (_, Value::Integer(whole)) => Some(whole as f64).filter(|number| *number as i128 == i128::from(whole)),
+            (Self::Digits(digits), Value::Double(number)) => keeps_digits(digits, number).then_some(number),
+            (_, Value::Double(number)) => Some(number),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn double(&self) -> Option<f64> {
+        match self.number()? {
+            Value::Integer(number) => Some(number as f64),
+            Value::Double(number) => Some(number),
+            _ => None,
+        }
+    }
+
+    /// Returns a time, or text that spells one.
+    pub fn time(&self) -> Option<Timestamp> {
+        match self {
+            Self::Time(time) => Some(*time),
+            Self::Text(text) => text.parse().ok().or_else(|| Timestamp::from_millisecond(time::date(text).ok()?).ok()),
+            _ => None,
+        }
+    }
+
+    fn bytes(&self) -> Option<&[u8]> {
+        match self {
+            Self::Text(text) | Self::Json(text) => Some(text.as_bytes()),
+            Self::Bytes(bytes) => Some(bytes),
+            _ => None,
+        }
+    }
+
+    /// Compares two values that are not null.
+    pub(crate) fn compare(&self, other: &Value<'_>) -> Option<Ordering> {
+        if let Some((one, other)) = self.bytes().zip(other.bytes()) {
+            return Some(one.cmp(other));
+        }
+        match (self, other) {
+            (Self::Boolean(one), Value::Boolean(other)) => Some(one.cmp(other)),
+            (Self::Time(_) | Self::Text(_), Value::Time(_) | Value::Text(_)) => Some(self.time()?.cmp(&other.time()?)),
+            _ => match (self.number()?, other.number()?) {
+                (Value::Integer(one), Value::Integer(other)) => Some(one.cmp(&other)),
+                (Value::Integer(one), Value::Double(other)) => compare_exactly(one, other),
+                (Value::Double(one), Value::Integer(other)) => compare_exactly(other, one).map(Ordering::reverse),
+                (one, other) => one.double()?.partial_cmp(&other.double()?),
+            },
+        }
+    }
+
+    /// Computes with two values that are not null. An integer that overflows becomes a double.
+    pub(crate) fn compute(&self, operator: Arithmetic, other: &Value<'_>) -> Option<Value<'static>> {
+        let (one, two) = (self.number()?, other.number()?);
+        let whole = match (&one, &two) {
+            (Value::Integer(one), Value::Integer(two)) => match operator {
+                Arithmetic::Add => one.checked_add(*two),
+                Arithmetic::Subtract => one.checked_sub(*two),
+                Arithmetic::Multiply => one.checked_mul(*two),
+                Arithmetic::Remainder => (*two != 0).then(|| one.wrapping_rem(*two)),
+                Arithmetic::Divide => None,
+            },
+            _ => None,
+        };
+        let (one, two) = (one.double()?, two.double()?);
+        let result = whole.map(Value::Integer).unwrap_or_else(|| {
+            Value::from_double(match operator {
+                Arithmetic::Add => one + two,
+                Arithmetic::Subtract => one - two,
+                Arithmetic::Multiply => one * two,
+                Arithmetic::Divide => one / two,
+                Arithmetic::Remainder => one % two,
+            })
+        });
+        match operator.gives_time(matches!(self, Self::Time(_)), matches!(other, Value::Time(_))) {
+            true => Value::from_ms(result.double()?.round() as i64),
+            false => Some(result),
+        }
+    }
+
+    /// Converts a value that is not null, unless that would lose something.
+    pub(crate) fn cast(self, to: Type) -> Option<Self> {
+        let spelled = match &self {
+            Self::Text(text) if to != Type::Text => spelled(text.trim()),
+            Self::Boolean(truth) => Some(Value::Integer(i64::from(*truth))),
+            _ => None,
+        };
+        let number = spelled.as_ref().unwrap_or(&self);
+        match to {
+            Type::Integer => number.integer().map(Self::Integer),
+            Type::Double => number.exact_double().map(Self::Double),
+            Type::Boolean => number.integer().filter(|bit| matches!(bit, 0 | 1)).map(|bit| Self::Boolean(bit == 1)),
+            Type::Time => number.integer().map_or_else(|| self.time().map(Self::Time), Self::from_ms),
+            _ => Some(Self::Text(self.into_text())),
+        }
+    }
+
+    /// Returns text as it is, and other values as they are written in JSON, without quotes.
+    pub fn into_text(self) -> Cow<'a, str> {
+        let mut out = Vec::new();
+        match self {
+            Self::Text(text) | Self::Json(text) => return text,
+            Self::Digits(digits) => return digits.into(),
+            Self::Bytes(bytes) => return json::readable(bytes),
+            Self::Time(time) => Self::write_time(&mut out, time),
+            other => other.write_json(&mut out),
+        }
+        String::from_utf8(out).unwrap_or_default().into()
+    }
+
+    /// Writes the value as JSON on one line. A time becomes RFC 3339 text.
+    pub fn write_json(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Null => out.extend_from_slice(b"null"),
+            Self::Boolean(truth) => out.extend_from_slice(if *truth { b"true" } else { b"false" }),
+            Self::Integer(number) => json::write_number(out, number),
+            Self::Double(number) => json::write_number(out, number),
+            Self::Digits(digits) => out.extend_from_slice(digits.as_bytes()),
+            Self::Text(text) => json::write_text(out, text),
+            Self::Bytes(bytes) => out.extend_from_slice(json::readable(bytes).as_bytes()),
+            // Valid JSON has line breaks only between its tokens.
+            Self::Json(text) => out.extend(text.bytes().filter(|byte| !matches!(byte, b'\n' | b'\r'))),
+            Self::Time(time) => {
+                out.push(b'"');
+                Self::write_time(out, *time);
+                out.push(b'"');
+            }
+        }
+    }
+
+    /// Writes a time as RFC 3339 with milliseconds, or with more digits if it has them.
+    pub fn write_time(out: &mut Vec<u8>, time: Timestamp) {
+        let nanoseconds = time.subsec_nanosecond();
+        let digits = [(1_000_000, 3), (1000, 6)].into_iter().find(|(unit, _)| nanoseconds % unit == 0);
+        time::write(out, time, digits.map_or(9, |(_, digits)| digits));
+    }
+}
+
+/// Parses digits as an integer if they are one, and otherwise as a finite double.
+pub(crate) fn parse_number(digits: &str) -> Option<Value<'static>> {
+    let double = || digits.parse().ok().filter(|number: &f64| number.is_finite()).map(Value::Double);
+    digits.parse().ok().map(Value::Integer).or_else(double)
+}
+
+/// Reads text that spells a number or a truth value.
+fn spelled(text: &str) -> Option<Value<'_>> {
+    let truth = ["false", "true"].iter().position(|word| word.eq_ignore_ascii_case(text));
+    truth.map(|bit| Value::Integer(bit as i64)).or_else(|| parse_number(text).map(|_| Value::Digits(text)))
+}
+
+/// Whether the digits can be written again from the double that they were parsed into.
+fn keeps_digits(digits: &str, number: f64) -> bool {
+    /// A double keeps every decimal number with this many digits.
+    const SAFE_DIGITS: usize = 15;
+    if digits.len() <= SAFE_DIGITS && number.is_normal() {
+        return true;
+    }
+    let significant = |text: &str| {
+        let all: String = text.chars().take_while(|c| !matches!(c, 'e' | 'E')).filter(char::is_ascii_digit).collect();
+        all.trim_matches('0').to_owned()
+    };
+    let sent = significant(digits);
+    if !digits.contains(['.', 'e', 'E']) {
+        return significant(&format!("{number:.0}")) == sent;
+    }
+    // Programs print either the fewest digits that identify a double, or a fixed number of them.
+    let fixed = sent.len().saturating_sub(1).min(800);
+    significant(&format!("{number:e}")) == sent || significant(&format!("{number:.fixed$e}")) == sent
+}
+
+/// Converting the integer to a double would round it.
+fn compare_exactly(integer: i64, double: f64) -> Option<Ordering> {
+    Some(i128::from(integer).cmp(&(double as i128)).then(0.0.partial_cmp(&double.fract())?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_double_takes_only_numbers_that_it_can_give_back() {
+        let exact = ["21.50", "0", "-0.0", "1e308", "9007199254740992", "0.10000000000000001", "21.299999237060547"];
+        for digits in exact.into_iter().chain(["18446744073709551616", "5e-324", "1.5000000000000000000000"]) {
+            assert_eq!(Value::Digits(digits).exact_double(), digits.parse().ok(), "{digits}");
+        }
+        let rounded = ["9007199254740993", "9223372036854775807", "18446744073709551615", "1e400", "1e-400"];
+        for digits in rounded.into_iter().chain(["0.12345678901234567890123", "1795428000.123456789"]) {
+            assert_eq!(Value::Digits(digits).exact_double(), None, "{digits}");
+        }
+    }
+
+    #[test]
+    fn an_integer_is_never_rounded() {
+        for (digits, integer) in [("21.0", Some(21)), ("2e3", Some(2000)), ("21.5", None), ("9007199254740993.0", None)]
+        {
+            assert_eq!(Value::Digits(digits).integer(), integer, "{digits}");
+        }
+    }
+}

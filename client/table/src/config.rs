@@ -1,0 +1,90 @@
+//! What an export selects, and how it writes that.
+
+use std::{str::FromStr, sync::Arc};
+
+use tidemark_query::{Decoder, Query, SchemaSource};
+
+/// The format of a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Format {
+    /// Parquet with flat, nullable columns and zstd.
+    Parquet,
+    /// CSV in UTF-8 with a header, by RFC 4180 except that lines end with LF.
+    #[default]
+    Csv,
+    /// One flat JSON object on each line.
+    Ndjson,
+}
+
+impl FromStr for Format {
+    type Err = String;
+
+    /// Reads a name or the extension of a file.
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.to_ascii_lowercase().as_str() {
+            "parquet" => Ok(Self::Parquet),
+            "csv" => Ok(Self::Csv),
+            "ndjson" | "jsonl" => Ok(Self::Ndjson),
+            _ => Err("the formats are parquet, csv and ndjson".to_owned()),
+        }
+    }
+}
+
+/// Settings of an export. Start from the default and change fields.
+#[derive(Debug, Clone)]
+pub struct ExportConfig {
+    /// The condition and the columns.
+    pub query: Arc<Query>,
+    /// Where the schemas of Avro records are. Default nowhere, so that Avro stays bytes.
+    pub schemas: Option<SchemaSource>,
+    /// The format.
+    pub format: Format,
+    /// Exports only the latest record of each key, for up to this many keys in a partition. A key takes up to 60 bytes.
+    pub latest_keys_max: Option<usize>,
+    /// The number of matching records at each end of the range that decide the columns. Default 1,000.
+    pub sample: u64,
+    /// Whether a record that does not fit the columns is an error.
+    pub is_strict: bool,
+    /// Whether the export goes on after records that were deleted or never mirrored.
+    pub allows_missed: bool,
+    /// Whether CSV has text as it is, also if a spreadsheet would run it as a formula.
+    pub has_exact_text: bool,
+    /// Whether later exports continue this one. It then waits for missing schemas, and a field gets no column before it has
+    /// had a value.
+    pub is_incremental: bool,
+    /// Ends the table early once it has about this size. Default never.
+    pub bytes_max: u64,
+}
+
+impl Default for ExportConfig {
+    fn default() -> Self {
+        Self {
+            query: Arc::default(),
+            schemas: None,
+            format: Format::default(),
+            latest_keys_max: None,
+            sample: 1000,
+            is_strict: false,
+            allows_missed: false,
+            has_exact_text: false,
+            is_incremental: false,
+            bytes_max: u64::MAX,
+        }
+    }
+}
+
+impl ExportConfig {
+    pub(crate) fn decoder(&self) -> Option<Decoder> {
+        let decoder = Decoder::new(self.schemas.clone()?);
+        Some(if self.is_incremental { decoder.following() } else { decoder })
+    }
+}
+
+/// Parses [`ExportConfig::sample`]: a positive number, or `all`.
+///
+/// # Errors
+/// The text is neither.
+pub fn sample_size(text: &str) -> Result<u64, String> {
+    let number = if text.eq_ignore_ascii_case("all") { Some(u64::MAX) } else { text.parse().ok() };
+    number.filter(|number| *number > 0).ok_or_else(|| "the sample is a number of records from 1, or all".to_owned())
+}

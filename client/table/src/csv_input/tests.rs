@@ -1,0 +1,165 @@
+//! Reads files as people save them.
+
+use proptest::prelude::*;
+
+use super::*;
+
+type Options<'a> = &'a [(&'a str, &'a str)];
+
+/// Returns each row as `line key time value`, or as its error, and the error that ended the file.
+fn read(bytes: &[u8], given: Options<'_>, piece_bytes: usize) -> (Vec<String>, Option<String>) {
+    let mut options = CsvOptions::new(|name| format!("--{name}"));
+    given.iter().for_each(|(name, value)| options.set(name, value).unwrap());
+    let (mut input, mut rows) = (CsvInput::new(options, 10_000), Vec::new());
+    for piece in bytes.chunks(piece_bytes).map(Some).chain([None]) {
+        match piece {
+            Some(piece) => input.push(piece),
+            None => input.finish(),
+        }
+        loop {
+            rows.push(match input.next_row() {
+                Ok(None) => break,
+                Err(error) => return (rows, Some(error.0)),
+                Ok(Some((line, Err(cause)))) => format!("{line} {cause}"),
+                Ok(Some((line, Ok(row)))) => {
+                    serde_json::from_slice::<&serde_json::value::RawValue>(&row.value).unwrap();
+                    let parts = [Some(line.to_string()), row.key, row.timestamp_ms.map(|ms| ms.to_string())];
+                    parts
+                        .into_iter()
+                        .flatten()
+                        .chain([String::from_utf8(row.value).unwrap()])
+                        .collect::<Vec<_>>()
+                        .join(" ")
+                }
+            });
+        }
+    }
+    (rows, None)
+}
+
+#[track_caller]
+fn rows(text: impl AsRef<[u8]>, options: Options<'_>) -> Vec<String> {
+    let (rows, error) = read(text.as_ref(), options, usize::MAX);
+    assert_eq!(error, None, "{}", String::from_utf8_lossy(text.as_ref()));
+    rows
+}
+
+#[track_caller]
+fn values(text: impl AsRef<[u8]>, options: Options<'_>) -> Vec<String> {
+    rows(text, options).iter().map(|row| row[row.find('{').expect(row)..].to_owned()).collect()
+}
+
+#[test]
+fn every_way_to_save_a_table_gives_the_same_records() {
+    for text in [
+        "id,t,note\n007,21.5,ok\n120,-3,\n",
+        "\u{feff}id,t,note\r\n007,21.5,ok\r\n\r\n120,-3,",
+        "id,t,note\r007,21.5,ok\r120,-3\r",
+        "id;t;note\n007;21,5;ok\n;;\n120;-3;\n;;\n",
+        "sep=;\nid;t;note\n007;21,5;ok\n120;-3;\n",
+        "id\tt\tnote\n007\t21,5\tok\n120\t-3\t\n",
+        "id|t|note|\n007|21.5|ok|\n120|-3||\n",
+        "\"id\",\"t\",\"note\"\n\"007\",\"21,5\",\"ok\"\n\"120\",\"-3\",\"\"\n",
+        "id, t, note\n007, +021.5, ok\n120, -3, \n",
+        "Oven 7, hall 2\nid;t;note\n007;21,5;ok\n120;-3;\n",
+        "Oven log;;\nSerial;4711;\n;;\nid;t;note\n007;21,5;ok\n120;-3;\n",
+        "Site,North,East\n\nid,t,note\n007,21.5,ok\n120,-3,\n",
+        "# written by a logger\nid,t,note\n007,21.5,ok\n\u{feff}id,t,note\n120,-3,\n\u{1a}",
+        ",,,\n,id,t,note\n,007,21.5,ok\n,120,-3,\n",
+    ] {
+        assert_eq!(
+            values(text, &[]),
+            [r#"{"id":"007","t":21.5,"note":"ok"}"#, r#"{"id":"120","t":-3,"note":null}"#],
+            "{text:?}"
+        );
+    }
+}
+
+#[test]
+fn rows_keep_their_line_numbers_and_their_quoted_text() {
+    let text = "name,n\r\n\"a, \"\"b\"\"\r\nc\",1\r\n\r\n d ,2\r\n";
+    assert_eq!(rows(text, &[("key_column", "NAME")])[1], r#"5 d {"name":" d ","n":2}"#);
+    assert_eq!(rows(text, &[])[0], r#"2 {"name":"a, \"b\"\r\nc","n":1}"#);
+}
+
+#[test]
+fn ids_stay_text_and_numbers_keep_their_digits() {
+    let text = "a;b;c;d;e;f;a\n1.234,50;+4930123;89490200001234567890;10.100.200.250;TRUE;12E4;,5e-3\n7;1;2;10.100.200.251;false;3;ERR\n";
+    assert_eq!(
+        values(text, &[]),
+        [
+            r#"{"a":1234.50,"b":"+4930123","c":"89490200001234567890","d":"10.100.200.250","e":true,"f":"12E4","a_7":0.5e-3}"#,
+            r#"{"a":7,"b":"1","c":"2","d":"10.100.200.251","e":false,"f":"3","a_7":"ERR"}"#
+        ]
+    );
+    let late = values("id;t\n1;2\n007;2,5\n8;1,234\n", &[("sample_rows", "1")]);
+    assert_eq!(late[1..], [r#"{"id":"007","t":2.5}"#, r#"{"id":8,"t":"1,234"}"#]);
+    assert_eq!(values("a,b\nx,y\n", &[]), [r#"{"a":"x","b":"y"}"#]);
+    assert_eq!(values("t\n21.5\n", &[]), [r#"{"t":21.5}"#]);
+    assert!(values("a,b\n", &[]).is_empty() && values("", &[("key_column", "a")]).is_empty());
+}
+
+#[test]
+fn an_unclear_file_names_the_option_that_settles_it() {
+    let time = ("time_column", "at");
+    let cases: [(&[u8], Options<'_>, Options<'_>, &str); 10] = [
+        (b"a;b, c\n1;2,5\n3;4,5\n", &[], &[("separator", ";")], r#"{"a":1,"b, c":2.5}"#),
+        (b"a b\n1 2\n", &[], &[("separator", "space")], r#"{"a":1,"b":2}"#),
+        (b"a;b\n1;1,013\n", &[], &[("decimal", "comma")], r#"{"a":1,"b":1.013}"#),
+        (b"a;b\n1.2;2,5\n", &[], &[("decimal", ",")], r#"{"a":"1.2","b":2.5}"#),
+        (b"x,1\ny,2\n", &[], &[("columns", "a,b")], r#"{"a":"x","b":1}"#),
+        (b"a,2025\nx,1\ny,2\n", &[], &[("header_line", "1")], r#"{"a":"x","2025":1}"#),
+        (b"a,b\ns,K\n1,2\n3,4\n", &[], &[("data_line", "3")], r#"{"a":1,"b":2}"#),
+        (b"\xb0C,b\n1,\x80\n", &[], &[("charset", "windows-1252")], r#"{"°C":1,"b":"€"}"#),
+        (b"at,b\n01/02/2026 10:00,1\n", &[time], &[("time_format", "%d/%m/%Y %H:%M")], "1769940000000"),
+        (b"at,b\n1,1\n", &[("key_column", "x")], &[("key_column", "b")], "2 1 {"),
+    ];
+    for (text, given, settling, expected) in cases {
+        let (written, error) = read(text, given, usize::MAX);
+        let error = error.unwrap_or_else(|| panic!("{written:?}"));
+        assert!(written.is_empty() && error.contains(&format!("--{}", settling[0].0)), "{error}");
+        let settled = rows(text, &[given, settling].concat());
+        assert!(settled[0].contains(expected), "{settled:?}");
+    }
+}
+
+#[test]
+fn times_are_read_in_their_usual_spellings() {
+    for (cells, zone) in [
+        ("2026-11-23T10:00:00Z;", "+05:00"),
+        ("2026-11-23;10:00:00", "UTC"),
+        ("23.11.2026;11:00", "+01:00"),
+        ("11/23/2026;10:00:00 AM", "UTC"),
+        ("23/11/2026;10:00:00.000", "UTC"),
+        ("1795428000;", "UTC"),
+        ("1795428000.000;", "UTC"),
+        ("1795428000000;", "UTC"),
+    ] {
+        let columns = if cells.ends_with(';') { "day" } else { "day,clock" };
+        let row = rows(format!("day;clock;n\n{cells};1\n"), &[("time_column", columns), ("time_zone", zone)]);
+        assert!(row[0].starts_with("2 1795428000000 "), "{cells}: {row:?}");
+    }
+    assert!(read(b"at,n\n45000,1\n", &[("time_column", "at")], 9).1.is_some());
+}
+
+#[test]
+fn a_bad_row_is_named_and_an_open_quote_ends_the_file() {
+    let text = format!("at,n\n{}2026-11-23,1,2\nnoon,1\n2026-11-23,\"1\n2026-11-23,1\n", "2026-11-23,1\n".repeat(100));
+    let (rows, error) = read(text.as_bytes(), &[("time_column", "at")], 7);
+    assert!(
+        rows[100].contains("line 102 has 3 cells") && rows[101].starts_with("103 \"noon\" is not a time"),
+        "{rows:?}"
+    );
+    assert_eq!(error.unwrap(), "a quote in the row on line 104 is never closed");
+}
+
+proptest! {
+    #[test]
+    fn the_size_of_the_pieces_changes_nothing(
+        text in "(\u{feff})?(a[,;]b\n)?([ab017.,;\"é +e-]{0,7}(\n|\r\n|\r)){0,12}",
+        piece_bytes in 1..9_usize,
+    ) {
+        let options = [("sample_rows", "4")];
+        prop_assert_eq!(read(text.as_bytes(), &options, piece_bytes), read(text.as_bytes(), &options, usize::MAX));
+    }
+}

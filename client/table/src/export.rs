@@ -1,0 +1,209 @@
+//! Turns a range into the bytes of a table, piece by piece and in bounded memory.
+
+use serde_json::{Map, Value};
+use tidemark_client::{Client, Cursor, Record};
+use tidemark_query::{Decoder, Row};
+
+use crate::{
+    ExportConfig, ExportError, Format, Report, Shape, TableRange,
+    columns::Columns,
+    parquet::ParquetWriter,
+    scan::{Found, Scan},
+    text,
+};
+
+/// The size of a piece of text.
+const PIECE_BYTES: usize = 256 << 10;
+/// A piece ends after this many records, even if it is empty.
+const PIECE_RECORDS: usize = 16_384;
+
+enum Writer {
+    Parquet(Box<ParquetWriter>),
+    Csv,
+    /// What precedes each cell.
+    Ndjson(Vec<Vec<u8>>),
+}
+
+/// An export in progress. Its rows are sorted by topic, partition and offset. Latest values come newest first.
+pub struct Export {
+    client: Client,
+    config: ExportConfig,
+    /// The start of each part moves to the position after it, once it has been read.
+    range: TableRange,
+    columns: Columns,
+    decoder: Option<Decoder>,
+    /// The part that is being read, and the offsets of those before it.
+    part: usize,
+    offsets_read: u64,
+    scan: Option<Scan>,
+    writer: Writer,
+    text: Vec<u8>,
+    bytes: u64,
+    has_ended: bool,
+    /// The counts so far.
+    pub report: Report,
+}
+
+impl Export {
+    /// Prepares an export. It reads nothing yet.
+    ///
+    /// # Errors
+    /// The range begins at a cursor that has missed records.
+    pub fn new(
+        client: Client,
+        config: ExportConfig,
+        mut range: TableRange,
+        shape: &Shape,
+    ) -> Result<Self, ExportError> {
+        let (mut report, mut text) = (Report::default(), Vec::new());
+        range.missed.drain(..).try_for_each(|missed| report.miss(missed, config.allows_missed))?;
+        let columns = Columns::new(config.query.clone(), shape, config.format != Format::Parquet);
+        let writer = match config.format {
+            Format::Parquet => Writer::Parquet(Box::new(ParquetWriter::new(&columns.list)?)),
+            Format::Ndjson => Writer::Ndjson(text::json_names(&columns.list)),
+            Format::Csv => {
+                text::csv_header(&mut text, &columns.list, config.has_exact_text);
+                Writer::Csv
+            }
+        };
+        let (decoder, (part, offsets_read, scan, bytes, has_ended)) = (config.decoder(), Default::default());
+        Ok(Self {
+            client,
+            config,
+            range,
+            columns,
+            decoder,
+            part,
+            offsets_read,
+            scan,
+            writer,
+            text,
+            bytes,
+            has_ended,
+            report,
+        })
+    }
+
+    /// Returns the next bytes, which may be none, or `None` after the last. The future must not be dropped.
+    ///
+    /// # Errors
+    /// The table cannot be completed. The bytes so far must not be taken for one.
+    pub async fn next(&mut self) -> Result<Option<Vec<u8>>, ExportError> {
+        if self.has_ended {
+            return Ok(None);
+        }
+        for _ in 0..PIECE_RECORDS {
+            if self.bytes >= self.config.bytes_max || !self.step().await? {
+                return Box::pin(self.finish()).await.map(Some);
+            }
+            let piece = match &mut self.writer {
+                Writer::Parquet(writer) if writer.is_full() => Box::pin(writer.flush()).await?,
+                _ if self.text.len() >= PIECE_BYTES => std::mem::take(&mut self.text),
+                _ => continue,
+            };
+            self.bytes += piece.len() as u64;
+            return Ok(Some(piece));
+        }
+        Ok(Some(Vec::new()))
+    }
+
+    /// Whether the last bytes have been returned.
+    pub fn has_ended(&self) -> bool {
+        self.has_ended
+    }
+
+    /// Returns how many offsets of the range have been read.
+    pub fn offsets_read(&self) -> u64 {
+        let current = self.scan.as_ref().zip(self.range.parts.get(self.part));
+        self.offsets_read + current.map_or(0, |(scan, part)| part.offsets().saturating_sub(scan.reader.offsets_left()))
+    }
+
+    /// Returns where a later export continues this one after its end, if the range has one topic.
+    pub fn cursor(&self) -> Option<Cursor> {
+        self.range.cursor(|part| part.start)
+    }
+
+    /// Handles one record. Returns false at the end of the range.
+    async fn step(&mut self) -> Result<bool, ExportError> {
+        let Some(part) = self.range.parts.get(self.part) else { return Ok(false) };
+        let found = match &mut self.scan {
+            Some(scan) => scan.next(&self.client, &self.range, part).await?,
+            None if part.start.offset == part.end => None,
+            None => {
+                let scan = Scan::open(&self.client, &self.range, part, self.config.latest_keys_max);
+                self.scan = Some(Box::pin(scan).await?);
+                return Ok(true);
+            }
+        };
+        match found {
+            Some(Found::Record(mut record)) => {
+                if let Some(decoder) = &mut self.decoder {
+                    decoder.decode(&part.topic, part.partition, &mut record).await?;
+                }
+                self.write(&record)?;
+            }
+            Some(Found::Missed(missed)) => self.report.miss(missed, self.config.allows_missed)?,
+            Some(Found::Keyless(offset)) => self.report.keyless.add((&part.topic, part.partition, offset), ""),
+            Some(Found::Skipped) => {}
+            None => self.end_part(),
+        }
+        Ok(true)
+    }
+
+    fn end_part(&mut self) {
+        let Some(part) = self.range.parts.get_mut(self.part) else { return };
+        (self.part, self.offsets_read) = (self.part + 1, self.offsets_read + part.offsets());
+        if let Some(scan) = self.scan.take() {
+            let reached =
+                scan.reader.cursor().position(part.partition).filter(|_| self.config.latest_keys_max.is_none());
+            part.start = reached.unwrap_or(part.end_position());
+        }
+    }
+
+    fn write(&mut self, record: &Record) -> Result<(), ExportError> {
+        let (part, report, query) = (&self.range.parts[self.part], &mut self.report, &self.config.query);
+        let (row, place) =
+            (Row::new(&part.topic, part.partition, record), (&*part.topic, part.partition, record.offset));
+        if query.matches(&row) {
+            let cells = self.columns.cells(&row);
+            if let Some(name) = &cells.misfit {
+                report
+                    .misfits
+                    .add(place, &if report.misfits.records == 0 { format!("field {name:?}") } else { String::new() });
+            }
+            match &mut self.writer {
+                Writer::Parquet(writer) => writer.add(&cells.values),
+                Writer::Ndjson(names) => text::json_row(&mut self.text, names, &cells.values),
+                Writer::Csv if text::csv_row(&mut self.text, &cells.values, self.config.has_exact_text) => {
+                    report.formulas.add(place, "");
+                }
+                Writer::Csv => {}
+            }
+            report.rows += 1;
+        }
+        report.tally.add(&row);
+        if !self.config.is_strict {
+            return Ok(());
+        }
+        let undecoded = self.decoder.as_ref().map(|decoder| &decoder.undecoded);
+        let counts = undecoded.into_iter().chain([&report.misfits, &report.tally.unreadable]);
+        counts
+            .into_iter()
+            .find(|count| count.records > 0)
+            .map_or(Ok(()), |count| Err(ExportError::Misfit(count.first.clone())))
+    }
+
+    async fn finish(&mut self) -> Result<Vec<u8>, ExportError> {
+        self.end_part();
+        self.has_ended = true;
+        self.report.undecoded = self.decoder.take().map(|decoder| decoder.undecoded).unwrap_or_default();
+        let mut footer: Map<_, _> =
+            self.report.counts().into_iter().map(|(name, count)| (name.into(), count.into())).collect();
+        footer.insert("notes".into(), self.report.notes(&self.config.query).into());
+        footer.extend(self.cursor().map(|cursor| ("next_cursor".into(), cursor.to_string().into())));
+        match &mut self.writer {
+            Writer::Parquet(writer) => Ok(writer.finish(Value::Object(footer).to_string()).await?),
+            Writer::Csv | Writer::Ndjson(_) => Ok(std::mem::take(&mut self.text)),
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! Topics as tables, and tables as records. `docs/replay.md` is the reference.
+//!
+//! ```text
+//! TableRange ─► sample ─► Shape ─► columns ─┐
+//!      └──────► scan ─► rows ───────────────┴─► cells ─► text or parquet ─► the pieces of an Export
+//! ```
+//!
+//! [`CsvInput`] goes the other way: it finds the dialect of a file, and turns each row into a JSON object.
+
+mod columns;
+mod config;
+mod csv_input;
+mod export;
+mod kind;
+mod parquet;
+mod range;
+mod report;
+mod sample;
+mod scan;
+mod text;
+
+pub use columns::Shape;
+pub use config::{ExportConfig, Format, sample_size};
+pub use csv_input::{CsvError, CsvInput, CsvOptions, CsvRow};
+pub use export::Export;
+pub use parquet::next_cursor_of;
+pub use range::{Part, TableRange, is_pattern, topics_matching};
+pub use report::{ExportError, Report};
+pub use sample::sample;

@@ -1,0 +1,162 @@
+//! Fixes which offsets of which partitions an export reads, before it reads any.
+
+use std::ops::Range;
+
+use futures_util::future::try_join_all;
+use tidemark_client::{
+    Bound, Client, Cursor, Event, Isolation, Missed, Next, Position, TopicReader, TopicReaderConfig, admin::OffsetSpec,
+};
+
+use crate::ExportError;
+
+/// The number of topics that are looked up at once.
+const CONCURRENT_TOPICS: usize = 16;
+
+/// The offsets of one partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Part {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: i32,
+    /// The first offset.
+    pub start: Position,
+    /// The offset after the last one.
+    pub end: i64,
+    /// The number of later offsets that an open transaction holds back.
+    pub held_back: i64,
+}
+
+impl Part {
+    /// Returns the number of offsets.
+    pub fn offsets(&self) -> u64 {
+        u64::try_from(self.end.saturating_sub(self.start.offset)).unwrap_or(0)
+    }
+
+    pub(crate) fn end_position(&self) -> Position {
+        Position { topic_id: self.start.topic_id, ..Position::at(self.end) }
+    }
+}
+
+/// The records of an export.
+#[derive(Debug, Clone)]
+pub struct TableRange {
+    /// The partitions in the order in which they are read.
+    pub parts: Vec<Part>,
+    /// What a cursor has missed before the first record.
+    pub(crate) missed: Vec<Missed>,
+    pub(crate) timestamps: Option<Range<i64>>,
+    pub(crate) isolation: Isolation,
+    /// Whether the range ends where the logs did.
+    pub(crate) ends_at_latest: bool,
+}
+
+impl TableRange {
+    /// Resolves the partitions, the bounds and the isolation level of `config` in each topic.
+    ///
+    /// # Errors
+    /// A topic or a partition is unknown, or a request failed.
+    pub async fn resolve(client: &Client, topics: &[String], config: &TopicReaderConfig) -> Result<Self, ExportError> {
+        let (timestamps, ends_at_latest) = (config.timestamps(), config.to == Bound::Latest);
+        let mut range =
+            Self { parts: Vec::new(), missed: Vec::new(), timestamps, isolation: config.isolation, ends_at_latest };
+        for some in topics.chunks(CONCURRENT_TOPICS) {
+            for (parts, missed) in try_join_all(some.iter().map(|topic| parts_of(client, topic, config))).await? {
+                range.parts.extend(parts);
+                range.missed.extend(missed);
+            }
+        }
+        Ok(range)
+    }
+
+    /// Returns the same range for other offsets.
+    #[must_use]
+    pub fn with_parts(&self, parts: Vec<Part>) -> Self {
+        Self { parts, missed: Vec::new(), timestamps: self.timestamps.clone(), ..*self }
+    }
+
+    /// Returns the number of offsets, which is an upper bound for the number of records.
+    pub fn offsets(&self) -> u64 {
+        self.parts.iter().map(Part::offsets).fold(0, u64::saturating_add)
+    }
+
+    /// Returns where the range ends, if it has only one topic.
+    pub fn end(&self) -> Option<Cursor> {
+        self.cursor(|part| if part.start.offset < part.end { part.end_position() } else { part.start })
+    }
+
+    pub(crate) fn cursor(&self, position: impl Fn(&Part) -> Position) -> Option<Cursor> {
+        let is_one_topic = self.parts.first()?.topic == self.parts.last()?.topic;
+        is_one_topic.then(|| self.parts.iter().map(|part| (part.partition, position(part))).collect())
+    }
+}
+
+async fn parts_of(
+    client: &Client,
+    topic: &str,
+    config: &TopicReaderConfig,
+) -> Result<(Vec<Part>, Vec<Missed>), ExportError> {
+    // Offsets that were written before the reader opens, and that it does not get, are held back.
+    let mut written = Vec::new();
+    if config.isolation == Isolation::ReadCommitted && matches!(config.to, Bound::Latest | Bound::Timestamp(_)) {
+        let all =
+            (0..client.topic(topic).await?.partitions.len() as i32).map(|index| (topic, index, OffsetSpec::Latest));
+        written = client.admin().list_offsets_for(&all.collect::<Vec<_>>(), Isolation::ReadUncommitted).await;
+    }
+    let (mut reader, mut missed) = (TopicReader::open(client.clone(), topic, config.clone()).await?, Vec::new());
+    while let (Next::Missed, Some(Event::Missed(report))) = (reader.peek(), reader.take()) {
+        missed.push(report);
+    }
+    let (starts, ends) = (reader.cursor(), reader.end().unwrap_or_default());
+    let part = |partition: i32| {
+        let (start, end) = (starts.position(partition)?, ends.position(partition)?.offset);
+        let written = written.get(partition as usize).and_then(|(.., listed)| listed.as_ref().ok()?.offset);
+        // Only a cursor can lie beyond the end of its log, and the reader must then say so.
+        let end = if matches!(config.from, Bound::Cursor(_)) { end } else { end.max(start.offset) };
+        Some(Part { topic: topic.to_owned(), partition, start, end, held_back: (written.unwrap_or(0) - end).max(0) })
+    };
+    Ok((starts.partitions().filter_map(part).collect(), missed))
+}
+
+/// Whether a name has a `*`, which stands for any characters. No topic has one.
+pub fn is_pattern(name: &str) -> bool {
+    name.contains('*')
+}
+
+/// Returns the sorted topics that a name or a pattern stands for. A pattern leaves out internal topics.
+///
+/// # Errors
+/// A pattern matches nothing, or the topics cannot be listed.
+pub async fn topics_matching(client: &Client, pattern: &str) -> Result<Vec<String>, ExportError> {
+    if !is_pattern(pattern) {
+        return Ok(vec![pattern.to_owned()]);
+    }
+    let listed = client.admin().list_topics().await?.into_iter();
+    let own = listed.filter(|topic| !topic.internal && !topic.name.starts_with("__")).map(|topic| topic.name);
+    let topics: Vec<_> = own.filter(|name| matches(pattern, name)).collect();
+    if topics.is_empty() { Err(ExportError::NoTopic(pattern.to_owned())) } else { Ok(topics) }
+}
+
+fn matches(pattern: &str, name: &str) -> bool {
+    let mut pieces = pattern.split('*');
+    let (first, last) = (pieces.next().unwrap_or_default(), pieces.next_back().unwrap_or_default());
+    let middle = name.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
+    middle.and_then(|middle| pieces.try_fold(middle, |rest, piece| Some(rest.split_once(piece)?.1))).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_star_stands_for_any_characters() {
+        for (pattern, name) in [("*.sensors", "eu.plant-7.sensors"), ("*", "a"), ("a*b*c", "abc"), ("a**", "a")] {
+            assert!(matches(pattern, name), "{pattern}");
+        }
+        for (pattern, name) in
+            [("*.sensors", "sensors"), ("*.sensors", "a.sensors2"), ("ab*ba", "aba"), ("*a*b*", "ba")]
+        {
+            assert!(!matches(pattern, name), "{pattern}");
+        }
+    }
+}

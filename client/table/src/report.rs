@@ -1,0 +1,101 @@
+//! What an export has to say besides its table, and why one fails.
+
+use tidemark_client::{ClientError, Missed, ReadError};
+use tidemark_query::{Count, Query, SchemaError, Tally};
+
+/// The most reports of missed records that are kept.
+const MISSED_MAX: usize = 100;
+
+/// Why an export cannot be completed.
+#[derive(Debug, thiserror::Error)]
+pub enum ExportError {
+    /// Records cannot be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The source of the schemas cannot be read.
+    #[error(transparent)]
+    Schema(#[from] SchemaError),
+    /// A pattern matches no topic.
+    #[error("no topic that this user may see matches {0}")]
+    NoTopic(String),
+    /// Records of the range are gone.
+    #[error("the table would be incomplete: {0}")]
+    Missed(Missed),
+    /// A strict export has met a record that does not fit. The text has its place and the cause.
+    #[error("a record does not fit the columns: {0}")]
+    Misfit(String),
+    /// The latest values of a partition need too much memory.
+    #[error("partition {0} has more than {1} keys, which is the limit for latest values")]
+    TooManyKeys(String, usize),
+    /// The table cannot be encoded.
+    #[error("cannot write Parquet: {0}")]
+    Parquet(String),
+}
+
+impl From<ClientError> for ExportError {
+    fn from(error: ClientError) -> Self {
+        Self::Read(error.into())
+    }
+}
+
+/// The counts of an export.
+#[derive(Debug, Clone, Default)]
+pub struct Report {
+    /// The rows that were written.
+    pub rows: u64,
+    /// The rows with a null in place of a field that does not fit. Their column `_raw` has the value.
+    pub misfits: Count,
+    /// What the condition has met.
+    pub tally: Tally,
+    /// The records that look like Avro, but could not be decoded.
+    pub undecoded: Count,
+    /// The records that an export of latest values has left out for lack of a key.
+    pub keyless: Count,
+    /// The rows of CSV in which text got an apostrophe.
+    pub formulas: Count,
+    /// The first reports of missed records.
+    pub missed: Vec<Missed>,
+    /// The offsets of all such reports.
+    pub missed_offsets: u64,
+}
+
+impl Report {
+    /// Returns the error that ends the export, unless that may go on.
+    pub(crate) fn miss(&mut self, missed: Missed, is_allowed: bool) -> Result<(), ExportError> {
+        if !is_allowed && !missed.precedes_first_record() {
+            return Err(ExportError::Missed(missed));
+        }
+        self.missed_offsets += missed.offsets.end.abs_diff(missed.offsets.start);
+        self.missed.extend((self.missed.len() < MISSED_MAX).then_some(missed));
+        Ok(())
+    }
+
+    /// Returns the counts by their stable names.
+    pub fn counts(&self) -> [(&'static str, u64); 7] {
+        [
+            ("rows", self.rows),
+            ("misfits", self.misfits.records),
+            ("unreadable", self.tally.unreadable.records),
+            ("undecoded", self.undecoded.records),
+            ("keyless", self.keyless.records),
+            ("formulas", self.formulas.records),
+            ("missed_offsets", self.missed_offsets),
+        ]
+    }
+
+    /// Returns a sentence for everything that is not simply in the table.
+    pub fn notes(&self, query: &Query) -> Vec<String> {
+        let counted = [
+            self.undecoded.note("could not be decoded as Avro"),
+            self.misfits.note("did not fit the columns; the column _raw has the whole value of each"),
+            self.keyless.note("had no key, and therefore no row"),
+            self.formulas.note("had text that a spreadsheet would run as a formula, which got an apostrophe"),
+        ];
+        self.missed
+            .iter()
+            .map(Missed::to_string)
+            .chain(self.tally.notes(query))
+            .chain(counted.into_iter().flatten())
+            .collect()
+    }
+}

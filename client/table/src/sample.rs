@@ -1,0 +1,179 @@
+//! Decides the columns of a table from the matching records at both ends of each partition.
+
+use std::sync::Arc;
+
+use tidemark_client::{Client, Event, Order, Position};
+use tidemark_query::{AvroSchema, Decoder, Query, Row, Type, Value, json};
+
+use crate::{
+    ExportConfig, ExportError, Part, Shape, TableRange,
+    columns::{Tree, has_fields},
+    kind::{Kind, Votes},
+    scan,
+};
+
+/// The most fields that get a column, the longest name, and the deepest one. Deeper objects stay JSON.
+const FIELDS_MAX: usize = 1000;
+const NAME_BYTES_MAX: usize = 256;
+const DEPTH_MAX: usize = 8;
+/// The fewest records at each end of a partition, however many partitions share the sample.
+const RECORDS_MIN: u64 = 10;
+const FETCH_BYTES: usize = 256 << 10;
+
+/// Returns `known` with the fields that the range adds to it. `progress` gets the number of records that were read.
+///
+/// # Errors
+/// The records or their schemas cannot be read.
+pub async fn sample(
+    client: &Client,
+    config: &ExportConfig,
+    range: &TableRange,
+    known: Option<&Shape>,
+    progress: &(dyn Fn(u64) + Sync),
+) -> Result<Shape, ExportError> {
+    let parts: Vec<_> = range.parts.iter().filter(|part| part.offsets() > 0).collect();
+    let wanted = config.sample.div_ceil(parts.len().max(1) as u64).max(RECORDS_MIN.min(config.sample));
+    let samples = [(); 2].map(|()| Sample::new(&config.query));
+    let mut sampler = Sampler { client, config, range, decoder: config.decoder(), samples, read: 0, progress };
+    for part in parts.into_iter().filter(|_| known.is_none() || has_fields(&config.query)) {
+        if let Some(start) = sampler.read(part, Order::Arrival, wanted).await? {
+            sampler.read(&Part { start, ..part.clone() }, Order::NewestFirst, wanted).await?;
+        }
+    }
+    // A table without rows gets the columns of the records that do not match.
+    let [matching, others] = sampler.samples;
+    Ok(if matching.records > 0 || known.is_some() { matching } else { others }.shape(known, config.is_incremental))
+}
+
+struct Sampler<'a> {
+    client: &'a Client,
+    config: &'a ExportConfig,
+    range: &'a TableRange,
+    decoder: Option<Decoder>,
+    /// The records that match, and some of the others.
+    samples: [Sample; 2],
+    read: u64,
+    progress: &'a (dyn Fn(u64) + Sync),
+}
+
+impl Sampler<'_> {
+    /// Reads until `wanted` records have matched. Returns the position, unless the part has ended.
+    async fn read(&mut self, part: &Part, order: Order, mut wanted: u64) -> Result<Option<Position>, ExportError> {
+        let (mut reader, query) =
+            (scan::open(self.client, self.range, part, (order, FETCH_BYTES)).await?, &*self.config.query);
+        while wanted > 0 {
+            let Some(event) = reader.next().await? else { return Ok(None) };
+            // The export reports what is missed.
+            let Event::Record(partition, mut record) = event else { continue };
+            self.read += 1;
+            (self.progress)(self.read);
+            let schema = match &mut self.decoder {
+                Some(decoder) => decoder.decode(&part.topic, partition, &mut record).await?,
+                None => None,
+            };
+            let row = Row::new(&part.topic, partition, &record);
+            let is_in_time = self.range.timestamps.as_ref().is_none_or(|wanted| wanted.contains(&record.timestamp_ms));
+            if is_in_time && query.matches(&row) {
+                wanted -= u64::from(record.value.is_some());
+                self.samples[0].add(query, &row, schema);
+            } else if self.samples[1].records < RECORDS_MIN * 10 {
+                self.samples[1].add(query, &row, schema);
+            }
+        }
+        Ok(reader.cursor().position(part.partition).filter(|position| position.offset < part.end))
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Sample {
+    records: u64,
+    selected: Vec<Votes>,
+    fields: Vec<(Vec<String>, Votes)>,
+    tree: Tree,
+    /// The schema of the last Avro record.
+    schema: Option<Arc<AvroSchema>>,
+}
+
+impl Sample {
+    pub fn new(query: &Query) -> Self {
+        let votes = |result: Option<Type>| {
+            let mut votes = Votes::default();
+            result.filter(|result| *result != Type::Any).into_iter().for_each(|result| votes.state(result));
+            votes
+        };
+        Self {
+            selected: query.columns().into_iter().flatten().map(|column| votes(column.result())).collect(),
+            ..Self::default()
+        }
+    }
+
+    pub fn add<'a>(&mut self, query: &'a Query, row: &Row<'a>, schema: Option<Arc<AvroSchema>>) {
+        self.records += u64::from(row.record.value.is_some());
+        for (column, votes) in query.columns().into_iter().flatten().zip(&mut self.selected) {
+            votes.add(&column.evaluate(row));
+        }
+        if !has_fields(query) || row.record.value.is_none() {
+            return;
+        }
+        if let Some(schema) = schema.filter(|schema| self.schema.as_ref().is_none_or(|last| !Arc::ptr_eq(last, schema)))
+        {
+            for (path, stated) in schema.fields() {
+                self.votes(&path).into_iter().for_each(|votes| votes.state(stated));
+            }
+            self.schema = Some(schema);
+        }
+        match row.members().filter(|_| !self.is_stated(&[])) {
+            Some(members) => self.add_members(&mut Vec::new(), members),
+            None => self.votes(&[]).into_iter().for_each(|votes| votes.add(&row.value())),
+        }
+    }
+
+    fn add_members(&mut self, path: &mut Vec<String>, members: &[json::Member<'_>]) {
+        for (name, text) in members {
+            path.push(name.to_string());
+            match json::members(text)
+                .filter(|inner| !inner.is_empty() && path.len() < DEPTH_MAX && !self.is_stated(path))
+            {
+                Some(inner) => self.add_members(path, &inner),
+                None => self.votes(path).into_iter().for_each(|votes| votes.add(&Value::from_json(text))),
+            }
+            path.pop();
+        }
+    }
+
+    fn find(&self, path: &[String]) -> Option<usize> {
+        path.iter().try_fold(&self.tree, |tree, name| tree.members.get(name))?.number
+    }
+
+    fn is_stated(&self, path: &[String]) -> bool {
+        self.find(path).is_some_and(|number| self.fields[number].1.is_stated())
+    }
+
+    /// Returns `None` for a field beyond the limits.
+    fn votes(&mut self, path: &[String]) -> Option<&mut Votes> {
+        let has_room = self.fields.len() < FIELDS_MAX && path.iter().map(String::len).sum::<usize>() <= NAME_BYTES_MAX;
+        let number = self.find(path).or_else(|| {
+            self.fields.extend(has_room.then(|| (path.to_vec(), Votes::default())));
+            has_room.then(|| *self.tree.at(path).number.insert(self.fields.len() - 1))
+        });
+        Some(&mut self.fields[number?].1)
+    }
+
+    pub fn shape(mut self, known: Option<&Shape>, is_incremental: bool) -> Shape {
+        let selected = self.selected.iter().map(|votes| votes.kind().unwrap_or(Kind::Any)).collect();
+        let mut shape = known.cloned().unwrap_or(Shape { selected, fields: Vec::new() });
+        for (path, votes) in self.fields {
+            // A null in place of an object needs no column.
+            let kind = match votes.kind() {
+                None if is_incremental || !self.tree.at(&path).members.is_empty() => continue,
+                // A line of text may happen to be a number.
+                Some(Kind::Text) if path.is_empty() => Kind::Any,
+                kind => kind.unwrap_or(Kind::Any),
+            };
+            if shape.fields.len() < FIELDS_MAX && shape.fields.iter().all(|(other, _)| *other != path) {
+                shape.fields.push((path, kind));
+            }
+        }
+        shape
+    }
+}

@@ -1,0 +1,100 @@
+//! The requests that manage routes. Brokers announce them as they do those of [`crate::mirror`].
+//!
+//! ```text
+//! AlterRoute      adds or removes a route (controller)
+//! DescribeRoutes  lists the routes, with the progress of those that run on the responding broker (any broker)
+//! ```
+
+use kafka_protocol::protocol::Request;
+
+use super::own_message::{exchanges, fields};
+
+/// Adds a route that acts as the sender.
+pub const ADD: i8 = 0;
+/// Removes a route. Only its name counts.
+pub const REMOVE: i8 = 1;
+
+fields! {
+    /// Changes one route.
+    AlterRouteRequest {
+        /// [`ADD`] or [`REMOVE`].
+        action: i8,
+        /// The name of the route.
+        name: String,
+        /// The topic that is read.
+        source: String,
+        /// The topic that is written.
+        target: String,
+        /// The text of `where`.
+        condition: Option<String>,
+        /// The text of `select`.
+        columns: Option<String>,
+        /// The topic with the schemas of Avro records.
+        schemas_topic: Option<String>,
+        /// The first offset of each partition of the source. Other partitions begin at 0.
+        starts: Vec<RouteOffset>,
+        /// How long the controller may take.
+        timeout_ms: i32,
+    }
+
+    /// The next offset in a partition of the source, which is identified by its place in the list.
+    RouteOffset {
+        /// The offset.
+        offset: i64,
+    }
+
+    /// The response to AlterRoute.
+    AlterRouteResponse {
+        /// Kafka's error code.
+        error_code: i16,
+        /// The error message.
+        error_message: Option<String>,
+    }
+
+    /// Asks for all routes that the sender may see.
+    DescribeRoutesRequest {}
+
+    /// The response to DescribeRoutes.
+    DescribeRoutesResponse {
+        /// The routes, sorted by name.
+        routes: Vec<DescribedRoute>,
+    }
+
+    /// One route.
+    DescribedRoute {
+        /// The name.
+        name: String,
+        /// The topic that is read.
+        source: String,
+        /// The topic that is written.
+        target: String,
+        /// The text of `where`.
+        condition: Option<String>,
+        /// The text of `select`.
+        columns: Option<String>,
+        /// The topic with the schemas of Avro records.
+        schemas_topic: Option<String>,
+        /// The creator, whose permissions the route has.
+        principal: String,
+        /// The broker that runs the route, or -1.
+        broker_id: i32,
+        /// Why the route has stopped until somebody acts.
+        stopped: Option<String>,
+        /// The error after which the route is trying again.
+        problem: Option<String>,
+        /// What the route could not read or evaluate.
+        note: Option<String>,
+        /// The offsets that the source deleted before the route had read them.
+        missed_offsets: i64,
+        /// The committed position in each partition. The list is empty until the route has started on its broker.
+        positions: Vec<RouteOffset>,
+    }
+}
+
+exchanges! {
+    30050 "AlterRoute": AlterRouteRequest => AlterRouteResponse;
+    30051 "DescribeRoutes": DescribeRoutesRequest => DescribeRoutesResponse;
+}
+
+/// Key, first and last version of each request.
+pub const VERSIONS: [(i16, i16, i16); 2] = [(AlterRouteRequest::KEY, 0, 0), (DescribeRoutesRequest::KEY, 0, 0)];
