@@ -8,6 +8,7 @@
 //! | --- | --- |
 //! | `failover` | `promote`, `reverse` and `resume` |
 //! | `verify`, `status` | compare copies with their sources, and show their state |
+//! | `route` | copies the matching records of a topic within one cluster |
 //! | `mm2` | MirrorMaker 2's properties file, and the takeover from it |
 //! | `flow` | runs relay mode with settings, ACLs and group offsets, and chooses the mode of each topic |
 //! | `relay` | copies records to any Kafka in transactions |
@@ -37,6 +38,7 @@ mod permission;
 mod relay;
 mod report;
 mod retention;
+mod route;
 mod selection;
 mod settings;
 mod status;
@@ -51,7 +53,7 @@ pub use failover::{
     promote_with, resume, reverse,
 };
 pub use flow::{
-    mode::run_with_mode,
+    mode::{run_filtered, run_with_mode},
     plan::{Plan, TopicAction, TopicPlan, plan},
 };
 pub use history::Gap;
@@ -65,9 +67,11 @@ pub use mm2::{
 pub use relay::{
     config::FlowConfig,
     error::FlowError,
+    filter::CopyFilter,
     seek::{SeekOffset, seek},
 };
 pub use report::{Condition, Report};
+pub use route::{RouteConfig, RouteProgress, RouteStatus, run_route};
 pub use selection::{PatternError, Selection, TopicRule};
 pub use status::{CopyDetails, CopyStatus, status, status_details};
 pub use store::{

@@ -25,6 +25,7 @@ use crate::{
         clients::{connect, describe, is_same_cluster, selected_names},
         config::{Endpoint, FlowConfig},
         error::FlowError,
+        filter::CopyFilter,
         session::{Stop, stopped},
         state::State,
     },
@@ -68,7 +69,24 @@ pub fn run_with_mode(
     name: Option<String>,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> BoxFuture<'static, Result<(), FlowError>> {
-    Router { source, target, config, mode, routing: watch::Sender::default() }.mirror(name, shutdown.boxed())
+    Router { source, target, config, mode, filter: None, routing: watch::Sender::default() }
+        .mirror(name, shutdown.boxed())
+}
+
+/// Like [`run_with_mode`] in relay mode, for the records that match a filter.
+///
+/// # Errors
+/// As [`run_with_mode`].
+pub fn run_filtered(
+    source: ClientConfig,
+    target: ClientConfig,
+    config: MirrorConfig,
+    filter: CopyFilter,
+    name: Option<String>,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) -> BoxFuture<'static, Result<(), FlowError>> {
+    let (mode, filter) = (Mode::Relay, Some(filter));
+    Router { source, target, config, mode, filter, routing: watch::Sender::default() }.mirror(name, shutdown.boxed())
 }
 
 struct Router {
@@ -76,6 +94,7 @@ struct Router {
     target: ClientConfig,
     config: MirrorConfig,
     mode: Mode,
+    filter: Option<CopyFilter>,
     routing: watch::Sender<Routing>,
 }
 
@@ -140,6 +159,7 @@ impl Router {
         });
         let (source, target) = (Endpoint::new(&name, &self.source), Endpoint::new(&target_id, &self.target));
         let flow = FlowConfig {
+            filter: self.filter.clone(),
             topics_interval: Some(self.config.refresh),
             bandwidth: self.config.bandwidth.clone(),
             metrics: self.config.metrics.clone(),

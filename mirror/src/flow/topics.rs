@@ -25,6 +25,7 @@ use crate::{
     relay::{
         clients::{Topics, describe},
         error::FlowError,
+        position::Position,
         session::Session,
         table::Partition,
     },
@@ -164,6 +165,8 @@ impl<'a> Discovery<'a> {
         let ends = offsets_of(&source.admin, &topic.name, partitions, OffsetSpec::Latest).await.unwrap_or_default();
         for (index, position, is_known) in start::positions(self.session, topic, &copy, existing.is_none()).await? {
             let key = (name.to_owned(), index);
+            let position =
+                Position { is_filtered: position.is_filtered || self.session.config.filter.is_some(), ..position };
             let mut partition = Partition::new(topic.clone(), position, metrics.partition(name, index));
             (partition.batch_bytes_max, partition.retention) = settings::limits(&settings);
             partition.source_end = ends.get(index as usize).copied().unwrap_or(0);

@@ -7,9 +7,7 @@
 use std::error::Error;
 
 use tidemark_client::{Batch, Compression};
-use tidemark_record::{
-    BatchBuilder, BatchHeader, Record, Records, TimestampType, builder, compression::INFLATED_BYTES_MAX,
-};
+use tidemark_record::{BatchBuilder, BatchHeader, Records, TimestampType, builder, compression::INFLATED_BYTES_MAX};
 
 use super::offset_map::Span;
 use crate::fingerprint::Fingerprint;
@@ -49,8 +47,7 @@ impl Origin {
 
 /// Prepares the records from the offset `from` on. No batch exceeds `bytes_max` unless a single record does.
 pub(crate) fn prepare(fetched: &[Batch], from: i64, bytes_max: usize) -> Result<Vec<OutgoingBatch>, Box<dyn Error>> {
-    // Compression enlarges random data slightly.
-    let mut output = Output { bytes_max: (bytes_max - bytes_max / 8).min(REBUILT_BYTES), ..Output::default() };
+    let mut output = Output::new(bytes_max);
     for batch in fetched.iter().filter(|batch| batch.header.records_count > 0) {
         let header = &batch.header;
         let small = if header.compression() == Some(Compression::None) { SMALL_BYTES } else { SMALL_COMPRESSED_BYTES };
@@ -66,12 +63,16 @@ pub(crate) fn prepare(fetched: &[Batch], from: i64, bytes_max: usize) -> Result<
             let record = record?;
             let offset = header.base_offset.saturating_add(record.offset_delta.into());
             if offset >= from {
-                output.append(header, &record, offset)?;
+                let timestamp_ms = match header.attributes.timestamp_type() {
+                    TimestampType::LogAppend => header.max_timestamp,
+                    TimestampType::Create => header.base_timestamp.saturating_add(record.timestamp_delta),
+                };
+                let headers = record.headers().map(|header| (header.name, header.value)).collect();
+                output.append(header, (offset, timestamp_ms), (record.key, record.value, headers))?;
             }
         }
     }
-    output.flush()?;
-    Ok(output.batches)
+    output.finish()
 }
 
 /// Finishes a batch.
@@ -86,9 +87,12 @@ fn is_producible(header: &BatchHeader) -> bool {
         && !header.attributes.has_delete_horizon()
 }
 
+/// The key, the value and the headers of a record.
+type Content<'a> = (Option<&'a [u8]>, Option<&'a [u8]>, Vec<(&'a [u8], Option<&'a [u8]>)>);
+
 /// The finished batches, and the batch that is being rebuilt.
 #[derive(Default)]
-struct Output {
+pub(super) struct Output {
     batches: Vec<OutgoingBatch>,
     bytes_max: usize,
     builder: BatchBuilder,
@@ -98,22 +102,32 @@ struct Output {
 }
 
 impl Output {
-    fn append(&mut self, header: &BatchHeader, record: &Record<'_>, offset: i64) -> Result<(), Box<dyn Error>> {
-        let headers: Vec<_> = record.headers().map(|header| (header.name, header.value)).collect();
+    pub fn new(bytes_max: usize) -> Self {
+        // Compression enlarges random data slightly.
+        Self { bytes_max: (bytes_max - bytes_max / 8).min(REBUILT_BYTES), ..Self::default() }
+    }
+
+    /// Adds a record of the source's batch with this header, and returns about its size.
+    pub fn append(
+        &mut self,
+        header: &BatchHeader,
+        (offset, timestamp_ms): (i64, i64),
+        (key, value, headers): Content<'_>,
+    ) -> Result<usize, Box<dyn Error>> {
         let len = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
         let header_bytes: usize = headers.iter().map(|(name, value)| HEADER_OVERHEAD + name.len() + len(*value)).sum();
-        let bytes = RECORD_OVERHEAD + len(record.key) + len(record.value) + header_bytes;
+        let bytes = RECORD_OVERHEAD + len(key) + len(value) + header_bytes;
         if self.codec != header.compression() || self.builder.size_in_bytes() + bytes > self.bytes_max {
             self.flush()?;
         }
         (self.codec, self.origin) = (header.compression(), Some(Origin::of(header)));
-        let timestamp_ms = match header.attributes.timestamp_type() {
-            TimestampType::LogAppend => header.max_timestamp,
-            TimestampType::Create => header.base_timestamp.saturating_add(record.timestamp_delta),
-        };
         Span { source: offset, target: self.builder.records_count().into(), count: 1 }.append_to(&mut self.spans);
-        self.builder.append(timestamp_ms, record.key, record.value, headers.into_iter());
-        Ok(())
+        self.builder.append(timestamp_ms, key, value, headers.into_iter());
+        Ok(bytes)
+    }
+
+    pub fn finish(mut self) -> Result<Vec<OutgoingBatch>, Box<dyn Error>> {
+        self.flush().map(|()| self.batches)
     }
 
     fn flush(&mut self) -> Result<(), Box<dyn Error>> {

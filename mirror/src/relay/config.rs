@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidemark_client::{ClientConfig, FetchLimits, admin::OffsetSpec};
 
-use super::{pacing::FAR_REQUESTS, pattern::Patterns, state};
+use super::{filter::CopyFilter, pacing::FAR_REQUESTS, pattern::Patterns, state};
 use crate::{Bandwidth, Metrics, Selection};
 
 /// A cluster with the client settings of each role. The roles may log in as different users.
@@ -96,6 +96,9 @@ pub struct FlowConfig {
     pub(crate) source: Endpoint,
     pub(crate) target: Endpoint,
     pub(crate) selection: Selection,
+    pub(crate) filter: Option<CopyFilter>,
+    /// The name and the state topic of a route.
+    pub(crate) route: Option<(String, String)>,
     pub(crate) fetch: FetchConfig,
     pub(crate) is_exactly_once: bool,
     pub(crate) transaction_timeout: Duration,
@@ -129,6 +132,8 @@ impl FlowConfig {
             source,
             target,
             selection,
+            filter: None,
+            route: None,
             fetch: FetchConfig { limits, partition_bytes_max: 4 << 20, start: OffsetSpec::Earliest },
             is_exactly_once: true,
             transaction_timeout: Duration::from_secs(60),
@@ -152,10 +157,12 @@ impl FlowConfig {
 
     /// Returns the name of the flow, such as `A->B`.
     pub fn name(&self) -> String {
-        format!("{}->{}", self.source.alias, self.target.alias)
+        self.route
+            .as_ref()
+            .map_or_else(|| format!("{}->{}", self.source.alias, self.target.alias), |(name, _)| name.clone())
     }
 
     pub(crate) fn state_topic(&self) -> String {
-        state::topic_name(&self.source.alias)
+        self.route.as_ref().map_or_else(|| state::topic_name(&self.source.alias), |(_, topic)| topic.clone())
     }
 }

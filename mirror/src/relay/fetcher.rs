@@ -18,6 +18,7 @@ const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) async fn run(session: &Session<'_>) -> Infallible {
     let mut reader = BatchReader::new(session.source.consumer.clone(), FetchLimits::default());
     let (mut size, mut losses) = (FetchSize::default(), 0);
+    let mut filter = session.config.filter.as_ref().map(|filter| filter.open(&session.source.consumer));
     loop {
         if std::mem::replace(&mut losses, session.source.consumer.fetch_connections_lost()) != losses {
             size.distrust();
@@ -36,7 +37,7 @@ pub(crate) async fn run(session: &Session<'_>) -> Infallible {
             next = reader.try_next();
         }
         learn(&mut size, &events, reader.last_fetch_time(), wait);
-        intake::apply(session, events).await;
+        intake::apply(session, &mut filter, events).await;
     }
 }
 

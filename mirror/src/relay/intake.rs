@@ -3,16 +3,28 @@
 use std::{ops::Range, time::Duration};
 
 use tidemark_client::{BatchEvent, Fetched, MissCause, Missed, ReadError};
+use tidemark_query::RecordFilter;
 use tokio::time::Instant;
 
-use super::{batches::prepare, position::RECREATED, session::Session, state::PartitionKey, table::Partition};
+use super::{
+    batches::prepare,
+    filter::{self, Prepared},
+    position::RECREATED,
+    session::Session,
+    state::PartitionKey,
+    table::Partition,
+};
 use crate::fingerprint::Fingerprint;
 
 /// The pause after a failed fetch.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Applies the events of one response. Each comes with the leader epoch of the position after it.
-pub(super) async fn apply(session: &Session<'_>, events: Vec<(BatchEvent, Option<i32>)>) {
+pub(super) async fn apply(
+    session: &Session<'_>,
+    filter: &mut Option<RecordFilter>,
+    events: Vec<(BatchEvent, Option<i32>)>,
+) {
     let key_of = |event: &BatchEvent| (session.config.selection.copy_of(event.topic()), event.partition());
     let events: Vec<_> = events.into_iter().map(|(event, epoch)| (key_of(&event), event, epoch)).collect();
     // The lag is updated first, because the bandwidth limit may hold the records back for long.
@@ -23,7 +35,7 @@ pub(super) async fn apply(session: &Session<'_>, events: Vec<(BatchEvent, Option
     }
     for (key, event, epoch) in events {
         match event {
-            BatchEvent::Batches(fetched) => take_batches(session, &key, &fetched, epoch).await,
+            BatchEvent::Batches(fetched) => take_batches(session, filter, &key, &fetched, epoch).await,
             BatchEvent::Missed(missed) => {
                 change(session, &key, |partition| on_missed(&key, partition, missed, session.now_ms()))
             }
@@ -48,24 +60,52 @@ fn change(session: &Session<'_>, key: &PartitionKey, apply: impl FnOnce(&mut Par
     }
 }
 
-async fn take_batches(session: &Session<'_>, key: &PartitionKey, fetched: &Fetched, epoch: Option<i32>) {
+async fn take_batches(
+    session: &Session<'_>,
+    filter: &mut Option<RecordFilter>,
+    key: &PartitionKey,
+    fetched: &Fetched,
+    epoch: Option<i32>,
+) {
     // The batches are obsolete if they follow a gap that is not declared yet, or the writer has rewound the partition.
     let is_next = |partition: &Partition| partition.fetch_offset == fetched.offset;
-    let Some(previous) = session.table.lock().get(key).filter(|one| is_next(one)).map(|one| one.predecessor) else {
-        return;
-    };
+    let known =
+        session.table.lock().get(key).filter(|one| is_next(one)).map(|one| (one.predecessor, one.batch_bytes_max));
+    let Some((previous, bytes_max)) = known else { return };
     let losses = session.source.consumer.fetch_connections_lost();
     let loss = previous.find_loss(&session.source.consumer, fetched).await;
-    let bytes: usize = fetched.batches().iter().map(|batch| batch.bytes.len()).sum();
+    let bytes_max = bytes_max.min(session.pacing().batch_bytes_max);
+    let mut bytes: usize = fetched.batches().iter().map(|batch| batch.bytes.len()).sum();
+    let prepared = match filter {
+        Some(filter) => {
+            let prepared = filter::prepare(filter, fetched, bytes_max).await;
+            bytes = prepared.iter().flat_map(|prepared| &prepared.batches).map(|one| one.batch.bytes.len()).sum();
+            note_failures(session, filter);
+            prepared
+        }
+        None => prepare(fetched.batches(), fetched.offset, bytes_max)
+            .map(|batches| Prepared { batches, next_offset: fetched.next_offset })
+            .map_err(|error| format!("a batch at or after offset {} is corrupt: {error}", fetched.offset)),
+    };
     if bytes > 0 {
         session.config.bandwidth.acquire(bytes).await;
     }
-    change(session, key, |partition| match loss {
+    change(session, key, |partition| match (loss, prepared) {
         _ if !is_next(partition) => {}
-        Ok(None) => enqueue(session, key, partition, fetched, (epoch, losses)),
-        Ok(Some(offset)) => partition.stop(key, lost_records(offset)),
-        Err(error) => fail(session, key, partition, &error),
+        (Ok(None), Ok(prepared)) => enqueue(session, key, partition, (fetched, prepared), (epoch, losses)),
+        (Ok(None), Err(cause)) => partition.pause(key, format!("source: {cause}"), RETRY_PAUSE * 20),
+        (Ok(Some(offset)), _) => partition.stop(key, lost_records(offset)),
+        (Err(error), _) => fail(session, key, partition, &error),
     });
+}
+
+/// Keeps what the filter could not read for the reports, and logs the first such record.
+fn note_failures(session: &Session<'_>, filter: &RecordFilter) {
+    let (notes, mut known) = (filter.notes(), session.table.filter_notes.lock());
+    if filter.failures() > 0 && !std::mem::replace(&mut known.1, true) {
+        tracing::warn!(filter = session.config.name(), "{}", notes.join("; "));
+    }
+    known.0 = notes;
 }
 
 fn on_missed(key: &PartitionKey, partition: &mut Partition, Missed { offsets, cause, .. }: Missed, now_ms: i64) {
@@ -110,7 +150,7 @@ fn enqueue(
     session: &Session<'_>,
     key: &PartitionKey,
     partition: &mut Partition,
-    fetched: &Fetched,
+    (fetched, prepared): (&Fetched, Prepared),
     (epoch, losses): (Option<i32>, u64),
 ) {
     if let Some(first) = fetched.batches().first() {
@@ -122,20 +162,14 @@ fn enqueue(
             backlog_bytes,
         );
     }
-    let bytes_max = partition.batch_bytes_max.min(session.pacing().batch_bytes_max);
-    match prepare(fetched.batches(), fetched.offset, bytes_max) {
-        Ok(batches) => partition.queue.extend(batches),
-        Err(error) => {
-            let problem = format!("source: a batch at or after offset {} is corrupt: {error}", fetched.offset);
-            return partition.pause(key, problem, RETRY_PAUSE * 20);
-        }
-    }
-    (partition.fetch_offset, partition.fetch_epoch) = (fetched.next_offset, epoch);
+    partition.queue.extend(prepared.batches);
+    let is_whole = prepared.next_offset == fetched.next_offset;
+    (partition.fetch_offset, partition.fetch_epoch) = (prepared.next_offset, epoch.filter(|_| is_whole));
     if !fetched.is_empty() {
         partition.predecessor.seen_after_losses = Some(losses);
     }
     if let Some(last) = fetched.batches().last() {
-        partition.predecessor.fingerprint = Some(Fingerprint::of(&last.header));
+        partition.predecessor.fingerprint = is_whole.then(|| Fingerprint::of(&last.header));
         partition.metrics.fetched(last.header.max_timestamp);
     } else if partition.lag() == 0 || partition.blocked.is_some() {
         partition.clear_problem();

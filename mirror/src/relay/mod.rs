@@ -7,7 +7,7 @@
 //! source ─► fetcher ─► intake ─► batches ─► table (a queue per partition) ─► writer ─► the copies and the `state` topic
 //!                                                                              └─► offset_map (translates group offsets)
 //! ```
-//! `continuity` recognises a source that has lost records. The writer sizes each `write` by `pacing`, and stores
+//! `filter` takes the place of `batches` if only some records are copied. `continuity` recognises a source that has lost records. The writer sizes each `write` by `pacing`, and stores
 //! `reports`. `seek` works from the `state` topic, and `records` reads a range of a partition. A `session` is one
 //! connected period of a flow, with its `config` and its `clients`.
 
@@ -17,6 +17,7 @@ pub(crate) mod config;
 mod continuity;
 pub(crate) mod error;
 pub(crate) mod fetcher;
+pub(crate) mod filter;
 mod intake;
 pub(crate) mod offset_map;
 pub(crate) mod pacing;

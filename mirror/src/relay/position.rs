@@ -42,6 +42,9 @@ pub(crate) struct Position {
     /// The source's batch with the last record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<Fingerprint>,
+    /// Whether a filter has ever chosen or changed the records.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_filtered: bool,
 }
 
 /// Returns a topic's id as positions store it.

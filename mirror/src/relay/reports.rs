@@ -33,6 +33,11 @@ impl Reporter {
         if Instant::now() < self.report_due {
             return Reports::new();
         }
+        if session.config.route.is_some() {
+            // A route is asked for its report.
+            self.report_due = Instant::now() + session.config.takeover;
+            return Reports::new();
+        }
         self.report_due = Instant::now() + INTERVAL;
         let mut reports = all(session, offset);
         reports.retain(|copy, report| self.reported.get(copy).is_none_or(|last| report.is_due_after(last, REPEAT)));

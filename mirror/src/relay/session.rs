@@ -45,7 +45,7 @@ pub(crate) struct Session<'a> {
     pub target: Clients,
     /// The state at the beginning of the session.
     pub stored: State,
-    pub table: Table,
+    pub table: Arc<Table>,
     pub metrics: FlowMetrics,
     /// The copies whose source topics were deleted before the session began.
     pub orphans: OnceLock<Vec<String>>,
@@ -80,7 +80,7 @@ impl<'a> Session<'a> {
             source,
             target,
             stored,
-            table: Table::default(),
+            table: Arc::default(),
             metrics,
             orphans: OnceLock::new(),
             lease_producer: OnceLock::new(),

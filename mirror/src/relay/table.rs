@@ -21,6 +21,8 @@ pub(crate) struct Table {
     pub writable: Notify,
     /// Requests new metadata of the source.
     pub stale: Notify,
+    /// What the filter has to say, and whether a failure of it was logged.
+    pub filter_notes: Mutex<(Vec<String>, bool)>,
 }
 
 impl Table {
@@ -32,6 +34,8 @@ impl Table {
 /// One partition that is being copied.
 pub(crate) struct Partition {
     pub source: Arc<TopicMetadata>,
+    /// The number of the copy's partition, if it differs from the source's. Several partitions may then share it.
+    pub target_index: Option<i32>,
     /// The copy's `max.message.bytes`.
     pub batch_bytes_max: usize,
     pub retention: Retention,
@@ -74,6 +78,7 @@ impl Partition {
         position.first.into_iter().chain(position.last).for_each(|span| offsets.push(span));
         let mut partition = Self {
             source,
+            target_index: None,
             batch_bytes_max: usize::MAX,
             is_dirty: false,
             is_stored: false,

@@ -1,6 +1,9 @@
 //! One write of the writer: which queued batches it takes, and what its results mean for the partitions.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use tidemark_client::{BatchOutcome, KafkaError, PartitionBatches};
 use tidemark_record::BatchHeader;
@@ -60,9 +63,14 @@ pub(super) fn dirty_bytes(table: &Table) -> usize {
 pub(super) fn plan(table: &Table, bytes_max: usize, round: usize) -> Option<Plan> {
     let (partitions, mut plan) = (table.lock(), Plan::default());
     let all = || partitions.iter().enumerate();
+    let mut targets = BTreeSet::new();
     for (index, (key, partition)) in all().skip(round).chain(all().take(round)) {
         if !is_behind_fetcher(partition) {
             continue;
+        } else if partition.target_index.is_some_and(|target| !partition.queue.is_empty() && !targets.insert(target)) {
+            // A write has each partition of the target once.
+            plan.next_round = index;
+            break;
         }
         let mut count = 0;
         for size in partition.queue.iter().map(|queued| queued.batch.bytes.len()) {
@@ -93,7 +101,11 @@ impl Plan {
             let (summaries, batches) = (partition.queue.drain(..partition.queue.len().min(*count)))
                 .map(|one| (BatchSummary { header: one.batch.header, spans: one.spans, origin: one.origin }, one.batch))
                 .unzip();
-            writes.push(PartitionBatches { topic: key.0.clone(), partition: key.1, batches });
+            writes.push(PartitionBatches {
+                topic: key.0.clone(),
+                partition: partition.target_index.unwrap_or(key.1),
+                batches,
+            });
             pending.push((
                 key.clone(),
                 partition.queue.is_empty().then_some((partition.fetch_offset, partition.fetch_epoch)),
@@ -110,6 +122,12 @@ pub(super) struct Uncommitted(Vec<(PartitionKey, Vec<BatchSummary>)>);
 
 impl Uncommitted {
     pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Forgets the writes if they have only moved positions, and returns whether that is so.
+    pub fn clear_if_without_batches(&mut self) -> bool {
+        self.0.retain(|(_, batches)| !batches.is_empty());
         self.0.is_empty()
     }
 

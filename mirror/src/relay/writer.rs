@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{
     reports::{self, Reporter, Reports},
-    session::{Session, Stop},
+    session::{Session, Stop, stopped},
     state::State,
     write::{self, Uncommitted},
 };
@@ -18,6 +18,8 @@ use crate::report::Condition;
 const COMMIT_DELAY_MAX: Duration = Duration::from_secs(1);
 /// The longest time that a transaction stays open for further writes while there is a backlog.
 const BACKLOG_TIME_MAX: Duration = Duration::from_secs(10);
+/// How long the position may wait for its commit while a filter lets no record through. Each commit syncs the disk.
+const POSITIONS_DELAY: Duration = Duration::from_secs(2);
 
 struct Writer<'a> {
     session: &'a Session<'a>,
@@ -49,10 +51,20 @@ impl Writer<'_> {
         let (table, config) = (&self.session.table, self.session.config);
         // The first write of a session is committed at once, so that even a session that soon fails makes progress.
         let (mut commit_due, mut backlog_time) = (Instant::now(), Duration::ZERO);
+        // When positions that have passed only filtered records are committed, and whether there are any.
+        let (mut positions_due, mut are_positions_waiting) = (Instant::now(), false);
         while !*stop.borrow() {
             if !write::has_work(table) {
+                let due = self.reporter.report_due.min(self.reporter.lease_due);
                 // After a quiet period the commit is overdue, so a single record does not wait for the interval.
-                _ = timeout_at(self.reporter.report_due.min(self.reporter.lease_due), table.writable.notified()).await;
+                let woken = timeout_at(
+                    if are_positions_waiting { due.min(positions_due) } else { due },
+                    table.writable.notified(),
+                );
+                tokio::select! {
+                    _ = woken => {}
+                    () = stopped(stop) => {}
+                }
             }
             let backlog_until = Instant::now() + backlog_time;
             while self.write().await? && !*stop.borrow() {
@@ -67,7 +79,15 @@ impl Writer<'_> {
                 }
             }
             let (has_records, reports) = (!self.uncommitted.is_empty(), self.due_reports());
-            if let Some(took) = self.commit(reports).await? {
+            are_positions_waiting = config.filter.is_some()
+                && reports.is_empty()
+                && Instant::now() < positions_due.min(self.reporter.lease_due)
+                && self.uncommitted.clear_if_without_batches()
+                && table.lock().values().all(|partition| partition.is_stored);
+            if are_positions_waiting {
+                self.begun = None;
+            } else if let Some(took) = self.commit(reports).await? {
+                positions_due = Instant::now() + POSITIONS_DELAY;
                 // On a slow link, transactions grow so that commits take a small part of the time.
                 commit_due = Instant::now() + config.commit_interval.max((took * 4).min(COMMIT_DELAY_MAX));
                 if has_records {

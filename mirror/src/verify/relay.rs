@@ -36,6 +36,10 @@ impl<'a> RelayedCopies<'a> {
         let Some(positions) = flows.max_by_key(|found| found[0].1.source_cluster == self.source_cluster) else {
             return Ok(false);
         };
+        if positions.iter().any(|(_, position)| position.is_filtered) {
+            verified.add_difference(copy, None, None, "the copy is filtered, so it cannot be compared with its source");
+            return Ok(true);
+        }
         let metadata = self.source.topic(topic).await?;
         let source_settings = TopicSettings::describe(&self.source.admin(), topic).await?;
         let copy_settings = TopicSettings::describe(&self.target.admin(), copy).await?;
