@@ -63,15 +63,17 @@ pub enum TaskKind {
     Dedup,
     /// Mirrors this broker's topics to another cluster.
     Mirror,
+    /// Runs one route.
+    Route,
     /// Waits for SIGTERM and Ctrl-C.
     Signals,
 }
 
 impl TaskKind {
     /// Whether a panic must end the process, because the broker would otherwise only appear to work. A panic in a
-    /// connection or in the mirror ends just that task, and the broker keeps accepting records.
+    /// connection, the mirror or a route ends just that task, and the broker keeps accepting records.
     fn is_vital(self) -> bool {
-        !matches!(self, Self::Connection | Self::Peer | Self::Mirror)
+        !matches!(self, Self::Connection | Self::Peer | Self::Mirror | Self::Route)
     }
 }
 

@@ -9,6 +9,7 @@ use tidemark_client::wire::{
     copy_history::DescribeCopyHistoryRequest,
     mirror::*,
     retries::{CompareStampsRequest, DescribeRetentionRequest, SkipSequenceRequest},
+    route::{AlterRouteRequest, DescribeRoutesRequest},
 };
 use uuid::Uuid;
 
@@ -57,6 +58,10 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
         case::<CompareStampsRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
         case::<SkipSequenceRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
         case::<DescribeRetentionRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
+        case::<AlterRouteRequest>(|request, _| (request.source, request.target) = (TOPIC.1.into(), COPY.1.into()))
+            .needs(READ, TOPIC)
+            .needs(WRITE, COPY),
+        case::<DescribeRoutesRequest>(|_, _| {}),
         case::<DescribeReadinessRequest>(|_, _| {}),
         case::<DescribeBrokerRequest>(|request, _| request.broker_id = 1).needs(DESCRIBE, CLUSTER),
     ]

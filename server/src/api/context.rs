@@ -37,6 +37,8 @@ pub struct BrokerServices {
     pub forward: Option<Arc<dyn Forward>>,
     /// The incremental fetch sessions (KIP-227).
     pub fetch_sessions: FetchSessions,
+    /// The routes that run on this broker.
+    pub routes: super::RunningRoutes,
     /// The counters of the handlers.
     pub metrics: HandlerMetrics,
     /// The wall clock.

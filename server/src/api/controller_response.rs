@@ -10,7 +10,10 @@ use kafka_protocol::{
         UnregisterBrokerResponse, UpdateFeaturesResponse,
     },
 };
-use tidemark_wire::mirror::{AlterMirrorsResponse, ReportMirroredResponse};
+use tidemark_wire::{
+    mirror::{AlterMirrorsResponse, ReportMirroredResponse},
+    route::AlterRouteResponse,
+};
 
 /// A response with error codes.
 pub(super) trait ControllerResponse {
@@ -54,6 +57,7 @@ responses! {
     DeleteAclsResponse: |response, is| response.filter_results.iter().any(|filter| is(filter.error_code));
     AlterUserScramCredentialsResponse: |response, is| response.results.iter().any(|user| is(user.error_code));
     AlterMirrorsResponse: |response, is| response.topics.iter().any(|topic| is(topic.error_code));
+    AlterRouteResponse: |response, is| is(response.error_code);
     ReportMirroredResponse: |response, is| is(response.error_code);
     AddRaftVoterResponse: |response, is| is(response.error_code);
     RemoveRaftVoterResponse: |response, is| is(response.error_code);

@@ -33,6 +33,7 @@ use tidemark_wire::{
         AlterMirrorsRequest, DescribeMirrorsRequest, DigestBatchesRequest, MirrorAppendRequest, ReportMirroredRequest,
     },
     retries::{CompareStampsRequest, DescribeRetentionRequest, SkipSequenceRequest},
+    route::{AlterRouteRequest, DescribeRoutesRequest},
     shape::{self, Shape},
 };
 
@@ -41,12 +42,12 @@ use super::{
     forwarded::{ControllerRequest, WAIT_DEFAULT_MS},
     handlers::{
         add_offsets_to_txn, add_partitions_to_txn, add_raft_voter, alter_client_quotas, alter_configs, alter_mirrors,
-        alter_partition_reassignments, alter_replica_log_dirs, alter_user_scram_credentials, api_versions,
+        alter_partition_reassignments, alter_replica_log_dirs, alter_route, alter_user_scram_credentials, api_versions,
         compare_stamps, conditional_append, consumer_group_describe, consumer_group_heartbeat, create_acls,
         create_partitions, create_topics, delete_acls, delete_groups, delete_records, delete_topics, describe_acls,
         describe_broker, describe_client_quotas, describe_cluster, describe_configs, describe_copy_history,
         describe_groups, describe_log_dirs, describe_mirrors, describe_producers, describe_quorum, describe_readiness,
-        describe_retention, describe_sequence, describe_topic_partitions, describe_transactions,
+        describe_retention, describe_routes, describe_sequence, describe_topic_partitions, describe_transactions,
         describe_user_scram_credentials, digest_batches, elect_leaders, end_txn, fetch, find_coordinator, heartbeat,
         idempotent_append, incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources,
         list_groups, list_offsets, list_partition_reassignments, list_transactions, metadata, mirror_append,
@@ -280,6 +281,8 @@ pub(super) static APIS: &[Api] = &[
     api!(CompareStamps, compare_stamps, CompareStampsRequest),
     api!(SkipSequence, skip_sequence, SkipSequenceRequest),
     api!(DescribeRetention, describe_retention, DescribeRetentionRequest),
+    api!(AlterRoute, alter_route, AlterRouteRequest, within | request | request.timeout_ms),
+    api!(DescribeRoutes, describe_routes, DescribeRoutesRequest),
 ];
 
 impl Api {

@@ -130,6 +130,7 @@ fn broker_over(
         groups,
         transactions,
         forward: None,
+        routes: Default::default(),
         fetch_sessions,
         metrics: HandlerMetrics::new(&Registry::new()),
         clock,

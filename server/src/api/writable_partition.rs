@@ -43,7 +43,7 @@ pub(super) fn find(context: &RequestContext, name: &str, index: i32) -> Result<A
     let image = context.broker.controller.image();
     let topic = image.topic(name);
     let partition = partition_of(&context.broker, topic, index)?;
-    if is_internal(name) {
+    if is_internal(name) || image.is_route_state(name) {
         return Err(ResponseError::InvalidTopicException.into());
     }
     match topic.and_then(|topic| topic.mirror.as_ref()).filter(|mirror| mirror.is_read_only()) {

@@ -2,6 +2,8 @@
 
 use super::{error::ConfigError, settings::Settings};
 
+const FILTER_KEYS: [&str; 3] = ["tidemark.mirror.where", "tidemark.mirror.select", "tidemark.mirror.schemas.topic"];
+
 /// `tidemark.mirror.*`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MirrorSettings {
@@ -17,6 +19,8 @@ pub struct MirrorSettings {
     pub bandwidth: String,
     /// `auto`, `exact` or `relay`. The program that runs the mirror checks the value.
     pub mode: String,
+    /// The texts of `where` and `select`, and the topic with the schemas of Avro records. Each may be empty.
+    pub filter: [String; 3],
 }
 
 impl MirrorSettings {
@@ -41,7 +45,7 @@ impl MirrorSettings {
                 "tidemark.mirror.bandwidth",
                 "tidemark.mirror.mode",
             ];
-            return match others.into_iter().find(|key| settings.first(&[key]).is_some()) {
+            return match others.into_iter().chain(FILTER_KEYS).find(|key| settings.first(&[key]).is_some()) {
                 Some(key) => {
                     Err(ConfigError::value(key, format!("{key} is set, but tidemark.mirror.to, the target, is not")))
                 }
@@ -56,6 +60,7 @@ impl MirrorSettings {
             to_config: text("tidemark.mirror.to.config"),
             bandwidth: text("tidemark.mirror.bandwidth"),
             mode: text("tidemark.mirror.mode"),
+            filter: FILTER_KEYS.map(text),
         }))
     }
 }

@@ -32,6 +32,7 @@ mod reassignment;
 mod registration;
 mod reports;
 mod role;
+mod routes;
 mod security;
 mod serve;
 mod sessions;

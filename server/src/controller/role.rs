@@ -77,7 +77,7 @@ impl Controller {
     ///
     /// # Errors
     /// [`ProposeError::NotController`].
-    pub(super) async fn lead(&self) -> Result<(), ControllerError> {
+    pub(crate) async fn lead(&self) -> Result<(), ControllerError> {
         let role_period = *self.role_period.borrow();
         self.see(role_period.role, role_period.from_offset).await
     }

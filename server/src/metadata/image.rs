@@ -23,6 +23,7 @@ use super::{
     format::Format,
     name::metric_name,
     record::MetadataRecord,
+    route::{ROUTE_STATE_PREFIX, Route},
     security::{Security, Users},
     topic::{NO_BROKER, PartitionInfo, Topic},
 };
@@ -46,6 +47,7 @@ pub struct Image {
     /// The features with a level above 0.
     feature_levels: BTreeMap<String, i16>,
     security: Security,
+    routes: BTreeMap<String, Arc<Route>>,
     next_producer_id: i64,
     partitions: usize,
 }
@@ -99,6 +101,8 @@ impl Image {
                     self.owner_configs.remove(owner);
                 }
             }
+            MetadataRecord::Route { name, route: Some(route) } => drop(self.routes.insert(name.clone(), route.clone())),
+            MetadataRecord::Route { name, route: None } => drop(self.routes.remove(name)),
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::ProducerIds { next_producer_id } => {
                 self.next_producer_id = self.next_producer_id.max(*next_producer_id);
@@ -331,6 +335,17 @@ impl Image {
     /// The client quotas by entity.
     pub fn client_quotas(&self) -> &BTreeMap<QuotaEntity, BTreeMap<String, QuotaValue>> {
         &self.client_quotas
+    }
+
+    /// The routes by name.
+    pub fn routes(&self) -> &BTreeMap<String, Arc<Route>> {
+        &self.routes
+    }
+
+    /// Whether a route keeps its positions in this topic.
+    pub fn is_route_state(&self, topic: &str) -> bool {
+        let name = topic.strip_prefix(ROUTE_STATE_PREFIX).and_then(|rest| rest.rsplit_once('.'));
+        name.and_then(|(name, _)| self.routes.get(name)).is_some_and(|route| route.state.0 == topic)
     }
 
     /// All ACLs.

@@ -2,11 +2,14 @@
 
 mod encoding;
 
+use std::sync::Arc;
+
 use uuid::Uuid;
 
 pub use encoding::RecordError;
 
 use super::{
+    Route,
     broker::{Endpoint, ListenerEndpoint},
     client_quota::{QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
@@ -187,6 +190,13 @@ pub enum MetadataRecord {
         broker_id: i32,
         /// The number of replicas of all partitions.
         replicas_max: u32,
+    },
+    /// Adds or removes a route.
+    Route {
+        /// The name of the route.
+        name: String,
+        /// Its definition, or `None` to remove it.
+        route: Option<Arc<Route>>,
     },
     /// Changes an ACL, a credential or the login secret.
     Security(SecurityRecord),

@@ -13,9 +13,11 @@ mod metrics_page;
 mod node;
 mod ports;
 pub mod recover;
+mod routes;
 mod voters;
 
 pub use certificates::CertificateWatch;
 pub use error::{RunError, StartError};
 pub use local_connector::{BridgeStream, LOCAL_BOOTSTRAP, LocalConnector};
 pub use node::Node;
+pub use routes::{DueRoute, LocalRoutes};

@@ -36,6 +36,7 @@ pub struct Node {
     pub(super) registry: Registry,
     stop: watch::Sender<bool>,
     ports: Ports,
+    broker: Arc<BrokerServices>,
     cluster: Option<Cluster>,
 }
 
@@ -112,11 +113,10 @@ impl Node {
         let follower =
             Follower::new(storage.clone(), partitions.clone(), groups.clone(), transactions.clone(), links.clone());
         let follower = Arc::new(follower);
-        let log = PartitionLog { partition: metadata_log, clock: clock.clone(), node_id };
+        let log = Box::new(PartitionLog { partition: metadata_log, clock: clock.clone(), node_id });
         let handle = ImageHandle::new(image, applied);
         let advertised = advertised_endpoints(config, &listeners);
         let config_of_controller = controller_config(config, &advertised);
-        let log = Box::new(log);
         let controller = Controller::new(config_of_controller, handle, random.clone(), log, Box::new(follower.clone()));
         let controller = Arc::new(match links.clone() {
             Some(links) => controller.in_cluster(Box::new(links)),
@@ -132,6 +132,7 @@ impl Node {
             transactions,
             forward: links.map(|links| Arc::new(links) as Arc<dyn Forward>),
             metrics: HandlerMetrics::new(&registry),
+            routes: Default::default(),
             fetch_sessions: FetchSessions::new(random.clone()),
             clock,
             config: config.api.clone(),
@@ -141,16 +142,22 @@ impl Node {
             cluster.serve_forwarded(&broker);
         }
         broker.transactions.start(BrokerTxnServices::new(&broker), stop.subscribe());
-        let ports = Ports::open(config, listeners, broker, cluster.as_ref(), (&random, dialer, &registry), &stop)?;
+        let ports =
+            Ports::open(config, listeners, broker.clone(), cluster.as_ref(), (&random, dialer, &registry), &stop)?;
         until_stopped(TaskKind::Retention, stop.subscribe(), partitions.clone().run_retention());
         until_stopped(TaskKind::Compaction, stop.subscribe(), partitions.clone().run_compaction());
         starting.set(0);
-        Ok(Self { storage, partitions, registry, stop, ports, cluster })
+        Ok(Self { storage, partitions, registry, stop, ports, broker, cluster })
     }
 
     /// Returns the connector through which clients in this process reach all brokers.
     pub fn local_connector(&self) -> LocalConnector {
         self.ports.connector.clone()
+    }
+
+    /// Returns the routes that this broker must run.
+    pub fn local_routes(&self) -> super::LocalRoutes {
+        super::LocalRoutes::new(self.broker.clone())
     }
 
     /// Returns the TLS acceptor of the HTTP port, or `None` for plain HTTP.

@@ -76,6 +76,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
                     &tidemark_wire::broker::VERSIONS,
                     &tidemark_wire::copy_history::VERSIONS,
                     &tidemark_wire::retries::VERSIONS,
+                    &tidemark_wire::route::VERSIONS,
                 ]
                 .concat(),
             )

@@ -112,7 +112,7 @@ impl Page<'_> {
             DescribeTopicPartitionsResponseTopic::default()
                 .with_name(Some(TopicName(text(name))))
                 .with_topic_id(topic.id)
-                .with_is_internal(is_internal(name))
+                .with_is_internal(is_internal(name) || self.image.is_route_state(name))
                 .with_partitions(partitions)
                 .with_topic_authorized_operations(operations),
         );

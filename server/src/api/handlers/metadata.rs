@@ -223,7 +223,7 @@ fn described(context: &RequestContext, image: &Image, topic: &Topic, operations:
     MetadataResponseTopic::default()
         .with_name(Some(TopicName(StrBytes::from(topic.name.clone()))))
         .with_topic_id(topic.id)
-        .with_is_internal(is_internal(&topic.name))
+        .with_is_internal(is_internal(&topic.name) || image.is_route_state(&topic.name))
         .with_partitions(partitions.collect())
         .with_topic_authorized_operations(operations)
 }

@@ -35,7 +35,7 @@ use crate::{
         topic::{Endpoint, Leader, brokers},
         unacknowledged::BatchSequence,
     },
-    metadata::{Image, Operation, Topic},
+    metadata::{Image, Operation, ROUTE_STATE_PREFIX, Topic},
     partition::{AckLevel, Append, AppendError, AppendOptions, AppendResult, Partition},
     quota::QuotaKind,
 };
@@ -393,6 +393,13 @@ impl Work<'_> {
         let options = self.options.as_ref().map_err(|error| *error)?;
         let admin = self.context.client_id.as_deref() == Some(ADMIN_CLIENT_ID);
         if !admin && topic.is_some_and(|topic| is_internal(&topic.name)) {
+            return Err(ResponseError::InvalidTopicException.into());
+        }
+        // Only a route may write its positions.
+        let is_of_route = |name: &str| {
+            name.starts_with(ROUTE_STATE_PREFIX) && self.context.broker.controller.image().is_route_state(name)
+        };
+        if topic.is_some_and(|topic| is_of_route(&topic.name)) && !self.context.connection.principal.is_broker() {
             return Err(ResponseError::InvalidTopicException.into());
         }
         check_writable(topic)?;

@@ -126,7 +126,8 @@ async fn mirror_apis_are_advertised_only_on_request() {
             &tidemark_wire::append::VERSIONS,
             &tidemark_wire::broker::VERSIONS,
             &tidemark_wire::copy_history::VERSIONS,
-            &tidemark_wire::retries::VERSIONS
+            &tidemark_wire::retries::VERSIONS,
+            &tidemark_wire::route::VERSIONS
         ]
         .concat()
     );

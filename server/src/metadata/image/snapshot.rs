@@ -1,9 +1,12 @@
 //! Converts an image into the records of a snapshot. `controller` writes them to the metadata log.
 
+use std::sync::Arc;
+
 use uuid::Uuid;
 
 use super::Image;
 use crate::metadata::{
+    Route,
     feature::GROUP_VERSION,
     record::MetadataRecord,
     topic::{PartitionInfo, Replica, Topic},
@@ -76,6 +79,7 @@ impl Image {
         records.extend(
             capacities.map(|(&broker_id, &replicas_max)| MetadataRecord::BrokerCapacity { broker_id, replicas_max }),
         );
+        records.extend(self.routes.iter().map(route_record));
         records.extend(self.security.to_records().map(MetadataRecord::Security));
         self.topics.values().for_each(|topic| topic_records(topic, &mut records));
         if self.next_producer_id > 0 {
@@ -83,6 +87,10 @@ impl Image {
         }
         records
     }
+}
+
+fn route_record((name, route): (&String, &Arc<Route>)) -> MetadataRecord {
+    MetadataRecord::Route { name: name.clone(), route: Some(route.clone()) }
 }
 
 fn topic_records(topic: &Topic, records: &mut Vec<MetadataRecord>) {

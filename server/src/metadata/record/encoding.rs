@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use super::MetadataRecord;
 use crate::metadata::{
-    FieldReader, FieldWriter,
+    FieldReader, FieldWriter, Route,
     broker::{Endpoint, ListenerEndpoint},
     client_quota::{EntityType, QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
@@ -43,7 +43,8 @@ const OWNER_CONFIG: u8 = 18;
 const TOPIC_MIRROR: u8 = 19;
 const MIRRORED_OFFSETS: u8 = 23;
 const BROKER_CAPACITY: u8 = 24;
-const KINDS: std::ops::RangeInclusive<u8> = 1..=BROKER_CAPACITY;
+const ROUTE: u8 = 25;
+const KINDS: std::ops::RangeInclusive<u8> = 1..=ROUTE;
 
 /// Newest version of a kind.
 const fn version_of(kind: u8) -> u8 {
@@ -87,6 +88,7 @@ impl MetadataRecord {
             Self::TopicMirror { .. } => TOPIC_MIRROR,
             Self::MirroredOffsets { .. } => MIRRORED_OFFSETS,
             Self::BrokerCapacity { .. } => BROKER_CAPACITY,
+            Self::Route { .. } => ROUTE,
             Self::Security(record) => record.kind(),
         }
     }
@@ -121,6 +123,11 @@ impl MetadataRecord {
                 out.text(name);
             }
             Self::DeleteTopic { topic_id } => out.uuid(topic_id),
+            Self::Route { name, route } => {
+                out.text(name);
+                out.flag(route.is_some());
+                route.iter().for_each(|route| route.write(&mut out));
+            }
             Self::TopicConfig { topic_id, key, value } => {
                 out.uuid(topic_id);
                 out.text(key);
@@ -305,6 +312,10 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
         }
         TOPIC_MIRROR => MetadataRecord::TopicMirror { topic_id: body.uuid()?, mirror: read_mirror(body)? },
         BROKER_CAPACITY => MetadataRecord::BrokerCapacity { broker_id: body.int()?, replicas_max: body.uint()? },
+        ROUTE => MetadataRecord::Route {
+            name: body.text()?,
+            route: if body.flag()? { Some(Route::read(body)?.into()) } else { None },
+        },
         ACL..=LOGIN_SECRET => MetadataRecord::Security(SecurityRecord::read(body, kind)?),
         10 => MetadataRecord::UnfenceBroker { broker_id: body.int()?, incarnation: body.uuid()? },
         _ => MetadataRecord::UnregisterBroker { broker_id: body.int()? },

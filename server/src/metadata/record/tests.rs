@@ -91,7 +91,12 @@ fn of_mirrors() -> impl Strategy<Value = MetadataRecord> {
         },
     );
     let offsets = proptest::collection::vec(any::<i64>(), 0..4);
+    let route = (text(), id(), proptest::option::of(text()), offsets.clone(), any::<bool>());
+    let route = route.prop_map(|(name, id, condition, starts, has_password)| {
+        Arc::new(Route { target: (name, id), condition, starts, has_password, ..Route::default() })
+    });
     prop_oneof![
+        (text(), proptest::option::of(route)).prop_map(|(name, route)| MetadataRecord::Route { name, route }),
         (id(), mirror).prop_map(|(topic_id, mirror)| MetadataRecord::TopicMirror { topic_id, mirror }),
         (0..4, any::<u32>())
             .prop_map(|(broker_id, replicas_max)| MetadataRecord::BrokerCapacity { broker_id, replicas_max }),

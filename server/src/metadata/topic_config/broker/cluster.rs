@@ -80,6 +80,12 @@ pub(super) const MIRROR: &[BrokerSetting] = &[
         "`exact` keeps offsets and needs a Tidemark as the target, `relay` appends to any Kafka topic, and `auto` \
          chooses for each topic.")
         .flag("--mirror-mode MODE"),
+    setting("tidemark.mirror.where", String, Some(""),
+        "Copies only the records that match this [condition](replay.md#filters-and-projections), in relay mode."),
+    setting("tidemark.mirror.select", String, Some(""),
+        "Replaces each copied value by a JSON object with these columns, in relay mode."),
+    setting("tidemark.mirror.schemas.topic", String, Some(""),
+        "The topic of a schema registry, with which the condition and the columns read Avro."),
     setting("tidemark.mirror.to.config", String, Some(""),
         "A `client.properties` with TLS and login settings for the target.")
         .flag("--mirror-to-config FILE"),

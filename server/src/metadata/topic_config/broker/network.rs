@@ -93,6 +93,13 @@ pub(super) const HTTP: &[BrokerSetting] = &[
         "The password of `tidemark.http.report.user`."),
     setting("tidemark.http.rest.dialect", String, Some("strimzi"),
         "The dialect of the Kafka REST API: `strimzi` or `confluent`. Use the same one on all brokers."),
+    setting("tidemark.http.downloads.max", Long, Some("4"),
+        "The number of tables that are downloaded at once. Each takes up to 30 MB, and a further one waits for 30 s.")
+        .valid(Range(1, 1000)),
+    setting("tidemark.http.schema.registry.url", Password, None,
+        "The registry with which downloads and filters decode Avro, such as `https://USER:PASSWORD@HOST`."),
+    setting("tidemark.http.schema.registry.ca", String, Some(""),
+        "A PEM file with the CA of that registry, if the operating system does not trust it."),
     setting("tidemark.http.consumers.max", Long, Some("1000"),
         "The number of REST consumer instances on this broker.")
         .valid(Range(0, 100_000)),

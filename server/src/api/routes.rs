@@ -1,0 +1,78 @@
+//! Decides from the metadata whether and where a route runs, and keeps the reports of those that run here.
+
+use std::{collections::BTreeMap, fmt, net::Ipv4Addr, sync::Arc};
+
+use tidemark_system::Mutex;
+
+use super::context::BrokerServices;
+use crate::{
+    auth::Principal,
+    metadata::{Image, Operation, ResourceType, Route},
+};
+
+/// What a running route says about itself. The fields are those of DescribeRoutes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RouteReport {
+    /// The committed position in each partition of the source.
+    pub positions: Vec<i64>,
+    /// Why it has stopped.
+    pub stopped: Option<String>,
+    /// The error after which it is trying again.
+    pub problem: Option<String>,
+    /// What it could not read or evaluate.
+    pub note: Option<String>,
+    /// The offsets that the source deleted before they were read.
+    pub missed_offsets: i64,
+}
+
+/// Returns the current report of a route.
+pub type RouteReporter = Arc<dyn Fn() -> RouteReport + Send + Sync>;
+
+/// The routes that run on this broker, by the names of their state topics.
+#[derive(Default)]
+pub struct RunningRoutes(pub(crate) Mutex<BTreeMap<String, RouteReporter>>);
+
+impl fmt::Debug for RunningRoutes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.0.lock().keys()).finish()
+    }
+}
+
+/// Returns what a route does with which topics.
+pub(super) fn permissions_of(route: &Route) -> impl Iterator<Item = (Operation, &str)> {
+    let read = [&route.source.0].into_iter().chain(&route.schemas_topic).map(|topic| (Operation::Read, topic.as_str()));
+    read.chain([(Operation::Write, route.target.0.as_str())])
+}
+
+impl BrokerServices {
+    /// Returns the broker that must run a route, which is `None` while its state topic has no leader.
+    ///
+    /// # Errors
+    /// The route must not run. The text says why, and what to do.
+    pub(crate) fn broker_of_route(&self, image: &Image, route: &Route) -> Result<Option<i32>, String> {
+        let name = &route.principal;
+        let principal = Principal::parse(name).ok_or_else(|| format!("its creator {name} is not a principal"))?;
+        if route.has_password && !image.users().contains_key(principal.name()) {
+            return Err(format!("its creator {name} was deleted; add the route again as another user"));
+        }
+        if let Some(authorizer) = &self.config.authorizer {
+            let address = route.address.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+            let permissions = authorizer.permissions(image.acls(), &principal, address);
+            let mut needed = permissions_of(route);
+            if let Some((operation, topic)) =
+                needed.find(|(operation, topic)| !permissions.allows(*operation, ResourceType::Topic, topic))
+            {
+                let verb = if operation == Operation::Read { "read" } else { "write to" };
+                return Err(format!(
+                    "its creator {name} may no longer {verb} topic {topic}; it continues when that is allowed again"
+                ));
+            }
+        }
+        if let Some((topic, _)) =
+            [&route.source, &route.target, &route.state].into_iter().find(|(_, id)| image.topic_by_id(*id).is_none())
+        {
+            return Err(format!("topic {topic} was deleted; remove the route and add it again"));
+        }
+        Ok(image.topic_by_id(route.state.1).and_then(|state| image.leader_of(state.partition(0)?)))
+    }
+}

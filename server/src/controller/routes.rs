@@ -1,0 +1,109 @@
+//! Adds and removes routes, each together with its state topic.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::{
+    controller::Controller,
+    error::ControllerError::{self, InvalidRequest, PolicyViolation},
+    features,
+    topics::NewTopic,
+};
+use crate::metadata::{Image, MetadataRecord, MirrorState, ROUTE_STATE_PREFIX, Route, Topic, check_topic_name};
+
+/// The most routes in a cluster, their longest name, and their longest condition or list of columns.
+const ROUTES_MAX: usize = 256;
+const NAME_BYTES_MAX: usize = 100;
+const TEXT_BYTES_MAX: usize = 4096;
+
+/// A route reads its positions at every start, so small segments let compaction remove the old ones early.
+const STATE_SETTINGS: [(&str, &str); 3] =
+    [("cleanup.policy", "compact"), ("segment.bytes", "1048576"), ("segment.ms", "600000")];
+
+impl Controller {
+    /// Adds a route. The controller fills in the ids of its topics and its state topic.
+    ///
+    /// # Errors
+    /// The route is invalid or would close a cycle, or the change cannot be committed.
+    pub async fn add_route(&self, name: &str, mut route: Route) -> Result<(), ControllerError> {
+        let _guard = self.lock_changes().await?;
+        let image = self.image.load();
+        check(&image, name, &route)?;
+        // The topics are looked up last, because a client creates a missing target and asks again.
+        features::check_level(&image, &[MetadataRecord::Route { name: name.to_owned(), route: None }])?;
+        let topic = |name: &String| image.topic(name).ok_or_else(|| ControllerError::NoSuchTopic(name.clone()));
+        route.schemas_topic.iter().try_for_each(|name| topic(name).map(drop))?;
+        let (source, target) = (topic(&route.source.0)?, topic(&route.target.0)?);
+        if target.mirror.as_ref().is_some_and(|mirror| mirror.state != MirrorState::Promoted) {
+            return Err(InvalidRequest(format!(
+                "Topic {} is a mirror's copy, which nobody else can write to.",
+                target.name
+            )));
+        } else if route.starts.len() > source.partitions.len() || route.starts.iter().any(|offset| *offset < 0) {
+            return Err(InvalidRequest("The first offsets do not fit the partitions of the source.".to_owned()));
+        }
+        // The route survives the loss of as many brokers as the more fragile of its topics.
+        let replicas = |topic: &Topic| topic.partitions.first().map_or(1, |partition| partition.replicas.len());
+        let state = NewTopic {
+            // The number keeps the last writes of a removed route from reaching a new one with its name.
+            name: format!("{ROUTE_STATE_PREFIX}{name}.{:08x}", self.random.u64() as u32),
+            partitions: 1,
+            replication_factor: replicas(source).max(replicas(target)) as i16,
+            assignments: Vec::new(),
+            configs: STATE_SETTINGS.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).into(),
+        };
+        let (created, mut records) = self.plan_topic(&image, &state)?;
+        (route.source.1, route.target.1, route.state) = (source.id, target.id, (state.name, created.id));
+        records.push(MetadataRecord::Route { name: name.to_owned(), route: Some(Arc::new(route)) });
+        self.commit(&records).await
+    }
+
+    /// Removes a route, if it is still this one. Without its state topic, it can commit nothing more.
+    ///
+    /// # Errors
+    /// The change cannot be committed.
+    pub async fn remove_route(&self, name: &str, route: &Route) -> Result<(), ControllerError> {
+        let _guard = self.lock_changes().await?;
+        if self.image.load().routes().get(name).is_none_or(|current| **current != *route) {
+            return Ok(());
+        }
+        let removal = MetadataRecord::Route { name: name.to_owned(), route: None };
+        self.commit(&[removal, MetadataRecord::DeleteTopic { topic_id: route.state.1 }]).await
+    }
+}
+
+fn check(image: &Image, name: &str, route: &Route) -> Result<(), ControllerError> {
+    let (source, target) = (&route.source.0, &route.target.0);
+    let refusal = if name.len() > NAME_BYTES_MAX || check_topic_name(name).is_err() {
+        format!("The name of a route has up to {NAME_BYTES_MAX} letters, digits, '.', '_' and '-'.")
+    } else if image.routes().contains_key(name) {
+        "A route with this name exists. To change it, remove it and add it again.".to_owned()
+    } else if [&route.condition, &route.columns].into_iter().flatten().any(|text| text.len() > TEXT_BYTES_MAX) {
+        format!("The condition and the columns have at most {TEXT_BYTES_MAX} bytes each.")
+    } else if source.starts_with("__") || target.starts_with("__") {
+        "A route cannot read or write a topic whose name begins with two underscores.".to_owned()
+    } else if let Some(back) = path(image, target, source) {
+        format!("The route would close the cycle {source} -> {}.", back.join(" -> "))
+    } else if image.routes().len() >= ROUTES_MAX {
+        return Err(PolicyViolation(format!("The cluster has {ROUTES_MAX} routes, which is the limit.")));
+    } else {
+        return Ok(());
+    };
+    Err(InvalidRequest(refusal))
+}
+
+/// Returns the topics through which routes carry records from one topic to another, with both ends.
+fn path<'a>(image: &'a Image, from: &'a str, to: &'a str) -> Option<Vec<&'a str>> {
+    // The search goes backwards, and notes the next topic of each that it reaches.
+    let (mut next, mut open) = (BTreeMap::from([(to, None)]), vec![to]);
+    while let Some(topic) = open.pop() {
+        for source in
+            image.routes().values().filter(|route| route.target.0 == topic).map(|route| route.source.0.as_str())
+        {
+            if !next.contains_key(source) {
+                next.insert(source, Some(topic));
+                open.push(source);
+            }
+        }
+    }
+    next.contains_key(from).then(|| std::iter::successors(Some(from), |topic| next[topic]).collect())
+}
