@@ -26,7 +26,7 @@ mod upload;
 
 use std::sync::Arc;
 
-pub use config::{BridgeConfig, Dialect, ReportAccess};
+pub use config::{BridgeConfig, Dialect, ReportAccess, SchemaRegistry};
 pub use http::{origin::AllowedOrigin, proxy::TrustedProxy};
 pub use server::{Port, serve, serve_in, serve_metrics, serve_on, serve_while_starting};
 pub use tidemark_gateway::{

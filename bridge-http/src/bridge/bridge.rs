@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidemark_client::{Client, ProducerConfig, ReadError, TopicReaderConfig};
 use tidemark_gateway::{Host, MemoryBudget, PartitionCounts, Reading, Session, Sessions};
 use tidemark_system::States;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use super::{metrics::Counters, spool::SpoolSpace};
 use crate::{BridgeConfig, MetricsPage, http::body::BodyLimits};
@@ -25,6 +25,8 @@ pub(crate) struct Shared {
     pub(crate) config: BridgeConfig,
     pub(crate) bodies: BodyLimits,
     pub(crate) responses: MemoryBudget,
+    /// Each download holds a permit, in place of a part of the budget for responses.
+    pub(crate) downloads: Arc<Semaphore>,
     pub(crate) spool_space: SpoolSpace,
     pub(crate) partition_counts: PartitionCounts,
     pub(crate) counters: Counters,
@@ -55,6 +57,7 @@ impl Bridge {
         let shared = Shared {
             responses: MemoryBudget::new(config.large_responses_total_bytes_max),
             bodies: BodyLimits::new(config.body_bytes_max, config.large_bodies_total_bytes_max),
+            downloads: Arc::new(Semaphore::new(config.downloads_max.min(Semaphore::MAX_PERMITS))),
             spool_space: SpoolSpace::new(config.spool_directory.clone()),
             partition_counts: PartitionCounts::default(),
             config,

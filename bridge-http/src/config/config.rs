@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use crate::{AllowedOrigin, Dialect, ReportAccess, TrustedProxy, http::guard::Limits};
+use crate::{AllowedOrigin, Dialect, ReportAccess, SchemaRegistry, TrustedProxy, http::guard::Limits};
 
 const TOTAL_BYTES_DEFAULT: usize = 16 * 1024 * 1024;
 
@@ -66,6 +66,10 @@ pub struct BridgeConfig {
     pub reports: ReportAccess,
     /// Where the result lines of large uploads wait, in files without a name. Default the system's temporary directory.
     pub spool_directory: Option<PathBuf>,
+    /// The number of tables that are downloaded at once. Default 4.
+    pub downloads_max: usize,
+    /// The registry with which downloads and filters decode Avro. Default none.
+    pub schema_registry: Option<SchemaRegistry>,
 }
 
 #[allow(deprecated)]
@@ -98,6 +102,8 @@ impl Default for BridgeConfig {
             query_headers: Vec::new(),
             reports: ReportAccess::default(),
             spool_directory: None,
+            downloads_max: 4,
+            schema_registry: None,
         }
     }
 }

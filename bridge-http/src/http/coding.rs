@@ -1,10 +1,13 @@
 //! Parses content codings (RFC 9110, section 8.4) and compresses responses. `body` decompresses requests. Event streams
 //! are never compressed, because each idle stream would hold the memory of a codec.
 
+use std::io::{self, Write};
+
 use axum::http::{
     HeaderMap, HeaderValue,
     header::{ACCEPT_ENCODING, CONTENT_ENCODING, VARY},
 };
+use flate2::write::GzEncoder;
 use tidemark_record::{Compression, compression::Deflater};
 use tokio::task::yield_now;
 
@@ -58,6 +61,44 @@ pub(crate) async fn encode(codec: Compression, headers: &mut HeaderMap, body: Ve
             deflated
         }
         None => body,
+    }
+}
+
+/// Compresses a body of unknown length at the fastest level.
+pub(crate) enum StreamEncoder {
+    Identity,
+    Gzip(Box<GzEncoder<Vec<u8>>>),
+    Zstd(zstd::Encoder<'static, Vec<u8>>),
+}
+
+impl StreamEncoder {
+    /// Sets the headers of the response.
+    pub(crate) fn new(codec: Compression, headers: &mut HeaderMap) -> Self {
+        headers.append(VARY, HeaderValue::from_static("accept-encoding"));
+        let encoder = match codec {
+            Compression::Gzip => Some(Self::Gzip(Box::new(GzEncoder::new(Vec::new(), flate2::Compression::fast())))),
+            Compression::Zstd => zstd::Encoder::new(Vec::new(), 1).ok().map(Self::Zstd),
+            _ => None,
+        };
+        headers.extend(encoder.as_ref().map(|_| (CONTENT_ENCODING, HeaderValue::from_static(codec.name()))));
+        encoder.unwrap_or(Self::Identity)
+    }
+
+    /// Returns the output so far, which may be empty.
+    pub(crate) fn encode(&mut self, piece: Vec<u8>, is_last: bool) -> io::Result<Vec<u8>> {
+        Ok(std::mem::take(match self {
+            Self::Identity => return Ok(piece),
+            Self::Gzip(encoder) => {
+                encoder.write_all(&piece)?;
+                is_last.then(|| encoder.try_finish()).transpose()?;
+                encoder.get_mut()
+            }
+            Self::Zstd(encoder) => {
+                encoder.write_all(&piece)?;
+                is_last.then(|| encoder.do_finish()).transpose()?;
+                encoder.get_mut()
+            }
+        }))
     }
 }
 

@@ -14,6 +14,7 @@ use axum::{
 use serde_json::{Map, Value};
 use tidemark_client::{ClientError, KafkaError, ProduceError, ReadError, error::Subject};
 use tidemark_gateway::{OutOfMemory, ReadingError, SequenceError};
+use tidemark_query::{QueryError, SchemaError};
 
 use super::{
     guard::Refusal,
@@ -61,6 +62,7 @@ pub(crate) enum Kind {
     RecordDamaged,
     Internal,
     BrokerUnavailable,
+    RegistryUnavailable,
     Overloaded,
     HttpVersion,
     StorageUnavailable,
@@ -108,6 +110,7 @@ impl Kind {
             Self::RecordDamaged => ("record-damaged", 500, "a stored record is damaged"),
             Self::Internal => ("internal", 500, "the request failed"),
             Self::BrokerUnavailable => ("broker-unavailable", 503, "no broker is available"),
+            Self::RegistryUnavailable => ("registry-unavailable", 503, "the schemas cannot be read"),
             Self::Overloaded => ("overloaded", 503, "the bridge is overloaded"),
             Self::HttpVersion => ("http-version", 505, "the HTTP version is not supported"),
             Self::StorageUnavailable => ("storage-unavailable", 507, "the broker cannot store more at the moment"),
@@ -121,7 +124,7 @@ impl Kind {
     fn retry_after_s(self) -> Option<u16> {
         match self {
             Self::Overloaded | Self::Throttled | Self::InProgress | Self::BrokerUnavailable => Some(1),
-            Self::StorageUnavailable => Some(10),
+            Self::StorageUnavailable | Self::RegistryUnavailable => Some(10),
             _ => None,
         }
     }
@@ -275,6 +278,28 @@ impl From<ReadError> for Problem {
             }
             ReadError::Client(error) => Self::from(error),
         }
+    }
+}
+
+impl From<SchemaError> for Problem {
+    fn from(error: SchemaError) -> Self {
+        match error {
+            SchemaError::Topic(error) => Self::from(error).member("parameter", "schemas_topic"),
+            SchemaError::Registry(cause) => {
+                tracing::warn!(cause, "the schemas of Avro records cannot be read");
+                Self::new(
+                    Kind::RegistryUnavailable,
+                    "the schemas of Avro records cannot be read; the bridge's log has the cause",
+                )
+            }
+        }
+    }
+}
+
+impl From<QueryError> for Problem {
+    fn from(error: QueryError) -> Self {
+        let problem = Self::new(Kind::InvalidParameter, error.summary()).member("parameter", error.clause);
+        problem.member("position", error.position).member("excerpt", error.excerpt.to_vec())
     }
 }
 

@@ -43,6 +43,12 @@ pub(crate) const NEXT_OFFSET: HeaderName = HeaderName::from_static("next-offset"
 pub(crate) const NEXT_CURSOR: HeaderName = HeaderName::from_static("next-cursor");
 /// Response to a read: the records that the reader cannot get.
 pub(crate) const MISSED_RECORDS: HeaderName = HeaderName::from_static("missed-records");
+/// Response to a read: how many records the filter could not decode or evaluate.
+pub(crate) const RECORDS_UNREADABLE: HeaderName = HeaderName::from_static("records-unreadable");
+/// Response to a download: the counts of its table. A long response has it as a trailer.
+pub(crate) const TABLE_COUNTS: HeaderName = HeaderName::from_static("table-counts");
+/// Response to a download: how many offsets after its end wait for an open transaction.
+pub(crate) const OFFSETS_HELD_BACK: HeaderName = HeaderName::from_static("offsets-held-back");
 /// Response to a read: the offset after the last committed record.
 pub(crate) const HIGH_WATERMARK: HeaderName = HeaderName::from_static("high-watermark");
 /// Response to a read: the first offset there is.

@@ -2,10 +2,17 @@
 
 use std::str::FromStr;
 
+use tidemark_client::Bound;
+use tidemark_query::position::Position;
+
 use super::{
     error::{Kind, Problem},
     percent, timestamp,
 };
+
+/// The parameters in which a plus sign is a space. They often have spaces, and most libraries encode those so.
+const WITH_SPACES: [&str; 7] =
+    ["where", "select", "columns", "text_columns", "key_column", "time_column", "time_format"];
 
 /// The parameters of one request.
 #[derive(Debug)]
@@ -34,7 +41,12 @@ impl Query {
             return Err(invalid("the query must be percent-encoded UTF-8".to_owned()));
         }
         // Unlike in a form, a plus sign is itself, as in the offset of a time.
-        for (name, value) in form_urlencoded::parse(query.replace('+', "%2B").as_bytes()).into_owned() {
+        let is_prose = |pair: &str| {
+            pair.split_once('=').is_some_and(|(name, _)| WITH_SPACES.contains(&name) && known.contains(&name))
+        };
+        let pairs =
+            query.split('&').map(|pair| if is_prose(pair) { pair.to_owned() } else { pair.replace('+', "%2B") });
+        for (name, value) in form_urlencoded::parse(pairs.collect::<Vec<_>>().join("&").as_bytes()).into_owned() {
             if !known.contains(&name.as_str()) {
                 let list = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
                 let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
@@ -79,6 +91,32 @@ impl Query {
     pub(crate) fn timestamp_ms(&self, name: &str) -> Result<Option<i64>, Problem> {
         let Some(text) = self.text(name) else { return Ok(None) };
         timestamp::for_search(text).map(Some).map_err(|cause| invalid(format!("parameter {name:?}: {cause}")))
+    }
+
+    /// Returns a position in the spelling of the command line.
+    ///
+    /// # Errors
+    /// The value is not a position.
+    pub(crate) fn bound(&self, name: &str, now_ms: i64) -> Result<Option<Bound>, Problem> {
+        let Some(text) = self.text(name) else { return Ok(None) };
+        // A form has a plus sign for the space between a date and a time.
+        let has_space = text.get(..11).is_some_and(|date| date.ends_with('+') && date.matches('-').count() == 2);
+        let position = text.replacen('+', " ", usize::from(has_space)).parse::<Position>();
+        position
+            .map(|position| Some(position.bound(now_ms)))
+            .map_err(|cause| invalid(format!("parameter {name:?}: {cause}")))
+    }
+
+    /// Returns whether a parameter has the second of its two values. The first is the default.
+    ///
+    /// # Errors
+    /// It has another value.
+    pub(crate) fn is_second(&self, name: &str, [first, second]: [&str; 2]) -> Result<bool, Problem> {
+        match self.text(name).unwrap_or(first) {
+            text if text.eq_ignore_ascii_case(first) => Ok(false),
+            text if text.eq_ignore_ascii_case(second) => Ok(true),
+            _ => Err(invalid(format!("{name} must be {first} or {second}"))),
+        }
     }
 }
 

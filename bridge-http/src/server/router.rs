@@ -22,6 +22,7 @@ pub(crate) fn table() -> Vec<Route> {
         openapi::routes(),
         streams::routes(),
         streams::replay::routes(),
+        streams::download::routes(),
         streams::produce::routes(),
         streams::bulk::routes(),
         streams::report::routes(),

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use tidemark_client::{Event, Missed, Next};
 use tidemark_gateway::Reading;
+use tidemark_query::RecordFilter;
 use tokio::time::{Instant, sleep_until};
 
 use super::{read_params::ReadParams, start};
@@ -43,11 +44,15 @@ const PIECE_BYTES: usize = 32 * 1024;
 ///
 /// # Errors
 /// The first fetch fails. Later errors are sent as an event.
-pub(crate) async fn follow(bridge: Bridge, params: ReadParams, mut reading: Reading) -> Result<Response, Problem> {
+pub(crate) async fn follow(
+    bridge: Bridge,
+    params: ReadParams,
+    (mut reading, filter): (Reading, Option<Box<RecordFilter>>),
+) -> Result<Response, Problem> {
     let missed = start::pass(&mut reading, &params).await?;
     let (left, open) = (params.limit, GaugeGuard::new(&bridge.counters.event_streams));
     // Without the box, an idle stream would hold several copies of the state.
-    let mut stream = Box::new(Stream { bridge, params, reading, left, last_id: String::new(), _open: open });
+    let mut stream = Box::new(Stream { bridge, params, reading, filter, left, last_id: String::new(), _open: open });
     let opening = match missed.as_slice() {
         [] => format!("{RETRY}id: {}\n\n", stream.next_id()?),
         missed => format!("{RETRY}\n{}", stream.report(missed)?),
@@ -67,6 +72,7 @@ struct Stream {
     bridge: Bridge,
     params: ReadParams,
     reading: Reading,
+    filter: Option<Box<RecordFilter>>,
     /// How many more events are wanted.
     left: usize,
     /// The position that the client has.
@@ -83,7 +89,7 @@ impl Stream {
             let piece = tokio::select! {
                 next = Self::find_more(&mut self.reading) => match next {
                     Ok(Next::Missed) => Box::pin(self.pass_missed()).await,
-                    Ok(_) => self.known_events(),
+                    Ok(_) => Box::pin(self.known_events()).await,
                     Err(problem) => Err(problem),
                 },
                 () = sleep_until(heartbeat_at) => self.heartbeat(),
@@ -135,13 +141,18 @@ impl Stream {
         Ok(format!("event: missed\nid: {}\ndata: {data}\n\n", self.next_id()?))
     }
 
-    fn known_events(&mut self) -> Result<Bytes, Problem> {
+    async fn known_events(&mut self) -> Result<Bytes, Problem> {
         let (mut piece, mut records) = (Vec::new(), 0);
         while piece.len() < PIECE_BYTES && records < self.left && self.reading.reader.peek() == Next::Record {
             let Some(Event::Record(partition, record)) = self.reading.reader.take() else { break };
             if self.params.key.as_ref().is_some_and(|key| record.key.as_deref() != Some(key.as_bytes())) {
                 continue;
             }
+            let record = match &mut self.filter {
+                Some(filter) => filter.apply(&self.params.topic, partition, record).await?,
+                None => Some(record),
+            };
+            let Some(record) = record else { continue };
             piece.extend_from_slice(format!("id: {}\ndata: ", self.next_id()?).as_bytes());
             format::write_record(&mut piece, Some(partition), &record, self.params.encoding, true);
             piece.extend_from_slice(b"\n\n");

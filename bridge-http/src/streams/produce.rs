@@ -102,7 +102,7 @@ async fn produce(
     path::topic(&topic)?;
     let (parts, body) = request.into_parts();
     let headers = &parts.headers;
-    let mut record = record_from_request(&parts, key.as_deref(), &bridge.config)?;
+    let mut record = record_from_request(&parts, key.as_deref(), &bridge.config, &[])?;
     let event = input::event_from_headers(&mut record, headers)?;
     let (identity, media_type) = (Identity::of(headers)?, MediaType::of(headers)?);
     if !headers.contains_key(RECORD_TOMBSTONE) {

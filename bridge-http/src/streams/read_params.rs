@@ -8,8 +8,9 @@ use axum::{
 };
 use tidemark_client::{Bound, Compression, Cursor, Isolation};
 
+use super::selection::{self, Selection};
 use crate::{
-    BridgeConfig,
+    bridge::Bridge,
     http::{
         coding,
         error::{Kind, Problem},
@@ -26,8 +27,20 @@ const LIMIT_DEFAULT: usize = 100;
 const BYTES_DEFAULT: usize = 1024 * 1024;
 const PLAIN_CURSOR: &str = "or the last received offset of each partition, such as 0:15,1:7";
 /// The query parameters of all replay routes.
-const PARAMETERS: [&str; 11] =
-    ["offset", "timestamp", "tail", "cursor", "limit", "max_bytes", "max_wait", "isolation", "format", "key", "missed"];
+const PARAMETERS: [&str; 12] = [
+    "from",
+    "offset",
+    "timestamp",
+    "tail",
+    "cursor",
+    "limit",
+    "max_bytes",
+    "max_wait",
+    "isolation",
+    "format",
+    "key",
+    "missed",
+];
 
 /// The parameters of a read.
 #[derive(Debug)]
@@ -48,6 +61,7 @@ pub(crate) struct ReadParams {
     /// The wait from `Prefer`, if it was applied.
     preferred_wait_s: Option<u64>,
     pub(crate) isolation: Isolation,
+    pub(super) selection: Option<Selection>,
     pub(crate) encoding: Encoding,
     pub(crate) format: Format,
     /// How the response's body may be compressed.
@@ -64,22 +78,19 @@ impl ReadParams {
     /// # Errors
     /// A parameter or header is invalid.
     pub(crate) fn parse(
-        config: &BridgeConfig,
+        bridge: &Bridge,
         (topic, partition): (String, Option<i32>),
         request: &Request,
         posted: Option<&str>,
     ) -> Result<Self, Problem> {
         path::topic(&topic)?;
+        let config = &bridge.config;
         let own: &[&str] = if partition.is_some() { &[] } else { &["partitions"] };
-        let query = Query::parse(request.uri().query(), &[&PARAMETERS, own].concat())?;
+        let query = Query::parse(request.uri().query(), &[&PARAMETERS, own, &selection::PARAMETERS].concat())?;
         let preferred = preferences::wait(request.headers()).filter(|_| query.text("max_wait").is_none());
         let wait = query.number("max_wait", u64::MAX)?.map(Duration::from_millis);
         let wait = wait.or(preferred).unwrap_or_default().min(config.wait_max);
-        let isolation = match query.text("isolation") {
-            None | Some("read_uncommitted") => Isolation::ReadUncommitted,
-            Some("read_committed") => Isolation::ReadCommitted,
-            Some(_) => return Err(invalid("isolation must be read_uncommitted or read_committed".to_owned())),
-        };
+        let is_committed = query.is_second("isolation", ["read_uncommitted", "read_committed"])?;
         let encoding = query.text("format").map_or(Some(Encoding::Json), Encoding::from_name);
         let limit = query.number("limit", config.read_records_max)?.unwrap_or(LIMIT_DEFAULT);
         let bytes_max = query.number("max_bytes", config.read_bytes_max)?.unwrap_or(BYTES_DEFAULT);
@@ -101,13 +112,9 @@ impl ReadParams {
         let tags = request.headers().get_all(IF_NONE_MATCH).iter();
         let start = match request.headers().get(&LAST_EVENT_ID).filter(|_| format == Format::Events) {
             Some(id) => after_event(id)?,
-            None => parse_start(&query, posted)?,
+            None => parse_start(&query, posted, bridge.now_ms())?,
         };
-        let passes_missed = match query.text("missed") {
-            None | Some("fail") => false,
-            Some("continue") => true,
-            Some(_) => return Err(invalid("missed must be fail or continue".to_owned())),
-        };
+        let passes_missed = query.is_second("missed", ["fail", "continue"])?;
         let partitions = query.text("partitions").map(parse_partitions).transpose()?;
         Ok(Self {
             topic,
@@ -120,7 +127,8 @@ impl ReadParams {
             bytes_max: bytes_max.min(config.read_bytes_max),
             wait,
             preferred_wait_s: preferred.map(|_| wait.as_secs()),
-            isolation,
+            isolation: if is_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted },
+            selection: Selection::parse(&query)?,
             encoding: encoding.ok_or_else(|| invalid("format must be json, text or base64".to_owned()))?,
             format,
             key: query.text("key").map(str::to_owned),
@@ -153,7 +161,7 @@ impl ReadParams {
 }
 
 /// Returns the start position of the query, or of the cursor from the request's body.
-fn parse_start(query: &Query, posted: Option<&str>) -> Result<Bound, Problem> {
+fn parse_start(query: &Query, posted: Option<&str>, now_ms: i64) -> Result<Bound, Problem> {
     let offset = match query.text("offset") {
         Some("earliest") => Some(Bound::Earliest),
         Some("latest") => Some(Bound::Latest),
@@ -161,13 +169,17 @@ fn parse_start(query: &Query, posted: Option<&str>) -> Result<Bound, Problem> {
     };
     let timestamp = query.timestamp_ms("timestamp")?.map(Bound::Timestamp);
     let tail = query.number("tail", i64::MAX)?.map(Bound::Tail);
-    let no_cursor = |_| invalid(format!("cursor must be the whole value from an earlier response, {PLAIN_CURSOR}"));
-    let cursor = |text: Option<&str>| text.map(|text| text.parse().map(Bound::Cursor).map_err(no_cursor)).transpose();
-    let mut given = [offset, timestamp, tail, cursor(query.text("cursor"))?, cursor(posted)?].into_iter().flatten();
+    let cursors = [parse_cursor(query.text("cursor"))?, parse_cursor(posted)?];
+    let mut given = [query.bound("from", now_ms)?, offset, timestamp, tail].into_iter().chain(cursors).flatten();
     match (given.next(), given.next()) {
         (start, None) => Ok(start.unwrap_or(Bound::Earliest)),
-        _ => Err(invalid("give only one of offset, timestamp, tail and cursor".to_owned())),
+        _ => Err(invalid("give only one of from, offset, timestamp, tail and cursor".to_owned())),
     }
+}
+
+pub(super) fn parse_cursor(text: Option<&str>) -> Result<Option<Bound>, Problem> {
+    let no_cursor = |_| invalid(format!("cursor must be the whole value from an earlier response, {PLAIN_CURSOR}"));
+    text.map(|text| text.parse().map(Bound::Cursor).map_err(no_cursor)).transpose()
 }
 
 /// Parses `Last-Event-ID`.
@@ -178,7 +190,7 @@ fn after_event(id: &HeaderValue) -> Result<Bound, Problem> {
 }
 
 /// Parses a list of partitions and ranges, such as `0-499,700`.
-fn parse_partitions(text: &str) -> Result<Vec<i32>, Problem> {
+pub(super) fn parse_partitions(text: &str) -> Result<Vec<i32>, Problem> {
     let mut partitions = Vec::new();
     for part in text.split(',').map(str::trim) {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
@@ -197,7 +209,9 @@ mod tests {
 
     #[test]
     fn at_most_one_start_position_is_accepted() {
-        let begin = |text| parse_start(&Query::parse(Some(text), &PARAMETERS).unwrap(), None).ok();
+        let begin = |text| parse_start(&Query::parse(Some(text), &PARAMETERS).unwrap(), None, 5000).ok();
+        assert_eq!(begin("from=-2s"), Some(Bound::Timestamp(3000)));
+        assert_eq!(begin("from=1970-01-01+01:00:07+01:00"), Some(Bound::Timestamp(7000)));
         assert_eq!(begin(""), Some(Bound::Earliest));
         assert_eq!(begin("offset=7"), Some(Bound::Offset(7)));
         assert_eq!(begin("offset=latest"), Some(Bound::Latest));

@@ -12,13 +12,14 @@ use axum::{
 use serde::Deserialize;
 use tidemark_client::{Event, Missed, Next};
 use tidemark_gateway::Reading;
+use tidemark_query::RecordFilter;
 
-use super::{events, page::Page, read_params::ReadParams, start};
+use super::{events, page::Page, read_params::ReadParams, selection, start};
 use crate::{
     bridge::{Bridge, metrics::GaugeGuard, missed, poll_deadline::PollDeadline, route::Route},
     http::{
         error::{Kind, Problem},
-        headers::{HIGH_WATERMARK, LOG_START_OFFSET, NEXT_CURSOR, NEXT_OFFSET},
+        headers::{HIGH_WATERMARK, LOG_START_OFFSET, NEXT_CURSOR, NEXT_OFFSET, RECORDS_UNREADABLE},
         media_type::Charset,
         path,
         preferences::Format,
@@ -26,6 +27,17 @@ use crate::{
     },
     records::json_body,
 };
+
+/// A page ends when its filter has looked at this many bytes, even if nothing has matched.
+const SCANNED_BYTES_MAX: usize = 16 << 20;
+/// What a record counts beside its key and value.
+const RECORD_BYTES: usize = 32;
+
+/// The filter of a page.
+struct Filtering {
+    filter: Option<Box<RecordFilter>>,
+    scanned_bytes: usize,
+}
 
 pub(crate) fn routes() -> Vec<Route> {
     let chosen =
@@ -47,7 +59,8 @@ pub(crate) fn routes() -> Vec<Route> {
 
 /// Adds the parameters and responses that all replay routes have.
 fn describe_replay(route: Route) -> Route {
-    route
+    selection::describe(route)
+        .query("from", string(), "Begins at `earliest`, `latest`, an offset, a date, or a time ago such as `-1h`.")
         .query("offset", string(), "Begins at an offset, at `earliest` or at `latest`.")
         .query("timestamp", string(), "Begins at a time: milliseconds since 1970, or RFC 3339.")
         .query("tail", unsigned(), "Begins this many offsets before the end.")
@@ -76,7 +89,7 @@ async fn replay_topic(
     Path(topic): Path<String>,
     request: Request,
 ) -> Result<Response, Problem> {
-    replay(ReadParams::parse(&bridge.config, (topic, None), &request, None)?, bridge, request).await
+    replay(ReadParams::parse(&bridge, (topic, None), &request, None)?, bridge, request).await
 }
 
 async fn replay_partition(
@@ -85,7 +98,7 @@ async fn replay_partition(
     request: Request,
 ) -> Result<Response, Problem> {
     let partition = Some(path::partition(&partition)?);
-    replay(ReadParams::parse(&bridge.config, (topic, partition), &request, None)?, bridge, request).await
+    replay(ReadParams::parse(&bridge, (topic, partition), &request, None)?, bridge, request).await
 }
 
 #[derive(Default, Deserialize)]
@@ -111,7 +124,7 @@ async fn replay_posted(
         })?,
     };
     let request = Request::from_parts(head, Body::empty());
-    let params = ReadParams::parse(&bridge.config, (topic, None), &request, posted.cursor.as_deref())?;
+    let params = ReadParams::parse(&bridge, (topic, None), &request, posted.cursor.as_deref())?;
     drop((body, posted));
     replay(params, bridge, request).await
 }
@@ -119,17 +132,25 @@ async fn replay_posted(
 async fn replay(params: ReadParams, bridge: Bridge, request: Request) -> Result<Response, Problem> {
     let deadline = PollDeadline::new(&bridge, &request, params.wait);
     drop(request);
+    let is_stream = params.format == Format::Events;
+    let filter =
+        params.selection.as_ref().map_or(Ok(None), |selection| selection.filter(&bridge, &params.topic, is_stream))?;
     let mut reading = start::open(&bridge, &params).await?;
-    if params.format == Format::Events {
-        return events::follow(bridge, params, reading).await;
+    if is_stream {
+        return events::follow(bridge, params, (reading, filter)).await;
     }
+    let mut filtering = Filtering { filter, scanned_bytes: 0 };
     let (mut ended, mut is_last, mut missed) = (pin!(deadline.ended()), false, Vec::new());
     loop {
         missed.extend(start::pass(&mut reading, &params).await?);
-        let page = fill(&params, &mut reading).await?;
+        let page = fill(&params, &mut reading, &mut filtering).await?;
         let left = deadline.left();
-        if page.records > 0 || is_last || left.is_zero() {
-            return respond(&bridge, &params, reading, page, &missed).await;
+        if page.records > 0 || is_last || left.is_zero() || filtering.scanned_bytes >= SCANNED_BYTES_MAX {
+            let mut response = respond(&bridge, &params, reading, page, &missed).await?;
+            response
+                .headers_mut()
+                .extend(filtering.filter.map(|filter| (RECORDS_UNREADABLE, filter.failures().into())));
+            return Ok(response);
         }
         let _waiting = GaugeGuard::new(&bridge.counters.readers_waiting);
         tokio::select! {
@@ -140,17 +161,28 @@ async fn replay(params: ReadParams, bridge: Bridge, request: Request) -> Result<
 }
 
 /// Adds records up to the limits. The page ends before missed records and before an error, which the next read reports.
-async fn fill<'a>(params: &'a ReadParams, reading: &mut Reading) -> Result<Page<'a>, Problem> {
+async fn fill<'a>(
+    params: &'a ReadParams,
+    reading: &mut Reading,
+    filtering: &mut Filtering,
+) -> Result<Page<'a>, Problem> {
     let mut page = Page::open(params);
-    while !page.is_full() {
+    while !page.is_full() && filtering.scanned_bytes < SCANNED_BYTES_MAX {
         match reading.peek((page.records > 0).then(|| page.bytes())).await {
             Ok(Next::Record) => {}
             Err(error) if page.records == 0 => return Err(error.into()),
             _ => break,
         }
-        if let Some(Event::Record(partition, record)) = reading.reader.take() {
-            page.add(partition, &record)?;
-        }
+        let Some(Event::Record(partition, record)) = reading.reader.take() else { continue };
+        let record = match &mut filtering.filter {
+            Some(filter) => {
+                let bytes = [&record.key, &record.value].into_iter().flatten().map(|bytes| bytes.len());
+                filtering.scanned_bytes += RECORD_BYTES + bytes.sum::<usize>();
+                filter.apply(&params.topic, partition, record).await?
+            }
+            None => Some(record),
+        };
+        record.map_or(Ok(()), |record| page.add(partition, &record))?;
     }
     Ok(page)
 }

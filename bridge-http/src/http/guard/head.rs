@@ -40,10 +40,33 @@ impl Limits {
     /// Returns the limits for a request that begins with `bytes`. A read may have one cursor in its target, and another
     /// in `Last-Event-ID`.
     fn for_request(self, bytes: &[u8]) -> Self {
-        let is_read = [&b"GET /v1/streams/"[..], b"HEAD /v1/streams/"].iter().any(|start| bytes.starts_with(start));
-        let more = if is_read { CURSOR_BYTES_MAX } else { 0 };
+        let more = if is_read(bytes) { CURSOR_BYTES_MAX } else { 0 };
         Self { head_bytes_max: self.head_bytes_max + 2 * more, target_bytes_max: self.target_bytes_max + more, ..self }
     }
+}
+
+fn is_read(request: &[u8]) -> bool {
+    [&b"GET /v1/streams/"[..], b"HEAD /v1/streams/"].iter().any(|start| request.starts_with(start))
+}
+
+/// Percent-encodes the comparisons and double quotes in the query of a read, which curl and Python send as they were
+/// typed. Returns `None` if the head has none.
+pub(super) fn with_encoded_operators(head: &[u8]) -> Option<Vec<u8>> {
+    let target = head.split(|byte| *byte == b' ').nth(1).filter(|_| is_read(head))?;
+    let end = head.iter().position(|byte| *byte == b' ')? + 1 + target.len();
+    let query = &target[target.iter().position(|byte| *byte == b'?')?..];
+    query.iter().find(|byte| b"<>\"".contains(byte))?;
+    let mut encoded = head[..end - query.len()].to_vec();
+    for byte in query {
+        encoded.extend_from_slice(match byte {
+            b'<' => b"%3C",
+            b'>' => b"%3E",
+            b'"' => b"%22",
+            _ => std::slice::from_ref(byte),
+        });
+    }
+    encoded.extend_from_slice(&head[end..]);
+    Some(encoded)
 }
 
 /// Where the body of a request ends.

@@ -120,7 +120,14 @@ impl<S> GuardedStream<S> {
                 self.phase = Phase::Head { seen: if self.buffer.len() > 1 { self.buffer.len() } else { 0 } };
                 return;
             }
-            Ok(Some(end)) => head::validate(&self.buffer[..end], self.limits).map(|framing| (end, framing)),
+            Ok(Some(mut end)) => {
+                if let Some(encoded) = head::with_encoded_operators(&self.buffer[..end]) {
+                    let rest = self.buffer.split_off(end);
+                    (end, self.buffer) = (encoded.len(), BytesMut::from(&encoded[..]));
+                    self.buffer.unsplit(rest);
+                }
+                head::validate(&self.buffer[..end], self.limits).map(|framing| (end, framing))
+            }
             Err(refusal) => Err(refusal),
         };
         match found {

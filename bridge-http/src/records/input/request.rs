@@ -19,11 +19,13 @@ use crate::{
 /// ChirpStack appends this parameter to every URL.
 const EVENT: &str = "event";
 
-/// Reads the query and the `Record-` headers into a record without topic and value. `path_key` is the key in the path.
+/// Reads the query and the `Record-` headers into a record without topic and value. `path_key` is the key in the path,
+/// and `own` has the parameters that the caller reads.
 pub(crate) fn record_from_request(
     head: &Parts,
     path_key: Option<&str>,
     config: &BridgeConfig,
+    own: &[&str],
 ) -> Result<ProducerRecord, Problem> {
     let mut record = ProducerRecord::default();
     read_headers(&mut record, &head.headers)?;
@@ -36,7 +38,7 @@ pub(crate) fn record_from_request(
     let listed = config.query_headers.iter().map(String::as_str).filter(|name| *name != EVENT);
     let known: Vec<_> = ["partition", "key", EVENT].into_iter().chain(listed).collect();
     let advice = "tidemark.http.query.headers can list others, which become record headers";
-    let query = Query::parse_or_advise(head.uri.query(), &known, Some(advice))?;
+    let query = Query::parse_or_advise(head.uri.query(), &[&known, own].concat(), Some(advice))?;
     let partition = query.text("partition").map(path::partition).transpose();
     record.partition = partition.map_err(|_| invalid("partition must be a non-negative integer".to_owned()))?;
     if let Some(key) = query.text("key") {

@@ -33,7 +33,7 @@ pub(super) fn format_of(headers: &HeaderMap) -> Result<(Framing, ItemFormat, Str
         "application/vnd.tidemark.record+cbor-seq" => (sequence, Envelope(Syntax::Cbor), cbor),
         "application/cloudevents-batch+json" => (array, CloudEvent, "application/cloudevents+json"),
         _ => {
-            let detail = "set Content-Type to application/x-ndjson, application/json, text/plain, application/cbor-seq, \
+            let detail = "set Content-Type to application/x-ndjson, application/json, text/plain, text/csv, application/cbor-seq, \
                           application/vnd.tidemark.record+ndjson, application/vnd.tidemark.record+cbor-seq or \
                           application/cloudevents-batch+json";
             return Err(Problem::new(Kind::UnsupportedMediaType, detail));

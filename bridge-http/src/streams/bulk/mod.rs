@@ -1,7 +1,7 @@
 //! `POST /v1/streams/{topic}/records:bulk`: writes a body of any size in bounded memory.
 //!
 //! ```text
-//! body -> decompressor -> splitter -> reader -> chunk of records -> writer -> lines -> response
+//! body -> decompressor -> items -> reader -> chunk of records -> writer -> lines -> response
 //! ```
 //!
 //! `route` connects these steps, and `crate::upload` runs them. They write one chunk at a time and read the next one
@@ -10,6 +10,7 @@
 
 mod content_type;
 mod decompressor;
+mod items;
 mod lines;
 mod numbered;
 mod reader;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::http::HeaderMap;
+use axum::http::request::Parts;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use tidemark_client::ProducerRecord;
@@ -12,7 +12,12 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{content_type::format_of, decompressor::Decompressor, splitter::Splitter};
+use super::{
+    content_type::format_of,
+    decompressor::Decompressor,
+    items::{self, Item, Items},
+    splitter::Splitter,
+};
 use crate::{
     bridge::Bridge,
     http::{
@@ -48,7 +53,7 @@ pub(super) struct Reader {
     bridge: Bridge,
     pub(super) body: UploadBody,
     decompressor: Decompressor,
-    splitter: Splitter,
+    pub(super) items: Items,
     pub(super) format: ItemFormat,
     is_json: bool,
     /// Whether the last valid record so far waits for the next chunk. The last record of the upload is then written
@@ -67,12 +72,19 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn new(
         bridge: &Bridge,
-        headers: &HeaderMap,
+        head: &Parts,
         mut template: ProducerRecord,
         body: UploadBody,
     ) -> Result<Self, Problem> {
-        let (framing, format, content_type) = format_of(headers)?;
-        let is_json = matches!(format, ItemFormat::CloudEvent) || content_type == "application/json";
+        let (headers, bytes_max) = (&head.headers, bridge.config.body_bytes_max);
+        let (items, format, content_type) = if items::is_csv(head) {
+            (Items::csv(head, bytes_max)?, ItemFormat::Value, "application/json".to_owned())
+        } else {
+            let (framing, format, content_type) = format_of(headers)?;
+            (Items::Split(Splitter::new(framing, bytes_max)), format, content_type)
+        };
+        let is_json =
+            matches!(format, ItemFormat::CloudEvent) || content_type == "application/json" && !items::is_csv(head);
         if !matches!(format, ItemFormat::Envelope(_)) {
             set_content_type(&mut template, content_type);
         }
@@ -80,7 +92,7 @@ impl Reader {
             bridge: bridge.clone(),
             body,
             decompressor: Decompressor::new(body::encoding(headers)?)?,
-            splitter: Splitter::new(framing, bridge.config.body_bytes_max),
+            items,
             format,
             is_json,
             holds_last_record: false,
@@ -133,7 +145,7 @@ impl Reader {
     }
 
     pub(super) fn is_inside_record(&self) -> bool {
-        self.splitter.buffered_bytes() > 0
+        self.items.buffered_bytes() > 0
     }
 
     /// Fills the next chunk as far as the budget allows.
@@ -144,7 +156,7 @@ impl Reader {
     }
 
     fn reserve(&mut self) -> Result<(), Problem> {
-        let buffers = self.decompressor.memory_bytes() + self.splitter.buffered_bytes();
+        let buffers = self.decompressor.memory_bytes() + self.items.buffered_bytes();
         Ok(self.memory.resize(&self.bridge.bodies.budget, buffers + self.chunk_bytes + self.writing_bytes)?)
     }
 
@@ -159,37 +171,39 @@ impl Reader {
     async fn step(&mut self) -> Result<(), Problem> {
         let before = self.chunk_bytes;
         while self.chunk_bytes - before < 64 * 1024
-            && let Some(item) = self.splitter.next()?
+            && let Some((number, item)) = self.items.next()?
         {
-            let item_bytes = item.as_ref().map_or(0, Bytes::len);
+            let item_bytes = item.as_ref().map_or(0, |(bytes, ..)| bytes.len());
             let input = item.and_then(|item| self.decode(item));
             let bytes = RECORD_OVERHEAD_BYTES + input.as_ref().map_or(item_bytes, Input::bytes);
             self.chunk_bytes += bytes;
-            self.chunk.push(Line { number: self.splitter.line, input, bytes });
+            self.chunk.push(Line { number, input, bytes });
         }
         if self.chunk_bytes > before {
             return Ok(());
         }
-        if self.splitter.complete {
+        if self.items.is_complete() {
             self.end = Some(Ok(()));
         } else if let Some(piece) = self.decompressor.next()? {
-            self.splitter.push(&piece);
+            self.items.push(&piece);
         } else if let Some(piece) = self.body.next().await? {
             self.decompressor.push(piece);
         } else {
             self.decompressor.finish()?;
-            self.splitter.complete = true;
+            self.items.finish();
         }
         Ok(())
     }
 
-    fn decode(&self, item: Bytes) -> Result<Input, Problem> {
+    fn decode(&self, (item, key, timestamp_ms): Item) -> Result<Input, Problem> {
         if self.is_json {
             let invalid =
                 |cause| Problem::new(Kind::InvalidBody, format!("the record is not valid JSON: {cause:.200}"));
             strict_json::check(&item).map_err(invalid)?;
         }
-        let input = Input::decode(self.format, self.template.clone(), item)?;
+        let mut record = self.template.clone();
+        (record.key, record.timestamp_ms) = (key.map(Bytes::from).or(record.key), timestamp_ms.or(record.timestamp_ms));
+        let input = Input::decode(self.format, record, item)?;
         if self.format == ItemFormat::CloudEvent && input.event.is_none() {
             return Err(Problem::new(Kind::Unprocessable, "a CloudEvent needs the string members id and source"));
         }

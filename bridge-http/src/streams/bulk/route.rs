@@ -8,9 +8,10 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tidemark_gateway::Expired;
+use tidemark_table::CsvOptions;
 
 use super::{
-    lines,
+    items, lines,
     reader::{Line, Reader},
     writer::{Outcome, Writer},
 };
@@ -44,7 +45,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .body("application/cloudevents-batch+json", array(object(&[("id", string()), ("source", string())])))
             .response(200, Upload::MEDIA_TYPE, string())
             .error_body(Upload::MEDIA_TYPE, string());
-        identity::describe(describe_request(route))
+        identity::describe(describe_request(items::describe_csv(route)))
     };
     [(Method::POST, "writeRecords"), (Method::PUT, "putRecords")].map(row).into()
 }
@@ -81,8 +82,10 @@ impl Upload {
         if headers.contains_key(RECORD_TOMBSTONE) {
             return Err(Problem::new(Kind::InvalidHeader, "to upload tombstones, send envelopes whose value is null"));
         }
-        let (template, identity) = (record_from_request(head, None, &bridge.config)?, Identity::of(headers)?);
-        let mut reader = Reader::new(bridge, headers, template.clone(), body)?;
+        let options = CsvOptions::ALL.map(|(name, _)| name);
+        let options: &[&str] = if items::is_csv(head) { &options } else { &[] };
+        let (template, identity) = (record_from_request(head, None, &bridge.config, options)?, Identity::of(headers)?);
+        let mut reader = Reader::new(bridge, head, template.clone(), body)?;
         // The client of a chunked upload may wait for the result of each line.
         reader.holds_last_record = identity.is_some() && !headers.contains_key(TRANSFER_ENCODING);
         let writer = Writer::open(bridge, topic.clone(), identity, reader.format).await?;
@@ -136,6 +139,9 @@ impl Source for Upload {
     }
 
     fn complete(&mut self, results: &mut Results) {
+        for note in self.reader.items.notes() {
+            results.push(format!("{}\n", serde_json::json!({ "note": note })).as_bytes());
+        }
         if self.minimal {
             results.push(lines::summary(&results.tally).as_bytes());
         }
