@@ -8,6 +8,7 @@ use crate::{
     cluster::ClusterCommand,
     completion::Completion,
     consume::Consume,
+    export::ExportCommand,
     failure::Failure,
     group::GroupCommand,
     log::LogCommand,
@@ -15,6 +16,7 @@ use crate::{
     partition::PartitionCommand,
     produce::Produce,
     quota::QuotaCommand,
+    route::RouteCommand,
     server::{Server, StandaloneBridge},
     topic::TopicCommand,
     txn::TxnCommand,
@@ -47,6 +49,10 @@ enum Command {
     Topic(TopicCommand),
     Produce(Produce),
     Consume(Consume),
+    Export(ExportCommand),
+    /// Copies the matching records of one topic into another, exactly once
+    #[command(subcommand)]
+    Route(RouteCommand),
     /// Lists, describes, resets and deletes consumer groups
     #[command(subcommand)]
     Group(GroupCommand),
@@ -88,6 +94,8 @@ impl Cli {
             Command::Topic(topic) => topic.run(),
             Command::Produce(produce) => produce.run(),
             Command::Consume(consume) => consume.run(),
+            Command::Export(export) => export.run(),
+            Command::Route(route) => route.run(),
             Command::Group(group) => group.run(),
             Command::Txn(txn) => txn.run(),
             Command::Cluster(cluster) => cluster.run(),

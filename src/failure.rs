@@ -4,6 +4,8 @@ use std::{fmt, io, process::ExitCode};
 
 use tidemark_client::{ClientError, ConsumeError, KafkaError, ProduceError, ReadError};
 use tidemark_mirror::StoreError;
+use tidemark_query::SchemaError;
+use tidemark_table::ExportError;
 
 use crate::output;
 
@@ -19,12 +21,14 @@ pub struct Failure {
     message: String,
     next: Option<String>,
     quiet: bool,
+    /// Whether the same work may succeed later.
+    is_temporary: bool,
 }
 
 impl Failure {
     /// Creates a failure with exit code 1. The message should name the subject and the cause.
     pub(crate) fn new(message: impl fmt::Display) -> Self {
-        Self { code: EXIT_FAILURE, message: message.to_string(), next: None, quiet: false }
+        Self { code: EXIT_FAILURE, message: message.to_string(), next: None, quiet: false, is_temporary: false }
     }
 
     /// Adds the next step for the user.
@@ -43,7 +47,12 @@ impl Failure {
 
     /// Creates a silent failure with exit code 1, for errors that were already printed.
     pub(crate) fn already_reported() -> Self {
-        Self { code: EXIT_FAILURE, message: String::new(), next: None, quiet: true }
+        Self { quiet: true, ..Self::new("") }
+    }
+
+    /// Whether a broker, a topic or a registry was away, so that the same work may succeed later.
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.is_temporary
     }
 
     /// Prints the failure to stderr and returns its exit code.
@@ -100,7 +109,8 @@ fn advice(error: &KafkaError) -> Option<&'static str> {
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
-        let failure = Self::new(&error);
+        let is_gone = error.kafka_error().is_some_and(|error| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION);
+        let failure = Self { is_temporary: error.retryable() || is_gone, ..Self::new(&error) };
         match &error {
             ClientError::Connect { .. } => failure
                 .next("is a broker running there? `tidemark server` starts one; --bootstrap HOST:PORT names another"),
@@ -144,6 +154,32 @@ impl From<ConsumeError> for Failure {
     }
 }
 
+impl From<SchemaError> for Failure {
+    fn from(error: SchemaError) -> Self {
+        match error {
+            SchemaError::Topic(error) => error.into(),
+            error => Self { is_temporary: true, ..Self::new(error) },
+        }
+    }
+}
+
+impl From<ExportError> for Failure {
+    fn from(error: ExportError) -> Self {
+        let next = match error {
+            ExportError::Read(error) => return error.into(),
+            ExportError::Schema(error) => return error.into(),
+            ExportError::Parquet(_) => return Self::new(error),
+            ExportError::NoTopic(_) => "`tidemark topic list` shows the topics",
+            ExportError::Missed(_) => "if that is acceptable, add --allow-missed",
+            ExportError::Misfit(_) => {
+                "use --sample all, or give the column a type with CAST in --select, or leave out --strict"
+            }
+            ExportError::TooManyKeys(..) => "export all records, and choose the latest with the column _offset",
+        };
+        Self::new(error).next(next)
+    }
+}
+
 impl From<StoreError> for Failure {
     fn from(error: StoreError) -> Self {
         match error {
@@ -179,7 +215,7 @@ impl From<io::Error> for Failure {
     /// Converts an error of stdout. A closed pipe, as with `head`, is not a failure.
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {
-            return Self { code: 0, message: String::new(), next: None, quiet: true };
+            return Self::already_reported().code(0);
         }
         Self::new(error)
     }

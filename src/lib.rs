@@ -14,7 +14,9 @@ mod command;
 mod completion;
 mod connect;
 mod consume;
+mod export;
 mod failure;
+mod filter_options;
 mod group;
 mod json;
 mod key_value;
@@ -23,11 +25,11 @@ mod logging;
 mod mirror;
 mod output;
 mod partition;
-mod position;
 mod produce;
 mod progress;
 mod quota;
 mod report;
+mod route;
 mod runtime;
 mod separator;
 mod server;
@@ -42,6 +44,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 pub use failure::Failure;
+use tidemark_query::position;
 
 /// Parses the arguments of the process, runs the command and returns its exit code.
 pub fn run() -> ExitCode {

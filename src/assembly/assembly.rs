@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use futures_util::{FutureExt, future::join};
 use tidemark_bridge_http::BridgeConfig;
 use tidemark_server::{
     config::Config,
@@ -18,6 +19,7 @@ use super::{
     http::{self, StartingPort},
     http_host,
     mirror::{self, EmbeddedMirror},
+    routes,
 };
 use crate::failure::{EXIT_DISK, Failure};
 
@@ -81,7 +83,7 @@ impl Assembly {
         self.http.as_ref().map(|(_, address)| *address)
     }
 
-    /// Serves and mirrors until `stopped` turns true, and then shuts down cleanly.
+    /// Serves, mirrors and routes until `stopped` turns true, and then shuts down cleanly.
     ///
     /// # Errors
     /// The disk failed, or another process has the broker's id.
@@ -95,7 +97,9 @@ impl Assembly {
         // Without HTTP the host is dropped, which closes the connections that other bridges open to this one.
         let host = http_host::host(&node, &config, clients.clone(), login_required);
         let http = http.map(|(listener, _)| (listener, host));
-        node.run(http::run(http, &clients, bridge, metrics_page, stopped)).await.map_err(ended)
+        let routes = routes::run(node.local_routes(), &clients, stopped.clone());
+        let served = join(http::run(http, &clients, bridge, metrics_page, stopped), routes);
+        node.run(served.map(drop)).await.map_err(ended)
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::{str::FromStr, time::Duration};
 
-use tidemark_bridge_http::{BridgeConfig, ReportAccess};
+use tidemark_bridge_http::{BridgeConfig, ReportAccess, SchemaRegistry};
+use tidemark_client::HttpEndpoint;
 use tidemark_record::dedup::STAMP_HEADER;
 use tidemark_server::config::{ConfigError, Settings, http_connections_max};
 
@@ -31,8 +32,24 @@ pub(super) fn config(settings: &Settings<'_>, request_bytes_max: usize) -> Resul
         consumer_timeout: time("tidemark.http.consumer.timeout.ms")?,
         query_headers: query_headers(settings)?,
         reports: reports(settings)?,
+        downloads_max: settings.value("tidemark.http.downloads.max")?,
+        schema_registry: schema_registry(settings)?,
         ..default
     })
+}
+
+/// The error does not show the URL, because it may have a password.
+fn schema_registry(settings: &Settings<'_>) -> Result<Option<SchemaRegistry>, ConfigError> {
+    const URL: &str = "tidemark.http.schema.registry.url";
+    let refused = |cause: &str| ConfigError::Value { key: URL.to_owned(), why: format!("{URL}: {cause}") };
+    match (settings.text(URL), settings.text("tidemark.http.schema.registry.ca")) {
+        ("", "") => Ok(None),
+        ("", _) => Err(refused("the registry has a CA, but no URL")),
+        (url, ca) => {
+            let endpoint = HttpEndpoint::new(url, Some(ca).filter(|ca| !ca.is_empty()));
+            endpoint.map(|endpoint| Some(SchemaRegistry::new(endpoint))).map_err(|cause| refused(&cause))
+        }
+    }
 }
 
 fn query_headers(settings: &Settings<'_>) -> Result<Vec<String>, ConfigError> {

@@ -4,7 +4,8 @@ use std::{net::Ipv4Addr, sync::Arc};
 
 use tidemark_bridge_http::MetricsPage;
 use tidemark_client::ClientConfig;
-use tidemark_mirror::{MirrorConfig, Mode, run_with_mode};
+use tidemark_mirror::{CopyFilter, MirrorConfig, Mode, run_filtered, run_with_mode};
+use tidemark_query::{Query, SchemaLocation};
 use tidemark_server::{
     auth::Principal,
     config::MirrorSettings,
@@ -17,6 +18,7 @@ use crate::{
     address,
     client_file::ClientFile,
     failure::Failure,
+    filter_options::copy_filter,
     mirror::{bytes_per_second, selection},
 };
 
@@ -27,6 +29,7 @@ pub(super) struct EmbeddedMirror {
     target: ClientConfig,
     config: MirrorConfig,
     mode: Mode,
+    filter: Option<CopyFilter>,
 }
 
 /// Appends the mirror's metrics, if there is a mirror, to the broker's page.
@@ -43,7 +46,9 @@ pub(super) fn metrics_page(
 impl EmbeddedMirror {
     /// Checks the settings. Returns `None` if they name no target.
     pub fn resolve(settings: Option<&MirrorSettings>, machine: &Machine) -> Result<Option<Self>, Failure> {
-        let Some(MirrorSettings { to, topics, prefix, to_config, bandwidth, mode }) = settings else { return Ok(None) };
+        let Some(MirrorSettings { to, topics, prefix, to_config, bandwidth, mode, filter }) = settings else {
+            return Ok(None);
+        };
         let invalid = |key: &'static str| move |cause: String| Failure::new(format!("tidemark.mirror.{key}: {cause}"));
         let file = ClientFile::read(to_config)
             .map_err(|cause| format!("{}: {cause}", tidemark_properties::shown_path(to_config.as_ref())));
@@ -66,15 +71,24 @@ impl EmbeddedMirror {
             "relay" => Mode::Relay,
             _ => return Err(invalid("mode")(format!("`{mode}` is not auto, exact or relay"))),
         };
-        Ok(Some(Self { target, config, mode }))
+        let [condition, columns, schemas] =
+            filter.each_ref().map(|text| Some(text.as_str()).filter(|text| !text.is_empty()));
+        let query =
+            Query::parse(condition, columns).map_err(|error| Failure::new(format!("tidemark.mirror.{error}")))?;
+        let filter = copy_filter(query, schemas.map(|topic| SchemaLocation::Topic(topic.to_owned())), mode)?;
+        Ok(Some(Self { target, config, mode, filter }))
     }
 
     /// Starts the mirror, which runs until `stopped` turns true. Its failure does not stop the broker.
     pub fn begin(self, clients: &LocalClients, mut stopped: watch::Receiver<bool>) {
         let source = clients.config(CLIENT_ID, Principal::broker(), Ipv4Addr::LOCALHOST.into());
-        let Self { target, config, mode } = self;
+        let Self { target, config, mode, filter } = self;
         let shutdown = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
-        let mirroring = tasks::spawn(TaskKind::Mirror, run_with_mode(source, target, config, mode, None, shutdown));
+        let mirroring = match filter {
+            Some(filter) => run_filtered(source, target, config, filter, None, shutdown),
+            None => run_with_mode(source, target, config, mode, None, shutdown),
+        };
+        let mirroring = tasks::spawn(TaskKind::Mirror, mirroring);
         tasks::spawn(TaskKind::Signals, async move {
             match mirroring.await {
                 Ok(Ok(())) => {}

@@ -13,6 +13,7 @@ pub(crate) mod http;
 pub(crate) mod http_host;
 mod machine;
 mod mirror;
+mod routes;
 mod settings;
 
 pub use assembly::{Assembly, assemble};

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use tidemark_client::{Bound, Client, Event, Isolation, Next, Order, TopicReader, TopicReaderConfig};
+use tidemark_query::{Decoder, RecordFilter};
 
 use super::{
     bounds::{self, LogStarts},
@@ -12,6 +13,7 @@ use super::{
 use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
+    filter_options::FilterOptions,
     logging, output,
     position::Position,
     progress::{self, Unit},
@@ -29,6 +31,8 @@ Examples:
   tidemark consume sensors --partition 0 --from 1000 --to 2000
   tidemark consume sensors --reverse --max 10        the last ten, newest first
   tidemark consume sensors --format '{partition} {offset} {time} {key}={value} {header:source}'
+  tidemark consume sensors --where \"value.t > 30 AND key LIKE 'oven-%'\" --select \"timestamp, value.t\" --follow
+  tidemark consume orders --schema-registry http://localhost:8081   Avro as JSON
   tidemark consume orders payments --group billing   shares the partitions with the group's other members
 
 A position is earliest, latest, an offset, a date (2026-11-23T10:00:00Z or 2026-11-23), @NUMBER (milliseconds or \
@@ -36,6 +40,8 @@ seconds since 1970), or a time ago (1h30m, -1h30m, 2d). --from is inclusive and 
 of the log when the command starts. --from TIME alone starts at the first record of that time or later. A range that \
 ends at a time selects by each record's timestamp, even if the timestamps are out of order. Partitions are merged by \
 timestamp, except that --follow prints records as they arrive.
+
+--select replaces each value by a JSON object with the columns. --max and --last count the records that match --where.
 
 Records that cannot be read any more, because they were deleted meanwhile or are in a mirror's gap, are named on \
 stderr. The command continues after them, and its exit code is 1 unless --allow-missed is given.
@@ -94,6 +100,8 @@ pub(crate) struct Consume {
     #[arg(long)]
     allow_missed: bool,
     #[command(flatten)]
+    filter: FilterOptions,
+    #[command(flatten)]
     membership: Membership,
     #[command(flatten)]
     bootstrap: Bootstrap,
@@ -110,9 +118,15 @@ impl Consume {
     }
 
     async fn consume(self) -> Result<(), Failure> {
+        let (query, membership) = (self.filter.query.query()?, self.membership.config(self.from, self.isolation())?);
         let client = self.bootstrap.client().await?;
-        if let Some(config) = self.membership.config(self.from, self.isolation())? {
-            let mut printer = self.printer(self.max);
+        let (decoder, is_filtered) =
+            (self.filter.schemas(&client, self.topic())?.map(Decoder::new), query.texts()[0].is_some());
+        let decoder =
+            decoder.map(|decoder| if self.follow || membership.is_some() { decoder.following() } else { decoder });
+        let filter = RecordFilter::for_reading(query.into(), decoder);
+        if let Some(config) = membership {
+            let mut printer = self.printer(self.max).with_filter(filter);
             let result = share(client, &self.topics, config, &mut printer).await;
             return printer.finish(result, self.allow_missed);
         }
@@ -120,18 +134,58 @@ impl Consume {
             return Err(Failure::new("reading several topics requires a consumer group")
                 .next("add --group NAME, or name one topic"));
         }
-        let (partitions, config) = (self.partitions(&client).await?, self.reader_config());
+        let (partitions, mut config) = (self.partitions(&client).await?, self.reader_config());
         let starts = bounds::check_start(&client, self.topic(), &partitions, &config).await?;
+        if let Some(count) = self.last.filter(|_| is_filtered) {
+            config = self.before_last_matches(&client, config, count).await?;
+        }
         let mut reader = TopicReader::open(client.clone(), self.topic(), config.clone()).await?;
-        let offsets = Some(reader.offsets_left()).filter(|_| !self.follow);
-        let mut printer = self.printer(offsets.into_iter().chain(self.max).min());
+        let offsets = Some(reader.offsets_left()).filter(|_| !self.follow && !is_filtered);
+        let mut printer = self.printer(offsets.into_iter().chain(self.max).min()).with_filter(filter);
         let result = self.print_all(&mut reader, &starts, &mut printer).await;
-        let is_empty = printer.printed() == 0 && !printer.is_full() && self.last != Some(0);
+        let is_empty = printer.printed() == 0 && !printer.is_full() && self.last != Some(0) && !is_filtered;
         printer.finish(result, self.allow_missed)?;
         if is_empty {
             bounds::explain_empty(&client, self.topic(), &partitions, &config).await;
         }
         Ok(())
+    }
+
+    /// Returns the range that begins with the last `count` records that match.
+    async fn before_last_matches(
+        &self,
+        client: &Client,
+        config: TopicReaderConfig,
+        mut count: u64,
+    ) -> Result<TopicReaderConfig, Failure> {
+        let mut config = TopicReaderConfig { last: None, ..config };
+        if !config.follows && config.to == Bound::Latest {
+            // Records that arrive meanwhile would be more than `count`.
+            config.to = TopicReader::open(client.clone(), self.topic(), config.clone())
+                .await?
+                .end()
+                .map_or(Bound::Latest, Bound::Cursor);
+        }
+        let decoder = self.filter.schemas(client, self.topic())?.map(Decoder::new);
+        let Some(mut filter) = RecordFilter::for_reading(self.filter.query.query()?.into(), decoder) else {
+            return Ok(config);
+        };
+        let backward = TopicReaderConfig { order: Order::NewestFirst, ..config.clone() };
+        let mut reader = TopicReader::open(client.clone(), self.topic(), backward).await?;
+        while count > 0 {
+            match reader.next().await? {
+                Some(Event::Record(partition, record)) => {
+                    count -= u64::from(filter.apply(self.topic(), partition, record).await?.is_some())
+                }
+                Some(Event::Missed(_)) => {}
+                None => return Ok(config),
+            }
+        }
+        if let (Bound::Timestamp(_), Bound::Timestamp(_)) = (&config.from, &config.to) {
+            return Err(Failure::new("--last with --where cannot be combined with a range of times")
+                .next("compare timestamp in --where"));
+        }
+        Ok(TopicReaderConfig { from: Bound::Cursor(reader.cursor()), ..config })
     }
 
     /// Prints records until the range ends or `--max` is reached.
@@ -144,9 +198,13 @@ impl Consume {
         while !printer.is_full() {
             if self.follow && reader.peek() != Next::Record {
                 printer.flush()?;
+                printer.note_first_failures();
             }
             match reader.next().await? {
-                Some(Event::Record(partition, record)) => printer.print(self.topic(), partition, &record)?,
+                Some(Event::Record(partition, record)) => {
+                    let selected = printer.select(self.topic(), partition, record).await?;
+                    selected.map_or(Ok(()), |record| printer.print(self.topic(), partition, &record))?;
+                }
                 Some(Event::Missed(missed)) if starts.has_explained(&missed) => {}
                 Some(Event::Missed(missed)) => printer.report(&missed)?,
                 None => break,

@@ -4,7 +4,7 @@ use std::{io, time::Duration};
 
 use clap::Args;
 use tidemark_client::{
-    Client, Consumer, ConsumerConfig, ConsumerEvent, FetchLimits, Fetched, Isolation, OffsetReset, ReadError,
+    Client, Consumer, ConsumerConfig, ConsumerEvent, FetchLimits, Fetched, Isolation, OffsetReset,
     STREAMED_BATCH_BYTES_MAX,
 };
 use tokio::signal::unix::{SignalKind, signal};
@@ -92,8 +92,8 @@ pub(super) async fn share(
             Ok(None) => continue,
             Err(error) => break Err(error.into()),
         };
-        let (next_offset, shown) = match print(&fetched, printer) {
-            Ok((next_offset, read)) => (next_offset, read.map_err(Failure::from)),
+        let (next_offset, shown) = match print(&fetched, printer).await {
+            Ok(printed) => printed,
             // It is unknown how much reached stdout, so nothing of this fetch is committed.
             Err(gone) => (fetched.offset, Err(gone.into())),
         };
@@ -111,18 +111,25 @@ pub(super) async fn share(
 }
 
 /// Prints records up to `--max`. Returns the offset after the last printed record, and any decoding error.
-fn print(fetched: &Fetched, printer: &mut Printer) -> io::Result<(i64, Result<(), ReadError>)> {
+async fn print(fetched: &Fetched, printer: &mut Printer) -> io::Result<(i64, Result<(), Failure>)> {
     let (mut next_offset, mut read) = (fetched.offset, Ok(()));
     for record in fetched.records() {
-        match record {
-            _ if printer.is_full() => break,
-            Ok(record) => {
-                printer.print(&fetched.topic, fetched.partition, &record)?;
-                next_offset = record.offset + 1;
+        if printer.is_full() || read.is_err() {
+            break;
+        }
+        let selected = async {
+            let record = record?;
+            Ok((record.offset, printer.select(&fetched.topic, fetched.partition, record).await?))
+        };
+        match selected.await {
+            Ok((offset, selected)) => {
+                selected.map_or(Ok(()), |record| printer.print(&fetched.topic, fetched.partition, &record))?;
+                next_offset = offset + 1;
             }
-            Err(error) => read = Err(error),
+            Err(failure) => read = Err(failure),
         }
     }
     printer.flush()?;
+    printer.note_first_failures();
     Ok((next_offset, read))
 }

@@ -4,6 +4,7 @@ use std::io::{self, BufWriter, Stdout, Write};
 
 use indicatif::ProgressBar;
 use tidemark_client::{Missed, Record};
+use tidemark_query::RecordFilter;
 
 use super::template::Template;
 use crate::{failure::Failure, json, output};
@@ -30,13 +31,49 @@ pub(super) struct Printer {
     printed: u64,
     has_missed: bool,
     bar: ProgressBar,
+    filter: Option<RecordFilter>,
+    has_noted: bool,
 }
 
 impl Printer {
     /// Prints at most `records_max`.
     pub(super) fn new(output_format: Format, null: String, records_max: Option<u64>, bar: ProgressBar) -> Self {
         let out = output::stdout();
-        Self { out, output_format, null, left: records_max.unwrap_or(u64::MAX), printed: 0, has_missed: false, bar }
+        Self {
+            out,
+            output_format,
+            null,
+            left: records_max.unwrap_or(u64::MAX),
+            printed: 0,
+            has_missed: false,
+            bar,
+            filter: None,
+            has_noted: false,
+        }
+    }
+
+    /// Prints only what passes the filter.
+    pub(super) fn with_filter(self, filter: Option<RecordFilter>) -> Self {
+        Self { filter, ..self }
+    }
+
+    /// Returns the record as it must be printed, if it passes the filter.
+    pub(super) async fn select(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        record: Record,
+    ) -> Result<Option<Record>, Failure> {
+        let Some(filter) = &mut self.filter else { return Ok(Some(record)) };
+        Ok(filter.apply(topic, partition, record).await?)
+    }
+
+    /// Says once what the filter could not read, for a command that may never end.
+    pub(super) fn note_first_failures(&mut self) {
+        if let Some(filter) = self.filter.as_ref().filter(|filter| !self.has_noted && filter.failures() > 0) {
+            self.has_noted = true;
+            self.bar.suspend(|| filter.notes().iter().for_each(|note| output::note(&format!("so far, {note}"))));
+        }
     }
 
     /// Returns whether `--max` is reached.
@@ -88,6 +125,7 @@ impl Printer {
     pub(super) fn finish(&mut self, read: Result<(), Failure>, allows_missed: bool) -> Result<(), Failure> {
         self.bar.finish_and_clear();
         self.out.flush()?;
+        self.filter.iter().flat_map(RecordFilter::notes).for_each(|note| output::note(&note));
         read?;
         if self.has_missed && !allows_missed {
             return Err(Failure::new("the output is incomplete: the records named above were missed")

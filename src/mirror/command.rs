@@ -12,7 +12,7 @@ use crate::{connect, failure::Failure};
 #[derive(Debug, Subcommand)]
 pub(crate) enum MirrorCommand {
     /// Copies topics as records arrive, until Ctrl-C
-    Run(Run),
+    Run(Box<Run>),
     /// Shows the state and lag of the copies in a cluster
     Status(Status),
     /// Compares copies with their sources; exit code 1 if they differ, 2 if they could not be compared

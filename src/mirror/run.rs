@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use tidemark_mirror::{Bandwidth, Metrics, MirrorConfig, Mode, run_file, run_with_mode};
+use tidemark_mirror::{Bandwidth, Metrics, MirrorConfig, Mode, run_file, run_filtered, run_with_mode};
 
 use super::{
     file::{failed, load},
@@ -13,6 +13,7 @@ use super::{
 use crate::{
     address,
     failure::Failure,
+    filter_options::{FilterOptions, copy_filter},
     logging::{self, LogFormat},
     runtime::block_on,
     signals,
@@ -21,10 +22,11 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   tidemark mirror run --from 127.0.0.1:9092 --to core.example:9092 --topics 'sensors.*' --prefix plant-7.
+  tidemark mirror run --from 127.0.0.1:9092 --to core.example:9092 --topics sensors --where 'value.t > 90'
   tidemark mirror run mm2.properties
 
 With --from and --to, a topic is copied in exact mode if the target is a Tidemark and the topic is new there, has never had \
-a record, or was created by that mode. All other topics, and all topics of a properties file, are copied in relay mode. After a restart, the mirror \
+a record, or was created by that mode. All other topics, all topics of a properties file, and all with --where or --select, are copied in relay mode. After a restart, the mirror \
 continues where the copies end. `tidemark server --mirror-to` runs a mirror inside a broker.";
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -43,6 +45,7 @@ enum ModeName {
 pub(crate) struct Run {
     /// A properties file of MirrorMaker 2, instead of --from, --to and --topics
     #[arg(conflicts_with_all = ["from", "to", "topics", "prefix", "mode", "name", "from_config", "to_config"])]
+    #[arg(conflicts_with_all = ["condition", "select", "schemas_topic"])]
     file: Option<PathBuf>,
     /// Only the file's flows into these clusters
     #[arg(long, value_name = "ALIAS", value_delimiter = ',', num_args = 1.., conflicts_with = "from")]
@@ -69,6 +72,8 @@ pub(crate) struct Run {
     /// The name under which relay mode stores its positions [default: the source's cluster id and the prefix]
     #[arg(long)]
     name: Option<String>,
+    #[command(flatten)]
+    filter: FilterOptions,
     #[command(flatten)]
     tuning: TuningOptions,
     /// How events are written to stderr
@@ -106,6 +111,9 @@ impl Run {
             ModeName::Exact => Mode::Exact,
             ModeName::Relay => Mode::Relay,
         };
-        run_with_mode(from, to, config, mode, self.name, shutdown).await.map_err(failed)
+        match copy_filter(self.filter.query.query()?, self.filter.location()?, mode)? {
+            Some(filter) => run_filtered(from, to, config, filter, self.name, shutdown).await.map_err(failed),
+            None => run_with_mode(from, to, config, mode, self.name, shutdown).await.map_err(failed),
+        }
     }
 }

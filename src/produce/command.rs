@@ -10,6 +10,7 @@ use tidemark_client::{
 use tokio::{sync::mpsc, time::Instant};
 
 use super::{
+    csv::CsvArguments,
     deliveries::Deliveries,
     input::{Chunk, LINE_BYTES_MAX, Source},
     line::LineFormat,
@@ -33,6 +34,7 @@ Examples:
   tidemark produce state --key-separator ':'     roof:21.5 has the key roof; '\\t' is a tab
   printf 'roof:-\\n' | tidemark produce state --key-separator ':' --null-value -  a tombstone
   tidemark produce sensors --header source=import --timestamp -2h < readings.txt
+  tidemark produce sensors --csv --key-column device --time-column time < logger.csv
   tidemark consume sensors --json | tidemark produce copy --json                 a copy, with keys, headers and times
 
 A JSON line is an object: {\"value\": …, \"key\": …, \"headers\": [{\"name\": …, \"value\": …}], \"timestamp\": …}. A \
@@ -40,6 +42,9 @@ string is stored as UTF-8, {\"base64\": \"…\"} as the decoded bytes, and other
 is a tombstone. `timestamp` is a date or milliseconds since 1970. The output of `kcat -J` and `rpk topic consume` is \
 also accepted. Blank lines are skipped with --json or --key-separator. UTF-16 input with a byte-order mark is \
 converted to UTF-8.
+
+With --csv, the first rows decide the separator, the decimal mark, the header and the columns with numbers. If they are \
+ambiguous, nothing is written, and the error names the option that settles it.
 
 A topic that does not exist is created if the broker allows it (auto.create.topics.enable), unless --no-create is given.";
 
@@ -58,6 +63,9 @@ pub(crate) struct Produce {
     /// Lines are JSON objects with key, value, headers and timestamp
     #[arg(long, conflicts_with_all = ["key_separator", "null_value"])]
     json: bool,
+    /// The input is CSV with a header, and each row becomes a JSON object
+    #[arg(long, conflicts_with_all = ["message", "json", "key_separator", "null_value"])]
+    csv: bool,
     /// The text between key and value in each line; without it, records have no key
     #[arg(long, short, value_name = "TEXT", value_parser = separator::to_cut)]
     key_separator: Option<Separator>,
@@ -87,6 +95,8 @@ pub(crate) struct Produce {
     json_result: bool,
     #[command(flatten)]
     bootstrap: Bootstrap,
+    #[command(flatten)]
+    csv_options: CsvArguments,
 }
 
 impl Produce {
@@ -128,9 +138,14 @@ impl Produce {
         if let Some(failure) = if is_message { deliveries.failure_of_message() } else { deliveries.failure() } {
             return Err(failure);
         }
-        let resume = "correct it and continue from there: the lines before it were written";
+        let resume = match self.csv {
+            true => "the rows before it were written; correct it, and continue with --data-line and its number",
+            false => "correct it and continue from there: the lines before it were written",
+        };
         match stopped_by {
-            Some(failure) => Err(if is_message { failure } else { failure.next(resume) }),
+            Some(failure) => {
+                Err(if is_message || self.csv && deliveries.records() == 0 { failure } else { failure.next(resume) })
+            }
             None => Ok(printed?),
         }
     }
@@ -169,6 +184,7 @@ impl Produce {
         LineFormat {
             topic: self.topic.clone(),
             json: self.json,
+            csv: self.csv.then(|| self.csv_options.0.clone()),
             key_separator: self.key_separator.clone().map(|separator| separator.0),
             null_value: self.null_value.clone(),
             headers: self.header.iter().map(|(name, value)| Header::new(name, value.clone())).collect(),

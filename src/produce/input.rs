@@ -12,10 +12,10 @@ use tidemark_client::ProducerRecord;
 use tidemark_server::os::thread;
 use tokio::sync::mpsc;
 
-use super::{encoding, line::LineFormat};
+use super::{csv, encoding, line::LineFormat};
 use crate::{failure::Failure, output};
 
-const BUFFER_BYTES: usize = 256 * 1024;
+pub(super) const BUFFER_BYTES: usize = 256 * 1024;
 const CHUNK_RECORDS: usize = 1024;
 /// The number of chunks by which reading may be ahead of sending.
 const CHUNKS_MAX: usize = 8;
@@ -76,10 +76,12 @@ impl Source {
             return;
         }
         // The receiver is gone if sending has failed.
-        let _ = match encoding::utf8(self.reader) {
-            Ok(reader) => return read(BufReader::with_capacity(BUFFER_BYTES, reader), format, sender),
-            Err(cause) => sender.blocking_send(Err(Failure::new(format!("cannot read the input: {cause}")))),
+        let failure = match (encoding::utf8(self.reader), &format.csv) {
+            (Ok(reader), None) => return read(BufReader::with_capacity(BUFFER_BYTES, reader), format, sender),
+            (Ok(reader), Some(options)) => csv::read(reader, (options.clone(), format), sender).err(),
+            (Err(cause), _) => Some(Failure::new(format!("cannot read the input: {cause}"))),
         };
+        let _ = failure.map(|failure| sender.blocking_send(Err(failure)));
     }
 }
 

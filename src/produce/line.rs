@@ -11,6 +11,8 @@ pub(super) struct LineFormat {
     pub topic: String,
     /// Each line is a JSON object.
     pub json: bool,
+    /// The input is CSV.
+    pub csv: Option<tidemark_table::CsvOptions>,
     /// The key ends at the first occurrence of this text.
     pub key_separator: Option<String>,
     /// A value equal to this text becomes null.

@@ -1,10 +1,11 @@
 //! `tidemark produce`.
 //!
-//! A thread decodes the text (`encoding`), splits it (`input`) and parses records (`line`, `json_line`). Concurrently,
+//! A thread decodes the text (`encoding`), splits it (`input`) and parses records (`line`, `json_line`, `csv`). Concurrently,
 //! `command` sends them and `deliveries` tracks the acknowledgements. `retention` warns about records that will expire
 //! at once.
 
 mod command;
+mod csv;
 mod deliveries;
 mod encoding;
 mod input;

@@ -1,0 +1,296 @@
+//! The arguments of `tidemark export`, and the export of one table.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    fs::File,
+    io::{self, IsTerminal, Write},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use clap::Args;
+use indicatif::{HumanBytes, HumanCount};
+use serde_json::{Value, json};
+use tidemark_client::{Bound, Client, Isolation, TopicReaderConfig};
+use tidemark_table::{Export, ExportConfig, Format, Report, TableRange, sample, sample_size, topics_matching};
+use tokio::time::{Instant, sleep_until};
+
+use super::{
+    directory::{Directory, FILE_BYTES},
+    files::Files,
+    meter::Meter,
+    output::{Draft, failed, parent},
+};
+use crate::{
+    connect::{self, Bootstrap},
+    failure::Failure,
+    filter_options::FilterOptions,
+    logging, output,
+    position::{Position, looks_like_time},
+    signals, time,
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  tidemark export sensors --output sensors.parquet
+  tidemark export sensors --from -1d --where \"value.t > 30\" --select \"timestamp, key, value.t\"      CSV on stdout
+  tidemark export '*.sensors' --from 2026-11-01 --to 2026-12-01 --output november.parquet           all sites in one table
+  tidemark export '*.sensors' --output lake/ --follow        incremental; each record is in exactly one file
+  tidemark export state --latest --output state.csv          the latest value of each key
+
+The table has the committed records up to the end of each partition at the start. Its columns are _topic, _partition, \
+_offset, _timestamp, _key, the fields of the values, and _raw. A record that does not fit them has its whole value in _raw, \
+and is counted. A file appears only when it is complete. Positions are written as for `tidemark consume`.
+
+With --json, a line per file:
+  {\"file\":\"sensors.parquet\",\"bytes\":61234,\"rows\":10000,\"misfits\":0,\"unreadable\":0,\"undecoded\":0,\"keyless\":0,\
+\"formulas\":0,\"missed_offsets\":0}";
+
+/// The most keys in a partition for `--latest`. Their digests then take 570 MB.
+const LATEST_KEYS_MAX: usize = 29_000_000;
+
+/// Writes topics as a table in Parquet, CSV or NDJSON
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct ExportCommand {
+    /// The topic; a * stands for any characters
+    topic: String,
+    /// A file, or a directory with a / at its end for an incremental export [default: stdout]
+    #[arg(long, short, value_name = "PATH")]
+    output: Option<PathBuf>,
+    /// parquet, csv or ndjson [default: by the name of the file, or csv]
+    #[arg(long, value_name = "FORMAT")]
+    format: Option<Format>,
+    /// Where to start [default: earliest]
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
+    from: Option<Position>,
+    /// Where to end, exclusive [default: latest]
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
+    to: Option<Position>,
+    /// Only this partition; may be repeated
+    #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
+    partition: Vec<i32>,
+    #[command(flatten)]
+    filter: FilterOptions,
+    /// Only the latest value of each key, and no deleted keys
+    #[arg(long)]
+    latest: bool,
+    /// Keep adding files to the directory, until Ctrl-C
+    #[arg(long, short = 'F')]
+    follow: bool,
+    /// How often --follow adds a file for each partition with new records [default: 1m]
+    #[arg(long, value_name = "SPAN", requires = "follow", value_parser = time::span)]
+    every: Option<Duration>,
+    /// The number of matching records at each end that decide the columns, or all
+    #[arg(long, value_name = "N", default_value = "1000", value_parser = sample_size)]
+    sample: u64,
+    /// Fail at a record that does not fit the columns
+    #[arg(long)]
+    strict: bool,
+    /// Leave text in CSV as it is, also if a spreadsheet would run it as a formula
+    #[arg(long)]
+    exact_text: bool,
+    /// Go on after records that were deleted meanwhile or never mirrored; they are named on stderr
+    #[arg(long)]
+    allow_missed: bool,
+    /// Also the records of open and aborted transactions
+    #[arg(long)]
+    read_uncommitted: bool,
+    /// Print the counts of each file as JSON
+    #[arg(long, requires = "output")]
+    json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+impl ExportCommand {
+    pub(crate) fn run(self) -> Result<(), Failure> {
+        // The reader warns if an older broker keeps the gaps of a copy from it.
+        logging::by_default("tidemark_client::reader=warn")?;
+        connect::run(self.export())
+    }
+
+    async fn export(self) -> Result<(), Failure> {
+        let path = self.output.as_deref().filter(|path| *path != Path::new("-"));
+        let directory = path.filter(|path| path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/"));
+        let (format, query) = (self.format(path, directory.is_some())?, self.filter.query.query()?.into());
+        let client = self.bootstrap.client().await?;
+        let config = ExportConfig {
+            query,
+            schemas: self.filter.schemas(&client, &self.topic)?,
+            format,
+            latest_keys_max: self.latest.then_some(LATEST_KEYS_MAX),
+            sample: self.sample,
+            is_strict: self.strict,
+            allows_missed: self.allow_missed,
+            has_exact_text: self.exact_text,
+            is_incremental: directory.is_some(),
+            bytes_max: if directory.is_some() { FILE_BYTES } else { u64::MAX },
+        };
+        let work = async {
+            match directory {
+                Some(directory) => self.export_incrementally(client, config, directory).await,
+                None => self.export_table(client, config, path).await,
+            }
+        };
+        // A signal drops the work, which deletes the unfinished file.
+        let mut stopped = signals::watch()?;
+        tokio::select! {
+            result = work => result,
+            _ = stopped.wait_for(|stopped| *stopped) => match self.follow {
+                true => Ok(()),
+                false => Err(Failure::new("the export was interrupted, so it is not complete")),
+            },
+        }
+    }
+
+    /// Returns the format, after checking that the options fit the kind of output.
+    fn format(&self, path: Option<&Path>, is_directory: bool) -> Result<Format, Failure> {
+        let begins_anywhere = matches!(self.from, Some(Position::Latest | Position::Offset(_)));
+        let conflicts = [
+            (self.follow && !is_directory, "--follow needs a directory, such as --output lake/"),
+            (
+                is_directory && self.format.is_some_and(|format| format != Format::Parquet),
+                "a directory takes only Parquet",
+            ),
+            (
+                is_directory && (self.latest || self.to.is_some()),
+                "--latest and --to need a file, because a directory is continued",
+            ),
+            (is_directory && begins_anywhere, "a directory begins at earliest or at a time, such as --from -0s"),
+            (self.json && path.is_none(), "--json needs a file, because the table is on stdout"),
+            (self.every.is_some_and(|every| every.is_zero()), "--every must be longer than 0"),
+        ];
+        if let Some((_, conflict)) = conflicts.into_iter().find(|(holds, _)| *holds) {
+            return Err(Failure::new(conflict));
+        }
+        if let Some(offset) = [self.from, self.to].into_iter().find_map(|position| match position {
+            Some(Position::Offset(offset)) => Some(offset).filter(|offset| looks_like_time(*offset)),
+            _ => None,
+        }) {
+            output::note(&format!("{offset} counts as an offset; a time is written @{offset}"));
+        }
+        match (self.format, path) {
+            _ if is_directory => Ok(Format::Parquet),
+            (Some(Format::Parquet), None) if io::stdout().is_terminal() => {
+                Err(Failure::new("Parquet is binary").next("add --output FILE"))
+            }
+            (Some(format), _) => Ok(format),
+            (None, None) => Ok(Format::Csv),
+            (None, Some(path)) => path.extension().unwrap_or_default().to_string_lossy().parse().map_err(|formats| {
+                Failure::new(format!("{} does not end with the name of a format: {formats}", path.display()))
+                    .next("add --format, or end the name with / for a directory")
+            }),
+        }
+    }
+
+    fn range(&self) -> TopicReaderConfig {
+        let now_ms = time::now_ms();
+        TopicReaderConfig {
+            partitions: Some(self.partition.clone()).filter(|chosen| !chosen.is_empty()),
+            from: self.from.map_or(Bound::Earliest, |from| from.bound(now_ms)),
+            to: self.to.map_or(Bound::Latest, |to| to.bound(now_ms)),
+            isolation: if self.read_uncommitted { Isolation::ReadUncommitted } else { Isolation::ReadCommitted },
+            ..TopicReaderConfig::default()
+        }
+    }
+
+    async fn export_table(&self, client: Client, config: ExportConfig, path: Option<&Path>) -> Result<(), Failure> {
+        // A link keeps pointing at the table, and a device or a pipe is written directly.
+        let file = path.map(|path| path.canonicalize().unwrap_or_else(|_| path.to_owned()));
+        let file = file.filter(|file| file.is_file() || !file.exists());
+        file.iter().for_each(|file| Draft::delete_abandoned(parent(file)));
+        let mut draft = file.as_deref().map(|file| Draft::create(parent(file)).map_err(failed(file))).transpose()?;
+        let range = TableRange::resolve(&client, &topics_matching(&client, &self.topic).await?, &self.range()).await?;
+        let meter = Meter::new(range.offsets(), path.is_some() || !io::stdout().is_terminal());
+        held_back_notes(&range).for_each(|note| meter.note(&note));
+        let (shape, query) =
+            (sample(&client, &config, &range, None, &|records| meter.sampled(records)).await?, config.query.clone());
+        let (mut export, show) = (Export::new(client, config, range, &shape)?, |offsets| meter.exported(offsets));
+        let bytes = match (&mut draft, path) {
+            (Some(draft), Some(path)) => copy(&mut export, draft, show, failed(path)).await?,
+            (_, Some(path)) => {
+                copy(&mut export, &mut File::create(path).map_err(failed(path))?, show, failed(path)).await?
+            }
+            (_, None) => copy(&mut export, &mut output::stdout(), show, Failure::from).await?,
+        };
+        draft.zip(file).map_or(Ok(()), |(draft, file)| draft.replace(&file).map_err(failed(&file)))?;
+        drop(meter);
+        export.report.notes(&query).iter().for_each(|note| output::note(note));
+        if export.report.formulas.records > 0 {
+            output::note("--exact-text leaves such text as it is");
+        }
+        let Some((object, text)) = path.map(|path| summary(path, &export.report, bytes)) else { return Ok(()) };
+        Ok(output::result(self.json, &object, &text)?)
+    }
+
+    async fn export_incrementally(&self, client: Client, config: ExportConfig, path: &Path) -> Result<(), Failure> {
+        let [condition, columns] = config.query.texts();
+        let schemas = config.schemas.as_ref().map(|_| "");
+        let uncommitted = self.read_uncommitted.then_some("");
+        let options =
+            [("--where", condition), ("--select", columns), ("schemas", schemas), ("--read-uncommitted", uncommitted)];
+        let options: BTreeMap<_, _> =
+            options.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned()))).collect();
+        let (pattern, range, files) = (self.topic.clone(), self.range(), Files::open(path)?);
+        let mut directory = Directory {
+            client,
+            pattern,
+            range,
+            config,
+            options,
+            files,
+            prints_json: self.json,
+            passed: HashMap::new(),
+        };
+        let (every, mut begun) = (self.every.unwrap_or(Duration::from_secs(60)), Instant::now());
+        directory.round(true).await?;
+        if !self.follow {
+            output::note(&format!("{} is up to date", path.display()));
+            return Ok(());
+        }
+        output::note(&format!("{} is up to date; new records follow every {every:?}", path.display()));
+        loop {
+            sleep_until(begun + every.min(Duration::from_secs(365 * 86_400))).await;
+            begun = Instant::now();
+            match directory.round(false).await {
+                // The files are the state, so the next round loses nothing.
+                Err(failure) if failure.is_temporary() => {
+                    output::note(&format!("{failure}\n  the next round tries again"))
+                }
+                result => result?,
+            }
+        }
+    }
+}
+
+/// Writes all of an export, and returns its size.
+pub(super) async fn copy(
+    export: &mut Export,
+    out: &mut dyn Write,
+    show: impl Fn(u64),
+    failed: impl Fn(io::Error) -> Failure,
+) -> Result<u64, Failure> {
+    let mut bytes = 0;
+    while let Some(piece) = export.next().await? {
+        out.write_all(&piece).map_err(&failed)?;
+        bytes += piece.len() as u64;
+        show(export.offsets_read());
+    }
+    out.flush().map(|()| bytes).map_err(failed)
+}
+
+pub(super) fn held_back_notes(range: &TableRange) -> impl Iterator<Item = String> {
+    range.parts.iter().filter(|part| part.held_back > 0).map(|part| {
+        let (topic, partition, end, count) = (&part.topic, part.partition, part.end, part.held_back);
+        format!("partition {topic}-{partition} is exported up to offset {end}, where an open transaction holds back {count} offsets")
+    })
+}
+
+/// Returns the result for a file as JSON and as text.
+pub(super) fn summary(path: &Path, report: &Report, bytes: u64) -> (Value, String) {
+    let mut object = json!({ "file": path.to_string_lossy(), "bytes": bytes });
+    report.counts().into_iter().for_each(|(name, count)| object[name] = count.into());
+    let rows = if report.rows == 1 { "row" } else { "rows" };
+    (object, format!("{}: {} {rows}, {}", path.display(), HumanCount(report.rows), HumanBytes(bytes)))
+}

@@ -1,0 +1,161 @@
+//! Exports incrementally. Each round takes the records since the last files, up to an end that is fixed when it begins.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use tidemark_client::{Bound, Client, MissCause, Position, TopicReaderConfig};
+use tidemark_table::{Export, ExportConfig, Part, Shape, TableRange, sample, topics_matching};
+use tokio::time::Instant;
+
+use super::{
+    command::{copy, held_back_notes, summary},
+    files::{Files, Settings, VERSION, path_of, position_after, positions_in},
+    meter::Meter,
+    output::{create_directory, failed},
+};
+use crate::{failure::Failure, output, time};
+
+/// The size at which a file ends.
+pub(super) const FILE_BYTES: u64 = 64 << 20;
+/// While no record matches, a file without rows keeps the position this often.
+const EMPTY_FILE_INTERVAL: Duration = Duration::from_secs(3600);
+
+pub(super) struct Directory {
+    pub client: Client,
+    pub pattern: String,
+    pub range: TopicReaderConfig,
+    pub config: ExportConfig,
+    pub options: BTreeMap<String, String>,
+    pub files: Files,
+    pub prints_json: bool,
+    /// For the next file of a partition: how far nothing has matched, and since when.
+    pub passed: HashMap<PathBuf, (Position, Instant)>,
+}
+
+impl Directory {
+    /// Exports what is new. A first round leaves nothing for later ones.
+    pub async fn round(&mut self, is_first: bool) -> Result<(), Failure> {
+        let topics = topics_matching(&self.client, &self.pattern).await?;
+        loop {
+            let (number, known) = self.files.settings()?;
+            let from_ms = self.agree(known.as_ref(), is_first)?;
+            let config =
+                TopicReaderConfig { from: from_ms.map_or(Bound::Earliest, Bound::Timestamp), ..self.range.clone() };
+            let mut range = TableRange::resolve(&self.client, &topics, &config).await?;
+            let starts = self.resume(&mut range)?;
+            let (meter, columns) = (Meter::new(range.offsets(), true), known.as_ref().map(|known| &known.columns));
+            held_back_notes(&range).filter(|_| is_first).for_each(|note| meter.note(&note));
+            let columns =
+                sample(&self.client, &self.config, &range, columns, &|records| meter.sampled(records)).await?;
+            let settings = Settings { version: VERSION, options: self.options.clone(), from_ms, columns };
+            // Without records, nothing says which types the columns have.
+            if range.offsets() > 0
+                && known.as_ref() != Some(&settings)
+                && !self.files.add_settings(number + 1, &settings)?
+            {
+                continue;
+            }
+            let mut done = 0;
+            for (part, start) in range.parts.iter().zip(starts) {
+                self.export_part((&range, &settings.columns), (part.clone(), start), (&meter, done), is_first).await?;
+                done += part.offsets();
+            }
+            return Ok(());
+        }
+    }
+
+    /// Returns the time at which new partitions begin.
+    fn agree(&self, known: Option<&Settings>, is_first: bool) -> Result<Option<i64>, Failure> {
+        let own_ms = if let Bound::Timestamp(ms) = self.range.from { Some(ms) } else { None };
+        let Some(known) = known else { return Ok(own_ms) };
+        let mut names = known.options.keys().chain(self.options.keys());
+        if let Some(name) = names.find(|name| known.options.get(*name) != self.options.get(*name)) {
+            let earlier =
+                known.options.get(name).map_or(format!("without {name}"), |value| format!("with {name} {value}"));
+            let failure = Failure::new(format!("the files in this directory were exported {}", earlier.trim_end()));
+            return Err(failure.next("use the same options, or another directory"));
+        }
+        if is_first && own_ms.is_some_and(|ms| Some(ms) != known.from_ms) {
+            let start = known.from_ms.map_or("the earliest record".to_owned(), time::format);
+            output::note(&format!("--from counts only in the first export into a directory, which began at {start}"));
+        }
+        Ok(known.from_ms)
+    }
+
+    /// Moves each part behind its files. Returns the start in the name of its next file.
+    fn resume(&self, range: &mut TableRange) -> Result<Vec<i64>, Failure> {
+        let mut starts = Vec::with_capacity(range.parts.len());
+        for parts in range.parts.chunk_by_mut(|one, other| one.topic == other.topic) {
+            let directory = self.files.directory_of(&parts[0])?;
+            let positions = positions_in(&directory)?;
+            for part in parts {
+                let stored = positions.get(&part.partition).copied();
+                let start = stored.map_or(0, |position| position.offset);
+                let passed =
+                    self.passed.get(&path_of(&directory, part.partition, start)).map(|(position, _)| *position);
+                part.start = passed.or(stored).unwrap_or(part.start);
+                starts.push(start);
+            }
+        }
+        Ok(starts)
+    }
+
+    async fn export_part(
+        &mut self,
+        (range, shape): (&TableRange, &Shape),
+        (mut part, mut start): (Part, i64),
+        (meter, done): (&Meter, u64),
+        is_first: bool,
+    ) -> Result<(), Failure> {
+        let (directory, first_offset) = (self.files.directory_of(&part)?, part.start.offset);
+        // A start beyond the end is read too: another export may be ahead, or the log has lost records.
+        while part.start.offset != part.end {
+            let (path, mut draft) = (path_of(&directory, part.partition, start), self.files.draft()?);
+            let mut export =
+                Export::new(self.client.clone(), self.config.clone(), range.with_parts(vec![part.clone()]), shape)?;
+            let before = done + part.start.offset.abs_diff(first_offset);
+            let bytes =
+                copy(&mut export, &mut draft, |offsets| meter.exported(before + offsets), failed(&path)).await?;
+            let mut lost = export
+                .report
+                .missed
+                .iter()
+                .filter(|missed| !matches!(missed.cause, MissCause::Deleted | MissCause::Gap));
+            if let Some(missed) = lost.next() {
+                return Err(
+                    Failure::new(missed).next(format!("move {} away to export the topic again", directory.display()))
+                );
+            }
+            let next = export.cursor().and_then(|cursor| cursor.position(part.partition));
+            let Some(next) = next.filter(|next| next.offset > part.start.offset) else { break };
+            let since = self.passed.remove(&path).map_or_else(Instant::now, |(_, since)| since);
+            let (notes, is_plain) =
+                (export.report.notes(&self.config.query), export.report.counts().iter().all(|(_, count)| *count == 0));
+            if is_plain && !is_first && since.elapsed() < EMPTY_FILE_INTERVAL {
+                self.passed.insert(path, (next, since));
+                break;
+            }
+            part.start = if create_directory(&directory).and_then(|()| draft.publish(&path)).map_err(failed(&path))? {
+                notes.iter().for_each(|note| meter.note(&format!("{}: {note}", path.display())));
+                self.print(&path, &export, bytes)?;
+                next
+            } else {
+                position_after(&directory, part.partition, start)?
+            };
+            start = part.start.offset;
+            if start > part.end {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn print(&self, path: &Path, export: &Export, bytes: u64) -> Result<(), Failure> {
+        let (object, text) = summary(path, &export.report, bytes);
+        // A closed pipe must not end the export with exit code 0.
+        output::result(self.prints_json, &object, &text).map_err(|cause| Failure::new(format!("cannot print: {cause}")))
+    }
+}

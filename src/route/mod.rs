@@ -1,0 +1,7 @@
+//! `tidemark route`, with one file per subcommand.
+
+mod add;
+mod command;
+mod list;
+
+pub(crate) use command::RouteCommand;
