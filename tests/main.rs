@@ -20,6 +20,7 @@ mod groups;
 mod mirror;
 mod mirror_maker;
 mod program;
+mod replay;
 mod replication;
 mod security;
 mod single_broker;

@@ -14,6 +14,7 @@
 )]
 
 mod mutation;
+mod tables;
 mod targets;
 
 use std::{

@@ -25,6 +25,8 @@ use tidemark_server::{
     transport::fuzz_peer_bytes,
 };
 
+use crate::tables;
+
 /// A function to fuzz.
 pub struct Target {
     pub name: &'static str,
@@ -41,6 +43,9 @@ pub const TARGETS: &[Target] = &[
     Target { name: "journal", feed: |bytes| _ = fuzz_journal_record(bytes), good: journal_records },
     Target { name: "segment", feed: recover, good: segments },
     Target { name: "peer", feed: fuzz_peer_bytes, good: peer_bytes },
+    Target { name: "query", feed: tables::query, good: tables::queries },
+    Target { name: "csv", feed: tables::csv, good: tables::csv_files },
+    Target { name: "avro", feed: tables::avro, good: tables::avro_data },
 ];
 
 /// Longest frame that the reader may take.

@@ -10,5 +10,6 @@ mod listeners;
 mod mirror;
 mod permissions;
 mod quotas;
+mod routes;
 mod secrets;
 mod stores;

@@ -1,7 +1,12 @@
 //! The ways out. Each function makes a reader of committed records, which reads a little with every call and continues
 //! where it was after a failure.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeSet,
+    io::Read as _,
+    thread::sleep,
+    time::{Duration, Instant},
+};
 
 use rdkafka::{
     Message,
@@ -14,29 +19,96 @@ use super::{
     request::{block, request},
     site::Door,
 };
-use crate::program::{CommandOutput, command};
+use crate::{
+    program::CommandOutput,
+    replay::setup::{Table, command},
+};
 
 type Read = Box<dyn FnMut(&Book, &Door) -> Option<()>>;
 type Open = fn(&Door) -> Read;
 
 /// The Kafka protocol cannot report a gap, so its readers learn of one from the mirror.
 pub const KAFKA: &str = "Kafka";
+pub const ROUTE: &str = "a route";
 const PAGES: &str = "pages";
 const EVENTS: &str = "the event stream";
 const REST: &str = "REST";
+const DOWNLOADS: &str = "downloads";
+const EXPORT: &str = "the incremental export";
 
-pub const WAYS_OUT: &[(&str, Open)] = &[(KAFKA, kafka), (PAGES, pages), (EVENTS, events), (REST, rest)];
+pub const WAYS_OUT: &[(&str, Open)] = &[
+    (KAFKA, |door| kafka(door, KAFKA, door.topic)),
+    (PAGES, pages),
+    (EVENTS, events),
+    (REST, rest),
+    (DOWNLOADS, downloads),
+    (EXPORT, export),
+    (ROUTE, route),
+];
 
-fn kafka(door: &Door) -> Read {
+fn kafka(door: &Door, reader: &'static str, topic: &str) -> Read {
     let mut config = door.config();
-    config.set("group.id", "kafka").set("auto.offset.reset", "earliest").set("isolation.level", "read_committed");
+    config.set("group.id", reader).set("auto.offset.reset", "earliest").set("isolation.level", "read_committed");
     config.set("session.timeout.ms", "6000").set("heartbeat.interval.ms", "500").set("enable.auto.commit", "false");
     let consumer: BaseConsumer = config.create().unwrap();
-    consumer.subscribe(&[door.topic]).unwrap();
+    consumer.subscribe(&[topic]).unwrap();
     Box::new(move |book, _| {
         let message = consumer.poll(Duration::from_millis(100))?.ok()?;
         let value = serde_json::from_slice(message.payload().unwrap()).unwrap();
-        book.receive(KAFKA, |own| own.add(&value, (message.partition().into(), message.offset())));
+        book.receive(reader, |own| own.add(&value, (message.partition().into(), message.offset())));
+        Some(())
+    })
+}
+
+/// Adds a route, and reads its target. A record that the route copies twice has two places there.
+fn route(door: &Door) -> Read {
+    let (mut read, line) =
+        (None, format!(r#"route add all --from {} --to routed --where "value.id >= 0""#, door.topic));
+    Box::new(move |book, door| {
+        if read.is_none() && run(door, &line).err.contains("A route with this name exists") {
+            read = Some(kafka(door, ROUTE, "routed"));
+        }
+        read.as_mut()?(book, door)
+    })
+}
+
+fn run(door: &Door, line: &str) -> CommandOutput {
+    CommandOutput::of(command(door.kafka, line).output().unwrap())
+}
+
+fn add_table(book: &Book, reader: &'static str, table: &Table) {
+    book.receive(reader, |own| {
+        for row in &table.rows {
+            own.add(row, (row["_partition"].as_i64().unwrap(), row["_offset"].as_i64().unwrap()));
+        }
+        table.footer["notes"].as_array().unwrap().iter().for_each(|note| add_loss(own, note.as_str().unwrap()));
+    });
+}
+
+fn downloads(_: &Door) -> Read {
+    let mut position = "from=earliest".to_owned();
+    Box::new(move |book, door| {
+        let query = format!("missed=continue&select=*,CAST(value.id+AS+INTEGER)+AS+id&{position}");
+        let line = format!("GET /v1/streams/{}/records.parquet?{query}", door.topic);
+        let table = Table::parse(request(door.http, &line, &[], "")?.body.bytes().map_while(Result::ok).collect())?;
+        add_table(book, DOWNLOADS, &table);
+        position = format!("cursor={}", table.footer["next_cursor"].as_str().unwrap());
+        sleep(Duration::from_millis(500));
+        Some(())
+    })
+}
+
+fn export(_: &Door) -> Read {
+    let lake = tempfile::tempdir().unwrap();
+    Box::new(move |book, door| {
+        let options = r#"--allow-missed --select "*, CAST(value.id AS INTEGER) AS id""#;
+        run(door, &format!("export {} -o {}/ {options}", door.topic, lake.path().display()));
+        let (tables, mut places) = (Table::read_all(lake.path()), BTreeSet::new());
+        for row in tables.iter().flat_map(|table| &table.rows) {
+            assert!(places.insert((row["_partition"].as_i64(), row["_offset"].as_i64())), "{row} is in two files");
+        }
+        tables.iter().for_each(|table| add_table(book, EXPORT, table));
+        sleep(Duration::from_secs(2));
         Some(())
     })
 }
@@ -124,18 +196,21 @@ fn number_after(text: &str, words: &str) -> i64 {
     rest.split(|next: char| !next.is_ascii_digit()).next().unwrap().parse().unwrap()
 }
 
-/// Reads the whole topic once with `tidemark consume`.
-pub fn consume(door: &Door, options: &str) -> Received {
-    let line = format!("consume {} --json {options} --bootstrap {}", door.topic, door.kafka);
-    let output = CommandOutput::of(command(&line.split_whitespace().collect::<Vec<_>>()).output().unwrap());
-    let mut received = Received::default();
-    output.out.lines().for_each(|line| received.add_json(&serde_json::from_str(line).unwrap()));
-    for line in output.err.lines().filter(|line| line.contains(", offset")) {
+/// Notes the offsets that a sentence names, if it names any.
+fn add_loss(received: &mut Received, line: &str) {
+    if line.contains(", offset") {
         let words =
             if line.contains(", offsets ") { [".t-", ", offsets ", " to "] } else { [".t-", ", offset ", ", offset "] };
         let [partition, first, last] = words.map(|words| number_after(line, words));
         received.reported.push((partition, first..last + 1));
     }
+}
+
+/// Reads the whole topic once with `tidemark consume`.
+pub fn consume(door: &Door, options: &str) -> Received {
+    let (output, mut received) = (run(door, &format!("consume {} --json {options}", door.topic)), Received::default());
+    output.out.lines().for_each(|line| received.add_json(&serde_json::from_str(line).unwrap()));
+    output.err.lines().for_each(|line| add_loss(&mut received, line));
     assert!(output.code == Some(0) || !received.reported.is_empty(), "{}", output.err);
     received
 }

@@ -19,7 +19,7 @@ use harness::{
 
 use super::{
     book::Book,
-    readers::{self, KAFKA, WAYS_OUT},
+    readers::{self, KAFKA, ROUTE, WAYS_OUT},
     site::{CORE, Door, EDGE, Site},
     writers::WAYS_IN,
 };
@@ -163,7 +163,9 @@ impl Trial {
         self.writers.stop();
         let [from, to] = [EDGE, CORE].map(|side| self.site.door(side).kafka.to_string());
         let compared = await_equal(&from, &to, "t");
-        self.book.receive(KAFKA, |own| own.add_losses(&compared["gaps"]));
+        for reader in [KAFKA, ROUTE] {
+            self.book.receive(reader, |own| own.add_losses(&compared["gaps"]));
+        }
         cli(self.site.broker(CORE), &format!("mirror promote copy.t --from {from} --to {to}")).success();
         self.site.restart(CORE, |_| ());
         self.home = CORE;

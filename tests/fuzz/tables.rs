@@ -1,0 +1,102 @@
+//! The targets for the language of filters, for CSV and for Avro.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde_json::value::RawValue;
+use tidemark_client::Record;
+use tidemark_query::{AvroSchema, Query, RecordFilter};
+use tidemark_table::{CsvInput, CsvOptions};
+
+/// Splits an input at its first line break.
+fn halves(bytes: &[u8]) -> (String, &[u8]) {
+    let mut halves = bytes.splitn(2, |byte| *byte == b'\n');
+    (String::from_utf8_lossy(halves.next().unwrap_or_default()).into_owned(), halves.next().unwrap_or_default())
+}
+
+fn assert_json(bytes: &[u8]) {
+    assert!(serde_json::from_slice::<&RawValue>(bytes).is_ok(), "not JSON: {}", String::from_utf8_lossy(bytes));
+}
+
+/// The first line is a condition or a list of columns, and the rest is the value of a record.
+pub fn query(bytes: &[u8]) {
+    let (text, value) = halves(bytes);
+    let (key, value) = (Some(Bytes::from_static(b"oven-1")), Some(Bytes::copy_from_slice(value)));
+    let record = Record { offset: 7, timestamp_ms: 1_700_000_000_000, key, value, headers: Vec::new() };
+    for (condition, columns) in [(Some(&*text), None), (None, Some(&*text))] {
+        match Query::parse(condition, columns) {
+            Ok(query) => {
+                let mut filter = RecordFilter::for_copying(Arc::new(query), None);
+                let applied = futures_util::FutureExt::now_or_never(filter.apply("t", 0, record.clone()));
+                let passed = applied.expect("only Avro waits").expect("only Avro fails");
+                columns.and(passed).iter().flat_map(|record| &record.value).for_each(|value| assert_json(value));
+            }
+            Err(mistake) => assert!(mistake.to_string().contains(", character ")),
+        }
+    }
+}
+
+pub fn queries() -> Vec<Vec<u8>> {
+    let value = r#"{"t":21.5,"n":-9223372036854775808,"on":true,"loc":{"hall":"ä\u00e4"},"a":[1,"2",null],"at":"2026-01-01T00:00:00Z"}"#;
+    let texts = [
+        "value.t > 30 AND key LIKE 'oven-_%' ESCAPE '!' OR NOT (offset BETWEEN 1 AND 9)",
+        "value.loc.hall NOT IN ('a', 'b''c') AND headers.\"content-type\" IS NULL AND value.on",
+        "timestamp >= '2020-01-01' AND -value.n * 2 / (value.a[0] - 1) % 3 <> 1e3",
+        "*, timestamp, value.a[1] AS b, value['t'], CAST(value.at AS TIMESTAMP) AS at, CAST(value.t AS TEXT) AS x",
+        "COALESCE(value.x, 1) AS c, ROUND(value.t, 1) AS r, ABS(value.n) AS a, FLOOR(value.t) AS f, UPPER(key) AS u",
+    ];
+    texts.iter().map(|text| format!("{text}\n{value}").into_bytes()).collect()
+}
+
+/// The rows are JSON, and do not depend on the pieces in which the file arrives.
+pub fn csv(bytes: &[u8]) {
+    let read = |piece_bytes: usize| {
+        let mut options = CsvOptions::new(str::to_owned);
+        let time = bytes.starts_with(b"at").then_some(("time_column", "at"));
+        time.into_iter().chain([("sample_rows", "3")]).for_each(|(name, value)| options.set(name, value).expect(name));
+        let (mut input, mut rows) = (CsvInput::new(options, 1 << 20), Vec::new());
+        for piece in bytes.chunks(piece_bytes).map(Some).chain([None]) {
+            match piece {
+                Some(piece) => input.push(piece),
+                None => input.finish(),
+            }
+            while let Some(item) = input.next_row().transpose() {
+                let Ok((line, row)) = item else { return rows };
+                rows.push((line, row.ok().map(|row| row.value).inspect(|value| assert_json(value))));
+            }
+        }
+        rows
+    };
+    assert_eq!(read(usize::MAX), read(7));
+}
+
+pub fn csv_files() -> Vec<Vec<u8>> {
+    let files = [
+        "id,t,note\n007,21.5,\"a,\"\"b\"\"\nc\"\n008,-1e3,\n009,2,true\n010,3,x\n",
+        "\u{feff}Logger 7\r\n\r\nid;t\r\n1;1.021,5\r\n;\r\n2;22\r\n3;0,5\r\n4;ä\r\n",
+        "at\tt\n24.12.2026 10:00\t1\n25.12.2026 10:00:01.5\t2\n26.12.2026 10:00\t3\n27.12.2026 10:00\t4\n",
+        "sep=|\na|b\n1|2\n",
+    ];
+    files.map(|file| file.as_bytes().to_vec()).into()
+}
+
+/// The first line is a schema, and the rest is a datum.
+pub fn avro(bytes: &[u8]) {
+    let (schema, datum) = halves(bytes);
+    let Ok(schema) = AvroSchema::parse(&schema, &[]) else { return };
+    schema.fields();
+    schema.to_json(datum).iter().for_each(|json| assert_json(json));
+}
+
+pub fn avro_data() -> Vec<Vec<u8>> {
+    let pairs: [(&str, &[u8]); 6] = [
+        (r#"["null","R"]"#, b"\x02\x02\x02\x00"),
+        (r#"{"type":"array","items":"null"}"#, b"\x06\x00"),
+        (r#"{"type":"map","values":["string","float"]}"#, b"\x02\x02k\x00\x02v\x00"),
+        (r#"{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}"#, b"\x04\x01\x02"),
+        (r#"{"type":"long","logicalType":"timestamp-micros"}"#, b"\xfe\xff\xff\x7f"),
+        (r#"{"type":"int","logicalType":"date"}"#, b"\xfe\x7f"),
+    ];
+    let schema = |field: &str| format!(r#"{{"type":"record","name":"R","fields":[{{"name":"f","type":{field}}}]}}"#);
+    pairs.map(|(field, datum)| [schema(field).as_bytes(), b"\n", datum].concat()).into()
+}

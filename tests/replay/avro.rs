@@ -1,0 +1,93 @@
+//! Avro becomes JSON with the schemas of a registry or of its topic.
+
+use std::{
+    io::{BufRead, BufReader, Write},
+    net::{SocketAddr, TcpListener},
+    thread,
+};
+
+use harness::{Broker, now_ms, requests::produce, until};
+use serde_json::{Value, json};
+use tidemark_record::Compression;
+
+use super::setup::{column, get, objects, run, write};
+use crate::program;
+
+/// Returns the entry of a schema with one field, as a registry stores and serves it.
+fn entry(id: u8, name: &str, field_type: &str) -> Value {
+    let schema = json!({"type": "record", "name": "Reading", "fields": [{"name": name, "type": field_type}]});
+    json!({"subject": "t-value", "version": id, "id": id, "schema": schema.to_string()})
+}
+
+/// Writes a record for each pair of a schema's id and a small number.
+fn write_avro(broker: &Broker, topic: &str, records: &[(u8, u8)]) {
+    run(broker, &format!("topic create {topic} --if-not-exists")).success();
+    let values = records.iter().map(|(id, number)| (now_ms(), [0, 0, 0, 0, *id, 2 * number]));
+    let batch = harness::topics::batch(Compression::None, values);
+    assert_eq!(produce(&mut broker.connect(), topic, -1, batch).error_code, 0);
+}
+
+/// Starts a registry that has schema 1, and wants the login `user:secret`.
+fn registry() -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let head: Vec<_> =
+                BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+            let (status, body) = match head.first() {
+                _ if !head.iter().any(|line| line.ends_with("Basic dXNlcjpzZWNyZXQ=")) => (401, json!({})),
+                Some(line) if line.starts_with("GET /schemas/ids/1 ") => (200, entry(1, "t", "int")),
+                _ => (404, json!({"error_code": 40403})),
+            };
+            let length = body.to_string().len();
+            let _ =
+                write!(stream, "HTTP/1.1 {status} -\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}");
+        }
+    });
+    address
+}
+
+#[test]
+fn a_registry_decodes_for_commands_and_for_the_bridge() {
+    let address = registry();
+    let url = format!("http://user:secret@{address}");
+    let broker = program::broker().http().set("tidemark.http.schema.registry.url", &url).start();
+    write_avro(&broker, "t", &[(1, 20), (1, 40), (9, 1)]);
+    let consumed = run(&broker, &format!(r#"consume t --schema-registry {url} --where "value.t > 30""#));
+    assert!(consumed.err.contains("offset 2: the schema registry") && consumed.err.contains("id 9"), "{consumed:?}");
+    assert_eq!(consumed.success(), "{\"t\":40}\n");
+    let table = get(&broker, "t/records.ndjson");
+    assert_eq!(column(&objects(&table.body), "t"), json!([20, 40, null]));
+    assert!(table.header("table-counts").unwrap().contains("undecoded=1"), "{table:?}");
+
+    let refused = run(&broker, &format!("export t --schema-registry http://user:wrong@{address}"));
+    assert!(!refused.err.contains("wrong") && refused.out.is_empty(), "{refused:?}");
+    refused.fails_with("refuses the request with 401");
+    run(&broker, &format!("export t --schema-registry http://{}", harness::free_address()))
+        .fails_with("cannot be reached");
+    assert!(!broker.printed().contains("secret"));
+}
+
+#[test]
+fn each_site_has_the_schemas_of_its_own_topic() {
+    let broker = program::broker().http().start();
+    for (site, name) in [("a", "t"), ("b", "rh")] {
+        write(&broker, &format!("{site}._schemas"), &format!("k:{}\nk:-\nk:{{}}\n", entry(1, name, "long")));
+        write_avro(&broker, &format!("{site}.sensors"), &[(1, 21)]);
+    }
+    let exported = run(&broker, "export *.sensors --schemas-topic *._schemas --format ndjson").success();
+    let rows = objects(&exported);
+    assert_eq!((column(&rows, "t"), column(&rows, "rh")), (json!([21, null]), json!([null, 21])));
+    assert_eq!(get(&broker, "*.sensors/records.ndjson?schemas_topic=*._schemas").body, exported.as_bytes());
+}
+
+#[test]
+fn a_route_waits_for_a_schema_that_arrives_after_its_record_and_keeps_the_bytes() {
+    let broker = program::broker().start();
+    run(&broker, "topic create _schemas").success();
+    write_avro(&broker, "t", &[(1, 20), (1, 40)]);
+    run(&broker, r#"route add r --from t --to u --where "value.t > 30" --schemas-topic _schemas"#).success();
+    write(&broker, "_schemas", &format!("k:{}\n", entry(1, "t", "int")));
+    until("the record is copied", || run(&broker, "consume u").success() == "\0\0\0\0\x01P\n");
+}

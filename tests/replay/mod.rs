@@ -1,0 +1,11 @@
+//! Filters, tables, routes, Avro and CSV, with real brokers. `tests/compat/replay` has the tests with pandas, polars,
+//! DuckDB and SQLite.
+
+mod avro;
+mod csv;
+mod downloads;
+mod exports;
+mod filters;
+mod incremental;
+mod routes;
+pub mod setup;
