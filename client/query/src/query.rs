@@ -32,6 +32,11 @@ impl Selected {
         self.expression.as_ref().map(|expression| expression.result)
     }
 
+    /// Whether the column depends on the record's key or headers.
+    pub fn uses_key_or_headers(&self) -> bool {
+        self.expression.as_ref().is_some_and(Expression::uses_key_or_headers)
+    }
+
     /// Computes the column.
     pub fn evaluate<'a>(&'a self, row: &Row<'a>) -> Value<'a> {
         self.expression.as_ref().map_or_else(|| row.value(), |expression| expression.evaluate(row))

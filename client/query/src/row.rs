@@ -135,6 +135,18 @@ impl<'a> Row<'a> {
         found.unwrap_or(Value::Null)
     }
 
+    /// Returns the key, the headers and the value as a JSON object.
+    pub fn to_json(&self) -> String {
+        let mut out = Vec::new();
+        for (before, field) in
+            [("{\"key\":", Field::Key), (",\"headers\":", Field::Headers), (",\"value\":", Field::Value)]
+        {
+            out.extend_from_slice(before.as_bytes());
+            self.field(field).write_json(&mut out);
+        }
+        String::from_utf8_lossy(&out).into_owned() + "}"
+    }
+
     fn document(&self) -> &Document<'a> {
         self.value.get_or_init(|| Document::new(self.record.value.as_deref()))
     }

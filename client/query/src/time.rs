@@ -53,14 +53,19 @@ fn number(text: &str) -> Option<Result<i64, String>> {
 
 /// Parses a date with an optional time and offset, such as `2026-11-23T10:00:00Z`. The default zone is UTC.
 pub fn date(text: &str) -> Result<i64, String> {
-    if let Ok(timestamp) = text.parse::<Timestamp>() {
-        return Ok(timestamp.as_millisecond());
+    exact_date(text).map(Timestamp::as_millisecond)
+}
+
+/// Like [`date`], with all digits of the fraction.
+pub(crate) fn exact_date(text: &str) -> Result<Timestamp, String> {
+    if let Ok(timestamp) = text.parse() {
+        return Ok(timestamp);
     }
     let civil = text.parse::<civil::DateTime>().map_err(|cause| {
         format!("`{text}` is not a time ({cause}): write 2026-11-23T10:00:00Z, 2026-11-23 or milliseconds since 1970")
     })?;
     let zoned = civil.to_zoned(TimeZone::UTC).map_err(|cause| format!("`{text}` is out of range ({cause})"))?;
-    Ok(zoned.timestamp().as_millisecond())
+    Ok(zoned.timestamp())
 }
 
 /// Parses a duration such as `90s`, `1h30m` or `2d`.

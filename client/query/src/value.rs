@@ -105,7 +105,7 @@ impl<'a> Value<'a> {
     pub fn time(&self) -> Option<Timestamp> {
         match self {
             Self::Time(time) => Some(*time),
-            Self::Text(text) => text.parse().ok().or_else(|| Timestamp::from_millisecond(time::date(text).ok()?).ok()),
+            Self::Text(text) => time::exact_date(text).ok(),
             _ => None,
         }
     }
@@ -118,10 +118,18 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Compares two values that are not null.
+    /// Compares two values that are not null. JSON has times only as text, whose order depends on zones and fractions,
+    /// so two texts that spell times compare as times.
     pub(crate) fn compare(&self, other: &Value<'_>) -> Option<Ordering> {
-        if let Some((one, other)) = self.bytes().zip(other.bytes()) {
-            return Some(one.cmp(other));
+        if let Some((one, two)) = self.bytes().zip(other.bytes()) {
+            let is_date = |text: &[u8]| matches!(text, [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _, ..]);
+            let times = (is_date(one) && is_date(two)).then(|| self.time().zip(other.time())).flatten();
+            return Some(times.map_or_else(|| one.cmp(two), |(one, two)| one.cmp(&two)));
+        }
+        if let (Self::Digits(one), Value::Digits(two)) = (self, other)
+            && let (Ok(one), Ok(two)) = (one.parse::<i128>(), two.parse())
+        {
+            return Some(one.cmp(&two));
         }
         match (self, other) {
             (Self::Boolean(one), Value::Boolean(other)) => Some(one.cmp(other)),

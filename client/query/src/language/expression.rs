@@ -132,6 +132,12 @@ impl Expression {
         Ok(Self { operator, operands, result, at, uses_value, height })
     }
 
+    pub(crate) fn uses_key_or_headers(&self) -> bool {
+        let is_own = |field| matches!(field, Field::Key | Field::Headers);
+        matches!(self.operator, Operator::Field(field) | Operator::Path(field, ..) if is_own(field))
+            || self.operands.iter().any(Self::uses_key_or_headers)
+    }
+
     /// Fails unless the expression can have this type.
     pub(super) fn require(&self, wanted: Type) -> Result<(), Mistake> {
         if self.result.fits(wanted) {
@@ -149,8 +155,8 @@ impl Expression {
     /// Turns quoted text into a time.
     fn read_as_time(&mut self) -> Result<(), Mistake> {
         if let Operator::Literal(Value::Text(text)) = &self.operator {
-            let ms = time::date(text).or_else(|cause| mistake(&self.at, cause))?;
-            (self.operator, self.result) = (Operator::Literal(Value::from_ms(ms).unwrap_or(Value::Null)), Type::Time);
+            let time = time::exact_date(text).or_else(|cause| mistake(&self.at, cause))?;
+            (self.operator, self.result) = (Operator::Literal(Value::Time(time)), Type::Time);
         }
         Ok(())
     }

@@ -237,6 +237,9 @@ impl<'a> Parser<'a> {
         let Some(number) = parse_number(digits) else {
             return self.expected("this is not a number; text and dates belong in single quotes");
         };
+        if matches!(number, Value::Double(_)) && !digits.contains(['.', 'e', 'E']) {
+            return self.expected("this integer has over 64 bits; compare an id as text, with CAST(… AS TEXT)");
+        }
         self.next += 1;
         self.build(start, Operator::Literal(number), Vec::new())
     }

@@ -54,6 +54,8 @@ fn expressions_have_these_values() {
         ("timestamp BETWEEN '2026-11-23' AND '2026-11-23T11:00:00+01:00'", "true"),
         ("CAST(value.id AS BIGINT) = value.n AND CAST(value.t AS TEXT) = '21.50'", "true"),
         ("CAST('2026-11-23 10:00' AS TIMESTAMP) = timestamp", "true"),
+        ("CAST('2026-11-23 10:00:00.123456' AS TIMESTAMP) = '2026-11-23T10:00:00.123456Z'", "true"),
+        ("'2026-11-23T10:00:00.5Z' BETWEEN '2026-11-23T11:00:00+01:00' AND '2026-11-23 10:01'", "true"),
         ("ROUND(value.t) + FLOOR(-0.5) + ABS(-2) + ROUND(1.26, 1)", "24.3"),
         ("COALESCE(value.none, LOWER(value.loc.hall))", r#""ä_1""#),
         ("'it''s'", r#""it's""#),
@@ -83,6 +85,14 @@ fn what_cannot_be_read_is_null_and_counted() {
 }
 
 #[test]
+fn large_ids_are_compared_with_all_their_digits() {
+    assert_eq!(
+        select("value.a < value.b AS x", r#"{"a":18446744073709551611,"b":18446744073709551612}"#).0,
+        r#"{"x":true}"#
+    );
+}
+
+#[test]
 fn columns_are_named_after_their_fields() {
     let (json, _) = select("Offset, value.loc.hall, value.a[0], key, value.n + 1", VALUE);
     assert_eq!(json, r#"{"offset":5,"loc.hall":"Ä_1","a[0]":1,"key":"oven-1","value.n + 1":8}"#);
@@ -102,6 +112,7 @@ fn an_error_points_at_its_place() {
         ("headers.content-type = 'x'", 17, "hyphen"),
         ("timestamp > 'yesterday'", 13, "is not a time"),
         ("timestamp > 1h", 13, "not a number"),
+        ("value.id = 18446744073709551611", 12, "over 64 bits"),
         ("(value.t > 1", 13, "`)`"),
         ("value.t + 1", 1, "compare it"),
         ("1 < value.t < 3", 13, "an operator"),
