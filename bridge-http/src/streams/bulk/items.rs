@@ -1,6 +1,6 @@
 //! The items of an upload: parts of its body as `splitter` finds them, or the rows of CSV as JSON objects.
 
-use axum::http::request::Parts;
+use axum::http::{header::CONTENT_TYPE, request::Parts};
 use bytes::Bytes;
 use tidemark_table::{CsvError, CsvInput, CsvOptions};
 
@@ -43,6 +43,12 @@ impl Items {
         let (names, mut options) =
             (CsvOptions::ALL.map(|(name, _)| name), CsvOptions::new(|name| format!("the parameter {name}")));
         let (query, charset) = (Query::parse_known(head.uri.query(), &names)?, media_type::charset(&head.headers));
+        let media_type = head.headers.get(CONTENT_TYPE).and_then(|value| media_type::parse(value.to_str().ok()?));
+        let has_no_header =
+            media_type.is_some_and(|it| it.get_param("header").is_some_and(|header| header == "absent"));
+        if has_no_header && query.text("columns").is_none() {
+            return Err(invalid("a file with header=absent needs the parameter columns".to_owned()));
+        }
         let given = names.into_iter().filter_map(|name| Some((name, query.text(name)?)));
         for (name, value) in charset.map(|charset| ("charset", charset)).into_iter().chain(given) {
             options.set(name, value).map_err(|CsvError(cause)| invalid(cause))?;

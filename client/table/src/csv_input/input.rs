@@ -103,9 +103,9 @@ impl CsvInput {
         }
     }
 
-    /// Returns sentences about the lines that were skipped, and the cells that stayed text.
+    /// Returns sentences about the lines that were skipped, the cells that stayed text, and the times that were guessed.
     pub fn notes(&self) -> Vec<String> {
-        let Some((_, Table { layout, strays, .. })) = &self.table else { return Vec::new() };
+        let Some((_, Table { layout, strays, time, .. })) = &self.table else { return Vec::new() };
         let skipped = match layout.skipped[..] {
             [] => None,
             [line] => Some(format!("line {line} was skipped, because it stands above the data")),
@@ -117,7 +117,8 @@ impl CsvInput {
         let strays = strays.map(|(count, line)| {
             format!("cells that do not have the type of their column stayed text: {count}, the first on line {line}")
         });
-        skipped.into_iter().chain(strays).collect()
+        let guessed = time.as_ref().and_then(|(_, times)| times.note());
+        skipped.into_iter().chain(strays).chain(guessed).collect()
     }
 
     fn decide(&mut self) -> Result<(), CsvError> {
@@ -232,6 +233,8 @@ impl Table {
     fn record(&mut self, row: &Row, options: &CsvOptions) -> Result<CsvRow, String> {
         if row.is_garbled {
             return Err(garbled(row, options).0);
+        } else if let Some(cause) = stray_quote(row) {
+            return Err(cause);
         } else if row.width() > self.columns.len() {
             return Err(too_wide(row, self.columns.len()));
         }
@@ -258,6 +261,15 @@ impl Table {
 
 fn garbled(row: &Row, options: &CsvOptions) -> CsvError {
     options.unclear(format!("line {} is not UTF-8", row.line), "charset", "windows-1252 if that is its character set")
+}
+
+fn stray_quote(row: &Row) -> Option<String> {
+    row.stray_quote.map(|line| match line == row.line {
+        true => {
+            format!("text follows a closing quote on line {line}; quote the whole cell, and double the quotes in it")
+        }
+        false => format!("a quote on line {} is not closed, so lines {0} to {line} are not written", row.line),
+    })
 }
 
 fn too_wide(row: &Row, columns: usize) -> String {

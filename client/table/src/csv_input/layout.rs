@@ -188,6 +188,11 @@ fn find_header(rows: &[Row], options: &CsvOptions) -> Result<usize, CsvError> {
             "lines {one} and {other} both look like a header (if one has units, {data_line} can skip it)"
         ));
     }
+    // Without numbers, the lines above may as well be a narrower table.
+    let has_one_title = first + block == 1 && rows[0].width() == 1 && rows.len() > 2;
+    if numeric.is_empty() && first + block > 0 && !header.follows_blank && !has_one_title {
+        return unclear(format!("line {} and line {} may each be the header", rows[0].line, header.line));
+    }
     let title = rows[..first + block].iter().rev().take_while(|_| !header.follows_blank);
     match title.take(1).find(|row| spans(row) && digits(row) > 0 && words(row) == 0) {
         Some(data) => unclear(format!("line {} looks like data, but line {} like a header", data.line, header.line)),

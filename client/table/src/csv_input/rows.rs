@@ -15,6 +15,8 @@ pub(super) struct Row {
     pub follows_blank: bool,
     /// Whether bytes that are not UTF-8 were replaced.
     pub is_garbled: bool,
+    /// The line on which text follows a closing quote. The parser joins the two, and may have joined rows as well.
+    pub stray_quote: Option<u64>,
 }
 
 impl Row {
@@ -28,7 +30,21 @@ impl Row {
     }
 }
 
+/// Where a byte is, as far as quotes are concerned.
+#[derive(Clone, Copy, PartialEq)]
+enum Quoting {
+    CellStart,
+    Unquoted,
+    Quoted,
+    AfterQuote,
+    /// Spaces have followed a closing quote.
+    Padding,
+}
+
 pub(super) struct Rows {
+    separator: u8,
+    quoting: Quoting,
+    stray_quote: Option<u64>,
     reader: Box<Reader>,
     is_windows_1252: bool,
     bytes_max: usize,
@@ -46,7 +62,20 @@ impl Rows {
     pub fn new(separator: u8, is_windows_1252: bool, bytes_max: usize) -> Self {
         let (reader, text, ends) =
             (Box::new(ReaderBuilder::new().delimiter(separator).build()), (vec![0; 256], 0), (vec![0; 16], 0));
-        Self { reader, is_windows_1252, bytes_max, text, ends, line: 1, begun: None, ended: 0, last_byte: 0 }
+        Self {
+            separator,
+            quoting: Quoting::CellStart,
+            stray_quote: None,
+            reader,
+            is_windows_1252,
+            bytes_max,
+            text,
+            ends,
+            line: 1,
+            begun: None,
+            ended: 0,
+            last_byte: 0,
+        }
     }
 
     pub fn buffered_bytes(&self) -> usize {
@@ -68,6 +97,7 @@ impl Rows {
                     _ => self.begun = self.begun.or(Some(self.line)),
                 }
                 self.last_byte = *byte;
+                self.follow_quotes(*byte);
             }
             let line = self.begun.unwrap_or(self.line);
             match result {
@@ -90,6 +120,20 @@ impl Rows {
             }
         }
         Ok(None)
+    }
+
+    fn follow_quotes(&mut self, byte: u8) {
+        self.quoting = match (self.quoting, byte) {
+            (Quoting::Quoted, b'"') => Quoting::AfterQuote,
+            (Quoting::Quoted, _) | (Quoting::CellStart | Quoting::AfterQuote, b'"') => Quoting::Quoted,
+            _ if [self.separator, b'\r', b'\n'].contains(&byte) => Quoting::CellStart,
+            (Quoting::AfterQuote | Quoting::Padding, b' ') => Quoting::Padding,
+            (Quoting::AfterQuote | Quoting::Padding, _) => {
+                self.stray_quote.get_or_insert(self.line);
+                Quoting::Unquoted
+            }
+            _ => Quoting::Unquoted,
+        };
     }
 
     /// Returns the last row if it has no line end.
@@ -117,6 +161,6 @@ impl Rows {
             *first = first.trim_start_matches(['\u{feff}', '\u{1a}']).trim_matches('"').to_owned();
         }
         (self.text.1, self.ends.1, self.begun) = (0, 0, None);
-        Row { line, cells, follows_blank: line > self.ended + 1, is_garbled }
+        Row { line, cells, follows_blank: line > self.ended + 1, is_garbled, stray_quote: self.stray_quote.take() }
     }
 }

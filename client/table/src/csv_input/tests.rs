@@ -139,7 +139,41 @@ fn times_are_read_in_their_usual_spellings() {
         let row = rows(format!("day;clock;n\n{cells};1\n"), &[("time_column", columns), ("time_zone", zone)]);
         assert!(row[0].starts_with("2 1795428000000 "), "{cells}: {row:?}");
     }
-    assert!(read(b"at,n\n45000,1\n", &[("time_column", "at")], 9).1.is_some());
+    for number in ["45000", "202612241000", "20261224100000"] {
+        assert!(read(format!("at,n\n{number},1\n").as_bytes(), &[("time_column", "at")], 9).1.is_some(), "{number}");
+    }
+}
+
+#[test]
+fn times_in_a_change_of_the_clocks_are_mentioned() {
+    let mut options = CsvOptions::new(str::to_owned);
+    options.set("time_column", "at").unwrap();
+    options.time_zone = jiff::tz::TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+    let mut input = CsvInput::new(options, 100);
+    input.push(b"at\n2026-10-25T02:30\n2026-10-25T02:00\n2026-10-25T03:00\n");
+    input.finish();
+    let times = [(); 3].map(|()| input.next_row().unwrap().unwrap().1.unwrap().timestamp_ms.unwrap());
+    assert_eq!(times.map(|ms| (ms - times[0]) / 60_000), [0, 30, 90]);
+    assert!(input.notes()[0].ends_with("guessed: 2, the first is 2026-10-25T02:30:00"), "{:?}", input.notes());
+}
+
+#[test]
+fn rows_of_text_are_not_taken_for_a_title() {
+    for text in [
+        "name,state\npump,on\nfan,off\nvalve,open,manual\ndoor,shut,auto\nlamp,on,auto\ngate,shut,auto\n",
+        "c0\nv0\na;b\n",
+    ] {
+        let (written, error) = read(text.as_bytes(), &[], usize::MAX);
+        assert!(written.is_empty() && error.is_some_and(|error| error.contains("--header_line")), "{text:?}");
+    }
+    assert_eq!(values("Pumps\nname,state\npump,on\nfan,off\n", &[]).len(), 2);
+}
+
+#[test]
+fn a_stray_quote_fails_its_row_instead_of_joining_it_with_the_next() {
+    let all = rows("id,note,t\n1,\"ok\" ,20\n2,\"cut off\n3,\"ok\",22\n4,\"Big\" pump,23\n5,12\" disk,24\n", &[]);
+    assert!(all[1].contains("lines 3 to 4 are not written") && all[2].contains("closing quote on line 5"), "{all:?}");
+    assert!(all[0].ends_with(r#""t":20}"#) && all[3].contains(r#""12\" disk""#), "{all:?}");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Finds how a column spells its times, and reads them.
 
+use std::sync::Arc;
+
 use jiff::{
     Timestamp, civil,
     fmt::strtime,
@@ -19,7 +21,7 @@ enum Spelling {
     Standard,
     /// A date, and any clock after it.
     Date(&'static str),
-    Given(String),
+    Given(Arc<str>),
 }
 
 #[derive(Debug)]
@@ -27,14 +29,16 @@ pub(super) struct Times {
     spelling: Spelling,
     zone: TimeZone,
     last_ms: Option<i64>,
+    /// The number of times that fall into a change of the clocks, and the first one.
+    guessed: Option<(u64, civil::DateTime)>,
 }
 
 impl Times {
     /// Chooses the spelling that explains most of the sample.
     pub fn find(sample: &[String], options: &CsvOptions) -> Result<Self, CsvError> {
-        let new = |spelling| Self { spelling, zone: options.time_zone.clone(), last_ms: None };
+        let new = |spelling| Self { spelling, zone: options.time_zone.clone(), last_ms: None, guessed: None };
         let spellings = match &options.time_format {
-            Some(format) => vec![Spelling::Given(format.clone())],
+            Some(format) => vec![Spelling::Given(format.as_str().into())],
             None => [Spelling::Standard].into_iter().chain(DATES.map(Spelling::Date)).collect(),
         };
         let read = |spelling: &Spelling| sample.iter().map(|text| new(spelling.clone()).read(text)).collect::<Vec<_>>();
@@ -66,7 +70,7 @@ impl Times {
 
     /// Returns milliseconds since 1970, unless the text is no time or an earlier one.
     pub fn read(&mut self, text: &str) -> Option<i64> {
-        let ms = match &self.spelling {
+        let ms = match &self.spelling.clone() {
             Spelling::Standard if text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') => since_1970(text),
             Spelling::Standard => {
                 text.parse().ok().map(Timestamp::as_millisecond).or_else(|| self.local(text.parse().ok()?))
@@ -78,23 +82,36 @@ impl Times {
         ms.filter(|ms| *ms >= 0)
     }
 
-    fn formatted(&self, format: &str, text: &str) -> Option<i64> {
+    /// Returns a sentence about the times that were guessed, if there are any.
+    pub fn note(&self) -> Option<String> {
+        self.guessed.map(|(count, first)| {
+            format!(
+                "times that occur twice or never because the clocks changed were guessed: {count}, the first is {first}"
+            )
+        })
+    }
+
+    fn formatted(&mut self, format: &str, text: &str) -> Option<i64> {
         let parsed = strtime::parse(format, text).ok()?;
         parsed.to_timestamp().ok().map(Timestamp::as_millisecond).or_else(|| self.local(parsed.to_datetime().ok()?))
     }
 
     /// When the clocks go back, an hour occurs twice. A time in it is the second one if the first lies before the last row.
-    fn local(&self, time: civil::DateTime) -> Option<i64> {
+    fn local(&mut self, time: civil::DateTime) -> Option<i64> {
         let found = self.zone.to_ambiguous_timestamp(time);
+        if found.is_ambiguous() {
+            self.guessed.get_or_insert((0, time)).0 += 1;
+        }
         let first = found.compatible().ok()?.as_millisecond();
         let is_second = matches!(found.offset(), AmbiguousOffset::Fold { .. }) && self.last_ms > Some(first);
         Some(if is_second { found.later().ok()?.as_millisecond() } else { first }).filter(|_| time.year() >= 1969)
     }
 }
 
-/// Reads seconds or milliseconds. Small numbers count seconds since a start, or days in a spreadsheet, and are refused.
+/// Reads seconds or milliseconds from 2001 to 2099. Other numbers are refused: they count seconds since a start or days in
+/// a spreadsheet, or they are dates such as 202612241000.
 fn since_1970(text: &str) -> Option<i64> {
-    const YEAR_1973_MS: i64 = 100_000_000_000;
+    const PLAUSIBLE_MS: std::ops::Range<i64> = 978_307_200_000..4_102_444_800_000;
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let whole: i64 = whole.parse().ok()?;
     let ms = match timestamp::for_record(whole) {
@@ -104,5 +121,5 @@ fn since_1970(text: &str) -> Option<i64> {
         Err(other) => other.milliseconds,
         Ok(ms) => ms,
     };
-    (ms >= YEAR_1973_MS).then_some(ms)
+    PLAUSIBLE_MS.contains(&ms).then_some(ms)
 }
