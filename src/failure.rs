@@ -171,6 +171,9 @@ impl From<ExportError> for Failure {
             ExportError::Parquet(_) => return Self::new(error),
             ExportError::NoTopic(_) => "`tidemark topic list` shows the topics",
             ExportError::Missed(_) => "if that is acceptable, add --allow-missed",
+            ExportError::Undecoded(_) => {
+                "run the export again once the schema is there, or add --allow-missed to go on without it"
+            }
             ExportError::Misfit(_) => {
                 "use --sample all, or give the column a type with CAST in --select, or leave out --strict"
             }

@@ -90,7 +90,7 @@ pub(crate) struct ExportCommand {
     /// Leave text in CSV as it is, also if a spreadsheet would run it as a formula
     #[arg(long)]
     exact_text: bool,
-    /// Go on after records that were deleted meanwhile or never mirrored; they are named on stderr
+    /// Go on after records that were deleted meanwhile or never mirrored, and in a directory after Avro that cannot be decoded
     #[arg(long)]
     allow_missed: bool,
     /// Also the records of open and aborted transactions

@@ -6,13 +6,13 @@ use std::{
     time::Duration,
 };
 
-use tidemark_client::{Bound, Client, MissCause, Position, TopicReaderConfig};
+use tidemark_client::{Bound, Client, MissCause, Missed, Position, TopicReaderConfig};
 use tidemark_table::{Export, ExportConfig, Part, Shape, TableRange, sample, topics_matching};
 use tokio::time::Instant;
 
 use super::{
     command::{copy, held_back_notes, summary},
-    files::{Files, Settings, VERSION, path_of, position_after, positions_in},
+    files::{Files, Settings, VERSION, is_recreated, name_and_id, path_of, position_after, positions_in},
     meter::Meter,
     output::{create_directory, failed},
 };
@@ -42,32 +42,43 @@ impl Directory {
         loop {
             let (number, known) = self.files.settings()?;
             let from_ms = self.agree(known.as_ref(), is_first)?;
-            let config =
-                TopicReaderConfig { from: from_ms.map_or(Bound::Earliest, Bound::Timestamp), ..self.range.clone() };
+            let from = from_ms.filter(|_| known.is_none()).map_or(Bound::Earliest, Bound::Timestamp);
+            let config = TopicReaderConfig { from, ..self.range.clone() };
             let mut range = TableRange::resolve(&self.client, &topics, &config).await?;
-            let starts = self.resume(&mut range)?;
-            let (meter, columns) = (Meter::new(range.offsets(), true), known.as_ref().map(|known| &known.columns));
+            let mut settings = known.clone().unwrap_or_else(|| self.first_settings(from_ms, &range));
+            let starts = self.resume(&mut range, &settings)?;
+            let meter = Meter::new(range.offsets(), true);
             held_back_notes(&range).filter(|_| is_first).for_each(|note| meter.note(&note));
-            let columns =
-                sample(&self.client, &self.config, &range, columns, &|records| meter.sampled(records)).await?;
-            let settings = Settings { version: VERSION, options: self.options.clone(), from_ms, columns };
-            // Without records, nothing says which types the columns have.
-            if range.offsets() > 0
-                && known.as_ref() != Some(&settings)
-                && !self.files.add_settings(number + 1, &settings)?
-            {
+            let progress = |records| meter.sampled(records);
+            let columns = sample(&self.client, &self.config, &range, settings.columns.as_ref(), &progress).await?;
+            if range.offsets() > 0 {
+                settings.columns = Some(columns.clone());
+            }
+            if known.as_ref() != Some(&settings) && !self.files.add_settings(number + 1, &settings)? {
                 continue;
             }
-            let mut done = 0;
+            let (mut done, mut result) = (0, Ok(()));
             for (part, start) in range.parts.iter().zip(starts) {
-                self.export_part((&range, &settings.columns), (part.clone(), start), (&meter, done), is_first).await?;
+                match self.export_part((&range, &columns), (part.clone(), start), (&meter, done), is_first).await {
+                    Err(failure) if failure.is_temporary() => return result.and(Err(failure)),
+                    // A problem of one site must not hold back the others.
+                    exported => result = result.and(exported),
+                }
                 done += part.offsets();
             }
-            return Ok(());
+            return result;
         }
     }
 
-    /// Returns the time at which new partitions begin.
+    fn first_settings(&self, from_ms: Option<i64>, range: &TableRange) -> Settings {
+        let mut starts = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for part in &range.parts {
+            starts.entry(name_and_id(part)).or_default().insert(part.partition, part.start.offset);
+        }
+        Settings { version: VERSION, options: self.options.clone(), from_ms, starts, columns: None }
+    }
+
+    /// Returns the time at which the first export began, after checking that the options are still the same.
     fn agree(&self, known: Option<&Settings>, is_first: bool) -> Result<Option<i64>, Failure> {
         let own_ms = if let Bound::Timestamp(ms) = self.range.from { Some(ms) } else { None };
         let Some(known) = known else { return Ok(own_ms) };
@@ -86,17 +97,19 @@ impl Directory {
     }
 
     /// Moves each part behind its files. Returns the start in the name of its next file.
-    fn resume(&self, range: &mut TableRange) -> Result<Vec<i64>, Failure> {
+    fn resume(&self, range: &mut TableRange, settings: &Settings) -> Result<Vec<i64>, Failure> {
         let mut starts = Vec::with_capacity(range.parts.len());
         for parts in range.parts.chunk_by_mut(|one, other| one.topic == other.topic) {
             let directory = self.files.directory_of(&parts[0])?;
-            let positions = positions_in(&directory)?;
+            let (positions, firsts) = (positions_in(&directory)?, settings.starts.get(&name_and_id(&parts[0])));
             for part in parts {
                 let stored = positions.get(&part.partition).copied();
                 let start = stored.map_or(0, |position| position.offset);
                 let passed =
                     self.passed.get(&path_of(&directory, part.partition, start)).map(|(position, _)| *position);
-                part.start = passed.or(stored).unwrap_or(part.start);
+                let first = firsts.and_then(|firsts| firsts.get(&part.partition));
+                let first = first.map(|offset| Position { topic_id: part.start.topic_id, ..Position::at(*offset) });
+                part.start = passed.or(stored).or(first).unwrap_or(part.start);
                 starts.push(start);
             }
         }
@@ -117,26 +130,26 @@ impl Directory {
             let mut export =
                 Export::new(self.client.clone(), self.config.clone(), range.with_parts(vec![part.clone()]), shape)?;
             let before = done + part.start.offset.abs_diff(first_offset);
-            let bytes =
-                copy(&mut export, &mut draft, |offsets| meter.exported(before + offsets), failed(&path)).await?;
-            let mut lost = export
-                .report
-                .missed
-                .iter()
-                .filter(|missed| !matches!(missed.cause, MissCause::Deleted | MissCause::Gap));
-            if let Some(missed) = lost.next() {
+            let copied = copy(&mut export, &mut draft, |offsets| meter.exported(before + offsets), failed(&path)).await;
+            let is_rewritten = |missed: &&Missed| !matches!(missed.cause, MissCause::Deleted | MissCause::Gap);
+            if let Some(missed) = export.report.missed.iter().find(is_rewritten) {
                 return Err(
                     Failure::new(missed).next(format!("move {} away to export the topic again", directory.display()))
                 );
             }
+            let bytes = copied?;
             let next = export.cursor().and_then(|cursor| cursor.position(part.partition));
             let Some(next) = next.filter(|next| next.offset > part.start.offset) else { break };
             let since = self.passed.remove(&path).map_or_else(Instant::now, |(_, since)| since);
-            let (notes, is_plain) =
+            let (mut notes, is_plain) =
                 (export.report.notes(&self.config.query), export.report.counts().iter().all(|(_, count)| *count == 0));
             if is_plain && !is_first && since.elapsed() < EMPTY_FILE_INTERVAL {
                 self.passed.insert(path, (next, since));
                 break;
+            }
+            if is_recreated(&directory) {
+                let lost = "records that the old topic got after its last file are lost";
+                notes.push(format!("topic {} was deleted and created again; {lost}", part.topic));
             }
             part.start = if create_directory(&directory).and_then(|()| draft.publish(&path)).map_err(failed(&path))? {
                 notes.iter().for_each(|note| meter.note(&format!("{}: {note}", path.display())));

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! TOPIC/TOPIC_ID/PARTITION-START.parquet    START is where the previous file ends, or 0; the footer says where this one does
-//! _tidemark/settings-NUMBER.json            the query and the columns; the highest number counts
+//! _tidemark/settings-NUMBER.json            the query, the starts and the columns; the highest number counts
 //! ```
 //!
 //! No file is ever replaced, and each name follows from the files before it. Two exports therefore compete for the same name,
@@ -20,7 +20,7 @@ use tidemark_client::Position;
 use tidemark_server::metadata::check_topic_name;
 use tidemark_table::{Part, Shape, next_cursor_of};
 
-use super::output::{Draft, create_directory, failed, sync};
+use super::output::{Draft, create_directory, failed, parent, sync};
 use crate::failure::Failure;
 
 pub(super) const VERSION: u32 = 1;
@@ -31,9 +31,12 @@ pub(super) struct Settings {
     pub version: u32,
     /// The options that decide the rows, as they were given.
     pub options: BTreeMap<String, String>,
-    /// The time at which a partition without a file begins.
+    /// The time at which the first export began, if it had one.
     pub from_ms: Option<i64>,
-    pub columns: Shape,
+    /// The first offset of each partition that the first export saw, by the topic's name and id. Others begin at their earliest.
+    pub starts: BTreeMap<String, BTreeMap<i32, i64>>,
+    /// The columns, once there were records to say which types they have.
+    pub columns: Option<Shape>,
 }
 
 pub(super) struct Files {
@@ -77,8 +80,17 @@ impl Files {
     /// Returns the directory of a part's topic. A topic that was created again has another one.
     pub fn directory_of(&self, part: &Part) -> Result<PathBuf, Failure> {
         check_topic_name(&part.topic).map_err(Failure::new)?;
-        Ok(self.root.join(&part.topic).join(part.start.topic_id.unwrap_or_default().to_string()))
+        Ok(self.root.join(name_and_id(part)))
     }
+}
+
+pub(super) fn name_and_id(part: &Part) -> String {
+    format!("{}/{}", part.topic, part.start.topic_id.unwrap_or_default())
+}
+
+/// Whether a topic's directory is missing, although an earlier topic with its name has one.
+pub(super) fn is_recreated(directory: &Path) -> bool {
+    !directory.exists() && names_in(parent(directory)).is_ok_and(|names| !names.is_empty())
 }
 
 pub(super) fn path_of(directory: &Path, partition: i32, start: i64) -> PathBuf {

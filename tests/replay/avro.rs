@@ -10,7 +10,7 @@ use harness::{Broker, now_ms, requests::produce, until};
 use serde_json::{Value, json};
 use tidemark_record::Compression;
 
-use super::setup::{column, get, objects, run, write};
+use super::setup::{Table, column, get, objects, run, write};
 use crate::program;
 
 /// Returns the entry of a schema with one field, as a registry stores and serves it.
@@ -90,4 +90,22 @@ fn a_route_waits_for_a_schema_that_arrives_after_its_record_and_keeps_the_bytes(
     run(&broker, r#"route add r --from t --to u --where "value.t > 30" --schemas-topic _schemas"#).success();
     write(&broker, "_schemas", &format!("k:{}\n", entry(1, "t", "int")));
     until("the record is copied", || run(&broker, "consume u").success() == "\0\0\0\0\x01P\n");
+}
+
+#[test]
+fn an_incremental_export_does_not_pass_a_record_whose_schema_is_late() {
+    let (broker, lake) = (program::broker().start(), tempfile::tempdir().unwrap());
+    let add_schema = |site: &str| write(&broker, &format!("{site}._schemas"), &format!("k:{}\n", entry(1, "t", "int")));
+    run(&broker, "topic create a._schemas").success();
+    add_schema("b");
+    write_avro(&broker, "a.sensors", &[(1, 31)]);
+    write_avro(&broker, "b.sensors", &[(1, 32)]);
+    let line =
+        format!(r#"export *.sensors -o {}/ --schemas-topic *._schemas --where "value.t > 30""#, lake.path().display());
+    let rows = || Table::read_all(lake.path()).iter().map(|table| table.rows.len()).sum::<usize>();
+    run(&broker, &line).fails_with("a._schemas has no schema with the id 1");
+    assert_eq!(rows(), 1, "the other site is not held back");
+    add_schema("a");
+    run(&broker, &line).success();
+    assert_eq!(rows(), 2);
 }

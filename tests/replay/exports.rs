@@ -56,6 +56,14 @@ fn a_record_that_does_not_fit_is_kept_whole_and_counted() {
 }
 
 #[test]
+fn a_key_or_a_header_that_does_not_fit_is_kept_too() {
+    let broker = with_lines(1, "");
+    run(&broker, "produce t 1 -H n=nine").success();
+    let rows = table(&broker, r#"t --select "CAST(headers.n AS BIGINT) AS n""#).rows;
+    assert_eq!(rows[0]["_raw"], r#"{"key":null,"headers":{"n":"nine"},"value":1}"#);
+}
+
+#[test]
 fn a_formula_stays_text_in_csv_and_numbers_keep_their_digits() {
     let lines = "=key:{\"=h\":\"=1+1\",\"n\":-1.50}\nk:{\"=h\":\"a,\\\"b\\\"\\nc\",\"n\":1e3}\n";
     let broker = with_lines(1, lines);
@@ -77,7 +85,9 @@ fn a_range_of_times_has_late_records_and_survives_a_fast_clock() {
         append(&broker, [(0, batch(Compression::Zstd, [(day(days), json!({"n": n}).to_string())]))]);
     }
     assert_eq!(numbers(&table(&broker, "t --from 2026-01-02 --to 2026-01-04").rows), [1, 3, 5]);
-    assert_eq!(numbers(&objects(get(&broker, "t/records.ndjson?from=2026-01-02&to=2026-01-04").body)), [1, 3, 5]);
+    let download = get(&broker, "t/records.ndjson?from=2026-01-02&to=2026-01-04");
+    // A cursor behind record 5 would skip record 2.
+    assert_eq!((numbers(&objects(&download.body)), download.header("next-cursor")), (vec![1, 3, 5], None));
 }
 
 #[test]

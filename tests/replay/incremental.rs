@@ -16,7 +16,7 @@ use harness::{
 };
 use serde_json::{Value, json};
 
-use super::setup::{Table, command, numbers, readings, run, with_lines, write};
+use super::setup::{Table, command, feed, numbers, readings, run, with_lines, write};
 use crate::program::CommandOutput;
 
 fn export(broker: &Broker, lake: &Path, options: &str) -> CommandOutput {
@@ -97,4 +97,28 @@ fn a_following_export_takes_new_sites_partitions_and_topics_and_outlasts_a_resta
     has(20);
     export.signal(rustix::process::Signal::INT);
     assert!(export.wait(harness::wait::TIMEOUT).success(), "{}", export.printed());
+}
+
+#[test]
+fn a_start_time_counts_only_in_the_first_run() {
+    let (broker, lake) = (with_lines(2, ""), tempfile::tempdir().unwrap());
+    let write_late = |n, partition| {
+        feed(&broker, &format!("produce t -k : -p {partition} --timestamp -3h"), &readings(n..n + 1)).success();
+    };
+    write_late(0, 0);
+    export(&broker, lake.path(), "--from -1h").success();
+    run(&broker, "topic alter t -p 3").success();
+    (0..3).for_each(|partition| write_late(partition + 1, partition));
+    export(&broker, lake.path(), "--from -1h").success();
+    assert_eq!(numbers(&rows(lake.path())), [1, 2, 3]);
+}
+
+#[test]
+fn a_topic_that_was_created_again_is_mentioned() {
+    let (broker, lake) = (with_lines(1, &readings(0..1)), tempfile::tempdir().unwrap());
+    export(&broker, lake.path(), "").success();
+    recreate(&broker, 1);
+    write(&broker, "t", &readings(1..2));
+    assert!(export(&broker, lake.path(), "").err.contains("topic t was deleted and created again"));
+    assert_eq!(numbers(&rows(lake.path())), [0, 1]);
 }

@@ -174,7 +174,7 @@ impl Problem {
         self
     }
 
-    fn kafka(mut self, code: i16) -> Self {
+    pub(crate) fn kafka(mut self, code: i16) -> Self {
         self.0.kafka_error = Some(code);
         self
     }

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
-use tidemark_client::{Bound, Compression, Isolation, TopicReaderConfig};
+use tidemark_client::{Bound, ClientError, Compression, Isolation, KafkaError, ReadError, TopicReaderConfig};
 use tidemark_table::{
     Export, ExportConfig, ExportError, Format, TableRange, is_pattern, sample, sample_size, topics_matching,
 };
@@ -233,6 +233,12 @@ impl From<ExportError> for Problem {
     fn from(error: ExportError) -> Self {
         let detail = error.to_string();
         match error {
+            // A pattern has several topics, so the detail must name the forbidden one.
+            ExportError::Read(ReadError::Client(ClientError::Kafka { error, .. }))
+                if error.code == KafkaError::TOPIC_AUTHORIZATION_FAILED =>
+            {
+                Self::new(Kind::Forbidden, detail).kafka(error.code)
+            }
             ExportError::Read(error) => error.into(),
             ExportError::Schema(error) => error.into(),
             ExportError::NoTopic(_) => Self::new(Kind::UnknownTopic, detail),
@@ -240,7 +246,7 @@ impl From<ExportError> for Problem {
                 Self::new(Kind::OffsetGone, format!("{detail}; missed=continue accepts that"))
                     .member("missed", vec![missed::to_json(&missed)])
             }
-            ExportError::Misfit(_) => Self::new(Kind::Unprocessable, detail),
+            ExportError::Misfit(_) | ExportError::Undecoded(_) => Self::new(Kind::Unprocessable, detail),
             ExportError::TooManyKeys(..) => {
                 Self::new(Kind::Unprocessable, format!("{detail}; `tidemark export` takes more"))
             }

@@ -107,7 +107,7 @@ impl Columns {
     pub fn cells<'a>(&'a self, row: &Row<'a>) -> Cells<'a> {
         let mut cells = Cells { values: Vec::with_capacity(self.list.len()), misfit: None };
         let readable = |bytes: Option<&'a [u8]>| bytes.map_or(Value::Null, |bytes| Value::Text(json::readable(bytes)));
-        let mut bytes_left = Query::columns_bytes_max(row);
+        let (mut bytes_left, mut needs_whole_record) = (Query::columns_bytes_max(row), false);
         for column in &self.list {
             let value = match column.source {
                 Source::Topic => Value::Text(row.topic.into()),
@@ -117,13 +117,15 @@ impl Columns {
                 Source::Key => readable(row.record.key.as_deref()),
                 Source::Field | Source::Raw => Value::Null,
                 Source::Selected(index) => {
-                    let value = self.query.columns().map_or(Value::Null, |columns| columns[index].evaluate(row));
-                    let cell = column.kind.fit(value, self.keeps_digits);
+                    let selected = &self.query.columns().unwrap_or_default()[index];
+                    let cell = column.kind.fit(selected.evaluate(row), self.keeps_digits);
                     let left = bytes_left.checked_sub(if let Some(Value::Text(text)) = &cell { text.len() } else { 0 });
                     bytes_left = left.unwrap_or(0);
                     let is_read = !row.take_unreadable();
-                    cell.filter(|cell| left.is_some() && (is_read || *cell != Value::Null))
-                        .unwrap_or_else(|| cells.refuse(&column.name))
+                    cell.filter(|cell| left.is_some() && (is_read || *cell != Value::Null)).unwrap_or_else(|| {
+                        needs_whole_record |= selected.uses_key_or_headers();
+                        cells.refuse(&column.name)
+                    })
                 }
             };
             cells.values.push(value);
@@ -134,7 +136,11 @@ impl Columns {
             (None, _) => {}
         }
         if let (Some(raw), Some(_)) = (cells.values.last_mut(), &cells.misfit) {
-            *raw = readable(row.record.value.as_deref());
+            *raw = if needs_whole_record {
+                Value::Text(row.to_json().into())
+            } else {
+                readable(row.record.value.as_deref())
+            };
         }
         cells
     }

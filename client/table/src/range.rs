@@ -80,14 +80,16 @@ impl TableRange {
         self.parts.iter().map(Part::offsets).fold(0, u64::saturating_add)
     }
 
-    /// Returns where the range ends, if it has only one topic.
+    /// Returns where the range ends, if it has only one topic. A range of times has no such place, because it leaves out
+    /// later records before its last one.
     pub fn end(&self) -> Option<Cursor> {
         self.cursor(|part| if part.start.offset < part.end { part.end_position() } else { part.start })
     }
 
     pub(crate) fn cursor(&self, position: impl Fn(&Part) -> Position) -> Option<Cursor> {
         let is_one_topic = self.parts.first()?.topic == self.parts.last()?.topic;
-        is_one_topic.then(|| self.parts.iter().map(|part| (part.partition, position(part))).collect())
+        (is_one_topic && self.timestamps.is_none())
+            .then(|| self.parts.iter().map(|part| (part.partition, position(part))).collect())
     }
 }
 

@@ -24,6 +24,9 @@ pub enum ExportError {
     /// A strict export has met a record that does not fit. The text has its place and the cause.
     #[error("a record does not fit the columns: {0}")]
     Misfit(String),
+    /// An incremental export has met a record that cannot be decoded. The text has its place and the cause.
+    #[error("a record cannot be decoded as Avro: {0}")]
+    Undecoded(String),
     /// The latest values of a partition need too much memory.
     #[error("partition {0} has more than {1} keys, which is the limit for latest values")]
     TooManyKeys(String, usize),
@@ -62,12 +65,10 @@ pub struct Report {
 impl Report {
     /// Returns the error that ends the export, unless that may go on.
     pub(crate) fn miss(&mut self, missed: Missed, is_allowed: bool) -> Result<(), ExportError> {
-        if !is_allowed && !missed.precedes_first_record() {
-            return Err(ExportError::Missed(missed));
-        }
+        let failure = (!is_allowed && !missed.precedes_first_record()).then(|| ExportError::Missed(missed.clone()));
         self.missed_offsets += missed.offsets.end.abs_diff(missed.offsets.start);
         self.missed.extend((self.missed.len() < MISSED_MAX).then_some(missed));
-        Ok(())
+        failure.map_or(Ok(()), Err)
     }
 
     /// Returns the counts by their stable names.
