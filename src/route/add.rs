@@ -19,11 +19,21 @@ Examples:
   tidemark route add small --from sensors --to temperatures --select \"timestamp, value.t\" --start latest
 
 The cluster runs the route with your permissions, and writes in transactions: a consumer that reads committed records gets \
-each record once. A target that does not exist is created with the partitions and the cleanup policy of the source.
+each record once. A target that does not exist is created with the partitions, the retention and the cleanup policy of the source.
 
 With --json:
   {\"route\":\"hot\",\"from\":\"sensors\",\"to\":\"alarms\"}";
 
+/// The settings that a new target takes from its source, so that it accepts and keeps the same records.
+const INHERITED: [&str; 7] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "max.message.bytes",
+    "message.timestamp.after.max.ms",
+    "min.insync.replicas",
+    "retention.bytes",
+    "retention.ms",
+];
 /// How long the command waits for the route to start.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -94,15 +104,17 @@ impl Add {
         // A user who may not see the settings gets the defaults.
         let described = client.admin().describe_configs(&[ConfigResource::Topic(self.from.clone())]).await?;
         let settings = described.into_iter().flat_map(|(_, settings)| settings.unwrap_or_default());
-        let kept = settings.filter(|entry| ["cleanup.policy", "max.message.bytes"].contains(&entry.name.as_str()));
+        let kept = settings.filter(|entry| INHERITED.contains(&entry.name.as_str()));
         topic.configs = kept
             .filter(|entry| entry.source == ConfigSource::Topic)
             .filter_map(|entry| Some((entry.name, entry.value?)))
             .collect();
+        let inherited: String = topic.configs.iter().map(|(name, value)| format!(", {name}={value}")).collect();
         for (_, created) in client.admin().create_topics(&[topic], false).await? {
             created?;
         }
-        output::note(&format!("topic {} did not exist, and was created like {}", self.to, self.from));
+        let (target, partitions) = (&self.to, source.partitions.len());
+        output::note(&format!("topic {target} did not exist, and was created with partitions {partitions}{inherited}"));
         Ok(())
     }
 

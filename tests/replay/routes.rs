@@ -111,13 +111,14 @@ fn a_route_that_cannot_work_is_refused_and_creates_nothing() {
 #[test]
 fn a_tombstone_passes_a_condition_on_the_value_but_not_one_on_the_key() {
     let broker = program::broker().start();
-    run(&broker, "topic create t -c cleanup.policy=compact").success();
+    run(&broker, "topic create t -c cleanup.policy=compact -c retention.ms=-1").success();
     write(&broker, "t", "a:{\"t\":95}\nb:{\"t\":95}\na:-\nb:-\n");
     run(&broker, r#"route add r --from t --to u --where "value.t > 90 AND key = 'a'" --select value.t"#).success();
     route_in(&broker, "running");
     let copied = objects(run(&broker, "consume u --json").success());
     assert_eq!((column(&copied, "key"), column(&copied, "value")), (json!(["a", "a"]), json!(["{\"t\":95}", null])));
-    assert!(run(&broker, "topic describe u").success().contains("compact"));
+    let settings = run(&broker, "topic config get u").success();
+    assert!(settings.contains("compact") && settings.contains("retention.ms"), "{settings}");
 }
 
 #[test]
@@ -138,5 +139,7 @@ fn the_list_says_what_a_route_could_not_do() {
 
     run(&broker, "topic delete alarms").success();
     assert!(route_in(&broker, "stopped")["reason"].as_str().unwrap().contains("topic alarms was deleted"));
+    assert!(broker.metrics().contains("\ntidemark_routes_failing 1\n"));
     run(&broker, "route remove hot").success();
+    assert!(broker.metrics().contains("\ntidemark_routes_failing 0\n"));
 }

@@ -45,6 +45,27 @@ pub(super) fn permissions_of(route: &Route) -> impl Iterator<Item = (Operation, 
 }
 
 impl BrokerServices {
+    /// Returns the broker that must run a route, and what this broker knows of its state.
+    pub(crate) fn report_of_route(&self, image: &Image, route: &Route) -> (Option<i32>, RouteReport) {
+        let broker_id = match self.broker_of_route(image, route) {
+            Ok(broker_id) => broker_id,
+            Err(cause) => return (None, RouteReport { stopped: Some(cause), ..RouteReport::default() }),
+        };
+        let reporter = self.routes.0.lock().get(&route.state.0).cloned();
+        let mut report = reporter.map(|reporter| reporter()).unwrap_or_default();
+        if broker_id.is_none() {
+            report.problem.get_or_insert_with(|| format!("topic {} has no leader", route.state.0));
+        }
+        (broker_id, report)
+    }
+
+    /// Counts the routes of which this broker knows that they have stopped or are retrying.
+    pub(crate) fn failing_routes(&self) -> usize {
+        let image = self.controller.image();
+        let reports = image.routes().values().map(|route| self.report_of_route(&image, route).1);
+        reports.filter(|report| report.stopped.is_some() || report.problem.is_some()).count()
+    }
+
     /// Returns the broker that must run a route, which is `None` while its state topic has no leader.
     ///
     /// # Errors
@@ -53,7 +74,7 @@ impl BrokerServices {
         let name = &route.principal;
         let principal = Principal::parse(name).ok_or_else(|| format!("its creator {name} is not a principal"))?;
         if route.has_password && !image.users().contains_key(principal.name()) {
-            return Err(format!("its creator {name} was deleted; add the route again as another user"));
+            return Err(format!("its creator {name} was deleted; remove the route, and add it as another user"));
         }
         if let Some(authorizer) = &self.config.authorizer {
             let address = route.address.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into());

@@ -1,5 +1,7 @@
 //! Samples the metrics that no event updates, whenever the page is requested.
 
+use std::sync::Arc;
+
 use super::node::Node;
 use crate::{metrics::Gauge, raft::CompactionTotals};
 
@@ -36,7 +38,12 @@ impl Node {
             "records that were older than their topic's retention when they arrived",
             &[],
         );
+        let (failing, broker) = (
+            gauge("tidemark_routes_failing", "routes that have stopped or are retrying"),
+            Arc::downgrade(&self.broker),
+        );
         move || {
+            failing.set(broker.upgrade().map_or(0, |broker| broker.failing_routes() as i64));
             behind.set(partitions.is_clock_behind().into());
             expired.raise_to(partitions.expired_arrivals());
             let dir = partitions.log_dir();

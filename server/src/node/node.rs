@@ -36,7 +36,7 @@ pub struct Node {
     pub(super) registry: Registry,
     stop: watch::Sender<bool>,
     ports: Ports,
-    broker: Arc<BrokerServices>,
+    pub(super) broker: Arc<BrokerServices>,
     cluster: Option<Cluster>,
 }
 

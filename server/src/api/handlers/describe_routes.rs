@@ -20,9 +20,7 @@ pub(in crate::api) fn handle(context: &RequestContext, _: DescribeRoutesRequest)
             || context.may_describe_topic(&route.source.0) && context.may_describe_topic(&route.target.0)
     };
     let routes = image.routes().iter().filter(|(_, route)| is_visible(route)).map(|(name, route)| {
-        let place = broker.broker_of_route(&image, route);
-        let reporter = broker.routes.0.lock().get(&route.state.0).filter(|_| place.is_ok()).cloned();
-        let report = reporter.map(|reporter| reporter()).unwrap_or_default();
+        let (broker_id, report) = broker.report_of_route(&image, route);
         DescribedRoute {
             name: name.clone(),
             source: route.source.0.clone(),
@@ -31,11 +29,9 @@ pub(in crate::api) fn handle(context: &RequestContext, _: DescribeRoutesRequest)
             columns: route.columns.clone(),
             schemas_topic: route.schemas_topic.clone(),
             principal: route.principal.clone(),
-            broker_id: place.clone().ok().flatten().unwrap_or(-1),
-            problem: report
-                .problem
-                .or_else(|| (place == Ok(None)).then(|| format!("topic {} has no leader", route.state.0))),
-            stopped: place.err().or(report.stopped),
+            broker_id: broker_id.unwrap_or(-1),
+            problem: report.problem,
+            stopped: report.stopped,
             note: report.note,
             missed_offsets: report.missed_offsets,
             positions: report.positions.into_iter().map(|offset| RouteOffset { offset }).collect(),
