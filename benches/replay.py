@@ -9,6 +9,7 @@ than 64 MB for an export of any size.
 """
 
 import argparse
+import io
 import json
 import os
 import random
@@ -21,19 +22,26 @@ from pathlib import Path
 from urllib.request import urlopen
 
 import pandas
-from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka import Consumer, Message, TopicPartition
 
 PARTITIONS = 3
 
 
 class Broker:
     def __init__(self, program: str, data: str) -> None:
-        options = ["--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--data", data, "--json", "--log", "warn"]
-        self.program = program
-        self.process = subprocess.Popen([program, "server", *options], stdout=subprocess.PIPE)
+        self.program, self.data = program, data
+        self.start()
+
+    def start(self) -> None:
+        options = ["--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--data", self.data, "--json", "--log", "warn"]
+        self.process = subprocess.Popen([self.program, "server", *options], stdout=subprocess.PIPE)
         assert self.process.stdout
         banner = json.loads(self.process.stdout.readline())
         self.kafka, self.streams = banner["kafka"], f"http://{banner['http']}/v1/streams"
+
+    def stop(self) -> None:
+        self.process.terminate()
+        self.process.wait()
 
     def command(self, *arguments: str) -> list[str]:
         return [self.program, *arguments, "--bootstrap", self.kafka]
@@ -60,23 +68,42 @@ def readings(count: int, note_bytes: int = 0) -> Iterable[bytes]:
         yield f'{sensor} {{"sensor":"{sensor}","at":{1795428000000 + 50 * n},"t":{t:.2f},"rh":{rh:.1f}{note}}}\n'.encode()
 
 
-def with_consumer(broker: Broker, count: int) -> pandas.DataFrame:
+def messages(broker: Broker, count: int) -> Iterable[Message]:
     consumer = Consumer({"bootstrap.servers": broker.kafka, "group.id": "unused", "enable.auto.commit": False})
     consumer.assign([TopicPartition("readings", partition, 0) for partition in range(PARTITIONS)])
-    rows: list[dict[str, object]] = []
-    while len(rows) < count:
-        for message in consumer.consume(min(10_000, count - len(rows)), 10):
-            row = json.loads(message.value())
-            row["_offset"], row["_timestamp"], row["_key"] = message.offset(), message.timestamp()[1], message.key()
-            rows.append(row)
+    while count:
+        some = consumer.consume(min(10_000, count), 10)
+        count -= len(some)
+        yield from some
     consumer.close()
+
+
+def with_usual_loop(broker: Broker, count: int) -> pandas.DataFrame:
+    rows = []
+    for message in messages(broker, count):
+        row = json.loads(message.value())
+        row["_offset"], row["_timestamp"], row["_key"] = message.offset(), message.timestamp()[1], message.key()
+        rows.append(row)
     return pandas.DataFrame(rows)
+
+
+def with_tuned_loop(broker: Broker, count: int) -> pandas.DataFrame:
+    """Leaves the JSON to Arrow's parser, and builds no object for a row."""
+    values, offsets, timestamps, keys = [], [], [], []
+    for message in messages(broker, count):
+        values.append(message.value())
+        offsets.append(message.offset())
+        timestamps.append(message.timestamp()[1])
+        keys.append(message.key())
+    table = pandas.read_json(io.BytesIO(b"\n".join(values)), lines=True, engine="pyarrow")
+    return table.assign(_offset=offsets, _timestamp=timestamps, _key=keys)
 
 
 def compare_loads(broker: Broker, count: int, rounds: int) -> None:
     broker.write("readings", readings(count))
     ways: dict[str, Callable[[], pandas.DataFrame]] = {
-        "a loop with confluent-kafka": lambda: with_consumer(broker, count),
+        "a loop with confluent-kafka and json.loads": lambda: with_usual_loop(broker, count),
+        "the same, with Arrow's JSON parser": lambda: with_tuned_loop(broker, count),
         "read_parquet": lambda: pandas.read_parquet(f"{broker.streams}/readings/records.parquet"),
         "read_csv": lambda: pandas.read_csv(f"{broker.streams}/readings/records.csv"),
     }
@@ -87,7 +114,7 @@ def compare_loads(broker: Broker, count: int, rounds: int) -> None:
             table = load()
             times[name].append((time.process_time() - client_s, broker.cpu_s() - broker_s))
             assert len(table) == count
-    print(f"| {count:,} readings into pandas | client: CPU s | broker | together | × the loop |\n|{' --- |' * 5}")
+    print(f"| {count:,} readings into pandas | client: CPU s | broker | together | × the first |\n|{' --- |' * 5}")
     loop_s = statistics.median(map(sum, next(iter(times.values()))))
     for name, pairs in times.items():
         client_s, broker_s = (statistics.median(column) for column in zip(*pairs, strict=True))
@@ -107,14 +134,16 @@ def measure_memory(broker: Broker, sizes_mb: list[int]) -> None:
     for mb in sizes_mb:
         broker.write(f"large-{mb}", readings(mb * 1000, note_bytes=935))
         begun, peak = time.monotonic(), 0.0
-        export = subprocess.Popen(broker.command("export", f"large-{mb}", "--format", "parquet"), stdout=subprocess.DEVNULL)
+        command = broker.command("export", f"large-{mb}", "--format", "parquet")
+        export = subprocess.Popen(command, stdout=subprocess.DEVNULL)
         while export.poll() is None:
             peak = max(peak, peak_mb(export.pid))
             time.sleep(0.02)
         assert export.returncode == 0
         speed = mb / (time.monotonic() - begun)
-        # This resets the broker's peak to its current size.
-        Path(f"/proc/{broker.process.pid}/clear_refs").write_text("5")
+        # The broker's peak must not be that of the writes.
+        broker.stop()
+        broker.start()
         with urlopen(f"{broker.streams}/large-{mb}/records.parquet") as response:
             while response.read(1 << 20):
                 pass
@@ -135,8 +164,7 @@ def main() -> None:
             compare_loads(broker, options.readings, options.rounds)
             measure_memory(broker, options.mb)
         finally:
-            broker.process.kill()
-            broker.process.wait()
+            broker.stop()
 
 
 if __name__ == "__main__":
