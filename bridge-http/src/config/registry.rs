@@ -1,5 +1,7 @@
 //! The schema registry of the bridge. Only a setting names it, so that no caller can make the bridge connect anywhere.
 
+use std::panic::{RefUnwindSafe, UnwindSafe};
+
 use tidemark_client::HttpEndpoint;
 use tidemark_query::SchemaSource;
 
@@ -24,3 +26,8 @@ impl PartialEq for SchemaRegistry {
 }
 
 impl Eq for SchemaRegistry {}
+
+// `BridgeConfig` was released with these traits. They hold, because the only shared state is a cache of schemas, in which
+// a panic can at most leave an entry out.
+impl UnwindSafe for SchemaRegistry {}
+impl RefUnwindSafe for SchemaRegistry {}
