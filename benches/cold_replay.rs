@@ -47,6 +47,10 @@ fn run(options: &Options) -> Result<(), Failure> {
                 let topic = rig::fresh_name("live");
                 topics.create(&topic, 1, Durability::Majority, &[])?;
                 rig::settle(false)?;
+                // An eviction keeps a core busy in the kernel, which no analyst does.
+                if replay == Replay::Cold {
+                    server.evict_segments(OLD)?;
+                }
                 let (before, stop) = (epochs(&server, &topic)?, AtomicBool::new(false));
                 let (acks, mb_per_s) = thread::scope(|scope| {
                     let reading = scope.spawn(|| read(&server, replay, shape.partitions, bytes, &stop));
@@ -74,8 +78,8 @@ fn run(options: &Options) -> Result<(), Failure> {
 fn read(server: &Server, replay: Replay, partitions: i32, bytes: u64, stop: &AtomicBool) -> Result<f64, Failure> {
     let (since, mut passes) = (Instant::now(), 0);
     while replay != Replay::None && !stop.load(Ordering::Relaxed) {
-        if replay == Replay::Cold {
-            server.evict_segments()?;
+        if replay == Replay::Cold && passes > 0 {
+            server.evict_segments(OLD)?;
         }
         rig::consume(server, OLD, partitions, bytes)?;
         passes += 1;

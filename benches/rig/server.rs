@@ -179,10 +179,13 @@ impl Server {
         self.nodes[place].port
     }
 
-    /// Removes the segments of all nodes from the page cache.
-    pub fn evict_segments(&self) -> Result<(), Failure> {
+    /// Removes a topic's segments from the page cache.
+    pub fn evict_segments(&self, topic: &str) -> Result<(), Failure> {
+        let is_of_topic = |name: &str| name.rsplit_once('-').is_some_and(|(name, _)| name == topic);
         for node in &self.nodes {
-            let folders = fs::read_dir(&node.dir)?.flatten().filter_map(|folder| fs::read_dir(folder.path()).ok());
+            let folders = fs::read_dir(&node.dir)?.flatten();
+            let folders = folders.filter(|folder| is_of_topic(&folder.file_name().to_string_lossy()));
+            let folders = folders.filter_map(|folder| fs::read_dir(folder.path()).ok());
             for path in folders
                 .flatten()
                 .flatten()
