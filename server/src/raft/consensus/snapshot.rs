@@ -186,13 +186,9 @@ impl Replica {
         Ok(StagingDir { disk: self.shared.disk.clone(), dir, replaces, identity: log.identity(), config: log.config() })
     }
 
-    /// Replaces the log with a snapshot, unless the log already contains the snapshot's last frame. Blocks for one
-    /// journal sync.
+    /// Replaces the log with a snapshot, after [`Self::keeps_log`] has returned false. Blocks for one journal sync.
     pub(super) fn install_snapshot(&self, meta: &SnapshotMeta, snapshot: Snapshot) -> io::Result<()> {
         let last = meta.last_log_id.ok_or_else(|| io::Error::other("the snapshot has no last log id"))?;
-        if self.keeps_log(&last)? {
-            return Ok(());
-        }
         let received = match snapshot {
             Snapshot::Received(received) => *received,
             Snapshot::Pinned(pinned) => {
@@ -220,21 +216,24 @@ impl Replica {
 
     /// If the log contains the snapshot's last frame, applies the log up to that frame and returns true. The log must
     /// be kept, because later frames may have been acknowledged and openraft continues after them.
-    fn keeps_log(&self, last: &LogId) -> io::Result<bool> {
-        let frames = {
+    pub(super) async fn keeps_log(&self, meta: &SnapshotMeta) -> io::Result<bool> {
+        let Some(last) = &meta.last_log_id else { return Ok(false) };
+        let frames = when_cached(|| {
             let held = self.read();
             let log = held.state.log().map_err(io::Error::other)?;
             let found = log.header_at(last.index).map_err(io::Error::other)?;
             if found.is_none_or(|header| header.partition_leader_epoch != epoch_of(last)) {
-                return Ok(false);
+                return Ok(None);
             }
             let member =
                 held.member.as_ref().ok_or_else(|| io::Error::other("the replica is not a member of a Raft group"))?;
             let first = log.first_index().map_err(io::Error::other)?;
             let next = member.applied.map_or(first, |applied| first.max(applied.index + 1));
             let frames = member.unapplied(next, last.index + 1);
-            frames.ok_or_else(|| io::Error::other("the frames before the snapshot's last entry are not available"))?
-        };
+            let missing = || io::Error::other("the frames before the snapshot's last entry are not available");
+            frames.map(Some).ok_or_else(missing)
+        });
+        let Some(frames) = frames.await? else { return Ok(false) };
         self.apply_frames(&frames)?;
         if let Some(member) = &mut self.write().member {
             member.snapshot = true;

@@ -69,6 +69,9 @@ impl RaftStateMachine<RaftTypes> for MemberStateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Snapshot) -> io::Result<()> {
+        if self.0.keeps_log(meta).await.inspect_err(|error| self.0.group_ends(error))? {
+            return Ok(());
+        }
         let (replica, meta) = (Arc::clone(&self.0), meta.clone());
         let installed = self.0.shared.syncs.run(move || replica.install_snapshot(&meta, snapshot)).await;
         installed.inspect_err(|error| self.0.group_ends(error))

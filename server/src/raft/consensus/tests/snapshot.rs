@@ -45,7 +45,7 @@ async fn a_log_that_extends_past_a_snapshot_keeps_its_entries() {
     }
     let (disk, end) = (fresh(), source.replica(9).with_log(Log::next_index).unwrap());
     let (storage, replica) = follower(&disk, source.replica(9));
-    replica.install_snapshot(&sent.meta, sent.snapshot).unwrap();
+    assert!(replica.keeps_log(&sent.meta).await.unwrap());
     assert_eq!((replica.with_log(Log::next_index).unwrap(), replica.high_watermark()), (end, 180));
     assert_eq!(rounds(&replica), (0..60).collect::<Vec<_>>());
     let applied = replica.read().member.as_ref().unwrap().applied;
@@ -66,6 +66,7 @@ async fn a_log_of_another_history_is_replaced_by_the_snapshot() {
     let other = Entry::new(log_id(3, last.index), Payload::Blank);
     replica.append_entries([other], Box::new(|_| ())).unwrap();
     sent.meta.last_log_id = Some(last);
+    assert!(!replica.keeps_log(&sent.meta).await.unwrap());
     replica.install_snapshot(&sent.meta, sent.snapshot).unwrap();
     assert_eq!(replica.with_log(|log| (log.next_index(), log.last_leader_epoch())).unwrap(), (last.index + 1, 1));
     assert_eq!(rounds(&replica), (0..60).collect::<Vec<_>>());
