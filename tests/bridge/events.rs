@@ -66,6 +66,8 @@ impl Events {
 fn post(http: &mut Http, partition: usize, value: &str) {
     http.send("POST", &format!("{RECORDS}?partition={partition}"), &[], value.as_bytes());
     assert_eq!(http.receive().status, 201);
+    // Partitions are merged by time, so two records in one millisecond could change places.
+    std::thread::sleep(std::time::Duration::from_millis(1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
