@@ -67,8 +67,12 @@ impl RaftGroup {
     /// Waits until the leader has a lease, another member leads, or the time is up. An idle leader renews its lease here.
     pub(super) async fn await_lease(&self, raft: &Raft) {
         let (mut acked, deadline, mut renew_at) = (raft.data_metrics(), Instant::now() + WAIT_MAX, Instant::now());
-        let another_leads =
-            || raft.server_metrics().borrow_watched().current_leader.is_some_and(|leader| leader != self.node);
+        // A new leader has its role before openraft's metrics stop naming its predecessor.
+        let another_leads = || {
+            let leader = raft.server_metrics().borrow_watched().current_leader;
+            leader.is_some_and(|leader| leader != self.node)
+                && !self.replica.upgrade().is_some_and(|replica| replica.role().leads())
+        };
         while !self.has_lease(raft) && !another_leads() && Instant::now() < deadline {
             if renew_at <= Instant::now() && self.standing.lock().lead.as_ref().is_some_and(|lead| lead.has_majority) {
                 renew_at = Instant::now() + POLL_INTERVAL;
