@@ -5,6 +5,7 @@ use std::{
     io::IoSlice,
     path::PathBuf,
     sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -14,7 +15,7 @@ use openraft::entry::RaftEntry;
 use super::{cluster::*, crash::source, members::move_start, *};
 use crate::{
     log::{FrameBytes, Log},
-    os::disk::OpenMode,
+    os::disk::{OpenMode, sim::Delays},
     raft::{
         Lane, RaftTransport, RaftTransportError,
         consensus::{
@@ -24,6 +25,7 @@ use crate::{
             peer::Peer,
         },
     },
+    tasks::{self, TaskKind},
 };
 
 /// A learner with all frames of another log, none of which is applied.
@@ -53,6 +55,20 @@ async fn a_log_that_extends_past_a_snapshot_keeps_its_entries() {
     storage.sync().unwrap();
     let after = open_storage(Arc::new(disk.power_cut(1)), 1);
     assert_eq!(after.replicas()[0].1.with_log(Log::next_index).unwrap(), end);
+}
+
+/// The search holds the replica's lock, so it must leave the waiting to a job.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_last_frame_of_a_snapshot_is_found_in_a_cold_log_without_a_stall() {
+    let source = source().await;
+    let (sent, disk) = (source.replica(9).pin_applied().unwrap(), fresh());
+    let (storage, replica) = follower(&disk, source.replica(9));
+    storage.checkpoint().unwrap();
+    disk.evict();
+    disk.set_delays(Delays { read: Duration::from_millis(1), ..Delays::default() });
+    let is_kept = tasks::spawn(TaskKind::Lease, async move { replica.keeps_log(&sent.meta).await.unwrap() });
+    assert!(is_kept.await.unwrap());
+    assert_eq!(disk.stalls(), Vec::<String>::new());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
