@@ -176,6 +176,11 @@ impl Recovery {
         self.damage.extend(scanner.damage_at_end());
         self.torn = self.torn.or(scanner.torn());
         (self.end, self.chain) = scanner.position();
+        // A checkpoint proves that a record was synced, as a later record does.
+        if self.end < self.synced {
+            let only = self.torn.and_then(|torn| torn.only);
+            self.damage.push(Damage { from: self.end, to: self.synced, entry: None, only });
+        }
         self.synced = self.synced.max(scanner.synced());
         self.last_part = scanner.part();
         // The writer never continues in a truncated file, so the loss is reported until a checkpoint has passed it.

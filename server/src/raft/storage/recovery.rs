@@ -176,6 +176,8 @@ pub(in crate::raft) fn recover(
     for found in replicas.values_mut() {
         // A damaged journal is discarded at once, so it cannot keep records for later.
         found.lacks_records &= !damaged && matches!(found.state, State::Failed(_));
+        // New records take the positions of a lost tail, and the next checkpoint must not claim to cover them.
+        found.last.lsn = found.last.lsn.min(recovery.end());
     }
     let replayed = recovery.end().0.saturating_sub(replay_from.0);
     let skipped_epochs = if last_boot_epoch < super::restore::SKIPPING_EPOCH_MAX { skipped_epochs } else { 0 };

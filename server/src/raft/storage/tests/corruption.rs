@@ -262,3 +262,35 @@ fn a_lost_block_stops_neither_the_start_nor_later_writes() {
         assert!(served * 10 > all * 8, "{served} of {all} logs were served");
     }
 }
+
+/// Appends go on while a checkpoint is taken, so it may cover records after the start of its replay.
+#[test]
+fn records_in_the_place_of_a_lost_tail_are_not_taken_for_checkpointed() {
+    let (disk, key, journal_dir) = (fresh(), (Uuid::from_u128(1), 0), Path::new(DIR).join("journal"));
+    let storage = open(&disk).unwrap();
+    let replica = storage.create_replica(key, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    append(&replica, 0).unwrap();
+    storage.checkpoint().unwrap();
+    let read_only: SharedDisk = Arc::new(disk.process_killed());
+    let recovery = crate::journal::recover(&read_only, &journal_dir, config().journal).unwrap();
+    let mut checkpoint = recovery.checkpoint().unwrap().clone();
+    let mut builder = BatchBuilder::new();
+    builder.append_plain(0, None, Some(&[0xab; 1500]));
+    let large = builder.build().unwrap();
+    replica.append(&large, &batch::verify(&large).unwrap(), 0).unwrap();
+    checkpoint.replicas[0].captured = storage.shared.journal.written();
+    storage.shared.journal.checkpoint(&checkpoint).unwrap();
+
+    let disk = disk.process_killed();
+    for path in files(&disk, &journal_dir) {
+        let file = disk.open(&path, OpenMode::Read).unwrap();
+        let mut bytes = vec![0; file.size().unwrap() as usize];
+        file.read_exact_at(&mut bytes, 0).unwrap();
+        bytes.windows(9).position(|some| some == [0xab; 9]).inspect(|at| disk.corrupt(&path, *at, 1));
+    }
+    let storage = open(&disk).unwrap();
+    let position = append(&only_replica(&storage), 1).unwrap();
+    storage.sync().unwrap();
+    let storage = open(&disk.process_killed()).unwrap();
+    assert_eq!(only_replica(&storage).with_log(Log::log_end_offset).unwrap(), position.last_offset + 1);
+}
