@@ -17,12 +17,13 @@
 //!   later term. After [`ABSENT_VOTER_WAIT`], the leader's report suffices.
 //! * *Without a leader.* A majority must still be able to elect one, or the group would never recover from a power cut
 //!   on all brokers. Once every voter has reported the end of its log, the member votes for any candidate whose log is
-//!   at least as long as the longest one reported. An entry therefore survives the corruption of one copy. After
+//!   at least as long as the longest one reported. An entry therefore survives the corruption of one copy. The member
+//!   first abstains in the highest term that was reported, because its lost vote may have been cast there. After
 //!   [`ABSENT_VOTER_WAIT`], reports from a majority suffice, and the broker logs this. That can lose an entry whose
 //!   only copies are on an absent voter and, corrupted, on this member: a double fault, which three replicas do not
 //!   tolerate anyway.
 //! * *Remaining risk.* A truncated vote is forgotten unless its whole header survived. This matters only if the
-//!   candidate is still collecting votes for that term after this member has restarted, or is absent for that long.
+//!   candidate is still collecting votes after a leader has confirmed this member, or is absent for that long.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,6 +35,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
+use openraft::raft::VoteRequest;
 use tidemark_system::Mutex;
 use tokio::{
     sync::Notify,
@@ -41,7 +43,7 @@ use tokio::{
 };
 
 use super::{
-    config::LogId,
+    config::{LogId, Vote},
     groups::{RaftGroup, RaftGroups},
     member::log_id,
     message::{self, Head, Kind, LogEndReport},
@@ -295,12 +297,26 @@ impl ConfirmationTask {
                 }
             }
             Verdict::Compared { last } => {
+                let is_first = !matches!(*self.group.trust.state.lock(), ConfirmationState::Compared { .. });
+                let term = accounts.values().map(|account| account.term).max().unwrap_or(0);
+                if is_first && term > own.account.term && !self.abstain(term, last).await {
+                    return Some(Verdict::Wait { missing: 0 });
+                }
                 *self.group.trust.state.lock() = ConfirmationState::Compared { last };
                 self.group.allow_elections(own.account.last >= last);
             }
             Verdict::Wait { .. } => {}
         }
         Some(verdict)
+    }
+
+    /// Uses up this member's vote in `term` by giving it to nobody. Returns whether that is durable.
+    async fn abstain(&self, term: u64, last: Option<LogId>) -> bool {
+        let Ok(raft) = self.group.raft().await else { return false };
+        let mut request = VoteRequest::new(Vote::new(term, NodeId::UNKNOWN), last);
+        // A former leader's lease must not delay this.
+        request.leadership_transfer = true;
+        raft.vote(request).await.is_ok_and(|response| response.vote_granted)
     }
 
     /// Records a leader. Only the entries that it had at the first query are required.

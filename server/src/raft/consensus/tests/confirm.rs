@@ -259,3 +259,26 @@ async fn a_torn_learner_is_confirmed_by_the_member_that_contacts_it() {
     cluster.committed(2, end).await;
     assert_eq!(rounds(cluster.replica(2)), [0, 1]);
 }
+
+/// The member's lost vote may have been cast in the term that another member has reached.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_torn_member_abstains_in_the_highest_term_of_the_others() {
+    let mut cluster = Cluster::of(3).await;
+    let leader = cluster.leader().await;
+    let (voter, candidate) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    cluster.write(leader, 0).await.unwrap();
+    agree(&cluster, 3).await;
+    let term = u64::from(cluster.replica(leader).role().epoch().unsigned_abs()) + 5;
+    cluster.kill(voter, torn).await;
+    cluster.kill(leader, torn).await;
+    let vote = crate::raft::consensus::config::Vote::new(term, node(candidate));
+    cluster.replica(candidate).write_vote(&vote).unwrap().await.unwrap().unwrap();
+    cluster.kill(candidate, torn).await;
+    for broker in [voter, leader, candidate] {
+        cluster.start(broker).await;
+    }
+    let vote_of = || cluster.replica(voter).read().member.as_ref().and_then(|member| member.vote).unwrap();
+    until("it has a new vote", || vote_of().leader_id.term >= term).await;
+    assert_eq!(vote_of(), crate::raft::consensus::config::Vote::new(term, NodeId::UNKNOWN));
+    all_confirmed(&cluster).await;
+}
