@@ -5,7 +5,10 @@ use harness::{
     requests::{create_request, metadata_request, produce_request, produced},
     wait::TIMEOUT,
 };
-use kafka_protocol::messages::{MetadataRequest, TopicName, metadata_response::MetadataResponsePartition};
+use kafka_protocol::messages::{
+    BrokerId, MetadataRequest, TopicName, create_topics_request::CreatableReplicaAssignment,
+    metadata_response::MetadataResponsePartition,
+};
 use tidemark_record::BatchBuilder;
 
 use crate::brokers::ThreeBrokers;
@@ -61,14 +64,23 @@ fn the_preferred_replica_leads_as_soon_as_the_topic_is_visible() {
 #[test]
 fn partition_elect_returns_idle_partitions_to_a_restarted_broker() {
     let mut three = ThreeBrokers::start_with(|_, options| options.set("auto.leader.rebalance.enable", "false"));
-    three.run(&["topic", "create", "t", "-p", "330", "--replication-factor", "3"]).success();
+    let mut request = create_request("t", -1, -1, &[]);
+    let assignment = |partition| {
+        let replicas = [3, 1, 2].map(BrokerId).to_vec();
+        CreatableReplicaAssignment::default().with_partition_index(partition).with_broker_ids(replicas)
+    };
+    request.topics[0].assignments = (0..110).map(assignment).collect();
+    assert_eq!(three.broker(1).connect().ask(&request, 5).topics[0].error_code, 0);
+    let all = |three: &ThreeBrokers| partitions(three.broker(1), &harness::requests::name("t"));
     three.stop(3);
+    let has_moved = |one: &MetadataResponsePartition| [1, 2].contains(&one.leader_id.0);
+    eventually("the others lead", TIMEOUT, || all(&three).iter().all(has_moved).then_some(()));
     three.start_again(&[3]);
-    let all = || partitions(three.broker(1), &harness::requests::name("t"));
-    let misplaced = || all().iter().filter(|partition| partition.leader_id != partition.replica_nodes[0]).count();
-    eventually("broker 3 is in sync", TIMEOUT, || all().iter().all(|one| one.isr_nodes.len() == 3).then_some(()));
-    assert!(misplaced() >= 110);
+    let misplaced = || all(&three).iter().filter(|partition| partition.leader_id != 3).count();
+    eventually("broker 3 is in sync", TIMEOUT, || all(&three).iter().all(|one| one.isr_nodes.len() == 3).then_some(()));
+    let before = misplaced();
+    assert!(before > 100, "{before}");
     let printed = three.run(&["partition", "elect"]).success();
-    assert!(printed.matches("the preferred replica leads").count() >= 110, "{printed}");
+    assert!(printed.matches("the preferred replica leads").count() >= before, "{printed}");
     eventually("the preferred replicas lead", TIMEOUT, || (misplaced() == 0).then_some(()));
 }
