@@ -117,6 +117,7 @@ impl Faults<'_> {
             disk.limit_free_space(None);
             self.world.start(id);
         }
+        crate::threads::DISK_IS_FULL.store(false, std::sync::atomic::Ordering::SeqCst);
     }
 
     fn between(&self, low: u64, high: u64) -> u64 {
@@ -250,6 +251,7 @@ impl Faults<'_> {
     }
 
     fn full_disk(&mut self, id: i32) {
+        crate::threads::DISK_IS_FULL.store(true, std::sync::atomic::Ordering::SeqCst);
         self.disk(id).limit_free_space(Some(self.between(0, 20_000)));
         self.pass(0, 2000);
     }

@@ -33,6 +33,8 @@ static THREADS: Mutex<BTreeMap<usize, Thread>> = Mutex::new(BTreeMap::new());
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 /// Set when a task has waited for a thread that was waiting for the disk.
 static STALLED: AtomicBool = AtomicBool::new(false);
+/// Set while a disk is full. The journal then makes room under its lock, so tasks may have to wait.
+pub static DISK_IS_FULL: AtomicBool = AtomicBool::new(false);
 
 thread_local! {
     /// The id of a thread that takes turns with the others.
@@ -131,7 +133,8 @@ fn wait_as_main() {
             sleeping.min_by_key(|thread| thread.wait.map(|wait| wait.deadline_ns)).map(|first| first.wait.take());
         drop(threads);
         assert!(first.is_some(), "deadlock: a task waits for threads that all wait themselves");
-        assert!(may_wait() || STALLED.swap(true, SeqCst), "a task waits for a lock whose holder waits for the disk");
+        let is_allowed = may_wait() || DISK_IS_FULL.load(SeqCst);
+        assert!(is_allowed || STALLED.swap(true, SeqCst), "a task waits for a lock whose holder waits for the disk");
     }
 }
 
