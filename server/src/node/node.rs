@@ -124,6 +124,7 @@ impl Node {
         });
         let modules = (&partitions, &controller, &follower);
         register(cluster.as_ref(), config, &storage, modules, &advertised, (&random, stop.subscribe())).await?;
+
         let broker = Arc::new(BrokerServices {
             node_id,
             partitions: partitions.clone(),
@@ -276,7 +277,9 @@ async fn register(
     let Some(cluster) = cluster else {
         follower.start(controller)?;
         end_groups(partitions, stop)?;
-        return Ok(controller.register_broker(&cluster_id, host, port, config.rack.as_deref()).await?);
+        controller.register_broker(&cluster_id, host, port, config.rack.as_deref()).await?;
+        trust_new_members(storage);
+        return Ok(());
     };
     let broker_id = config.controller.node_id;
     let registration = Registration {
@@ -290,9 +293,15 @@ async fn register(
         rack: config.rack.clone(),
     };
     tokio::select! {
-        entered = cluster.enter(storage, modules, registration, stop) => entered,
+        entered = cluster.enter(storage, modules, registration, stop) => entered.inspect(|()| trust_new_members(storage)),
         reason = storage.failed() => Err(StorageError::Failed { reason }.into()),
         reported_by = cluster.id_taken() => Err(StartError::IdTaken { broker_id, reported_by }),
+    }
+}
+
+fn trust_new_members(storage: &Storage) {
+    if let Err(error) = off_runtime(|| storage.trust_new_members()) {
+        tracing::warn!(%error, "the next start will have other brokers confirm all replicas");
     }
 }
 

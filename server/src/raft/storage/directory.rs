@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicU64, AtomicUsize},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     thread::JoinHandle,
     time::Duration,
@@ -238,6 +238,8 @@ pub struct Storage {
     properties: ArcSwap<MetaProperties>,
     /// `tidemark.journal.bypass.bytes`.
     pub(super) bypass_bytes: AtomicUsize,
+    /// See `lost_creations`.
+    pub(super) may_have_lost_creations: AtomicBool,
     thread: Mutex<Option<JoinHandle<()>>>,
     pub(in crate::raft) compacting: CompactionThread,
     pub(in crate::raft) random: Random,
@@ -348,6 +350,7 @@ impl Storage {
         let replicas =
             Replicas::recovered(recovered.replicas, (recovered.next_replica_id, recovered.boot_epoch), &shared);
         let storage = Arc::new(Self {
+            may_have_lost_creations: super::lost_creations::are_possible(&shared.disk, dir).into(),
             shared,
             replicas: Mutex::new(replicas),
             boot_epoch: recovered.boot_epoch,
@@ -488,7 +491,10 @@ impl Storage {
                 let membership = words.as_deref().unwrap_or_default();
                 let (replica, topic_id, named) = (id, bytes, node.as_u64());
                 let record = Record::CreateMember { replica, topic_id, partition, node: named, dir: name, membership };
-                (record, Some(RecoveredMember::new(node, words.clone())))
+                let mut member = RecoveredMember::new(node, words.clone());
+                let is_alone = matches!(kind, ReplicaKind::Voter { voters: [_], .. });
+                member.kept.unconfirmed = !is_alone && self.may_have_lost_creations.load(Ordering::Acquire);
+                (record, Some(member))
             }
         };
         let created = match kind {

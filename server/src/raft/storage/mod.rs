@@ -12,6 +12,7 @@ pub(super) mod directory;
 mod flush;
 mod free_space;
 mod leftovers;
+mod lost_creations;
 pub(super) mod meta_properties;
 mod placement;
 pub(super) mod recovery;

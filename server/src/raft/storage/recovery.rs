@@ -125,13 +125,7 @@ pub(in crate::raft) fn recover(
     RecoveryContext { ended, opens_given_up, skipped_epochs }: RecoveryContext,
 ) -> Result<RecoveryOutcome, StorageError> {
     let recovery = journal::recover(journal_disk, &dir.join("journal"), config)?;
-    for damage in recovery.damage() {
-        tracing::error!(from = damage.from.0, to = damage.to.0, "the journal is damaged: recovering from the segments");
-    }
-    if let Some(path) = recovery.bad_checkpoint() {
-        tracing::error!(path = %path.display(), "the checkpoint is damaged: recovering from the previous checkpoint and the segments");
-    }
-    let damaged = !recovery.damage().is_empty() || recovery.bad_checkpoint().is_some() || recovery.is_unreadable();
+    let damaged = report_damage(&recovery);
     let mut rebuild = Rebuild {
         disk,
         dir,
@@ -160,6 +154,11 @@ pub(in crate::raft) fn recover(
     }
     let torn = recovery.torn();
     rebuild.mark_unconfirmed(torn, Lsn(u64::MAX));
+    if super::lost_creations::are_possible(disk, dir) {
+        rebuild.mark_unconfirmed(Some(TornTail { only: None }), Lsn(u64::MAX));
+    } else if damaged {
+        super::lost_creations::note_damage(disk, dir)?;
+    }
     rebuild.give_up_members(recovery.damage());
     // The damaged checkpoint may have recorded that members were given up.
     if ended == LastShutdown::Uncached || recovery.bad_checkpoint().is_some() {
@@ -188,6 +187,17 @@ pub(in crate::raft) fn recover(
     // Clients will see this epoch, so it must not be reused after a power cut.
     journal.sync_blocking(started)?;
     Ok(RecoveryOutcome { journal, boot_epoch, next_replica_id, replicas, replayed, repaired })
+}
+
+/// Logs what is damaged, and returns whether anything is.
+fn report_damage(recovery: &journal::Recovery) -> bool {
+    for damage in recovery.damage() {
+        tracing::error!(from = damage.from.0, to = damage.to.0, "the journal is damaged: recovering from the segments");
+    }
+    if let Some(path) = recovery.bad_checkpoint() {
+        tracing::error!(path = %path.display(), "the checkpoint is damaged: recovering from the previous checkpoint and the segments");
+    }
+    !recovery.damage().is_empty() || recovery.bad_checkpoint().is_some() || recovery.is_unreadable()
 }
 
 impl Rebuild<'_> {

@@ -533,3 +533,29 @@ async fn a_replica_that_lost_cached_entries_is_refilled_as_a_new_incarnation() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_whose_creation_was_lost_is_unconfirmed_when_it_is_created_again() {
+    let (disk, voters) = (fresh(), [node(1), node(2)]);
+    let create = |storage: &Storage, partition| {
+        let kind = ReplicaKind::Voter { node: node(1), voters: &voters };
+        let replica =
+            storage.create_replica((KEY.0, partition), &format!("t-{partition}"), log_config(), kind).unwrap();
+        storage.sync().unwrap();
+        replica
+    };
+    let storage = open_inline(&disk).unwrap();
+    (0..2).for_each(|partition| assert!(!create(&storage, partition).is_unconfirmed()));
+    let (disk, journal) = (disk.process_killed(), Path::new("/data/broker/journal/00000000000000000001.journal"));
+    disk.corrupt(journal, records(&disk, journal)[1].0 + 20, 1);
+    disk.remove_dir_all(Path::new("/data/broker/t-0")).unwrap();
+
+    // The first start repairs the journal, and ends before it creates anything.
+    drop(open_inline(&disk).unwrap());
+    let disk = disk.process_killed();
+    assert!(create(&open_inline(&disk).unwrap(), 0).is_unconfirmed());
+    let storage = open_inline(&disk.process_killed()).unwrap();
+    assert!(storage.replicas().iter().any(|(key, replica)| key.1 == 0 && replica.is_unconfirmed()));
+    storage.trust_new_members().unwrap();
+    assert!(!create(&storage, 2).is_unconfirmed());
+}
