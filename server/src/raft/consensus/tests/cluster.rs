@@ -214,7 +214,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts `count` voters and waits for a leader.
+    /// Starts `count` voters, and waits until their leader has committed the first membership. Until then, it refuses
+    /// to change the members.
     pub async fn of(count: i32) -> Self {
         let mut cluster = Self::empty();
         let voters: Vec<NodeId> = (1..=count).map(node).collect();
@@ -222,7 +223,8 @@ impl Cluster {
             let kind = ReplicaKind::Voter { node: node(broker), voters: &voters };
             cluster.add(broker, kind).await;
         }
-        cluster.leader().await;
+        let Broker { groups, replica, .. } = &cluster.running[&cluster.leader().await];
+        crate::tests::until("the members are settled", || groups.status(replica).unwrap().consists_of(&voters)).await;
         cluster
     }
 
