@@ -224,7 +224,7 @@ impl Cluster {
             cluster.add(broker, kind).await;
         }
         let Broker { groups, replica, .. } = &cluster.running[&cluster.leader().await];
-        crate::tests::until("the members are settled", || groups.status(replica).unwrap().consists_of(&voters)).await;
+        until("the members are settled", || groups.status(replica).unwrap().consists_of(&voters)).await;
         cluster
     }
 
