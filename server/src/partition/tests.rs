@@ -227,7 +227,7 @@ async fn a_deletion_that_was_cut_short_is_carried_out_at_the_start() {
             fixture.disk.crash_at(begun + step);
             fixture.apply(&delete);
         }
-        for left in [fixture.disk.process_killed(), fixture.disk.power_cut(step)] {
+        for left in (0..16).map(|seed| fixture.disk.power_cut(seed)).chain([fixture.disk.process_killed()]) {
             let again = Fixture::open_without(left, Image::default(), Some(ID));
             let names = again.disk.read_dir(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name);
             let names: Vec<String> = names.filter(|name| name.starts_with("t-0")).collect();
@@ -373,11 +373,12 @@ async fn write_caching_acks_from_the_page_cache_and_flush_settings_bound_what_a_
     let found = |fixture: &Fixture, seed| fixture.after_power_cut(seed).partition().log_end_offset();
     assert!((0..20).any(|seed| found(&fixture, seed) < 10), "a power cut may lose the records");
     fixture.set(&[("flush.messages", "2")]);
-    append(&partition, NOW);
+    committed(append(&partition, NOW)).await;
     assert!((0..20).all(|seed| found(&fixture, seed) == 11), "flush.messages also syncs the earlier records");
     append(&partition, NOW);
-    append(&partition, NOW);
-    assert!((0..20).all(|seed| found(&fixture, seed) == 13), "flush.messages");
+    committed(append(&partition, NOW)).await;
+    // The job of the last sync may also take record 12, and then record 13 is the first of the next two.
+    assert!((0..20).all(|seed| found(&fixture, seed) >= 12), "flush.messages");
     fixture.set(&[("flush.messages", "9223372036854775807")]);
     append(&partition, NOW);
     // The setting also applies to records that were written before it was set.

@@ -16,7 +16,8 @@ use tokio::time::Instant;
 
 use super::{
     captured_state::{CaptureGuard, CapturedState},
-    directory::{Entry, Storage},
+    directory::Storage,
+    replica_list::Entry,
     scrub::Scrubber,
 };
 use crate::{

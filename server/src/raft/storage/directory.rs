@@ -3,7 +3,6 @@
 //! `partition::Partitions` creates and deletes replicas according to the metadata.
 
 use std::{
-    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -27,7 +26,8 @@ use super::{
     free_space::FreeSpace,
     meta_properties::MetaProperties,
     placement,
-    recovery::{self, RecoveredReplica, RecoveryContext},
+    recovery::{self, RecoveryContext},
+    replica_list::{Entry, Replicas, held},
 };
 use crate::{
     journal::{Completion, Journal, JournalConfig, JournalError, Lsn, Record, ReplicaId},
@@ -40,11 +40,10 @@ use crate::{
         thread,
     },
     raft::{
-        consensus::{BatchCache, RaftMember, RecoveredMember, encode_membership, of_voters},
+        consensus::{BatchCache, RecoveredMember, encode_membership, of_voters},
         error::{ReplicaError, StorageError},
         node_id::NodeId,
         replica::{Durability, Replica, State},
-        role::Role,
     },
 };
 
@@ -124,18 +123,6 @@ impl ReplicaKind<'_> {
             Self::Voter { voters, .. } => Some(encode_membership(&of_voters(voters))),
             _ => None,
         }
-    }
-}
-
-/// Opens the Raft state for a log. If the log cannot be read for that, the replica gets no Raft state.
-fn held(state: State, member: Option<&RecoveredMember>) -> (State, Option<Box<RaftMember>>) {
-    let opened = match (&state, member) {
-        (State::Open(log), Some(member)) => RaftMember::open(member, log),
-        _ => return (state, None),
-    };
-    match opened {
-        Ok(member) => (state, Some(Box::new(member))),
-        Err(error) => (State::Failed(error.to_string().into()), None),
     }
 }
 
@@ -246,62 +233,6 @@ pub struct Storage {
     _lock: DiskLock,
 }
 
-/// Every journaled replica, and the id that the next one gets.
-#[derive(Debug, Default)]
-pub(in crate::raft) struct Replicas {
-    pub by_id: BTreeMap<ReplicaId, Entry>,
-    pub next_id: u64,
-    /// A directory was created since the last checkpoint, and its entry is not synced yet.
-    pub unsynced_names: bool,
-}
-
-/// A replica with its checkpoint state.
-#[derive(Debug, Clone)]
-pub(in crate::raft) struct Entry {
-    pub key: ReplicaKey,
-    pub dir: String,
-    pub replica: Arc<Replica>,
-    /// The state in the last checkpoint. It is reused if the log cannot be captured.
-    pub last: CapturedState,
-    /// The log could not be opened, and the journal has records for it.
-    pub lacks_records: bool,
-}
-
-impl Replicas {
-    fn recovered(
-        found: BTreeMap<ReplicaId, RecoveredReplica>,
-        (next_id, boot_epoch): (u64, i32),
-        shared: &Arc<Shared>,
-    ) -> Self {
-        let mut replicas = Self { by_id: BTreeMap::new(), next_id, unsynced_names: true };
-        for (id, mut found) in found {
-            let durability = if found.last.unjournaled { Durability::WriteCaching } else { Durability::Journaled };
-            if let State::Open(log) = &mut found.state {
-                log.keep_from(
-                    found.last.kept_from().min(found.synced.map_or(i64::MAX, |synced| synced.end.segment_base_offset)),
-                );
-            }
-            let held = held(found.state, found.last.member.as_ref());
-            let replica = Replica::new(id, boot_epoch, shared.clone(), held, durability);
-            if let Some(member) = found.last.member.as_ref().filter(|_| replica.has_failed()) {
-                // The replica is still a member, although its log is unreadable.
-                replica.set_role(Role::Follower { leader: None, epoch: member.epoch() });
-                if NodeId::from(member.kept.node) != NodeId::UNKNOWN {
-                    replica.set_unreadable_member(NodeId::from(member.kept.node));
-                }
-            }
-            let RecoveredReplica { key, dir, last, lacks_records, .. } = found;
-            replicas.by_id.insert(id, Entry { key, dir, replica, last, lacks_records });
-        }
-        replicas
-    }
-
-    pub fn take_id(&mut self) -> ReplicaId {
-        self.next_id += 1;
-        ReplicaId(self.next_id - 1)
-    }
-}
-
 impl Storage {
     /// Opens or creates the directory and recovers all acknowledged data.
     ///
@@ -347,8 +278,8 @@ impl Storage {
             failure: watch::Sender::new(None),
         });
         shared.end_with_journal();
-        let replicas =
-            Replicas::recovered(recovered.replicas, (recovered.next_replica_id, recovered.boot_epoch), &shared);
+        let counters = (recovered.next_replica_id, recovered.boot_epoch);
+        let replicas = Replicas::recovered(recovered.replicas, recovered.former_topics, counters, &shared);
         let storage = Arc::new(Self {
             may_have_lost_creations: super::lost_creations::are_possible(&shared.disk, dir).into(),
             shared,

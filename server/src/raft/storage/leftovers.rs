@@ -60,6 +60,7 @@ impl Storage {
         let (disk, dir) = (&self.shared.disk, &self.shared.dir);
         let mut list = self.list();
         let known: Vec<String> = list.by_id.values().map(|entry| entry.dir.clone()).collect();
+        let former_topics = std::mem::take(&mut list.former_topics);
         for entry in StorageError::at(dir, disk.read_dir(dir))? {
             let is_removed = entry.name.strip_suffix("-delete").is_some_and(|number| number.parse::<u64>().is_ok());
             if is_removed && !entry.is_dir {
@@ -71,9 +72,10 @@ impl Storage {
             }
             let path = dir.join(&entry.name);
             let is_log = entry.name.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u32>().is_ok());
+            let topic_id = || Log::topic_id_in(&**disk, &path).or_else(|| former_topics.get(&entry.name).copied());
             let cleared = if entry.name.ends_with("-delete") || entry.name.ends_with("-install") {
                 StorageError::at(&path, disk.remove_dir_all(&path))
-            } else if is_log && Log::topic_id_in(&**disk, &path).is_some_and(is_deleted) {
+            } else if is_log && topic_id().is_some_and(is_deleted) {
                 // The deletion was journaled, but the broker crashed before renaming the directory.
                 self.remove_dir(&entry.name, list.take_id())
             } else if is_log {

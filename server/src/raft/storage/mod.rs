@@ -17,6 +17,7 @@ pub(super) mod meta_properties;
 mod placement;
 pub(super) mod recovery;
 mod reopen;
+mod replica_list;
 mod restore;
 mod scrub;
 pub(super) mod survivor;

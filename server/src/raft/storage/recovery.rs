@@ -32,6 +32,8 @@ pub(in crate::raft) struct RecoveryOutcome {
     pub boot_epoch: i32,
     pub next_replica_id: u64,
     pub replicas: BTreeMap<ReplicaId, RecoveredReplica>,
+    /// The topic of each directory whose replica the journal has created and deleted.
+    pub former_topics: BTreeMap<String, Uuid>,
     /// The number of journal bytes replayed. The next startup replays them again unless a checkpoint is written first.
     pub replayed: u64,
     /// The recovered state does not follow from the last checkpoint, so a new checkpoint must precede further writes.
@@ -94,6 +96,7 @@ struct Rebuild<'a> {
     /// The replicas that the journal deletes. They are neither opened nor created, because another replica may own
     /// their directory.
     deletes: BTreeSet<ReplicaId>,
+    former_topics: BTreeMap<String, Uuid>,
     /// The start of the replay. A log captured before this position was unavailable when the checkpoint was written.
     replay_from: Lsn,
     /// The journal has lost records or its newest checkpoint, so complete frames in the segments are kept.
@@ -137,6 +140,7 @@ pub(in crate::raft) fn recover(
         synced_logs: recovery.synced_logs().clone(),
         truncates: recovery.truncates().clone(),
         deletes: recovery.deletes().clone(),
+        former_topics: BTreeMap::new(),
         replay_from: recovery.checkpoint().map_or(Lsn(0), |checkpoint| checkpoint.replay_from),
         damaged,
         repaired: damaged,
@@ -171,7 +175,7 @@ pub(in crate::raft) fn recover(
         rebuild.refuse_given_up();
     }
     rebuild.report();
-    let Rebuild { mut replicas, next_replica_id, last_boot_epoch, replay_from, repaired, .. } = rebuild;
+    let Rebuild { mut replicas, former_topics, next_replica_id, last_boot_epoch, replay_from, repaired, .. } = rebuild;
     for found in replicas.values_mut() {
         // A damaged journal is discarded at once, so it cannot keep records for later.
         found.lacks_records &= !damaged && matches!(found.state, State::Failed(_));
@@ -186,7 +190,7 @@ pub(in crate::raft) fn recover(
     let started = journal.append(&Record::BootEpoch { epoch: boot_epoch, torn, nonce: random.u64() }, None)?;
     // Clients will see this epoch, so it must not be reused after a power cut.
     journal.sync_blocking(started)?;
-    Ok(RecoveryOutcome { journal, boot_epoch, next_replica_id, replicas, replayed, repaired })
+    Ok(RecoveryOutcome { journal, boot_epoch, next_replica_id, replicas, former_topics, replayed, repaired })
 }
 
 /// Logs what is damaged, and returns whether anything is.

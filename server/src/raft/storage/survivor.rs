@@ -4,7 +4,10 @@
 
 use std::sync::Arc;
 
-use super::directory::{Entry, ReplicaKey, Storage};
+use super::{
+    directory::{ReplicaKey, Storage},
+    replica_list::Entry,
+};
 use crate::raft::{
     consensus,
     error::{ReplicaError, StorageError},

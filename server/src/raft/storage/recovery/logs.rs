@@ -256,6 +256,8 @@ impl Rebuild<'_> {
         member: Option<RecoveredMember>,
     ) -> Result<(), StorageError> {
         if self.deletes.contains(&replica) {
+            // A damaged journal may have lost a later owner of the directory.
+            self.former_topics.extend((!self.damaged).then_some((dir, key.0)));
             return Ok(());
         }
         if self.damaged && self.keep((lsn, replica), key, &dir, member.clone()) {
