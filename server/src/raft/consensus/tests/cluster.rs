@@ -324,6 +324,16 @@ impl Cluster {
         }
     }
 
+    /// Transfers the leadership until a broker has it. One that has just started can lose the election.
+    pub async fn make_leader(&self, wanted: i32) {
+        let deadline = Instant::now() + SOON;
+        while let Some(leader) = Some(self.leader().await).filter(|leader| *leader != wanted) {
+            let Broker { groups, replica, .. } = &self.running[&leader];
+            let outcome = groups.transfer(replica, node(wanted)).await;
+            assert!(Instant::now() < deadline, "broker {wanted} does not become the leader: {outcome:?}");
+        }
+    }
+
     pub fn replica(&self, broker: i32) -> &Arc<Replica> {
         &self.running[&broker].replica
     }

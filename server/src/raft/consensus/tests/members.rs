@@ -334,10 +334,7 @@ async fn a_member_that_is_too_far_behind_gets_a_snapshot() {
     let end = cluster.write_somewhere(101).await.last_offset + 1;
     assert_eq!(agree(&cluster, end).await, (50..=101).collect::<Vec<_>>());
     // The member can also become the leader.
-    let broker = &cluster.running[&cluster.leader().await];
-    if broker.replica.role() != cluster.replica(late).role() {
-        broker.groups.transfer(&broker.replica, node(late)).await.unwrap();
-    }
+    cluster.make_leader(late).await;
     let end = cluster.write(late, 102).await.unwrap().last_offset + 1;
     assert_eq!(agree(&cluster, end).await, (50..=102).collect::<Vec<_>>());
 }
@@ -363,12 +360,7 @@ async fn a_member_detects_duplicates_after_installing_a_snapshot() {
             cluster.kill(late, |disk| disk.power_cut(5)).await;
             cluster.start(late).await;
         }
-        let leader = cluster.leader().await;
-        if leader != late {
-            let broker = &cluster.running[&leader];
-            broker.groups.transfer(&broker.replica, node(late)).await.unwrap();
-        }
-        assert_eq!(cluster.leader().await, late);
+        cluster.make_leader(late).await;
         let again = cluster.net.propose(&once).await.unwrap().unwrap();
         assert_eq!((again.base_offset, again.duplicate_of), (first.base_offset, Some(0)), "restarted: {restarted}");
     }
