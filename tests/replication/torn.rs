@@ -69,3 +69,28 @@ fn torn_journals_are_confirmed_by_a_leader_or_by_all_or_after_a_while_by_a_major
     three.write(one, "t", 300..400);
     assert_eq!(three.read(leader, "t"), (0..400).collect::<Vec<_>>());
 }
+
+#[test]
+fn a_replica_names_the_records_that_it_discards() {
+    let mut three = ThreeBrokers::start();
+    three.run(&["topic", "create", "t", "--replication-factor", "3"]).success();
+    three.write(1, "t", 0..100);
+    let leader = three.leader("t");
+    let (one, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    three.kill(other);
+    three.write(leader, "t", 987_654_321..987_654_322);
+    [one, leader].into_iter().for_each(|id| three.kill(id));
+    // The second copy of that record loses its part of the journal, and all that follows it.
+    for path in harness::files::files(&three.data(one).join("journal"), ".journal") {
+        let mut bytes = std::fs::read(&path).unwrap();
+        if let Some(at) = bytes.windows(9).position(|text| text == b"987654321") {
+            bytes[at..].fill(0);
+            std::fs::write(path, bytes).unwrap();
+        }
+    }
+    three.start_again(&[one, other]);
+    three.write(one, "t", 100..101);
+    assert!(three.broker(one).printed().contains("copy their data directories"));
+    three.start_again(&[leader]);
+    until("the offsets are logged", || three.broker(leader).printed().contains("t-0 first_offset=100 last_offset=100"));
+}

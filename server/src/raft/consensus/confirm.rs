@@ -281,8 +281,11 @@ impl ConfirmationTask {
             if !matches!(verdict, Verdict::Wait { .. }) {
                 tracing::warn!(
                     replica = self.replica.id.0,
+                    log = self.replica.with_log(|log| log.dir().display().to_string()).ok(),
                     missing,
-                    "some voters are not responding; continuing without comparing their logs"
+                    "some voters are not responding, so this replica continues without comparing their logs; if its \
+                     journal was damaged, only they may have the last acknowledged records, so copy their data \
+                     directories before they start"
                 );
             }
         }

@@ -186,8 +186,18 @@ impl Replica {
         if self.captured.load(Ordering::Acquire) >= journaled.0 {
             return Ok(false);
         }
-        if let Err(error) = held.state.log_mut().map_err(io::Error::other)?.truncate(next_index) {
+        let log = held.state.log_mut().map_err(io::Error::other)?;
+        let end = log.log_end_offset();
+        if let Err(error) = log.truncate(next_index) {
             return Err(self.failed_partway(&mut held, &error));
+        }
+        if log.log_end_offset() < end {
+            tracing::warn!(
+                log = %log.dir().display(),
+                first_offset = log.log_end_offset(),
+                last_offset = end - 1,
+                "this replica has discarded records that its leader does not have"
+            );
         }
         if let Some(member) = &mut held.member {
             member.note_truncated(next_index);
