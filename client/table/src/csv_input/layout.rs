@@ -3,6 +3,8 @@
 //! Most tables have columns whose cells begin with a digit, such as readings and times. The header is the row that has
 //! words in these columns, spans the table, and is followed by data. A separator counts only if it yields such a header.
 
+use std::collections::HashSet;
+
 use super::{
     CsvError, CsvOptions,
     cells::is_missing,
@@ -196,6 +198,37 @@ fn find_header(rows: &[Row], options: &CsvOptions) -> Result<usize, CsvError> {
     let title = rows[..first + block].iter().rev().take_while(|_| !header.follows_blank);
     match title.take(1).find(|row| spans(row) && digits(row) > 0 && words(row) == 0) {
         Some(data) => unclear(format!("line {} looks like data, but line {} like a header", data.line, header.line)),
-        None => Ok(first + block),
+        None => doubt(rows, first + block, &numeric).map_or(Ok(first + block), unclear),
     }
+}
+
+/// Returns why taking this row as the header might lose data. `numeric` has the columns with numbers.
+fn doubt(rows: &[Row], at: usize, numeric: &[usize]) -> Option<String> {
+    let (above, header, below) = (&rows[..at], &rows[at], &rows[at + 1..]);
+    // A logger that gains a column writes a new header.
+    let names: HashSet<_> = header.cells.iter().map(|name| name.trim()).filter(|name| !name.is_empty()).collect();
+    let is_earlier_header = |row: &&Row| {
+        let shared = row.cells.iter().filter(|cell| names.contains(cell.trim())).count();
+        row.cells != header.cells && shared >= 2 && 2 * shared > row.width()
+    };
+    // Without numbers, a title with a separator in it looks like a header, except for the empty row after it.
+    let after_title = match below {
+        [next, second, ..] if numeric.is_empty() && next.follows_blank && !second.follows_blank => Some(next),
+        _ => None,
+    };
+    if let Some(other) = above.iter().find(is_earlier_header).or(after_title) {
+        return Some(format!("line {} and line {} may each be the header", header.line, other.line));
+    }
+    // The lines of a title begin with words.
+    let is_data = |row: &Row| row.width() > 1 && has_digits(row.cell(0)) && has_digits(row.cell(row.width() - 1));
+    if let Some(data) = above.windows(2).find(|pair| pair.iter().all(is_data)) {
+        return Some(format!("line {} looks like data, but line {} like a header", data[0].line, header.line));
+    }
+    // A word such as NaN or ERR stands for a missing reading.
+    let is_no_name = |column: &usize| {
+        let word = header.cell(*column);
+        is_missing(word) || rows.iter().any(|row| row.cell(*column) == word && row.cell(0) != header.cell(0))
+    };
+    (!numeric.is_empty() && numeric.iter().all(is_no_name))
+        .then(|| format!("line {} may be the header, or a row without readings", header.line))
 }

@@ -158,10 +158,15 @@ fn times_in_a_change_of_the_clocks_are_mentioned() {
 }
 
 #[test]
-fn rows_of_text_are_not_taken_for_a_title() {
+fn data_is_not_taken_for_a_title_or_a_header() {
     for text in [
         "name,state\npump,on\nfan,off\nvalve,open,manual\ndoor,shut,auto\nlamp,on,auto\ngate,shut,auto\n",
         "c0\nv0\na;b\n",
+        &format!("id,t\na,1\nid,t,h\n{}", "b,1,2\n".repeat(9)),
+        &format!("1,1\n2,1\n\nid,t,h\n{}", "3,1,2\n".repeat(9)),
+        "id,t\na,ERR\n\nb,ERR\nc,3\nd,4\n",
+        "Logger 7, hall B\n\nname,city\na,b\nc,d\n",
+        "a,NaN\nb,2\nc,3\n",
     ] {
         let (written, error) = read(text.as_bytes(), &[], usize::MAX);
         assert!(written.is_empty() && error.is_some_and(|error| error.contains("--header_line")), "{text:?}");
