@@ -84,6 +84,7 @@ impl Add {
             added => added,
         }
         .map_err(failed)?;
+        self.mention_shorter_retention(&client).await;
         self.wait_for_start(&admin).await?;
         let object = json!({ "route": self.name, "from": self.from, "to": self.to });
         Ok(output::result(self.json, &object, &format!("route {} added: {} -> {}", self.name, self.from, self.to))?)
@@ -116,6 +117,20 @@ impl Add {
         let (target, partitions) = (&self.to, source.partitions.len());
         output::note(&format!("topic {target} did not exist, and was created with partitions {partitions}{inherited}"));
         Ok(())
+    }
+
+    /// A user who may not see the source's retention gets no note.
+    async fn mention_shorter_retention(&self, client: &Client) {
+        let (source, target) = (client.retention_ms(&self.from, 0).await, client.retention_ms(&self.to, 0).await);
+        if let (Ok(source_ms), Ok(Some(target_ms))) = (source, target)
+            && source_ms.is_none_or(|source_ms| source_ms > target_ms)
+        {
+            output::note(&format!(
+                "topic {} has retention.ms={target_ms}, which is less than {} has; copies keep their timestamps, so older \
+                 ones are deleted at once",
+                self.to, self.from
+            ));
+        }
     }
 
     async fn wait_for_start(&self, admin: &Admin) -> Result<(), Failure> {

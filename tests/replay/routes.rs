@@ -143,3 +143,12 @@ fn the_list_says_what_a_route_could_not_do() {
     run(&broker, "route remove hot").success();
     assert!(broker.metrics().contains("\ntidemark_routes_failing 0\n"));
 }
+
+#[test]
+fn a_target_that_would_delete_old_copies_is_mentioned() {
+    let broker = program::broker().start();
+    run(&broker, "topic create t -c retention.ms=-1").success();
+    run(&broker, "topic create short -c retention.ms=60000").success();
+    assert!(run(&broker, "route add one --from t --to short").err.contains("short has retention.ms=60000"));
+    assert!(!run(&broker, "route add two --from t --to new").err.contains("deleted at once"));
+}
