@@ -3,6 +3,7 @@
 use std::{
     future::Future,
     io,
+    mem::MaybeUninit,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
@@ -322,8 +323,8 @@ fn read_more<S: AsyncRead + Unpin>(
     context: &mut Context<'_>,
     buffer: &mut BytesMut,
 ) -> Poll<io::Result<usize>> {
-    let mut piece = [0; READ_BYTES];
-    let mut read = ReadBuf::new(&mut piece);
+    let mut piece = [MaybeUninit::uninit(); READ_BYTES];
+    let mut read = ReadBuf::uninit(&mut piece);
     std::task::ready!(Pin::new(stream).poll_read(context, &mut read))?;
     buffer.extend_from_slice(read.filled());
     Poll::Ready(Ok(read.filled().len()))
