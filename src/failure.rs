@@ -169,6 +169,7 @@ impl From<ExportError> for Failure {
             ExportError::Read(error) => return error.into(),
             ExportError::Schema(error) => return error.into(),
             ExportError::Parquet(_) => return Self::new(error),
+            ExportError::Reversed => "swap --from and --to",
             ExportError::NoTopic(_) => "`tidemark topic list` shows the topics",
             ExportError::Missed(_) => "if that is acceptable, add --allow-missed",
             ExportError::Undecoded(_) => {

@@ -28,6 +28,9 @@ pub(super) async fn check_start(
     partitions: &[i32],
     config: &TopicReaderConfig,
 ) -> Result<LogStarts, ClientError> {
+    if config.is_reversed() {
+        output::note("the range ends before it begins; swap --from and --to");
+    }
     let mut starts = LogStarts::default();
     let other = match config.from {
         Bound::Offset(_) => OffsetSpec::Latest,

@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    fs::File,
     io::{self, IsTerminal, Write},
     path::{Path, PathBuf},
     time::Duration,
@@ -16,10 +15,11 @@ use tidemark_table::{Export, ExportConfig, Format, Report, TableRange, sample, s
 use tokio::time::{Instant, sleep_until};
 
 use super::{
+    destination::{Destination, open_stream},
     directory::{Directory, FILE_BYTES},
     files::Files,
     meter::Meter,
-    output::{Draft, failed, parent},
+    output::{Draft, failed},
 };
 use crate::{
     connect::{self, Bootstrap},
@@ -112,6 +112,8 @@ impl ExportCommand {
 
     async fn export(self) -> Result<(), Failure> {
         let path = self.output.as_deref().filter(|path| *path != Path::new("-"));
+        let destination = path.map_or(Ok(Destination::Stdout), |path| Destination::of(path).map_err(failed(path)))?;
+        let path = path.filter(|_| !matches!(destination, Destination::Stdout));
         let directory = path.filter(|path| path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/"));
         let (format, query) = (self.format(path, directory.is_some())?, self.filter.query.query()?.into());
         let client = self.bootstrap.client().await?;
@@ -130,7 +132,7 @@ impl ExportCommand {
         let work = async {
             match directory {
                 Some(directory) => self.export_incrementally(client, config, directory).await,
-                None => self.export_table(client, config, path).await,
+                None => self.export_table(client, config, path, &destination).await,
             }
         };
         // A signal drops the work, which deletes the unfinished file.
@@ -195,26 +197,34 @@ impl ExportCommand {
         }
     }
 
-    async fn export_table(&self, client: Client, config: ExportConfig, path: Option<&Path>) -> Result<(), Failure> {
-        // A link keeps pointing at the table, and a device or a pipe is written directly.
-        let file = path.map(|path| path.canonicalize().unwrap_or_else(|_| path.to_owned()));
-        let file = file.filter(|file| file.is_file() || !file.exists());
-        file.iter().for_each(|file| Draft::delete_abandoned(parent(file)));
-        let mut draft = file.as_deref().map(|file| Draft::create(parent(file)).map_err(failed(file))).transpose()?;
+    async fn export_table(
+        &self,
+        client: Client,
+        config: ExportConfig,
+        path: Option<&Path>,
+        destination: &Destination,
+    ) -> Result<(), Failure> {
+        let mut draft = match destination {
+            Destination::File(file) => Some((Draft::beside(file).map_err(failed(file))?, file)),
+            _ => None,
+        };
         let range = TableRange::resolve(&client, &topics_matching(&client, &self.topic).await?, &self.range()).await?;
         let meter = Meter::new(range.offsets(), path.is_some() || !io::stdout().is_terminal());
         held_back_notes(&range).for_each(|note| meter.note(&note));
+        if let (Some(Position::Offset(offset @ 1..)), None, 0) = (self.from, self.to, range.offsets()) {
+            meter.note(&format!("no partition has reached offset {offset}; a date is written like 2026-11-23"));
+        }
         let (shape, query) =
             (sample(&client, &config, &range, None, &|records| meter.sampled(records)).await?, config.query.clone());
         let (mut export, show) = (Export::new(client, config, range, &shape)?, |offsets| meter.exported(offsets));
-        let bytes = match (&mut draft, path) {
-            (Some(draft), Some(path)) => copy(&mut export, draft, show, failed(path)).await?,
-            (_, Some(path)) => {
-                copy(&mut export, &mut File::create(path).map_err(failed(path))?, show, failed(path)).await?
+        let bytes = match (&mut draft, destination) {
+            (Some((draft, path)), _) => copy(&mut export, draft, show, failed(path)).await?,
+            (_, Destination::Stream(path)) => {
+                copy(&mut export, &mut open_stream(path).map_err(failed(path))?, show, failed(path)).await?
             }
-            (_, None) => copy(&mut export, &mut output::stdout(), show, Failure::from).await?,
+            _ => copy(&mut export, &mut output::stdout(), show, Failure::from).await?,
         };
-        draft.zip(file).map_or(Ok(()), |(draft, file)| draft.replace(&file).map_err(failed(&file)))?;
+        draft.map_or(Ok(()), |(draft, file)| draft.replace(file).map_err(failed(file)))?;
         drop(meter);
         export.report.notes(&query).iter().for_each(|note| output::note(note));
         if export.report.formulas.records > 0 {

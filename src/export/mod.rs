@@ -1,10 +1,12 @@
 //! `tidemark export`.
 //!
 //! `command` has the arguments, and writes one table. `directory` exports incrementally, on the state that `files` keeps.
-//! `output` writes a file so that it appears complete or not at all, and `meter` shows the progress.
+//! `destination` tells files from streams, `output` writes a file so that it appears complete or not at all, and `meter`
+//! shows the progress.
 #![allow(clippy::disallowed_methods, reason = "these are the user's files, not a broker's data")]
 
 mod command;
+mod destination;
 mod directory;
 mod files;
 mod meter;

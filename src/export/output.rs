@@ -37,6 +37,18 @@ impl Draft {
         }
     }
 
+    /// Creates the draft for one file, with the permissions of the file that it will replace.
+    pub fn beside(path: &Path) -> io::Result<Self> {
+        Self::delete_abandoned(parent(path));
+        let draft = Self::create(parent(path))?;
+        let own = draft.0.as_file().metadata()?.permissions();
+        // A file system without permissions shows the same ones for all files, and may refuse to set them.
+        if let Some(earlier) = fs::metadata(path).ok().filter(|earlier| earlier.permissions() != own) {
+            draft.0.as_file().set_permissions(earlier.permissions())?;
+        }
+        Ok(draft)
+    }
+
     /// Deletes the drafts of exports that were killed.
     pub fn delete_abandoned(directory: &Path) {
         let entries = fs::read_dir(directory).into_iter().flatten().flatten();

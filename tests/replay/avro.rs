@@ -109,3 +109,15 @@ fn an_incremental_export_does_not_pass_a_record_whose_schema_is_late() {
     run(&broker, &line).success();
     assert_eq!(rows(), 2);
 }
+
+#[test]
+fn a_selected_field_has_the_type_of_its_schema_also_if_that_is_late() {
+    let (broker, lake) = (program::broker().start(), tempfile::tempdir().unwrap());
+    run(&broker, "topic create _schemas").success();
+    write_avro(&broker, "t", &[(1, 31)]);
+    let line = format!("export t -o {}/ --schemas-topic _schemas --select value.t", lake.path().display());
+    run(&broker, &line).fails_with("no schema with the id 1");
+    write(&broker, "_schemas", &format!("k:{}\n", entry(1, "t", "long")));
+    run(&broker, &line).success();
+    assert_eq!(column(&Table::read_all(lake.path())[0].rows, "t"), json!([31]));
+}

@@ -1,12 +1,15 @@
 //! The rows and the columns of `tidemark export`.
 
-use std::fs;
+use std::{
+    fs,
+    os::unix::fs::{PermissionsExt, symlink},
+};
 
 use harness::topics::{self, append, batch};
 use serde_json::{Value, json};
 use tidemark_record::Compression;
 
-use super::setup::{Table, column, get, numbers, objects, readings, run, with_lines, write};
+use super::setup::{Table, column, command, get, numbers, objects, readings, run, with_lines, write};
 use crate::program::{self, BINARY, parsed};
 
 fn table(broker: &harness::Broker, options: &str) -> Table {
@@ -123,4 +126,52 @@ fn a_failed_export_leaves_the_earlier_file_as_it_was() {
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
     run(&broker, "export t --format csv -o /dev/full").fails_with("No space left");
     run(&broker, &format!("export t -o {}.xlsx", file.display())).fails_with("--format");
+}
+
+#[test]
+fn a_path_to_a_descriptor_keeps_what_the_shell_has_written_there() {
+    let (broker, directory) = (with_lines(1, "k:1\n"), tempfile::tempdir().unwrap());
+    for descriptor in ["1", "2"] {
+        let (link, file) = (directory.path().join(descriptor), directory.path().join("all"));
+        symlink(format!("/proc/self/fd/{descriptor}"), &link).unwrap();
+        fs::write(&file, "earlier\n").unwrap();
+        let mut export = command(broker.kafka(), &format!("export t --select key --format csv -o {}", link.display()));
+        let opened = fs::File::options().append(true).open(&file).unwrap();
+        let export = if descriptor == "1" { export.stdout(opened) } else { export.stderr(opened) };
+        assert!(export.output().unwrap().status.success());
+        assert_eq!(fs::read_to_string(&file).unwrap(), "earlier\nkey,_raw\nk,\n");
+    }
+}
+
+#[test]
+fn an_export_keeps_links_and_permissions() {
+    let (broker, directory) = (with_lines(1, "k:1\n"), tempfile::tempdir().unwrap());
+    let [link, file, endless] = ["link.csv", "file", "loop.csv"].map(|name| directory.path().join(name));
+    symlink("file", &link).unwrap();
+    run(&broker, &format!("export t -o {}", link.display())).success();
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
+    run(&broker, &format!("export t -o {}", link.display())).success();
+    assert!(link.is_symlink());
+    assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    symlink("loop.csv", &endless).unwrap();
+    run(&broker, &format!("export t -o {}", endless.display())).fails_with("symbolic links");
+}
+
+#[test]
+fn the_last_of_two_members_with_one_name_counts_as_in_a_condition() {
+    let values = [r#"{"a":1,"a":2}"#, r#"{"a":3,"a":null}"#, r#"{"o":{"x":1},"o":{"y":2}}"#];
+    let broker = with_lines(1, &values.map(|value| format!("k:{value}\n")).concat());
+    let found: Value = table(&broker, "t").rows.iter().map(cells).collect();
+    assert_eq!(found, json!([{"a": 2.0, "_raw": values[0]}, {"_raw": values[1]}, {"o.y": 2.0, "_raw": values[2]}]));
+}
+
+#[test]
+fn a_range_that_cannot_have_records_is_named() {
+    let broker = with_lines(1, &readings(0..12));
+    for (from, to) in [("10", "5"), ("-1h", "-2h"), ("latest", "earliest")] {
+        run(&broker, &format!("export t --from {from} --to {to}")).fails_with("swap --from and --to");
+        assert!(run(&broker, &format!("consume t --from {from} --to {to}")).err.contains("swap --from and --to"));
+        assert_eq!(get(&broker, &format!("t/records.csv?from={from}&to={to}")).status, 400);
+    }
+    assert!(run(&broker, "export t --from 20261224").err.contains("no partition has reached offset 20261224"));
 }

@@ -241,6 +241,7 @@ impl From<ExportError> for Problem {
             }
             ExportError::Read(error) => error.into(),
             ExportError::Schema(error) => error.into(),
+            ExportError::Reversed => Self::new(Kind::InvalidParameter, format!("{detail}; swap from and to")),
             ExportError::NoTopic(_) => Self::new(Kind::UnknownTopic, detail),
             ExportError::Missed(missed) => {
                 Self::new(Kind::OffsetGone, format!("{detail}; missed=continue accepts that"))

@@ -37,6 +37,11 @@ impl Selected {
         self.expression.as_ref().is_some_and(Expression::uses_key_or_headers)
     }
 
+    /// Whether the column is just the field of the value that these names lead to.
+    pub fn is_field(&self, names: &[String]) -> bool {
+        self.expression.as_ref().is_some_and(|expression| expression.is_field(names))
+    }
+
     /// Computes the column.
     pub fn evaluate<'a>(&'a self, row: &Row<'a>) -> Value<'a> {
         self.expression.as_ref().map_or_else(|| row.value(), |expression| expression.evaluate(row))

@@ -154,6 +154,11 @@ impl<'a> Value<'a> {
                 Arithmetic::Remainder => (*two != 0).then(|| one.wrapping_rem(*two)),
                 Arithmetic::Divide => None,
             },
+            // A remainder depends on the last digits, which the double of a large id has lost.
+            (Value::Double(large), _) if operator == Arithmetic::Remainder && large.abs() >= INTEGERS_END => {
+                self.exact_double()?;
+                None
+            }
             _ => None,
         };
         let (one, two) = (one.double()?, two.double()?);
@@ -281,6 +286,13 @@ mod tests {
         for digits in rounded.into_iter().chain(["0.12345678901234567890123", "1795428000.123456789"]) {
             assert_eq!(Value::Digits(digits).exact_double(), None, "{digits}");
         }
+    }
+
+    #[test]
+    fn a_rounded_id_has_no_remainder() {
+        let remainder = |digits| Value::Digits(digits).compute(Arithmetic::Remainder, &Value::Integer(2));
+        assert_eq!(remainder("18446744073709551615"), None);
+        assert_eq!(remainder("18446744073709551616"), Some(Value::Double(0.0)));
     }
 
     #[test]

@@ -10,6 +10,9 @@ use tidemark_query::{Query, Row, Value, json};
 
 use crate::kind::Kind;
 
+/// The most fields that get a column.
+pub(crate) const FIELDS_MAX: usize = 1000;
+
 /// What a sample has decided about a table. An incremental export stores it as JSON, and only adds fields to it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shape {
@@ -24,11 +27,22 @@ pub struct Shape {
 pub(crate) struct Tree {
     pub number: Option<usize>,
     pub members: BTreeMap<String, Tree>,
+    /// The position among its parent's members, in the order in which they were added.
+    place: usize,
 }
 
 impl Tree {
     pub fn at(&mut self, path: &[String]) -> &mut Self {
-        path.iter().fold(self, |tree, name| tree.members.entry(name.clone()).or_default())
+        path.iter().fold(self, |tree, name| {
+            let place = tree.members.len();
+            tree.members.entry(name.clone()).or_insert(Self { place, ..Self::default() })
+        })
+    }
+
+    /// Empties the cells of this field and of those within it.
+    fn clear(&self, cells: &mut [Value<'_>]) {
+        self.number.into_iter().for_each(|number| cells[number] = Value::Null);
+        self.members.values().for_each(|member| member.clear(cells));
     }
 }
 
@@ -146,8 +160,18 @@ impl Columns {
     }
 
     fn fill<'a>(&self, cells: &mut Cells<'a>, tree: &Tree, members: &[json::Member<'a>]) {
+        let mut seen = [0_u64; FIELDS_MAX.div_ceil(64)];
         for (name, text) in members {
             let tree = tree.members.get(&**name);
+            if let Some((tree, word)) = tree.and_then(|tree| Some((tree, seen.get_mut(tree.place / 64)?))) {
+                let bit = 1 << (tree.place % 64);
+                // Of members with the same name the last counts, as in a condition. `_raw` keeps the others.
+                if *word & bit != 0 {
+                    tree.clear(&mut cells.values);
+                    cells.refuse(name);
+                }
+                *word |= bit;
+            }
             match tree.filter(|tree| !tree.members.is_empty()).and_then(|tree| Some((tree, json::members(text)?))) {
                 Some((tree, inner)) => self.fill(cells, tree, &inner),
                 None => self.set(cells, tree, name, Value::from_json(text)),
@@ -159,11 +183,10 @@ impl Columns {
         if value == Value::Null {
             return;
         }
-        // A second member with the same name would replace the first.
-        let free = tree.and_then(|tree| tree.number).filter(|number| cells.values[*number] == Value::Null);
-        match free.and_then(|number| Some((number, self.list[number].kind.fit(value, self.keeps_digits)?))) {
+        let column = tree.and_then(|tree| tree.number);
+        match column.and_then(|number| Some((number, self.list[number].kind.fit(value, self.keeps_digits)?))) {
             Some((number, cell)) => cells.values[number] = cell,
-            None => drop(cells.refuse(free.map_or(name, |number| &self.list[number].name))),
+            None => drop(cells.refuse(column.map_or(name, |number| &self.list[number].name))),
         }
     }
 }

@@ -74,6 +74,12 @@ impl Default for ExportConfig {
 }
 
 impl ExportConfig {
+    /// Whether a record that cannot be decoded ends the export. Its schema may still arrive, and a later run would not
+    /// return to it.
+    pub(crate) fn waits_for_schemas(&self) -> bool {
+        self.is_incremental && !self.allows_missed
+    }
+
     pub(crate) fn decoder(&self) -> Option<Decoder> {
         let decoder = Decoder::new(self.schemas.clone()?);
         Some(if self.is_incremental { decoder.following() } else { decoder })

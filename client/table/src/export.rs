@@ -139,8 +139,7 @@ impl Export {
             Some(Found::Record(mut record)) => {
                 if let Some(decoder) = &mut self.decoder {
                     decoder.decode(&part.topic, part.partition, &mut record).await?;
-                    // The schema may still arrive, and a later run would not return to this record.
-                    if self.config.is_incremental && !self.config.allows_missed && decoder.undecoded.records > 0 {
+                    if self.config.waits_for_schemas() && decoder.undecoded.records > 0 {
                         return Err(ExportError::Undecoded(decoder.undecoded.first.clone()));
                     }
                 }

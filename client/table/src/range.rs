@@ -55,8 +55,11 @@ impl TableRange {
     /// Resolves the partitions, the bounds and the isolation level of `config` in each topic.
     ///
     /// # Errors
-    /// A topic or a partition is unknown, or a request failed.
+    /// The bounds are reversed, a topic or a partition is unknown, or a request failed.
     pub async fn resolve(client: &Client, topics: &[String], config: &TopicReaderConfig) -> Result<Self, ExportError> {
+        if config.is_reversed() {
+            return Err(ExportError::Reversed);
+        }
         let (timestamps, ends_at_latest) = (config.timestamps(), config.to == Bound::Latest);
         let mut range =
             Self { parts: Vec::new(), missed: Vec::new(), timestamps, isolation: config.isolation, ends_at_latest };

@@ -18,6 +18,9 @@ pub enum ExportError {
     /// A pattern matches no topic.
     #[error("no topic that this user may see matches {0}")]
     NoTopic(String),
+    /// The bounds are in the wrong order.
+    #[error("the range ends before it begins")]
+    Reversed,
     /// Records of the range are gone.
     #[error("the table would be incomplete: {0}")]
     Missed(Missed),

@@ -7,13 +7,12 @@ use tidemark_query::{AvroSchema, Decoder, Query, Row, Type, Value, json};
 
 use crate::{
     ExportConfig, ExportError, Part, Shape, TableRange,
-    columns::{Tree, has_fields},
+    columns::{FIELDS_MAX, Tree, has_fields},
     kind::{Kind, Votes},
     scan,
 };
 
-/// The most fields that get a column, the longest name, and the deepest one. Deeper objects stay JSON.
-const FIELDS_MAX: usize = 1000;
+/// The longest name of a field that gets a column, and the deepest one. Deeper objects stay JSON.
 const NAME_BYTES_MAX: usize = 256;
 const DEPTH_MAX: usize = 8;
 /// The fewest records at each end of a partition, however many partitions share the sample.
@@ -40,8 +39,16 @@ pub async fn sample(
             sampler.read(&Part { start, ..part.clone() }, Order::NewestFirst, wanted).await?;
         }
     }
-    // A table without rows gets the columns of the records that do not match.
     let [matching, others] = sampler.samples;
+    // The types are kept for good, so they must not be chosen before any record could be decoded.
+    if let Some(Decoder { undecoded, .. }) = sampler.decoder.filter(|decoder| decoder.undecoded.records > 0)
+        && config.waits_for_schemas()
+        && known.is_none()
+        && matching.records + others.records == 0
+    {
+        return Err(ExportError::Undecoded(undecoded.first));
+    }
+    // A table without rows gets the columns of the records that do not match.
     Ok(if matching.records > 0 || known.is_some() { matching } else { others }.shape(known, config.is_incremental))
 }
 
@@ -67,10 +74,14 @@ impl Sampler<'_> {
             let Event::Record(partition, mut record) = event else { continue };
             self.read += 1;
             (self.progress)(self.read);
-            let schema = match &mut self.decoder {
-                Some(decoder) => decoder.decode(&part.topic, partition, &mut record).await?,
-                None => None,
-            };
+            let mut schema = None;
+            if let Some(decoder) = &mut self.decoder {
+                let undecoded = decoder.undecoded.records;
+                schema = decoder.decode(&part.topic, partition, &mut record).await?;
+                if self.config.waits_for_schemas() && decoder.undecoded.records > undecoded {
+                    return Ok(None);
+                }
+            }
             let row = Row::new(&part.topic, partition, &record);
             let is_in_time = self.range.timestamps.as_ref().is_none_or(|wanted| wanted.contains(&record.timestamp_ms));
             if is_in_time && query.matches(&row) {
@@ -109,18 +120,22 @@ impl Sample {
 
     pub fn add<'a>(&mut self, query: &'a Query, row: &Row<'a>, schema: Option<Arc<AvroSchema>>) {
         self.records += u64::from(row.record.value.is_some());
+        if let Some(schema) = schema.filter(|schema| self.schema.as_ref().is_none_or(|last| !Arc::ptr_eq(last, schema)))
+        {
+            for (path, stated) in schema.fields() {
+                let selected = query.columns().into_iter().flatten().zip(&mut self.selected);
+                selected.filter(|(column, _)| column.is_field(&path)).for_each(|(_, votes)| votes.state(stated));
+                if has_fields(query) {
+                    self.votes(&path).into_iter().for_each(|votes| votes.state(stated));
+                }
+            }
+            self.schema = Some(schema);
+        }
         for (column, votes) in query.columns().into_iter().flatten().zip(&mut self.selected) {
             votes.add(&column.evaluate(row));
         }
         if !has_fields(query) || row.record.value.is_none() {
             return;
-        }
-        if let Some(schema) = schema.filter(|schema| self.schema.as_ref().is_none_or(|last| !Arc::ptr_eq(last, schema)))
-        {
-            for (path, stated) in schema.fields() {
-                self.votes(&path).into_iter().for_each(|votes| votes.state(stated));
-            }
-            self.schema = Some(schema);
         }
         match row.members().filter(|_| !self.is_stated(&[])) {
             Some(members) => self.add_members(&mut Vec::new(), members),

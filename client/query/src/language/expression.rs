@@ -138,6 +138,17 @@ impl Expression {
             || self.operands.iter().any(Self::uses_key_or_headers)
     }
 
+    pub(crate) fn is_field(&self, names: &[String]) -> bool {
+        let is_named = |(step, name): (&Step, &String)| matches!(step, Step::Member(own) if own == name);
+        match &self.operator {
+            Operator::Field(Field::Value) => names.is_empty(),
+            Operator::Path(Field::Value, steps, _) => {
+                steps.len() == names.len() && steps.iter().zip(names).all(is_named)
+            }
+            _ => false,
+        }
+    }
+
     /// Fails unless the expression can have this type.
     pub(super) fn require(&self, wanted: Type) -> Result<(), Mistake> {
         if self.result.fits(wanted) {

@@ -97,6 +97,14 @@ impl TopicReaderConfig {
         }
     }
 
+    /// Whether the bounds are in the wrong order, so that the range is empty whatever the topic holds.
+    pub fn is_reversed(&self) -> bool {
+        match (&self.from, &self.to) {
+            (Bound::Timestamp(from), Bound::Timestamp(to)) | (Bound::Offset(from), Bound::Offset(to)) => from > to,
+            bounds => matches!(bounds, (Bound::Latest, Bound::Earliest)),
+        }
+    }
+
     /// Returns the offsets that the range has in a partition that was created after the reader opened.
     pub(super) fn later_offsets(&self) -> Range<i64> {
         let start = if let Bound::Offset(offset) = self.from { offset } else { 0 };
