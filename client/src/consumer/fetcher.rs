@@ -67,8 +67,21 @@ impl Fetcher {
 
     /// Returns the positions that are not committed.
     pub(super) fn uncommitted(&self) -> Vec<(String, i32, i64)> {
-        let uncommitted = self.partitions.iter().filter(|(_, one)| one.committed != Some(one.position.offset));
-        uncommitted.map(|((topic, partition), one)| (topic.clone(), *partition, one.position.offset)).collect()
+        let uncommitted = self.partitions.iter().filter_map(|((topic, partition), progress)| {
+            let offset = self.before_waiting_report(topic, *partition, progress.position.offset);
+            (progress.committed != Some(offset)).then(|| (topic.clone(), *partition, offset))
+        });
+        uncommitted.collect()
+    }
+
+    /// Returns `offset`, or the start of the missed records before it if their report was not returned yet. A commit must
+    /// not pass them, or the consumer that continues after a crash would not report them either.
+    fn before_waiting_report(&self, topic: &str, partition: i32, offset: i64) -> i64 {
+        let is_found_again =
+            |missed: &&Missed| matches!(missed.cause, MissCause::Gap | MissCause::Deleted) || missed.latest.is_some();
+        let ends_here =
+            |missed: &&Missed| (&*missed.topic, missed.partition, missed.offsets.end) == (topic, partition, offset);
+        self.missed.iter().filter(is_found_again).find(ends_here).map_or(offset, |missed| missed.offsets.start)
     }
 
     pub(super) fn committed(&mut self, topic: &str, partition: i32, offset: i64) {
@@ -204,8 +217,8 @@ mod tests {
     use super::*;
     use crate::fake_broker::{FakeCluster, TOPIC};
 
-    /// Returns where a consumer at `offset` continues in a log with the records 3 and 4.
-    async fn continues(reset: OffsetReset, offset: i64) -> i64 {
+    /// Starts a consumer at `offset` in a log with the records 3 and 4, and takes its report.
+    async fn first_report(reset: OffsetReset, offset: i64) -> (Fetcher, Missed) {
         let cluster = FakeCluster::new();
         for offset in [3, 4] {
             let mut builder = BatchBuilder::new().base_offset(offset);
@@ -218,6 +231,23 @@ mod tests {
         let topic = TOPIC.to_owned();
         fetcher.assign(&[StartOffset { topic, partition: 0, offset, committed: true, skipped_from: None }]);
         let Ok(ConsumerEvent::Missed(missed)) = fetcher.next().await else { panic!("nothing was reported") };
+        (fetcher, missed)
+    }
+
+    #[tokio::test]
+    async fn a_commit_does_not_pass_a_report_that_was_put_back() {
+        for (reset, next) in [(OffsetReset::Earliest, 3), (OffsetReset::Latest, 5)] {
+            let (mut fetcher, missed) = first_report(reset, 1).await;
+            fetcher.put_back_missed(missed);
+            assert_eq!(fetcher.uncommitted(), []);
+            assert!(matches!(fetcher.next().await, Ok(ConsumerEvent::Missed(_))));
+            assert_eq!(fetcher.uncommitted()[0].2, next);
+        }
+    }
+
+    /// Returns where that consumer continues.
+    async fn continues(reset: OffsetReset, offset: i64) -> i64 {
+        let (fetcher, missed) = first_report(reset, offset).await;
         let continues = fetcher.uncommitted()[0].2;
         assert_eq!(missed.offsets, if offset < 3 { offset..continues } else { 5..offset });
         continues
