@@ -7,6 +7,7 @@
 
 pub(crate) mod mismatch;
 mod progress;
+pub(crate) mod raw;
 mod sasl;
 mod task;
 mod throttle;

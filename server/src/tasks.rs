@@ -63,6 +63,8 @@ pub enum TaskKind {
     Dedup,
     /// Mirrors this broker's topics to another cluster.
     Mirror,
+    /// Runs the edge link of a core or of an edge.
+    Link,
     /// Runs one route.
     Route,
     /// Waits for SIGTERM and Ctrl-C.

@@ -9,6 +9,7 @@ mod admin;
 mod cluster;
 mod configs;
 mod digests;
+mod edges;
 mod epochs;
 mod group_offsets;
 mod groups;

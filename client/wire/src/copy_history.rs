@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::own_message::{exchanges, fields};
 
-/// The compacted topic at the target that has the state of all mirrors.
+/// The compacted topic at the target that has the state of all mirrors without [a topic of their own](own_state_topics).
 pub const STATE_TOPIC: &str = "__mirror_state";
 /// The number of its partitions that source clusters share. They follow partition 0.
 const SOURCE_PARTITIONS: u32 = 7;
@@ -71,6 +71,17 @@ pub const VERSIONS: [(i16, i16, i16); 1] = [(DescribeCopyHistoryRequest::KEY, 0,
 pub fn state_partition(source_cluster: &str) -> i32 {
     let mix = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
     1 + (source_cluster.bytes().fold(0x811c_9dc5, mix) % SOURCE_PARTITIONS) as i32
+}
+
+/// Returns the topics that may have a copy's state in place of [`STATE_TOPIC`], one for each dot in its name. The first
+/// that exists has it, in its only partition.
+pub fn own_state_topics(copy: &str) -> impl Iterator<Item = String> {
+    copy.rmatch_indices('.').map(|(dot, _)| format!("{}{STATE_TOPIC}", &copy[..=dot]))
+}
+
+/// Returns the prefix of the copies whose state a topic has, with its dot, if it is such a topic.
+pub fn prefix_of_state_topic(topic: &str) -> Option<&str> {
+    topic.strip_suffix(STATE_TOPIC).filter(|prefix| prefix.ends_with('.'))
 }
 
 /// Collects the history of one copy from consecutive reads of its partition of [`STATE_TOPIC`].

@@ -11,6 +11,7 @@ pub mod broker;
 mod call;
 pub mod consumer_protocol;
 pub mod copy_history;
+pub mod edge;
 pub mod fields;
 pub mod follower_lag;
 pub mod frame;

@@ -1,15 +1,16 @@
 //! The permission checks that handlers call. `auth` evaluates the ACLs.
 //!
 //! A handler checks a permission before it looks whether the resource exists, so that a denial reveals nothing.
-//! Without an authorizer, every check passes after one branch.
+//! Without an authorizer, every check passes, except for the principals that `confinement` rules.
 
 use std::fmt::Display;
 
 use kafka_protocol::error::ResponseError;
+use tidemark_wire::edge::PROTECTED_MARK;
 
-use super::context::RequestContext;
+use super::{confinement::is_shown_to_core, context::RequestContext};
 use crate::{
-    auth::{Permissions, audit},
+    auth::{LinkRole, Permissions, audit},
     group::TopicFilter,
     metadata::{CLUSTER_NAME, Operation, ResourceType},
 };
@@ -40,7 +41,11 @@ impl RequestContext {
 
     /// Requires a permission on either the cluster or the topic, as creating and deleting topics do.
     pub(super) fn authorize_cluster_or_topic(&self, operation: Operation, name: &str) -> Result<(), ResponseError> {
-        if self.may_on_cluster(operation) { Ok(()) } else { self.authorize_topic(operation, name) }
+        if self.may_on_cluster(operation) && !name.contains(PROTECTED_MARK) {
+            Ok(())
+        } else {
+            self.authorize_topic(operation, name)
+        }
     }
 
     fn authorize(
@@ -59,7 +64,10 @@ impl RequestContext {
 
     /// Checks a permission without logging a denial. Use it to filter a list, or for the first of two alternatives.
     pub(super) fn may(&self, operation: Operation, resource: ResourceType, name: &str) -> bool {
-        self.check(|permissions| permissions.allows(operation, resource, name))
+        match self.connection.principal.link_role() {
+            Some(role) => self.may_over_link(role, operation, resource, name),
+            None => self.check(|permissions| permissions.allows(operation, resource, name)),
+        }
     }
 
     pub(super) fn may_on_cluster(&self, operation: Operation) -> bool {
@@ -71,7 +79,15 @@ impl RequestContext {
     }
 
     pub(super) fn may_write_any_topic(&self) -> bool {
-        self.check(|permissions| permissions.allows_any_topic(Operation::Write))
+        match self.connection.principal.link_role() {
+            Some(role) => role != LinkRole::CoreReader,
+            None => self.check(|permissions| permissions.allows_any_topic(Operation::Write)),
+        }
+    }
+
+    /// Whether every check passes.
+    pub(super) fn may_do_anything(&self) -> bool {
+        self.broker.config.authorizer.is_none() && self.connection.principal.link_role().is_none()
     }
 
     fn check(&self, check: impl FnOnce(&Permissions<'_>) -> bool) -> bool {
@@ -81,8 +97,12 @@ impl RequestContext {
         })
     }
 
-    /// The topics that this client may find with a regular expression, or `None` if there is no authorizer.
+    /// The topics that this client may find with a regular expression, or `None` for all.
     pub(super) fn describable_topics(&self) -> Option<TopicFilter> {
+        if let Some(role) = self.connection.principal.link_role() {
+            let applied = self.broker.controller.image_handle().applied();
+            return Some(TopicFilter::new(applied, move |name| role != LinkRole::Edge && is_shown_to_core(name)));
+        }
         let authorizer = self.broker.config.authorizer.clone()?;
         let image = self.broker.controller.image_handle().clone();
         let (principal, address) = (self.connection.principal.clone(), self.connection.peer);

@@ -1,9 +1,13 @@
 //! The context of a request: the broker's services, the connection and the client.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{
+    net::IpAddr,
+    sync::{Arc, OnceLock},
+};
 
 use kafka_protocol::protocol::StrBytes;
 use tidemark_wire::broker::BrokerProblem;
+use tokio::sync::mpsc;
 
 use super::{
     fetch_session::FetchSessions, forward::Forward, internal_topic::InternalTopic, loggers::Loggers,
@@ -39,6 +43,8 @@ pub struct BrokerServices {
     pub fetch_sessions: FetchSessions,
     /// The routes that run on this broker.
     pub routes: super::RunningRoutes,
+    /// Takes the streams of OpenStream, once this broker is a core or an edge.
+    pub link: OnceLock<mpsc::Sender<super::LinkRequest>>,
     /// The counters of the handlers.
     pub metrics: HandlerMetrics,
     /// The wall clock.
@@ -112,6 +118,9 @@ impl Default for ApiConfig {
     }
 }
 
+/// A broker's id, and the host and the port that lead to it.
+pub type ForwardedPort = (i32, String, u16);
+
 /// One connection, as handlers see it.
 #[derive(Debug)]
 pub struct ConnectionInfo {
@@ -121,6 +130,8 @@ pub struct ConnectionInfo {
     pub advertised_port: u16,
     /// The name of that listener. `None` for the bridge and the mirror, which see each broker's first listener.
     pub listener: Option<Arc<str>>,
+    /// The brokers as a client sees them that has come through a forwarded port. It is empty for all other clients.
+    pub forwarded_ports: Vec<ForwardedPort>,
     /// The client's address.
     pub peer: IpAddr,
     /// The client's identity, from its login or certificate.
@@ -138,6 +149,7 @@ impl ConnectionInfo {
             advertised_host,
             advertised_port,
             listener: None,
+            forwarded_ports: Vec::new(),
             peer,
             principal: Principal::anonymous(),
             is_encrypted: false,
@@ -159,6 +171,8 @@ pub struct RequestContext {
     pub broker: Arc<BrokerServices>,
     /// The connection on which the request arrived.
     pub connection: Arc<ConnectionInfo>,
+    /// API key.
+    pub(super) api_key: i16,
     /// API version.
     pub version: i16,
     /// The client id from the request header.
@@ -174,7 +188,7 @@ impl RequestContext {
     pub(super) fn new(
         broker: &Arc<BrokerServices>,
         connection: Arc<ConnectionInfo>,
-        version: i16,
+        (api_key, version): (i16, i16),
         client_id: Option<StrBytes>,
     ) -> Self {
         let quotas = match &connection.principal {
@@ -185,6 +199,6 @@ impl RequestContext {
                 client_id.as_deref().unwrap_or_default(),
             ),
         };
-        Self { broker: broker.clone(), connection, version, client_id, received_by: broker.node_id, quotas }
+        Self { broker: broker.clone(), connection, api_key, version, client_id, received_by: broker.node_id, quotas }
     }
 }

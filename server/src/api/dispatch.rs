@@ -29,6 +29,7 @@ use tidemark_wire::{
     append::{ConditionalAppendRequest, DescribeReadinessRequest, DescribeSequenceRequest, IdempotentAppendRequest},
     broker::DescribeBrokerRequest,
     copy_history::DescribeCopyHistoryRequest,
+    edge::{AlterNamespaceRequest, OpenStreamRequest},
     mirror::{
         AlterMirrorsRequest, DescribeMirrorsRequest, DigestBatchesRequest, MirrorAppendRequest, ReportMirroredRequest,
     },
@@ -42,18 +43,19 @@ use super::{
     forwarded::{ControllerRequest, WAIT_DEFAULT_MS},
     handlers::{
         add_offsets_to_txn, add_partitions_to_txn, add_raft_voter, alter_client_quotas, alter_configs, alter_mirrors,
-        alter_partition_reassignments, alter_replica_log_dirs, alter_route, alter_user_scram_credentials, api_versions,
-        compare_stamps, conditional_append, consumer_group_describe, consumer_group_heartbeat, create_acls,
-        create_partitions, create_topics, delete_acls, delete_groups, delete_records, delete_topics, describe_acls,
-        describe_broker, describe_client_quotas, describe_cluster, describe_configs, describe_copy_history,
-        describe_groups, describe_log_dirs, describe_mirrors, describe_producers, describe_quorum, describe_readiness,
-        describe_retention, describe_routes, describe_sequence, describe_topic_partitions, describe_transactions,
-        describe_user_scram_credentials, digest_batches, elect_leaders, end_txn, fetch, find_coordinator, heartbeat,
-        idempotent_append, incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources,
-        list_groups, list_offsets, list_partition_reassignments, list_transactions, metadata, mirror_append,
-        offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce, remove_raft_voter,
-        report_mirrored, sasl_authenticate, sasl_handshake, skip_sequence, sync_group, txn_offset_commit,
-        unregister_broker, update_features, write_txn_markers,
+        alter_namespace, alter_partition_reassignments, alter_replica_log_dirs, alter_route,
+        alter_user_scram_credentials, api_versions, compare_stamps, conditional_append, consumer_group_describe,
+        consumer_group_heartbeat, create_acls, create_partitions, create_topics, delete_acls, delete_groups,
+        delete_records, delete_topics, describe_acls, describe_broker, describe_client_quotas, describe_cluster,
+        describe_configs, describe_copy_history, describe_groups, describe_log_dirs, describe_mirrors,
+        describe_producers, describe_quorum, describe_readiness, describe_retention, describe_routes,
+        describe_sequence, describe_topic_partitions, describe_transactions, describe_user_scram_credentials,
+        digest_batches, elect_leaders, end_txn, fetch, find_coordinator, heartbeat, idempotent_append,
+        incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources, list_groups,
+        list_offsets, list_partition_reassignments, list_transactions, metadata, mirror_append, offset_commit,
+        offset_delete, offset_fetch, offset_for_leader_epoch, open_stream, produce, remove_raft_voter, report_mirrored,
+        sasl_authenticate, sasl_handshake, skip_sequence, sync_group, txn_offset_commit, unregister_broker,
+        update_features, write_txn_markers,
     },
     header::{FixedHeader, take_client_id},
     refusal::Refusal,
@@ -283,6 +285,8 @@ pub(super) static APIS: &[Api] = &[
     api!(DescribeRetention, describe_retention, DescribeRetentionRequest),
     api!(AlterRoute, alter_route, AlterRouteRequest, within | request | request.timeout_ms),
     api!(DescribeRoutes, describe_routes, DescribeRoutesRequest),
+    api!(AlterNamespace, alter_namespace, AlterNamespaceRequest, within | _ | WAIT_DEFAULT_MS),
+    api!(OpenStream, open_stream, OpenStreamRequest),
 ];
 
 impl Api {
@@ -410,7 +414,7 @@ impl Dispatcher {
             return Ok(DispatchResult { header, action: api_versions::unsupported(), api: row, throttle_ms: 0 });
         }
         let ValidRequest { row, api, version, client_id, body } = ValidRequest::of(frame.clone())?;
-        let context = RequestContext::new(&self.broker, connection.clone(), version, client_id);
+        let context = RequestContext::new(&self.broker, connection.clone(), (api.key, version), client_id);
         let undecodable = |error| Refusal::Undecodable { api: api.name, version, error };
         let is_own = api.key == ApiKey::IncrementalAlterConfigs as i16
             && incremental_alter_configs::is_local(&context, body.clone());

@@ -103,7 +103,7 @@ impl ControllerRequest {
             frame: self.frame.clone(),
         };
         match self.forward.forward(controller, envelope.encode()).await {
-            Err(ForwardError::Refused(_)) if self.context.broker.config.authorizer.is_none() => {
+            Err(ForwardError::Refused(_)) if self.context.may_do_anything() => {
                 self.forward.forward(controller, self.frame.clone()).await
             }
             result => result,
@@ -151,7 +151,7 @@ pub async fn handle_forwarded(broker: &Arc<BrokerServices>, from: i32, frame: By
         .unwrap_or_else(|| without_address(if is_inter_broker { Principal::broker() } else { Principal::anonymous() }));
     let context = RequestContext {
         received_by: from,
-        ..RequestContext::new(broker, Arc::new(connection), validated.version, validated.client_id)
+        ..RequestContext::new(broker, Arc::new(connection), (validated.api.key, validated.version), validated.client_id)
     };
     let reply = validated.api.handle(&context, validated.body).map_err(refused)?.reply().await.map_err(refused)?;
     if reply.not_controller {
@@ -180,7 +180,8 @@ pub(super) async fn create_topics(
     let version = <CreateTopicsRequest as Message>::VERSIONS.max;
     let frame = between_brokers::frame(request, version)?;
     let ValidRequest { api, body, .. } = ValidRequest::of(frame.clone()).map_err(|refusal| refusal.to_string())?;
-    let context = RequestContext::new(&context.broker, Arc::new(without_address(Principal::broker())), version, None);
+    let context =
+        RequestContext::new(&context.broker, Arc::new(without_address(Principal::broker())), (api.key, version), None);
     let timeout_ms = request.timeout_ms;
     let reply = ControllerRequest { api, context, forward, frame, body, timeout_ms }.response().await?;
     let Some(Part::Bytes(mut response)) = reply.parts.into_iter().next() else { return Err("no answer".into()) };

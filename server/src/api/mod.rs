@@ -14,6 +14,7 @@ mod auto_create;
 mod await_leaders;
 mod between_brokers;
 mod config_entry;
+mod confinement;
 mod context;
 mod controller_response;
 mod dispatch;
@@ -46,16 +47,17 @@ mod writable_partition;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use context::{ApiConfig, BrokerServices, ConnectionInfo, RequestContext};
+pub use context::{ApiConfig, BrokerServices, ConnectionInfo, ForwardedPort, RequestContext};
 pub use dispatch::{DispatchResult, Dispatcher, fuzz_request};
 pub use fetch_session::FetchSessions;
 pub use forward::{Forward, ForwardError, ForwardFuture};
 pub use forwarded::handle_forwarded;
+pub use handlers::open_stream::LinkRequest;
 pub use internal_topic::InternalTopic;
 pub use loggers::{Levels, Loggers, ROOT};
 pub use login_request::{LoginRequest, LoginRequestKind, is_sasl_handshake};
 pub use metrics::HandlerMetrics;
 pub use refusal::Refusal;
-pub use reply::{HandlerAction, Part, Reply, ReplyFuture, ReplyHeader};
+pub use reply::{HandlerAction, Part, Relay, Reply, ReplyFuture, ReplyHeader};
 pub use routes::{RouteReport, RouteReporter, RunningRoutes};
 pub use txn_services::BrokerTxnServices;

@@ -3,8 +3,9 @@
 use std::{future::Future, pin::Pin};
 
 use bytes::{Bytes, BytesMut};
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::BoxFuture};
 use kafka_protocol::protocol::Encodable;
+use tokio::io::DuplexStream;
 
 use super::controller_response::ControllerResponse;
 use crate::{
@@ -100,6 +101,14 @@ impl Reply {
 /// A pending response. On an error, the connection closes without a response.
 pub type ReplyFuture = Pin<Box<dyn Future<Output = Result<Reply, String>> + Send>>;
 
+/// The other end of a connection that carries raw bytes.
+pub struct Relay {
+    /// The stream with which the bytes are exchanged.
+    pub stream: DuplexStream,
+    /// Resolves when the client has lost its permission.
+    pub withdrawn: BoxFuture<'static, ()>,
+}
+
 /// The action that the connection must take for a request.
 #[must_use]
 pub enum HandlerAction {
@@ -113,6 +122,8 @@ pub enum HandlerAction {
     Silent,
     /// Close the connection and log this reason.
     Close(String),
+    /// Send this response, and then copy bytes in both directions.
+    Relay(Reply, Box<Relay>),
 }
 
 impl HandlerAction {
@@ -133,7 +144,7 @@ impl HandlerAction {
     /// Waits for the response.
     pub(super) async fn reply(self) -> Result<Reply, String> {
         match self {
-            Self::Ready(reply) => Ok(reply),
+            Self::Ready(reply) | Self::Relay(reply, _) => Ok(reply),
             Self::Pipelined(waiting) | Self::Exclusive(waiting) => waiting.await,
             Self::Silent => Ok(Reply::default()),
             Self::Close(why) => Err(why),

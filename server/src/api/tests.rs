@@ -131,6 +131,7 @@ fn broker_over(
         transactions,
         forward: None,
         routes: Default::default(),
+        link: Default::default(),
         fetch_sessions,
         metrics: HandlerMetrics::new(&Registry::new()),
         clock,
@@ -179,7 +180,7 @@ impl Client {
         let reply = match dispatched.action {
             HandlerAction::Ready(reply) => reply,
             HandlerAction::Pipelined(waiting) | HandlerAction::Exclusive(waiting) => waiting.await?,
-            HandlerAction::Silent => return Err("silent".into()),
+            HandlerAction::Silent | HandlerAction::Relay(..) => return Err("silent".into()),
             HandlerAction::Close(why) => return Err(why),
         };
         let mut out = BytesMut::from(&dispatched.header.frame(reply.len()).unwrap()[..]);

@@ -31,7 +31,10 @@ pub(super) fn brokers(context: &RequestContext, image: &Image) -> impl Iterator<
 
 /// Returns a broker's address on the listener that received the request, or `None` if it has no such listener.
 pub(super) fn endpoint(context: &RequestContext, broker: &metadata::Broker) -> Option<Endpoint> {
-    let (host, port) = if broker.id == context.broker.node_id {
+    let forwarded = &context.connection.forwarded_ports;
+    let (host, port) = if !forwarded.is_empty() {
+        forwarded.iter().find(|(id, ..)| *id == broker.id).map(|(_, host, port)| (host.as_str(), *port))?
+    } else if broker.id == context.broker.node_id {
         (&*context.connection.advertised_host, context.connection.advertised_port)
     } else {
         broker.address_on(context.connection.listener.as_deref())?

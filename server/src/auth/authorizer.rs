@@ -2,8 +2,12 @@
 
 use std::{collections::BTreeSet, net::IpAddr};
 
+use tidemark_wire::edge::PROTECTED_MARK;
+
 use super::Principal;
-use crate::metadata::{Acl, AclIndex, AclsByPrincipal, Operation, PatternType, Permission, ResourceType, WILDCARD};
+use crate::metadata::{
+    Acl, AclIndex, AclsByPrincipal, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType, WILDCARD,
+};
 
 /// As the principal of an ACL, this matches every user.
 const ALL_USERS: &str = "User:*";
@@ -40,6 +44,10 @@ impl Permissions<'_> {
     pub fn allows(&self, operation: Operation, resource_type: ResourceType, name: &str) -> bool {
         if self.principal.is_broker() || self.authorizer.super_users.contains(self.principal.as_str()) {
             return true;
+        }
+        if resource_type == ResourceType::Topic && name.contains(PROTECTED_MARK) {
+            // An ACL on `*` must not reveal keys and password hashes.
+            return self.allows(Operation::Alter, ResourceType::Cluster, CLUSTER_NAME);
         }
         let (mut is_covered, mut is_allowed) = (false, false);
         for acls in self.acls.covering(resource_type, name) {

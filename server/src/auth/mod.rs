@@ -16,5 +16,5 @@ pub use authorizer::{Authorizer, Permissions};
 pub use certificate::Certificate;
 pub use login::{Login, LoginError};
 pub use mapping_rules::MappingRules;
-pub use principal::Principal;
+pub use principal::{LinkRole, Principal};
 pub use users::{Accounts, Users};

@@ -6,6 +6,21 @@ const USER_PREFIX: &str = "User:";
 /// Logins only yield principals of the type `User`, so no client can have this one.
 const BROKER: &str = "Broker:internal";
 
+/// The types of the principals that arrive over the edge link.
+const LINKED: [(&str, LinkRole); 3] =
+    [("Edge:", LinkRole::Edge), ("Core:", LinkRole::CoreReader), ("CoreWriter:", LinkRole::CoreWriter)];
+
+/// Who is at the other end of the edge link. A fixed rule takes the place of the ACLs for each role.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LinkRole {
+    /// An edge in its core, such as `Edge:plant-7`.
+    Edge,
+    /// A user of the core at an edge with `--expose kafka`, such as `Core:alice`.
+    CoreReader,
+    /// The same with `--expose kafka=write`, such as `CoreWriter:alice`.
+    CoreWriter,
+}
+
 /// A principal such as `User:alice`. Clones share the text.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Principal(Arc<str>);
@@ -33,7 +48,13 @@ impl Principal {
 
     /// Reverses [`Self::as_str`]. The text must come from another broker, never from a client.
     pub fn parse(text: &str) -> Option<Self> {
-        (text == BROKER || text.starts_with(USER_PREFIX)).then(|| Self(text.into()))
+        Some(Self(text.into()))
+            .filter(|one| one.is_broker() || text.starts_with(USER_PREFIX) || one.link_role().is_some())
+    }
+
+    /// The role of a principal that has arrived over the edge link.
+    pub fn link_role(&self) -> Option<LinkRole> {
+        LINKED.iter().find(|(prefix, _)| self.0.starts_with(prefix)).map(|(_, role)| *role)
     }
 
     /// The name without the type, such as `alice`.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use super::{
-    authorization,
+    LinkSettings, authorization,
     cluster::ClusterConfig,
     connections,
     error::ConfigError,
@@ -49,6 +49,8 @@ pub struct Config {
     pub api: ApiConfig,
     /// Another cluster that gets copies of this one's topics.
     pub mirror: Option<MirrorSettings>,
+    /// The link to a core, and the port for edges.
+    pub link: LinkSettings,
     /// The keys that neither Kafka nor Tidemark defines.
     pub unknown: Vec<String>,
     /// The settings that have no effect, for a reason that is harmless or unsafe.
@@ -125,6 +127,7 @@ impl Config {
             net,
             api: api_config(settings)?,
             mirror: MirrorSettings::resolve(settings)?,
+            link: LinkSettings::resolve(settings, plaintext)?,
             unknown: Vec::new(),
             unapplied: Unapplied::default(),
             security,

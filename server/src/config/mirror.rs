@@ -7,7 +7,7 @@ const FILTER_KEYS: [&str; 3] = ["tidemark.mirror.where", "tidemark.mirror.select
 /// `tidemark.mirror.*`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MirrorSettings {
-    /// Brokers of the target, `host:port`.
+    /// Brokers of the target, `host:port`. Without any, the settings are those of the edge link.
     pub to: Vec<String>,
     /// Regular expressions for whole names of topics.
     pub topics: Vec<String>,
@@ -21,36 +21,36 @@ pub struct MirrorSettings {
     pub mode: String,
     /// The texts of `where` and `select`, and the topic with the schemas of Avro records. Each may be empty.
     pub filter: [String; 3],
+    /// Whether exact mode keeps its state in a topic under the prefix.
+    pub has_own_state: bool,
 }
 
 impl MirrorSettings {
-    /// Returns `None` if no target is set.
+    /// The keys that also apply to the edge link. Only the data directory shows whether a broker has one.
+    pub const KEYS_OF_LINK: [&str; 3] =
+        ["tidemark.mirror.topics", "tidemark.mirror.prefix", "tidemark.mirror.bandwidth"];
+
+    /// Returns `None` if nothing is set.
     ///
     /// # Errors
-    /// Other mirror settings are present without a target, so they would be ignored silently.
+    /// A setting that the edge link does not have is present without a target, so it would be ignored silently.
     pub(super) fn resolve(settings: &Settings<'_>) -> Result<Option<Self>, ConfigError> {
-        let list = |key: &str| {
-            let entries = settings.text(key).split(',').map(str::trim);
-            entries.filter(|entry| !entry.is_empty()).map(str::to_owned).collect::<Vec<_>>()
-        };
+        let list = |key: &str| settings.list(key).map(str::to_owned).collect::<Vec<_>>();
         let (to, mut topics) = (list("tidemark.mirror.to"), list("tidemark.mirror.topics"));
         if topics.is_empty() {
             topics.push(".*".to_owned());
         }
         if to.is_empty() {
-            let others = [
-                "tidemark.mirror.topics",
-                "tidemark.mirror.prefix",
-                "tidemark.mirror.to.config",
-                "tidemark.mirror.bandwidth",
-                "tidemark.mirror.mode",
-            ];
-            return match others.into_iter().chain(FILTER_KEYS).find(|key| settings.first(&[key]).is_some()) {
-                Some(key) => {
-                    Err(ConfigError::value(key, format!("{key} is set, but tidemark.mirror.to, the target, is not")))
-                }
-                None => Ok(None),
-            };
+            let is_set = |key: &&str| settings.first(&[key]).is_some();
+            let others = ["tidemark.mirror.to.config", "tidemark.mirror.mode", "tidemark.mirror.own.state"];
+            if let Some(key) = others.into_iter().chain(FILTER_KEYS).find(is_set) {
+                return Err(ConfigError::value(
+                    key,
+                    format!("{key} is set, but tidemark.mirror.to, the target, is not"),
+                ));
+            } else if !Self::KEYS_OF_LINK.iter().any(is_set) {
+                return Ok(None);
+            }
         }
         let text = |key| settings.text(key).to_owned();
         Ok(Some(Self {
@@ -61,6 +61,7 @@ impl MirrorSettings {
             bandwidth: text("tidemark.mirror.bandwidth"),
             mode: text("tidemark.mirror.mode"),
             filter: FILTER_KEYS.map(text),
+            has_own_state: settings.value("tidemark.mirror.own.state")?,
         }))
     }
 }

@@ -51,6 +51,11 @@ impl<'a> Settings<'a> {
         self.first(&[key]).or_else(|| broker_setting(key)?.default).unwrap_or_default().trim()
     }
 
+    /// Returns the entries of a list with commas, without the empty ones.
+    pub(super) fn list(&self, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.text(key).split(',').map(str::trim).filter(|entry| !entry.is_empty())
+    }
+
     /// Reads a number or a boolean that has a declared default.
     ///
     /// # Errors

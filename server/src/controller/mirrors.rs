@@ -173,7 +173,10 @@ impl Controller {
                 configs_left_out.push(key.clone());
             }
         }
-        let (name, partitions, replication_factor) = (name.to_owned(), claim.partitions, -1);
+        // At an edge, only the name of its source shows that a copy comes over the link.
+        let replication_factor =
+            self.default_replicas(image, name).max(self.default_replicas(image, &claim.source_topic));
+        let (name, partitions) = (name.to_owned(), claim.partitions);
         let new = NewTopic { name, partitions, replication_factor, configs, ..NewTopic::default() };
         let (created, mut records) = self.plan_topic(image, &new)?;
         let mirror = claim.to_mirror(1, MirrorState::Mirroring);

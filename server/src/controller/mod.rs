@@ -24,6 +24,7 @@ mod log;
 mod message;
 mod mirrored_offsets;
 mod mirrors;
+mod namespaces;
 mod peers;
 mod placement;
 mod producer_ids;

@@ -79,12 +79,17 @@ impl Controller {
         Ok(results)
     }
 
+    /// Returns the record that creates the login secret, unless there is one.
+    pub(super) fn missing_login_secret(&self) -> Option<SecurityRecord> {
+        let secret = || format!("{}{}", self.random.uuid().simple(), self.random.uuid().simple());
+        self.image.load().login_secret().is_none().then(|| SecurityRecord::LoginSecret(secret().into()))
+    }
+
     /// Commits records, together with the login secret if they are the first. Until then the metadata log holds no
     /// security record, so an older release can still read it.
     async fn commit_security(&self, mut records: Vec<SecurityRecord>) -> Result<(), ControllerError> {
-        if !records.is_empty() && self.image.load().login_secret().is_none() {
-            let secret = format!("{}{}", self.random.uuid().simple(), self.random.uuid().simple());
-            records.push(SecurityRecord::LoginSecret(secret.into()));
+        if !records.is_empty() {
+            records.extend(self.missing_login_secret());
         }
         let records: Vec<_> = records.into_iter().map(MetadataRecord::Security).collect();
         self.commit(&records).await

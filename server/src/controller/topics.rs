@@ -11,6 +11,7 @@ use super::{
     error::ControllerError::{
         self, InvalidAssignment, InvalidPartitions, InvalidReplicationFactor, InvalidRequest, InvalidTopic,
     },
+    namespaces::check_namespace,
     placement::{Placer, check_assignment, check_available, manual},
     warnings,
 };
@@ -139,6 +140,7 @@ impl Controller {
             return Err(InvalidTopic(format!("Topic '{name}' collides with existing topic: {}", other.name)));
         }
         let assignments = self.assignments(image, topic)?;
+        check_namespace(image, name, assignments.len())?;
         check_partitions(image, assignments.len(), self.config.partitions_max)?;
         check_replicas(image, of_groups(&assignments), self.config.replicas_per_broker_max)?;
         // The files that remain for other uses also cover these two topics, without which no group could work.
@@ -180,7 +182,7 @@ impl Controller {
             return Err(InvalidPartitions("Number of partitions was set to an invalid non-positive value.".into()));
         }
         let factor = if topic.replication_factor == -1 {
-            self.config.default_replication_factor
+            self.default_replicas(image, &topic.name)
         } else {
             topic.replication_factor
         };
@@ -235,6 +237,7 @@ impl Controller {
             return Err(InvalidPartitions(what));
         }
         let more = (topic.count - have) as usize;
+        check_namespace(image, &topic.name, more)?;
         check_partitions(image, more, self.config.partitions_max)?;
         let first = known.partitions.first();
         let factor = first.map_or(1, |first| first.wanted().len());

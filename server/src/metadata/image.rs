@@ -15,6 +15,7 @@ use tidemark_wire::{
 use uuid::Uuid;
 
 use super::{
+    Namespace,
     acl_index::AclIndex,
     broker::Broker,
     client_quota::{QuotaEntity, QuotaValue},
@@ -48,6 +49,7 @@ pub struct Image {
     feature_levels: BTreeMap<String, i16>,
     security: Security,
     routes: BTreeMap<String, Arc<Route>>,
+    namespaces: Arc<BTreeMap<String, Namespace>>,
     next_producer_id: i64,
     partitions: usize,
 }
@@ -103,6 +105,7 @@ impl Image {
             }
             MetadataRecord::Route { name, route: Some(route) } => drop(self.routes.insert(name.clone(), route.clone())),
             MetadataRecord::Route { name, route: None } => drop(self.routes.remove(name)),
+            MetadataRecord::Namespace { name, namespace } => self.set_namespace(name, *namespace),
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::ProducerIds { next_producer_id } => {
                 self.next_producer_id = self.next_producer_id.max(*next_producer_id);
@@ -177,6 +180,14 @@ impl Image {
         if quotas.is_empty() {
             self.client_quotas.remove(entity);
         }
+    }
+
+    fn set_namespace(&mut self, name: &str, namespace: Option<Namespace>) {
+        let namespaces = Arc::make_mut(&mut self.namespaces);
+        match namespace {
+            Some(namespace) => namespaces.insert(name.to_owned(), namespace),
+            None => namespaces.remove(name),
+        };
     }
 
     fn fence(&mut self, broker_id: i32, incarnation: &Uuid, fenced: bool) {
@@ -297,6 +308,22 @@ impl Image {
         self.topics.range::<str, _>((Bound::Included(first), Bound::Unbounded)).map(|(_, topic)| topic)
     }
 
+    /// The topics whose names begin with `prefix`.
+    pub fn topics_under(&self, prefix: &str) -> impl Iterator<Item = &Arc<Topic>> {
+        self.topics_from(prefix).take_while(move |topic| topic.name.starts_with(prefix))
+    }
+
+    /// Finds a namespace by its name, which has no dot.
+    pub fn namespace(&self, name: &str) -> Option<Namespace> {
+        self.namespaces.get(name).copied()
+    }
+
+    /// Finds the namespace of a topic, and returns it with its prefix, which ends with the dot.
+    pub fn namespace_of<'a>(&self, topic: &'a str) -> Option<(&'a str, Namespace)> {
+        let dot = topic.find('.')?;
+        Some((&topic[..=dot], self.namespace(&topic[..dot])?))
+    }
+
     /// Finds a topic by its name.
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
         self.topics.get(name)
@@ -363,7 +390,8 @@ impl Image {
         self.security.users.get(user)?.get(&mechanism)
     }
 
-    /// The key from which fake salts for unknown users are derived. It is written with the first ACL or credential.
+    /// The key from which fake salts for unknown users are derived, and under which the link seals its keys. It is
+    /// written with the first ACL or credential, or when the link needs it.
     pub fn login_secret(&self) -> Option<&Secret> {
         self.security.login_secret.as_ref()
     }

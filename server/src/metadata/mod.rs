@@ -11,6 +11,7 @@ mod feature;
 mod format;
 mod image;
 mod name;
+mod namespace;
 mod record;
 mod release;
 mod route;
@@ -30,6 +31,7 @@ pub use feature::{FEATURES, Feature, GROUP_VERSION, TIDEMARK_VERSION, TRANSACTIO
 pub use format::Format;
 pub use image::Image;
 pub use name::{NameError, check_topic_name, metric_name};
+pub use namespace::{Namespace, RESERVED_NAMESPACES};
 pub use record::{MetadataRecord, RecordError};
 pub use release::Release;
 pub use route::{ROUTE_STATE_PREFIX, Route, RouteTopic};

@@ -9,7 +9,7 @@ use uuid::Uuid;
 pub use encoding::RecordError;
 
 use super::{
-    Route,
+    Namespace, Route,
     broker::{Endpoint, ListenerEndpoint},
     client_quota::{QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
@@ -197,6 +197,13 @@ pub enum MetadataRecord {
         name: String,
         /// Its definition, or `None` to remove it.
         route: Option<Arc<Route>>,
+    },
+    /// Adds, changes or removes a namespace.
+    Namespace {
+        /// The prefix without its dot.
+        name: String,
+        /// Its limits, or `None` to remove it.
+        namespace: Option<Namespace>,
     },
     /// Changes an ACL, a credential or the login secret.
     Security(SecurityRecord),

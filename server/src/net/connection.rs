@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use tokio::{
+    io::copy_bidirectional,
     sync::watch,
     task::yield_now,
     time::{Instant, sleep, sleep_until, timeout},
@@ -19,7 +20,7 @@ use super::{
     writer::Writer,
 };
 use crate::{
-    api::{ConnectionInfo, DispatchResult, HandlerAction, Part},
+    api::{ConnectionInfo, DispatchResult, HandlerAction, Part, Relay},
     os::{budget::Budget, network::Stream},
 };
 
@@ -34,6 +35,8 @@ pub(super) struct Connection {
     session: Session,
     /// A SaslHandshake request that waits until all earlier responses have been sent.
     reauthentication: Option<Bytes>,
+    /// Where the bytes go once all responses have been sent, after OpenStream.
+    relay: Option<Box<Relay>>,
     responses: ResponseQueue,
     writer: Writer,
     shutdown: watch::Receiver<bool>,
@@ -79,6 +82,7 @@ impl Connection {
             endpoint,
             session,
             reauthentication: None,
+            relay: None,
             responses,
             writer,
             shutdown,
@@ -127,13 +131,29 @@ impl Connection {
         }
     }
 
+    /// Copies raw bytes. No login can be repeated among them, so they end with the session.
+    async fn run_relay(&mut self, Relay { mut stream, withdrawn }: Relay) -> Close {
+        let sasl = self.session.sasl.map(|(_, deadline)| deadline);
+        let deadline = sasl.into_iter().chain(self.session.certificate_deadline).min();
+        tokio::select! {
+            _ = copy_bidirectional(&mut self.stream, &mut stream) => Close::Peer,
+            () = withdrawn => Close::Handler("the permission for the stream was withdrawn".into()),
+            () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => Close::SessionExpired,
+            _ = self.shutdown.changed() => Close::Shutdown,
+        }
+    }
+
     async fn step(&mut self) -> Result<(), Close> {
         if let Some(handshake) = self.reauthentication.take_if(|_| self.responses.is_empty()) {
             return Box::pin(self.reauthenticate(handshake)).await;
         }
+        if let Some(relay) = self.relay.take_if(|_| self.responses.is_empty()) {
+            return Err(Box::pin(self.run_relay(*relay)).await);
+        }
         let Self { net, budget, stream, reader, responses, shutdown, ending, reauthentication, muted_until, .. } = self;
         let waits = !responses.is_empty();
-        let may_read = ending.is_none() && reauthentication.is_none() && responses.may_read(net.config.pipelined_max);
+        let is_pausing = reauthentication.is_some() || self.relay.is_some();
+        let may_read = ending.is_none() && !is_pausing && responses.may_read(net.config.pipelined_max);
         let drain_deadline = ending.as_ref().map(|(_, deadline)| *deadline);
         let read = async {
             if may_read {
@@ -207,6 +227,10 @@ impl Connection {
             HandlerAction::Ready(reply) => State::Ready(reply),
             HandlerAction::Pipelined(waiting) => State::Waiting { waiting, exclusive: false },
             HandlerAction::Exclusive(waiting) => State::Waiting { waiting, exclusive: true },
+            HandlerAction::Relay(reply, relay) => {
+                self.relay = Some(relay);
+                State::Ready(reply)
+            }
             HandlerAction::Silent => return Ok(()),
             HandlerAction::Close(why) => return Err(Close::Handler(why)),
         };

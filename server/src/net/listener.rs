@@ -1,6 +1,6 @@
 //! The accept loop of one listener.
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{collections::HashMap, net::IpAddr, sync::Arc, time::Duration};
 
 use tokio::{
     sync::{mpsc, watch},
@@ -15,8 +15,12 @@ use super::{
     serve::Net,
 };
 use crate::{
-    auth::Principal,
-    os::network::{Listener, Stream},
+    api::ForwardedPort,
+    auth::{LinkRole, Principal},
+    os::{
+        budget::Budget,
+        network::{Listener, Stream},
+    },
     tasks::{self, TaskKind},
 };
 
@@ -32,6 +36,8 @@ pub struct TrustedConnection {
     pub principal: Principal,
     /// The address of the original client.
     pub client: IpAddr,
+    /// The addresses that responses name in place of the brokers' own, if there are any.
+    pub forwarded_ports: Vec<ForwardedPort>,
 }
 
 /// A connection that is within the limits.
@@ -39,8 +45,9 @@ struct NewConnection {
     stream: Stream,
     peer: IpAddr,
     admission: Option<Admission>,
+    budget: Budget,
     /// Set for a trusted connection.
-    principal: Option<Principal>,
+    trusted: Option<(Principal, Vec<ForwardedPort>)>,
 }
 
 /// Accepts until shutdown, then waits for the connections to end.
@@ -69,7 +76,8 @@ pub(super) async fn accept_loop(
                 }
                 match admitted(&net, &stream, peer).await {
                     Ok(admission) => {
-                        let accepted = NewConnection { stream, peer, admission, principal: None };
+                        let budget = admission.as_ref().map_or(&net.budget, |admission| &admission.budget).clone();
+                        let accepted = NewConnection { stream, peer, admission, budget, trusted: None };
                         start(&net, &endpoint, accepted, shutdown.clone(), alive.clone());
                     }
                     Err(why) => record_refusal(&net, peer, why),
@@ -95,18 +103,25 @@ pub(super) async fn accept_trusted(
     mut shutdown: watch::Receiver<bool>,
 ) {
     let (alive, mut all_gone) = mpsc::channel::<()>(1);
+    // Each edge gets a share of the memory, as an address does, so that it cannot hold up the others.
+    let mut shares = HashMap::new();
     loop {
         let next = tokio::select! {
             biased;
             _ = shutdown.wait_for(|shutdown| *shutdown) => None,
             next = connections.recv() => next,
         };
-        let Some(TrustedConnection { stream, principal, client }) = next else { break };
+        let Some(TrustedConnection { stream, principal, client, forwarded_ports }) = next else { break };
         if alive.strong_count() > net.config.connections_max && !matches!(stream, Stream::InProcess(_)) {
             record_refusal(&net, client, AdmissionError::Total);
             continue;
         }
-        let accepted = NewConnection { stream, peer: client, admission: None, principal: Some(principal) };
+        let budget = match principal.link_role() {
+            Some(LinkRole::Edge) => shares.entry(principal.clone()).or_insert_with(|| net.budget.part_of_one()).clone(),
+            _ => net.budget.clone(),
+        };
+        let trusted = Some((principal, forwarded_ports));
+        let accepted = NewConnection { stream, peer: client, admission: None, budget, trusted };
         start(&net, &endpoint, accepted, shutdown.clone(), alive.clone());
     }
     drop((alive, connections));
@@ -131,15 +146,14 @@ fn start(
     mut shutdown: watch::Receiver<bool>,
     alive: mpsc::Sender<()>,
 ) {
-    let NewConnection { stream, peer, admission, principal } = accepted;
-    let budget = admission.as_ref().map_or(&net.budget, |admission| &admission.budget).clone();
+    let NewConnection { stream, peer, admission, budget, trusted } = accepted;
     let (net, endpoint) = (net.clone(), endpoint.clone());
     net.metrics.connections.add(1);
     net.metrics.accepted.increment();
     let open = ConnectionGuard { net: net.clone() };
     tasks::spawn(TaskKind::Connection, async move {
         // The future is boxed, so that the task does not keep its memory for the lifetime of the connection.
-        let channel = Box::pin(establish(&net, &endpoint, stream, peer, principal, &mut shutdown)).await;
+        let channel = Box::pin(establish(&net, &endpoint, stream, peer, trusted, &mut shutdown)).await;
         let close = match channel {
             Ok(channel) => Connection::new(net.clone(), budget, endpoint, channel, shutdown).run().await,
             Err(close) => close,
@@ -155,12 +169,12 @@ async fn establish(
     endpoint: &ClientEndpoint,
     stream: Stream,
     peer: IpAddr,
-    principal: Option<Principal>,
+    trusted: Option<(Principal, Vec<ForwardedPort>)>,
     shutdown: &mut watch::Receiver<bool>,
 ) -> Result<Channel, Close> {
-    if let Some(principal) = principal {
+    if let Some((principal, forwarded_ports)) = trusted {
         let mut info = endpoint.connection_info(peer).with_principal(principal);
-        info.listener = None;
+        (info.listener, info.forwarded_ports) = (None, forwarded_ports);
         return Ok(Channel::new(info, stream));
     }
     if let Err(delay) = net.dispatcher.admit_connection(peer) {

@@ -1,4 +1,4 @@
-//! Connects the clients inside this process, the HTTP bridge and the mirror, to any broker as a given principal.
+//! Connects the clients inside this process, such as the HTTP bridge, to any broker as a given principal.
 //!
 //! These clients hold no credentials. They reach this broker through memory and other brokers through a tunnel on the
 //! port for brokers, where this broker vouches for the principal. A tunnel starts with this header:
@@ -6,11 +6,13 @@
 //! ```text
 //! target u8 | client address as IPv6 16 | length of the principal u16 | principal
 //! ```
+//!
+//! For a forwarded port, a second such text follows, with a line `ID PORT HOST` for each broker.
 
 use std::{
     io,
     net::{IpAddr, Ipv6Addr},
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -21,7 +23,7 @@ use tokio::{
 };
 
 use crate::{
-    api::BrokerServices,
+    api::{BrokerServices, ForwardedPort},
     auth::Principal,
     metadata::Broker,
     net::TrustedConnection,
@@ -35,6 +37,9 @@ pub const LOCAL_BOOTSTRAP: &str = "broker:9092";
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 const TARGET_BROKER: u8 = 0;
 const TARGET_BRIDGE: u8 = 1;
+/// Only the edge link uses these two, and it waits for level 1 of `tidemark.version`.
+const TARGET_LINK: u8 = 2;
+const TARGET_FORWARDED_PORT: u8 = 3;
 
 /// A connection for the HTTP bridge, with the principal and the address of the original client.
 pub type BridgeStream = (Box<dyn Wire>, Principal, IpAddr);
@@ -47,6 +52,7 @@ pub struct LocalConnector {
     pub(super) transport: Option<Arc<Transport>>,
     pub(super) to_broker: mpsc::Sender<TrustedConnection>,
     pub(super) to_bridge: mpsc::Sender<BridgeStream>,
+    pub(super) to_link: Arc<OnceLock<mpsc::Sender<Stream>>>,
 }
 
 impl LocalConnector {
@@ -55,10 +61,25 @@ impl LocalConnector {
     /// # Errors
     /// No broker has this address, or the broker is unreachable.
     pub async fn connect(&self, address: &str, principal: Principal, client: IpAddr) -> io::Result<Box<dyn Wire>> {
+        self.connect_forwarded(address, principal, client, Vec::new()).await
+    }
+
+    /// Like [`Self::connect`]. If `ports` is not empty, responses name these in place of the brokers' addresses.
+    ///
+    /// # Errors
+    /// As [`Self::connect`].
+    pub async fn connect_forwarded(
+        &self,
+        address: &str,
+        principal: Principal,
+        client: IpAddr,
+        ports: Vec<ForwardedPort>,
+    ) -> io::Result<Box<dyn Wire>> {
+        let target = if ports.is_empty() { TARGET_BROKER } else { TARGET_FORWARDED_PORT };
         let (image, own_id) = (self.broker.controller.image(), self.broker.node_id);
         let matches = |broker: &&Broker| address.replace(['[', ']'], "") == format!("{}:{}", broker.host, broker.port);
         if address == LOCAL_BOOTSTRAP || image.broker(own_id).filter(matches).is_some() {
-            return self.open(own_id, TARGET_BROKER, principal, client).await;
+            return self.open(own_id, target, principal, client, ports).await;
         }
         let other = image.brokers().filter(matches).min_by_key(|broker| broker.fenced);
         let other =
@@ -69,7 +90,7 @@ impl LocalConnector {
             // The plaintext listener also works with an older broker that has no tunnels.
             return self.dialer.dial(other.host.clone(), other.port).await;
         }
-        self.open(other.id, TARGET_BROKER, principal, client).await
+        self.open(other.id, target, principal, client, ports).await
     }
 
     /// Opens a connection to the HTTP bridge of a broker. It closes at once if that broker runs no bridge.
@@ -82,23 +103,43 @@ impl LocalConnector {
         principal: Principal,
         client: IpAddr,
     ) -> io::Result<Box<dyn Wire>> {
-        self.open(node_id, TARGET_BRIDGE, principal, client).await
+        self.open(node_id, TARGET_BRIDGE, principal, client, Vec::new()).await
     }
 
-    async fn open(&self, node_id: i32, target: u8, principal: Principal, client: IpAddr) -> io::Result<Box<dyn Wire>> {
+    /// Opens a connection to the edge link of a broker. It closes at once if that broker runs none.
+    ///
+    /// # Errors
+    /// The broker is unknown or unreachable.
+    pub async fn connect_link(&self, node_id: i32) -> io::Result<Box<dyn Wire>> {
+        self.open(node_id, TARGET_LINK, Principal::broker(), Ipv6Addr::LOCALHOST.into(), Vec::new()).await
+    }
+
+    async fn open(
+        &self,
+        node_id: i32,
+        target: u8,
+        principal: Principal,
+        client: IpAddr,
+        forwarded_ports: Vec<ForwardedPort>,
+    ) -> io::Result<Box<dyn Wire>> {
         if node_id == self.broker.node_id {
             let (ours, theirs) = in_process_pair();
-            self.deliver(target, TrustedConnection { stream: Stream::InProcess(theirs), principal, client }).await?;
+            let stream = Stream::InProcess(theirs);
+            self.deliver(target, TrustedConnection { stream, principal, client, forwarded_ports }).await?;
             return Ok(Box::new(ours));
         }
         let address = match client {
             IpAddr::V4(address) => address.to_ipv6_mapped(),
             IpAddr::V6(address) => address,
         };
-        let principal = principal.as_str().as_bytes();
-        let len = u16::try_from(principal.len()).map_err(io::Error::other)?;
+        let mut header = [&[target][..], &address.octets()].concat();
+        let ports: String = forwarded_ports.iter().map(|(id, host, port)| format!("{id} {port} {host}\n")).collect();
+        for text in [principal.as_str(), &ports].into_iter().filter(|text| !text.is_empty()) {
+            header.extend(u16::try_from(text.len()).map_err(io::Error::other)?.to_be_bytes());
+            header.extend(text.as_bytes());
+        }
         let mut tunnel = self.transport.as_ref().ok_or(io::ErrorKind::HostUnreachable)?.open_tunnel(node_id).await?;
-        tunnel.write_all(&[&[target][..], &address.octets(), &len.to_be_bytes(), principal].concat()).await?;
+        tunnel.write_all(&header).await?;
         tunnel.flush().await?;
         Ok(tunnel)
     }
@@ -107,23 +148,39 @@ impl LocalConnector {
     pub(super) async fn accept_tunnel(self, mut stream: Stream) -> io::Result<()> {
         let accept = async {
             let (target, client) = (stream.read_u8().await?, Ipv6Addr::from(stream.read_u128().await?).to_canonical());
-            let mut text = vec![0; stream.read_u16().await?.into()];
-            stream.read_exact(&mut text).await?;
-            let principal = str::from_utf8(&text).ok().and_then(Principal::parse).ok_or(io::ErrorKind::InvalidData)?;
-            self.deliver(target, TrustedConnection { stream, principal, client }).await
+            let principal = Principal::parse(&read_text(&mut stream).await?).ok_or(io::ErrorKind::InvalidData)?;
+            let ports = if target == TARGET_FORWARDED_PORT { read_text(&mut stream).await? } else { String::new() };
+            let forwarded_ports = ports.lines().filter_map(forwarded_port).collect();
+            self.deliver(target, TrustedConnection { stream, principal, client, forwarded_ports }).await
         };
         timeout(HEADER_TIMEOUT, accept).await?
     }
 
     async fn deliver(&self, target: u8, connection: TrustedConnection) -> io::Result<()> {
         let is_delivered = match target {
-            TARGET_BROKER => self.to_broker.send(connection).await.is_ok(),
+            TARGET_LINK => match self.to_link.get() {
+                Some(link) => link.send(connection.stream).await.is_ok(),
+                None => false,
+            },
+            TARGET_BROKER | TARGET_FORWARDED_PORT => self.to_broker.send(connection).await.is_ok(),
             TARGET_BRIDGE => {
-                let TrustedConnection { stream, principal, client } = connection;
+                let TrustedConnection { stream, principal, client, .. } = connection;
                 self.to_bridge.send((Box::new(stream), principal, client)).await.is_ok()
             }
             _ => false,
         };
         if is_delivered { Ok(()) } else { Err(io::ErrorKind::ConnectionRefused.into()) }
     }
+}
+
+async fn read_text(stream: &mut Stream) -> io::Result<String> {
+    let mut text = vec![0; stream.read_u16().await?.into()];
+    stream.read_exact(&mut text).await?;
+    String::from_utf8(text).map_err(io::Error::other)
+}
+
+fn forwarded_port(line: &str) -> Option<ForwardedPort> {
+    let (id, rest) = line.split_once(' ')?;
+    let (port, host) = rest.split_once(' ')?;
+    Some((id.parse().ok()?, host.to_owned(), port.parse().ok()?))
 }

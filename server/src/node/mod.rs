@@ -7,6 +7,7 @@ mod certificates;
 mod cluster;
 mod error;
 mod local_connector;
+mod local_link;
 mod metadata_log;
 mod metrics_page;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
@@ -19,5 +20,6 @@ mod voters;
 pub use certificates::CertificateWatch;
 pub use error::{RunError, StartError};
 pub use local_connector::{BridgeStream, LOCAL_BOOTSTRAP, LocalConnector};
+pub use local_link::LocalLink;
 pub use node::Node;
 pub use routes::{DueRoute, LocalRoutes};

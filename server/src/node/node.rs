@@ -134,14 +134,13 @@ impl Node {
             forward: links.map(|links| Arc::new(links) as Arc<dyn Forward>),
             metrics: HandlerMetrics::new(&registry),
             routes: Default::default(),
+            link: Default::default(),
             fetch_sessions: FetchSessions::new(random.clone()),
             clock,
             config: config.api.clone(),
         });
         broker.controller.setting_problems().iter().for_each(|problem| tracing::error!("{}", problem.message));
-        if let Some(cluster) = &cluster {
-            cluster.serve_forwarded(&broker);
-        }
+        cluster.iter().for_each(|cluster| cluster.serve_forwarded(&broker));
         broker.transactions.start(BrokerTxnServices::new(&broker), stop.subscribe());
         let ports =
             Ports::open(config, listeners, broker.clone(), cluster.as_ref(), (&random, dialer, &registry), &stop)?;

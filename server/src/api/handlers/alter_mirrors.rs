@@ -42,7 +42,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterMirrorsRequ
         };
         let events: Vec<_> = changes.iter().map(|change| audit_event(&change.step)).collect();
         let mut charge = MutationCharge::new(&context, true);
-        let checked = changes.into_iter().map(|change| admit(&context, &mut charge, &change).map(|()| change));
+        let checked = changes.into_iter().map(|mut change| admit(&context, &mut charge, &mut change).map(|()| change));
         let alter = |changes: Vec<_>| async move { controller.alter_mirrors(&changes).await };
         let changed = resource::decided(checked.collect(), alter).await;
         let succeeded = names.iter().zip(&changed).filter(|(_, changed)| changed.is_ok());
@@ -78,9 +78,10 @@ fn audit_event(step: &MirrorStep) -> Option<&'static str> {
 fn admit(
     context: &RequestContext,
     charge: &mut MutationCharge<'_>,
-    change: &MirrorChange,
+    change: &mut MirrorChange,
 ) -> Result<(), ResourceError> {
     context.authorize_topic(Operation::Alter, &change.topic)?;
+    context.confine_mirror_change(change)?;
     let recreates = matches!(change.step, MirrorStep::Recreate(_));
     if recreates {
         context.authorize_cluster_or_topic(Operation::Delete, &change.topic)?;

@@ -77,6 +77,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
                     &tidemark_wire::copy_history::VERSIONS,
                     &tidemark_wire::retries::VERSIONS,
                     &tidemark_wire::route::VERSIONS,
+                    &tidemark_wire::edge::VERSIONS,
                 ]
                 .concat(),
             )

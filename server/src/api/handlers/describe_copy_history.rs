@@ -4,7 +4,8 @@
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
     copy_history::{
-        DescribeCopyHistoryRequest, DescribeCopyHistoryResponse, HistoryCollector, STATE_TOPIC, state_partition,
+        DescribeCopyHistoryRequest, DescribeCopyHistoryResponse, HistoryCollector, STATE_TOPIC, own_state_topics,
+        state_partition,
     },
     shape::Shape,
 };
@@ -48,15 +49,22 @@ async fn describe(
         return Ok(DescribeCopyHistoryResponse { topic_id: topic.id, ..Default::default() });
     };
     let mut collector = HistoryCollector::new(topic.id, &mirror.source_cluster_id, mirror.source_topic_id);
-    let (state, index) = (image.topic(STATE_TOPIC), state_partition(&mirror.source_cluster_id));
+    let (own, shared) = (own_state_topics(name).find_map(|own| image.topic(&own)), image.topic(STATE_TOPIC));
+    let (state, index) = if own.is_some() { (own, 0) } else { (shared, state_partition(&mirror.source_cluster_id)) };
     if state.is_some_and(|state| state.partition(index).is_some()) {
         *leader_id = leader_of(&context.broker, state, index).id.0;
-        collect(&*partition_of(&context.broker, state, index)?, &mut collector).await?;
+        let partition = partition_of(&context.broker, state, index)?;
+        let was_empty = collect(&partition, &mut collector).await? == 0;
+        if was_empty && own.and(shared).is_some() {
+            // The state is about to move here from the shared topic.
+            return Err(ResponseError::LeaderNotAvailable);
+        }
     }
     Ok(collector.finish())
 }
 
-async fn collect(partition: &Partition, collector: &mut HistoryCollector) -> Result<(), ResponseError> {
+/// Returns the offset up to which it has read.
+async fn collect(partition: &Partition, collector: &mut HistoryCollector) -> Result<i64, ResponseError> {
     let bound = |spec| partition.offset_for(spec, false, -1).map_err(|error| error.response_error());
     let (mut next, end) = (Some(bound(OffsetSpec::Earliest)?.offset), bound(OffsetSpec::Latest)?.offset);
     while let Some(offset) = next.filter(|offset| *offset < end) {
@@ -64,5 +72,5 @@ async fn collect(partition: &Partition, collector: &mut HistoryCollector) -> Res
         next = collector.update(&batches);
         tokio::task::yield_now().await;
     }
-    Ok(())
+    Ok(end)
 }

@@ -250,7 +250,7 @@ impl Fetch {
 
     /// Checks permissions again after a wait, so that a long poll returns no record written after a revocation.
     fn drop_revoked(&mut self) {
-        if self.context.broker.config.authorizer.is_none() {
+        if self.context.may_do_anything() {
             return;
         }
         let image = self.context.broker.controller.image();

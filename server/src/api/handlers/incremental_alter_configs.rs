@@ -132,6 +132,7 @@ fn parse(
     resource::authorize(context, Operation::AlterConfigs, resource.resource_type, &resource.resource_name)?;
     let parsed = resource::parse(resource.resource_type, &resource.resource_name)?;
     let changes = resource.configs.iter().map(|config| {
+        context.confine_setting(&resource.resource_name, &config.name)?;
         let op = match config.config_operation {
             0 => ConfigOp::Set,
             1 => ConfigOp::Delete,

@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::{
     api::{
+        confinement::is_being_taken,
         context::RequestContext,
         error_code::{ErrorCode, NONE, denial_message},
         partition_lookup::partition_of,
@@ -154,8 +155,13 @@ fn check_epoch(context: &RequestContext, image: &Image, requested: &MirrorAppend
     }
     // A promotion appends the markers that end the source's open transactions.
     let is_writable = matches!(mirror.state, MirrorState::Mirroring | MirrorState::Promoting | MirrorState::Reversing);
-    if requested.mirror_epoch < mirror.epoch || !is_writable {
+    let only_asks = requested.records.is_empty();
+    let is_open_to_edge = mirror.state == MirrorState::Mirroring || (only_asks && is_being_taken(mirror));
+    if requested.mirror_epoch < mirror.epoch || !is_writable || (context.is_of_edge() && !is_open_to_edge) {
         return Err((ResponseError::ProducerFenced, format!("topic {name} was taken over, stopped or promoted")));
+    }
+    if context.is_of_edge() && !only_asks {
+        context.check_disk_quota(image, topic).map_err(|why| (ResponseError::KafkaStorageError, why))?;
     }
     Ok(())
 }

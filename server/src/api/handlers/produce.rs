@@ -403,6 +403,10 @@ impl Work<'_> {
             return Err(ResponseError::InvalidTopicException.into());
         }
         check_writable(topic)?;
+        if let Some(topic) = topic.filter(|_| self.context.is_of_edge()) {
+            let full = |why| Failure { message: Some(why), ..ResponseError::PolicyViolation.into() };
+            self.context.check_disk_quota(&self.context.broker.controller.image(), topic).map_err(full)?;
+        }
         let records = data.records.unwrap_or_default();
         let header = check_one_batch(&records, header)?;
         let mut options = match self.verified.of(topic, data.index)? {

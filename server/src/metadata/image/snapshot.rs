@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::Image;
 use crate::metadata::{
-    Route,
+    Namespace, Route,
     feature::GROUP_VERSION,
     record::MetadataRecord,
     topic::{PartitionInfo, Replica, Topic},
@@ -79,7 +79,7 @@ impl Image {
         records.extend(
             capacities.map(|(&broker_id, &replicas_max)| MetadataRecord::BrokerCapacity { broker_id, replicas_max }),
         );
-        records.extend(self.routes.iter().map(route_record));
+        records.extend(self.routes.iter().map(route_record).chain(self.namespaces.iter().map(namespace_record)));
         records.extend(self.security.to_records().map(MetadataRecord::Security));
         self.topics.values().for_each(|topic| topic_records(topic, &mut records));
         if self.next_producer_id > 0 {
@@ -87,6 +87,10 @@ impl Image {
         }
         records
     }
+}
+
+fn namespace_record((name, namespace): (&String, &Namespace)) -> MetadataRecord {
+    MetadataRecord::Namespace { name: name.clone(), namespace: Some(*namespace) }
 }
 
 fn route_record((name, route): (&String, &Arc<Route>)) -> MetadataRecord {

@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use super::MetadataRecord;
 use crate::metadata::{
-    FieldReader, FieldWriter, Route,
+    FieldReader, FieldWriter, Namespace, Route,
     broker::{Endpoint, ListenerEndpoint},
     client_quota::{EntityType, QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
@@ -44,7 +44,8 @@ const TOPIC_MIRROR: u8 = 19;
 const MIRRORED_OFFSETS: u8 = 23;
 const BROKER_CAPACITY: u8 = 24;
 const ROUTE: u8 = 25;
-const KINDS: std::ops::RangeInclusive<u8> = 1..=ROUTE;
+const NAMESPACE: u8 = 26;
+const KINDS: std::ops::RangeInclusive<u8> = 1..=NAMESPACE;
 
 /// Newest version of a kind.
 const fn version_of(kind: u8) -> u8 {
@@ -89,6 +90,7 @@ impl MetadataRecord {
             Self::MirroredOffsets { .. } => MIRRORED_OFFSETS,
             Self::BrokerCapacity { .. } => BROKER_CAPACITY,
             Self::Route { .. } => ROUTE,
+            Self::Namespace { .. } => NAMESPACE,
             Self::Security(record) => record.kind(),
         }
     }
@@ -123,6 +125,11 @@ impl MetadataRecord {
                 out.text(name);
             }
             Self::DeleteTopic { topic_id } => out.uuid(topic_id),
+            Self::Namespace { name, namespace } => {
+                out.text(name);
+                out.flag(namespace.is_some());
+                namespace.iter().for_each(|namespace| namespace.write(&mut out));
+            }
             Self::Route { name, route } => {
                 out.text(name);
                 out.flag(route.is_some());
@@ -312,6 +319,10 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
         }
         TOPIC_MIRROR => MetadataRecord::TopicMirror { topic_id: body.uuid()?, mirror: read_mirror(body)? },
         BROKER_CAPACITY => MetadataRecord::BrokerCapacity { broker_id: body.int()?, replicas_max: body.uint()? },
+        NAMESPACE => MetadataRecord::Namespace {
+            name: body.text()?,
+            namespace: if body.flag()? { Some(Namespace::read(body)?) } else { None },
+        },
         ROUTE => MetadataRecord::Route {
             name: body.text()?,
             route: if body.flag()? { Some(Route::read(body)?.into()) } else { None },

@@ -95,7 +95,10 @@ fn of_mirrors() -> impl Strategy<Value = MetadataRecord> {
     let route = route.prop_map(|(name, id, condition, starts, has_password)| {
         Arc::new(Route { target: (name, id), condition, starts, has_password, ..Route::default() })
     });
+    let limits = any::<(i32, i64)>().prop_map(|(partitions_max, bytes_max)| Namespace { partitions_max, bytes_max });
     prop_oneof![
+        (text(), proptest::option::of(limits))
+            .prop_map(|(name, namespace)| MetadataRecord::Namespace { name, namespace }),
         (text(), proptest::option::of(route)).prop_map(|(name, route)| MetadataRecord::Route { name, route }),
         (id(), mirror).prop_map(|(topic_id, mirror)| MetadataRecord::TopicMirror { topic_id, mirror }),
         (0..4, any::<u32>())

@@ -2,8 +2,8 @@
 
 use super::setting::{BrokerSetting, setting};
 use crate::metadata::topic_config::{
-    ConfigKind::{Boolean, Int, List, Long, String},
-    Constraint::Min,
+    ConfigKind::{Boolean, Int, List, Long, Password, String},
+    Constraint::{Min, Range},
 };
 
 /// Membership and replication.
@@ -86,10 +86,40 @@ pub(super) const MIRROR: &[BrokerSetting] = &[
         "Replaces each copied value by a JSON object with these columns, in relay mode."),
     setting("tidemark.mirror.schemas.topic", String, Some(""),
         "The topic of a schema registry, with which the condition and the columns read Avro."),
+    setting("tidemark.mirror.own.state", Boolean, Some("false"),
+        "Keeps the state of exact mode in [a topic under the prefix](mirror.md#security), which must end with a dot.")
+        .flag("--mirror-own-state"),
     setting("tidemark.mirror.to.config", String, Some(""),
         "A `client.properties` with TLS and login settings for the target.")
         .flag("--mirror-to-config FILE"),
     setting("tidemark.mirror.bandwidth", String, Some(""),
         "The bytes that the mirror sends per second, such as `500kB` or `10Mbit`.")
         .flag("--mirror-bandwidth RATE").shown("no limit"),
+];
+
+/// The link between an edge and its core.
+#[rustfmt::skip]
+pub(super) const LINK: &[BrokerSetting] = &[
+    setting("tidemark.edge.listener", String, Some(""),
+        "Where edges connect. The port always has TLS.")
+        .flag("--edge-listen HOST:PORT"),
+    setting("tidemark.edge.advertised", String, Some(""),
+        "The addresses at which edges reach that port.")
+        .flag("--edge-advertise HOST:PORT,…").shown("the listener"),
+    setting("tidemark.join.token", Password, None,
+        "The token of `tidemark edge invite`, which only the first start needs. `TIDEMARK_JOIN` can replace the flag.")
+        .flag("--join TOKEN"),
+    setting("tidemark.join.proxy", Password, None,
+        "The HTTP proxy through which an edge reaches its core, as `http://USER:PASSWORD@HOST:PORT`, or `none`.")
+        .flag("--join-proxy URL").shown("`HTTPS_PROXY`, with `NO_PROXY`"),
+    setting("tidemark.join.timeout.ms", Int, Some("100000"),
+        "Both sides give up an edge's connection after this time without a byte. Each sends a heartbeat after 45 % \
+         of it.")
+        .valid(Range(1000, 3_600_000)),
+    setting("tidemark.expose", String, Some(""),
+        "The services that this site offers, separated by commas: `NAME=HOST:PORT`, `kafka` or `kafka=write`.")
+        .flag("--expose SERVICE"),
+    setting("tidemark.import", String, Some(""),
+        "The local ports that lead to services, separated by commas: `SITE/NAME=HOST:PORT` or `NAME=HOST:PORT`.")
+        .flag("--import SERVICE=HOST:PORT"),
 ];

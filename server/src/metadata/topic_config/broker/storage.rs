@@ -47,7 +47,8 @@ pub(super) const STORAGE: &[BrokerSetting] = &[
 pub(super) const TOPICS: &[BrokerSetting] = &[
     setting("num.partitions", Int, Some("1"), "The number of partitions of a topic that is created without a number."),
     setting("default.replication.factor", Int, Some("1"),
-        "The number of replicas of a topic that is created without a number."),
+        "The number of replicas of a topic that is created without a number. Unless this is set, the topics of the \
+         [edge link](edge.md#clusters) get up to three."),
     setting("auto.create.topics.enable", Boolean, Some("true"),
         "Whether a write to an unknown topic creates the topic."),
     setting("delete.topic.enable", Boolean, Some("true"), "Whether clients may delete topics."),

@@ -1,7 +1,7 @@
 //! Joins the sections of broker settings into one table, and finds the declaration of a key.
 
 use super::{
-    cluster::{CLUSTER, MIRROR},
+    cluster::{CLUSTER, LINK, MIRROR},
     coordinators::{GROUPS, TRANSACTIONS},
     harmless::HARMLESS,
     network::{HTTP, NETWORK},
@@ -26,6 +26,7 @@ pub(super) const SECTIONS: &[(&str, &[BrokerSetting])] = &[
     ("groups", GROUPS),
     ("transactions", TRANSACTIONS),
     ("mirror", MIRROR),
+    ("link", LINK),
     ("unsafe", UNSAFE),
     // This section is the last, and its place makes its settings harmless.
     ("harmless", HARMLESS),

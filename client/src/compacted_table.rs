@@ -1,0 +1,191 @@
+//! One partition of a compacted topic as a map in memory, which several processes may change without losing an update.
+
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use tokio::{
+    sync::{Mutex, watch},
+    time::{Instant, sleep},
+};
+use uuid::Uuid;
+
+use crate::{Client, ClientError, ConditionalAppend, FetchLimits, ProducerRecord, ReadError, admin::OffsetSpec};
+
+/// A table that was not read for this time is read again in full, because compaction may have removed tombstones.
+const AGE_MAX: Duration = Duration::from_secs(3600);
+const FOLLOW_WAIT: Duration = Duration::from_secs(20);
+
+/// The latest value of each key.
+pub type Rows = BTreeMap<String, Bytes>;
+/// New values by key. `None` deletes a key.
+pub type RowChanges = Vec<(String, Option<Bytes>)>;
+
+/// The rows of one partition. Keys are text, and records without such a key are left out.
+#[derive(Debug)]
+pub struct CompactedTable {
+    client: Client,
+    topic: String,
+    partition: i32,
+    rows: watch::Sender<Rows>,
+    /// The lock is held while the partition is read or written.
+    position: Mutex<Position>,
+    /// The number of reads that have begun.
+    reads: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct Position {
+    topic_id: Option<Uuid>,
+    next_offset: i64,
+    /// The number and the time of the last read that has reached the end.
+    complete: Option<(u64, Instant)>,
+}
+
+impl CompactedTable {
+    /// Creates an empty table, and sends no request.
+    pub fn new(client: Client, topic: &str, partition: i32) -> Self {
+        let (rows, position, reads) = Default::default();
+        Self { client, topic: topic.to_owned(), partition, rows, position, reads }
+    }
+
+    /// Returns the rows as they were last read. Do not hold the result across an `await`.
+    pub fn rows(&self) -> watch::Ref<'_, Rows> {
+        self.rows.borrow()
+    }
+
+    /// Subscribes to the rows. A batch of changes appears at once.
+    pub fn subscribe(&self) -> watch::Receiver<Rows> {
+        self.rows.subscribe()
+    }
+
+    /// Reads everything that was committed before the call. Callers that wait at the same time share one read.
+    ///
+    /// # Errors
+    /// The partition cannot be read.
+    pub fn catch_up(&self) -> BoxFuture<'_, Result<(), ReadError>> {
+        Box::pin(async move {
+            let earlier = self.reads.load(Ordering::SeqCst);
+            let mut position = self.position.lock().await;
+            match position.complete {
+                Some((number, _)) if number > earlier => Ok(()),
+                _ => self.read_to_end(&mut position).await,
+            }
+        })
+    }
+
+    /// Keeps the rows current, and never returns.
+    pub async fn follow(&self) {
+        let limits = FetchLimits { bytes_max: 1, wait_max: FOLLOW_WAIT, ..FetchLimits::default() };
+        loop {
+            let step = async {
+                self.catch_up().await?;
+                let offset = self.position.lock().await.next_offset;
+                self.client.fetch_once(&self.topic, self.partition, offset, &limits).await
+            };
+            if let Err(error) = step.await {
+                tracing::debug!(topic = self.topic, %error, "the table cannot be read at the moment");
+                sleep(self.client.cluster().retry().pause_max).await;
+            }
+        }
+    }
+
+    /// Commits the changes that `decide` derives from the current rows, as one batch. If another writer is faster,
+    /// `decide` is called again with the newer rows. Afterwards [`Self::rows`] has the changes.
+    ///
+    /// `decide` may also see its own earlier changes, if their response was lost and another writer has changed some of
+    /// the same rows since.
+    ///
+    /// # Errors
+    /// No attempt succeeded within the client's retry timeout. The changes may still have been committed.
+    pub fn update<'a>(
+        &'a self,
+        decide: &'a mut (dyn FnMut(&Rows) -> RowChanges + Send),
+    ) -> BoxFuture<'a, Result<(), ReadError>> {
+        Box::pin(async move {
+            let mut position = self.position.lock().await;
+            let (mut backoff, mut uncertain) = (self.client.cluster().backoff(), Vec::<RowChanges>::new());
+            let is_stored = |(key, value): &(String, Option<Bytes>)| self.rows().get(key) == value.as_ref();
+            loop {
+                self.read_to_end(&mut position).await?;
+                if uncertain.iter().any(|attempt| attempt.iter().all(is_stored)) {
+                    return Ok(());
+                }
+                let changes = decide(&self.rows());
+                if changes.iter().all(is_stored) {
+                    return Ok(());
+                }
+                let record = |(key, value): (String, _)| ProducerRecord { value, ..ProducerRecord::new("").key(key) };
+                let records: Vec<_> = changes.iter().cloned().map(record).collect();
+                match self.client.append_if_ends_at(&self.topic, self.partition, position.next_offset, &records).await {
+                    Ok(ConditionalAppend::Appended { next_offset }) => {
+                        position.next_offset = next_offset;
+                        self.rows.send_modify(|rows| apply(rows, changes));
+                        return Ok(());
+                    }
+                    Ok(ConditionalAppend::EndsElsewhere { .. }) => {
+                        backoff
+                            .pause(ClientError::Invalid(format!("other writers keep changing topic {}", self.topic)))
+                            .await?;
+                    }
+                    Err(error) if error.retryable() => {
+                        uncertain.push(changes);
+                        backoff.pause(error).await?;
+                    }
+                    Err(error) => return Err(error.into()),
+                }
+            }
+        })
+    }
+
+    /// Changes the rows only at the end, so the future is cancel-safe.
+    async fn read_to_end(&self, position: &mut Position) -> Result<(), ReadError> {
+        let (client, topic, partition) = (&self.client, &self.topic, self.partition);
+        let number = self.reads.fetch_add(1, Ordering::SeqCst) + 1;
+        let end = client.list_offset(topic, partition, OffsetSpec::Latest).await?.offset.unwrap_or(0);
+        client.cluster().invalidate(topic);
+        let topic_id = client.topic(topic).await?.id;
+        let is_recent = position.complete.is_some_and(|(_, at)| at.elapsed() < AGE_MAX);
+        let continues = is_recent && topic_id == position.topic_id && position.next_offset <= end;
+        let mut next_offset = match continues {
+            true => position.next_offset,
+            false => client.list_offset(topic, partition, OffsetSpec::Earliest).await?.offset.unwrap_or(0),
+        };
+        let (limits, mut changes) =
+            (FetchLimits { wait_max: Duration::ZERO, ..FetchLimits::default() }, BTreeMap::new());
+        while next_offset < end {
+            let fetched = client.fetch_once(topic, partition, next_offset, &limits).await?;
+            for record in fetched.records() {
+                let record = record?;
+                let key = record.key.and_then(|key| String::from_utf8(key.to_vec()).ok());
+                // A slice would keep the whole response in memory.
+                changes.extend(key.map(|key| (key, record.value.map(|value| Bytes::copy_from_slice(&value)))));
+            }
+            next_offset =
+                if fetched.is_empty() { fetched.high_watermark.max(next_offset) } else { fetched.next_offset };
+        }
+        if !continues || !changes.is_empty() {
+            self.rows.send_modify(|rows| {
+                if !continues {
+                    rows.clear();
+                }
+                apply(rows, changes.into_iter().collect());
+            });
+        }
+        *position = Position { topic_id, next_offset, complete: Some((number, Instant::now())) };
+        Ok(())
+    }
+}
+
+fn apply(rows: &mut Rows, changes: RowChanges) {
+    for (key, value) in changes {
+        match value {
+            Some(value) => rows.insert(key, value),
+            None => rows.remove(&key),
+        };
+    }
+}

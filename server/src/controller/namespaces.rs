@@ -1,0 +1,97 @@
+//! Gives out namespaces, and applies their limit on partitions. `api::confinement` applies the limit on bytes.
+
+use tidemark_wire::{
+    copy_history::{STATE_TOPIC, prefix_of_state_topic},
+    edge::{CORE_TOPIC, DOWN_PREFIX, EDGE_TOPIC, is_label},
+};
+
+use super::{
+    Controller,
+    ControllerError::{self, InvalidRequest, PolicyViolation},
+    features,
+};
+use crate::metadata::{Image, MetadataRecord, Namespace, RESERVED_NAMESPACES};
+
+/// The replicas of a topic that the link carries, if the cluster has that many brokers.
+const LINKED_REPLICAS: usize = 3;
+
+impl Controller {
+    /// Checks that the cluster's level allows the link, and creates the login secret if there is none.
+    ///
+    /// # Errors
+    /// The level is too low, or the change cannot be committed.
+    pub async fn prepare_link(&self) -> Result<(), ControllerError> {
+        let _guard = self.lock_changes().await?;
+        let needed = MetadataRecord::Namespace { name: String::new(), namespace: None };
+        features::check_level(&self.image.load(), &[needed])?;
+        self.commit(self.missing_login_secret().map(MetadataRecord::Security).as_slice()).await
+    }
+
+    /// Creates a namespace, or changes those of its limits that are positive in `wanted`.
+    ///
+    /// # Errors
+    /// The name is invalid or reserved, topics have the prefix of a new namespace and `adopts` is false, or the change
+    /// cannot be committed.
+    pub async fn claim_namespace(&self, name: &str, wanted: Namespace, adopts: bool) -> Result<(), ControllerError> {
+        let _guard = self.lock_changes().await?;
+        let (image, prefix) = (self.image.load(), format!("{name}."));
+        let current = image.namespace(name);
+        if !is_label(name) {
+            let rule = "A name has up to 63 small letters, digits and hyphens, such as plant-7.";
+            return Err(InvalidRequest(rule.to_owned()));
+        } else if RESERVED_NAMESPACES.contains(&name) {
+            return Err(InvalidRequest(format!("The name {name} is reserved for Tidemark. Choose another one.")));
+        } else if let Some(topic) = image.topics_under(&prefix).next().filter(|_| current.is_none() && !adopts) {
+            return Err(PolicyViolation(format!(
+                "The prefix {prefix} is in use by topic {}. Choose another name, or add --adopt to give these topics to the edge.",
+                topic.name
+            )));
+        }
+        let mut namespace = current.unwrap_or_default();
+        if wanted.partitions_max > 0 {
+            namespace.partitions_max = wanted.partitions_max;
+        }
+        if wanted.bytes_max > 0 {
+            namespace.bytes_max = wanted.bytes_max;
+        }
+        self.commit(&[MetadataRecord::Namespace { name: name.to_owned(), namespace: Some(namespace) }]).await
+    }
+
+    /// Removes a namespace if it exists, and keeps its topics.
+    ///
+    /// # Errors
+    /// The change cannot be committed.
+    pub async fn release_namespace(&self, name: &str) -> Result<(), ControllerError> {
+        let _guard = self.lock_changes().await?;
+        let removal = |_| MetadataRecord::Namespace { name: name.to_owned(), namespace: None };
+        self.commit(self.image.load().namespace(name).map(removal).as_slice()).await
+    }
+
+    /// Returns the replication factor of a topic whose creator names none. Nobody chooses one for the topics of the
+    /// link, so they survive the loss of a broker unless `default.replication.factor` is set.
+    pub(super) fn default_replicas(&self, image: &Image, topic: &str) -> i16 {
+        let is_carried = topic.starts_with(DOWN_PREFIX) || topic == STATE_TOPIC || image.namespace_of(topic).is_some();
+        let has_link = || [CORE_TOPIC, EDGE_TOPIC].iter().any(|own| image.topic(own).is_some());
+        match is_carried && has_link() && !self.config.broker_defaults.fixed.contains_key("default.replication.factor")
+        {
+            true => image.brokers().len().clamp(1, LINKED_REPLICAS) as i16,
+            false => self.config.default_replication_factor,
+        }
+    }
+}
+
+/// Checks that the namespace of a topic, if it has one, may have `more` additional partitions.
+pub(super) fn check_namespace(image: &Image, topic: &str, more: usize) -> Result<(), ControllerError> {
+    let Some((prefix, Namespace { partitions_max, .. })) = image.namespace_of(topic) else { return Ok(()) };
+    let counts = |name: &str| prefix_of_state_topic(name) != Some(prefix);
+    let counted = image.topics_under(prefix).filter(|topic| counts(&topic.name));
+    let total = more + counted.map(|topic| topic.partitions.len()).sum::<usize>();
+    if counts(topic) && total > partitions_max as usize {
+        let name = prefix.trim_end_matches('.');
+        return Err(PolicyViolation(format!(
+            "edge {name} would have {total} partitions in the core, and its limit is {partitions_max}; \
+             `tidemark edge set {name} --partitions N` raises it"
+        )));
+    }
+    Ok(())
+}
