@@ -5,6 +5,7 @@ use std::time::Duration;
 use tidemark_client::{
     Admin, ClientError,
     admin::{MirroredTopic, TopicListing},
+    wire::copy_history::prefix_of_state_topic,
 };
 use tokio::time::Instant;
 
@@ -23,7 +24,8 @@ impl Listing {
     pub async fn read(source: &Admin) -> Result<Self, ClientError> {
         let begun = Instant::now();
         let mut topics = source.list_topics().await?;
-        topics.retain(|topic| !topic.internal);
+        // The copy of a state topic would pass for the state of the copies beside it.
+        topics.retain(|topic| !topic.internal && prefix_of_state_topic(&topic.name).is_none());
         topics.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(Self { topics, took: begun.elapsed() })
     }

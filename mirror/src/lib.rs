@@ -45,9 +45,10 @@ mod status;
 mod store;
 mod verify;
 
+pub use backoff::pause as reconnect_pause;
 pub use bandwidth::Bandwidth;
 pub use config::{MirrorConfig, Mode};
-pub use exact::{MirrorError, run};
+pub use exact::{MirrorError, Summary, Supervision, await_separate_state, run, run_supervised};
 pub use failover::{
     FailoverError, GroupOutcome, Promotion, PromotionReport, PromotionRules, Resumption, Reversal, promote,
     promote_with, resume, reverse,
@@ -77,6 +78,7 @@ pub use status::{CopyDetails, CopyStatus, status, status_details};
 pub use store::{
     StoreError,
     limit::{Limit, set_limit},
+    separate_state,
 };
 pub use verify::{
     Cause, Difference, OneSided, Verification, VerifyError, VerifyOptions, VerifyReport, verify, verify_with,

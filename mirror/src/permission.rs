@@ -23,7 +23,7 @@ pub(crate) fn denied(side: Side, operations: &str, resource: impl Display) -> St
     let cluster = if side == Side::Source { "source" } else { "target" };
     format!(
         "the {cluster} denies access: the user needs {operations} on {resource}; \
-         grant it there with `tidemark acl`"
+         grant it there with `tidemark acl`, or with --expose kafka=write if that is an edge behind its link"
     )
 }
 

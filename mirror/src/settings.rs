@@ -118,14 +118,18 @@ impl TopicSettings {
             .collect()
     }
 
-    /// Makes a copy follow these settings. Settings that the target rejects are logged and skipped.
-    pub async fn apply_to(&self, target: &Client, copy: &str) -> Result<(), ClientError> {
-        let changes = self.changes_for(&Self::read(target, Side::Target, copy).await?);
+    /// Makes a copy follow these settings. Settings that the target rejects are logged and skipped. Returns
+    /// a warning if that is the case for `cleanup.policy`, because the copy then keeps other records than its source.
+    pub async fn apply_to(&self, target: &Client, copy: &str) -> Result<Option<String>, ClientError> {
+        let own = Self::read(target, Side::Target, copy).await?;
+        let changes = self.changes_for(&own);
         let refused = alter(&target.admin(), copy, &changes).await.requires(Side::Target, "AlterConfigs", copy)?;
-        for (setting, error) in refused {
+        for (setting, error) in &refused {
             tracing::warn!(copy, setting, %error, "the target rejects a setting of the source");
         }
-        Ok(())
+        let policy =
+            refused.iter().find(|(setting, _)| setting == CLEANUP_POLICY && own.value(setting) != self.value(setting));
+        Ok(policy.map(|(_, error)| format!("the copy does not have the {CLEANUP_POLICY} of its source: {error}")))
     }
 }
 

@@ -113,7 +113,7 @@ async fn claim(
     // After an error, the settings are applied with the next report.
     let has_settings = match claim.known_epoch {
         0 => copy.configs_left_out.is_empty(),
-        _ => settings.apply_to(&clusters.target, name).await.is_ok(),
+        _ => settings.apply_to(&clusters.target, name).await.is_ok_and(|warning| warning.is_none()),
     };
     tracing::info!(topic = topic.name, copy = name, epoch = copy.epoch, "the topic is mirrored");
     if copy.partitions > topic.partitions {

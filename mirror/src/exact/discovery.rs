@@ -38,6 +38,8 @@ pub(super) struct KnownTopics {
     pub takeovers: HashMap<String, u32>,
     /// Whether no discovery of this process has succeeded yet.
     pub is_first: bool,
+    /// Whether the mirror is told about changes.
+    pub is_supervised: bool,
 }
 
 /// The result of a discovery.
@@ -116,7 +118,7 @@ impl KnownTopics {
         selected: &[TopicListing],
         found: &mut Discovery,
     ) -> Result<(), CopyError> {
-        let names = CopyNames::read(&clusters.target).await?;
+        let names = CopyNames::read(&clusters.store).await?;
         let names: Vec<String> =
             selected.iter().map(|topic| names.copy_of(&self.config.selection, &topic.name)).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -142,7 +144,7 @@ impl KnownTopics {
             };
             let previous = previous.filter(|refused| refused.reason == reason && refused.source_id == topic.id);
             let mut refused = previous.unwrap_or_else(|| Refused::new(reason, topic.id));
-            refused.postpone(self.config.refresh);
+            refused.postpone(self.config.refresh, self.is_supervised);
             self.refused.insert(topic.name.clone(), refused);
         }
         Ok(())

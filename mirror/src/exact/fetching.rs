@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tidemark_client::{ClientError, ReadError, Stored, StoredLimits, StoredPlace};
 use tidemark_record::BatchHeader;
-use tokio::time::Instant;
+use tokio::{sync::oneshot, time::Instant};
 
 use super::{
     error::CopyError,
@@ -18,6 +18,8 @@ use crate::pace::fetch_wait;
 const FETCHES_MAX: usize = 2;
 /// How long a fetch waits for records. Partitions that become ready in the meantime may wait as long.
 pub(super) const FETCH_WAIT: Duration = Duration::from_secs(1);
+/// The same behind the edge link. Such a fetch is ended early when another partition needs its place.
+const REMOTE_FETCH_WAIT: Duration = Duration::from_secs(120);
 const PARTITION_FETCH_BYTES_MIN: i32 = 64 << 10;
 
 /// The result of a fetch from one broker.
@@ -32,7 +34,7 @@ pub(super) struct Fetch {
 impl Mirror {
     pub fn start_fetches(&mut self) {
         let mut by_leader: BTreeMap<i32, Vec<_>> = BTreeMap::new();
-        let mut lagging = 0;
+        let (mut lagging, mut crowded) = (0, None);
         for (key, partition) in self.partitions.iter_mut().filter(|(_, partition)| partition.stage == Stage::Ready) {
             let (leader, offset) = (partition.source_leader, partition.fetch_offset());
             let Some(topic) = partition.source.clone() else { continue };
@@ -41,11 +43,19 @@ impl Mirror {
                 lagging += i32::from(partition.source_end > offset);
                 let position = StoredPlace { topic, partition: key.1, offset };
                 by_leader.entry(leader).or_default().push(((key.clone(), partition.generation), position));
+            } else {
+                crowded = Some(leader);
             }
+        }
+        self.waiting_fetches.retain(|(_, end)| !end.is_closed());
+        if let Some(place) = self.waiting_fetches.iter().rposition(|(leader, _)| crowded == Some(*leader)) {
+            self.waiting_fetches.remove(place);
         }
         let bytes_max = self.window.fetch_bytes(self.config.bandwidth.get());
         let share = (bytes_max / lagging.max(1)).max(PARTITION_FETCH_BYTES_MIN);
-        let wait = fetch_wait(FETCH_WAIT, self.source_round_trip, self.config.bandwidth.is_idle());
+        let waits_long = self.is_source_remote() && lagging == 0;
+        let shortest = if waits_long { REMOTE_FETCH_WAIT } else { FETCH_WAIT };
+        let wait = fetch_wait(shortest, self.source_round_trip, self.config.bandwidth.is_idle());
         for (leader, mut wanted) in by_leader {
             let (bytes_max, partition_bytes_max) = self.fetch_size.limits(bytes_max, share, wanted.len());
             let limits = StoredLimits { bytes_max, partition_bytes_max, wait_max: wait };
@@ -55,8 +65,13 @@ impl Mirror {
             let (partitions, positions): (Vec<_>, Vec<_>) = wanted.into_iter().unzip();
             *self.fetches.entry(leader).or_default() += 1;
             let (source, begun) = (self.clusters.source.clone(), Instant::now());
+            let (end, ended) = oneshot::channel();
+            self.waiting_fetches.extend(waits_long.then_some((leader, end)));
             self.start(async move {
-                let response = source.fetch_stored(leader, &positions, &limits).await;
+                let response = tokio::select! {
+                    response = source.fetch_stored(leader, &positions, &limits) => response,
+                    _ = ended, if waits_long => return Event::FetchEnded { leader, partitions },
+                };
                 Event::Fetched(Fetch { leader, partitions, response, took: begun.elapsed(), wait })
             });
         }
@@ -68,6 +83,15 @@ impl Mirror {
         let lost = self.clusters.source.fetch_connections_lost();
         if std::mem::replace(&mut self.source_connections_lost, lost) != lost {
             self.partitions.values_mut().for_each(|partition| partition.realign());
+        }
+    }
+
+    pub fn on_fetch_ended(&mut self, leader: i32, partitions: Vec<(Key, Generation)>) {
+        self.fetches.entry(leader).and_modify(|fetches| *fetches -= 1);
+        for (key, generation) in partitions {
+            if let Some(partition) = self.current(&key, generation) {
+                partition.stage = Stage::Ready;
+            }
         }
     }
 

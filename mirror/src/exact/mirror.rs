@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemark_client::{ClientError, MirrorAppendedPartition};
-use tokio::time::Instant;
+use tokio::{sync::oneshot, time::Instant};
 
 use super::{
     align::{Alignment, align},
@@ -19,6 +19,7 @@ use super::{
     partition::{Batches, Generation, Partition, Progress, Stage},
     refusal::Refused,
     reporting::Reporter,
+    supervision::{QUIET_INTERVAL, Supervision, next_change},
     survey::{SettingsSurvey, Survey},
     topic::{Clusters, Topic},
     window::Window,
@@ -41,6 +42,7 @@ pub(super) enum Event {
     Discovered(Result<Discovery, CopyError>),
     Aligned { partitions: Vec<(Key, Generation)>, result: Result<Alignment, CopyError> },
     Fetched(Fetch),
+    FetchEnded { leader: i32, partitions: Vec<(Key, Generation)> },
     Prepared { key: Key, generation: Generation, batches: Batches, had_open_transactions: Result<bool, CopyError> },
     GapClosed { key: Key, generation: Generation, copied: Result<i64, CopyError> },
     Appended { sent: Vec<(Key, Generation, Progress)>, latency: Duration, response: AppendResponse },
@@ -57,6 +59,7 @@ pub(super) type AppendResponse = Result<Vec<MirrorAppendedPartition>, ClientErro
 pub(super) struct Mirror {
     pub clusters: Arc<Clusters>,
     pub config: MirrorConfig,
+    pub supervision: Option<Supervision>,
     pub metrics: FlowMetrics,
     pub topics: BTreeMap<String, Topic>,
     pub partitions: BTreeMap<Key, Partition>,
@@ -81,6 +84,8 @@ pub(super) struct Mirror {
     pub reporter: Option<Reporter>,
     /// The number of fetches in flight, by source broker.
     pub fetches: HashMap<i32, usize>,
+    /// The fetches that wait for minutes, each with its source broker. One ends when its sender is dropped.
+    pub waiting_fetches: Vec<(i32, oneshot::Sender<()>)>,
     pub aligning: usize,
     /// `None` while a discovery is running.
     pub discovery_due: Option<Instant>,
@@ -90,17 +95,17 @@ pub(super) struct Mirror {
     pub survey_due: Option<Instant>,
     /// `None` while the settings are being read.
     pub settings_due: Option<Instant>,
-    check_due: Instant,
+    pub check_due: Instant,
     requests: FuturesUnordered<BoxFuture<'static, Event>>,
     /// Rotates the partitions in a fetch, because a broker fills the response in order.
     pub rotation: usize,
     /// Consecutive failures to reach a cluster, and the end of the current backoff.
     connection_failures: u32,
-    backoff_until: Instant,
+    pub backoff_until: Instant,
 }
 
 impl Mirror {
-    pub fn new(clusters: Arc<Clusters>, config: MirrorConfig) -> Self {
+    pub fn new(clusters: Arc<Clusters>, config: MirrorConfig, supervision: Option<Supervision>) -> Self {
         let now = Instant::now();
         let metrics = match &config.aliases {
             Some((source, target)) => config.metrics.flow(source, target),
@@ -126,6 +131,8 @@ impl Mirror {
             settings_due: Some(now + config.report),
             reporter: Some(Reporter::default()),
             fetches: HashMap::new(),
+            waiting_fetches: Vec::new(),
+            supervision,
             aligning: 0,
             discovery_due: Some(now),
             discovery_error: None,
@@ -143,11 +150,13 @@ impl Mirror {
     pub async fn run(&mut self) {
         loop {
             let due = self.start_due_requests(Instant::now());
+            let may_look_again = self.discovery_due.and(self.settings_due).is_some();
             tokio::select! {
                 Some(event) = self.requests.next(), if !self.requests.is_empty() => match event {
                     Event::Discovered(Ok(found)) if found.is_cluster_replaced => break,
                     event => self.handle(event),
                 },
+                () = next_change(&mut self.supervision), if may_look_again => self.look_again(Instant::now()),
                 () = tokio::time::sleep_until(due) => {}
             }
         }
@@ -202,13 +211,14 @@ impl Mirror {
     fn start_discovery(&mut self, now: Instant) {
         self.discovery_due = None;
         if self.check_due <= now {
-            self.check_due = now + CHECK_INTERVAL;
+            self.check_due = now + if self.supervision.is_some() { QUIET_INTERVAL } else { CHECK_INTERVAL };
             self.unconfirmed.extend(self.topics.keys().cloned());
         }
         let clusters = self.clusters.clone();
         let known = KnownTopics {
             config: self.config.clone(),
             takeovers: self.takeovers.clone(),
+            is_supervised: self.supervision.is_some(),
             is_first: self.source_round_trip.is_zero(),
             topics: self.topics.clone(),
             unconfirmed: self.unconfirmed.clone(),

@@ -18,7 +18,7 @@
 //!          ├─ fetching    reads batches                              lost_markers  aborts them after compaction
 //!          ├─ partition   the progress of one partition              window        limits the bytes in flight
 //!          ├─ survey      reads ends, settings and group offsets     reporting     stores them at the target
-//!          └─ hold        reports copied offsets to the source
+//!          └─ hold        reports copied offsets to the source       supervision   follows the edge link
 //! ```
 //! A single task does all of this. All state is kept at the target, so a mirror can be started on any machine.
 
@@ -42,6 +42,7 @@ mod refusal;
 mod reporting;
 mod run;
 mod standby;
+mod supervision;
 mod survey;
 mod topic;
 mod window;
@@ -50,4 +51,5 @@ pub(crate) use continuity::find_fork;
 pub(crate) use error::CopyError;
 pub(crate) use links::{CopyHandle, Links, leader_of};
 pub(crate) use marker::abort_marker;
-pub use run::{MirrorError, run};
+pub use run::{MirrorError, await_separate_state, run, run_supervised};
+pub use supervision::{Summary, Supervision};

@@ -12,6 +12,7 @@ use super::{
     mirror::{AppendResponse, Event, Key, Mirror},
     partition::{Batches, Generation, Partition, Progress, Stage},
     refusal::{Refusal, Refused},
+    supervision::RETRY_PAUSE,
     topic::Topic,
 };
 use crate::{
@@ -23,8 +24,15 @@ use crate::{
 
 impl Mirror {
     pub fn handle(&mut self, event: Event) {
+        if !matches!(event, Event::Surveyed(_) | Event::Reported(_) | Event::Released(_) | Event::Fetched(_)) {
+            self.survey_soon();
+        }
         match event {
-            Event::Discovered(result) => self.on_discovered(result),
+            Event::Discovered(result) => {
+                self.on_discovered(result);
+                self.summarise();
+            }
+            Event::FetchEnded { leader, partitions } => self.on_fetch_ended(leader, partitions),
             Event::Aligned { partitions, result } => self.on_aligned(partitions, result),
             Event::Fetched(fetch) => self.on_fetched(fetch),
             Event::Prepared { key, generation, batches, had_open_transactions } => {
@@ -64,7 +72,7 @@ impl Mirror {
 
     fn on_discovered(&mut self, result: Result<Discovery, CopyError>) {
         let now = Instant::now();
-        self.discovery_due = Some(now + self.config.refresh);
+        self.discovery_due = Some(now + if self.supervision.is_some() { RETRY_PAUSE } else { self.config.refresh });
         let previous_error = std::mem::replace(&mut self.discovery_error, result.as_ref().err().cloned());
         let found = match result {
             Ok(found) => found,
@@ -85,6 +93,9 @@ impl Mirror {
             self.remove_topic(&name);
         }
         for (name, refused) in found.refused {
+            if self.is_source_remote() {
+                self.discovery_due = self.discovery_due.map(|due| due.min(refused.due));
+            }
             self.remove_topic(&name);
             if self.refused.get(&name).is_none_or(|known| known.reason != refused.reason) {
                 tracing::error!(topic = name, reason = %refused.reason, "the topic is not mirrored");

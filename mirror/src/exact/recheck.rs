@@ -86,7 +86,7 @@ impl KnownTopics {
                 }
                 _ => continue,
             }
-            refused.postpone(self.config.refresh);
+            refused.postpone(self.config.refresh, self.is_supervised);
             unchanged.insert(name);
         }
         selected.retain(|topic| !unchanged.contains(&topic.name));

@@ -6,7 +6,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::{links::CopyHandle, standby::Standby};
+use super::{
+    links::CopyHandle,
+    standby::Standby,
+    supervision::{QUIET_INTERVAL, RETRY_PAUSE},
+};
 use crate::pace::POLL_PAUSE_MAX;
 
 /// A promoted topic changes only through a failback, which shows at the source first, or through its deletion.
@@ -34,7 +38,7 @@ pub(super) struct Refused {
     /// What the source last showed of the topic: its end offsets on standby, and its mirror epoch after a promotion.
     pub source_sign: Vec<i64>,
     pub standby: Standby,
-    due: Instant,
+    pub due: Instant,
     pause: Duration,
 }
 
@@ -54,8 +58,10 @@ impl Refused {
     }
 
     /// Schedules the next question after the answer has stayed the same.
-    pub fn postpone(&mut self, refresh: Duration) {
+    pub fn postpone(&mut self, refresh: Duration, is_supervised: bool) {
         self.pause = match self.reason {
+            Refusal::TakenOver(_) if is_supervised => (self.pause * 2).clamp(RETRY_PAUSE, POLL_PAUSE_MAX),
+            _ if is_supervised => (self.pause * 2).clamp(RETRY_PAUSE, QUIET_INTERVAL * 12),
             Refusal::Promoted(_) => (self.pause.max(refresh) * 2).min(PROMOTED_PAUSE_MAX),
             // An operator may be about to act.
             _ => (self.pause + self.pause / 4).min(POLL_PAUSE_MAX).max(refresh),

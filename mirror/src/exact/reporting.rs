@@ -32,6 +32,8 @@ use crate::{
 
 /// An unchanged report is repeated after this time, to show that the mirror is alive.
 const REPEAT: Duration = Duration::from_secs(60);
+/// The target's operator may have made a change that was refused to the mirror.
+const REJECTION_PAUSE: Duration = Duration::from_secs(600);
 /// On a slow link, the reports take at most one part in this many of its time.
 const LINK_SHARE: u32 = 10;
 
@@ -66,6 +68,8 @@ pub(super) struct Reporter {
 struct TargetState {
     settings: Option<Arc<TopicSettings>>,
     settings_error: Option<String>,
+    /// A warning about a setting that the target has rejected, and when to try that again.
+    rejection: Option<(String, Instant)>,
     groups: GroupOffsets,
     starts: Option<Vec<i64>>,
     report: StoredReport,
@@ -138,6 +142,12 @@ impl Reporter {
         let is_known = !self.is_uncertain && self.copies.len() == updates.len();
         let stored = if is_known { Values::new() } else { clusters.store.read().await? };
         let (mut offsets, mut reports, mut checkpoints) = (Values::new(), Values::new(), Vec::new());
+        // Reports that are repeated together share one request.
+        let is_old = |update: &Update| {
+            let last = self.copies.get(&update.topic.copy).map(|state| state.report.report.at_ms);
+            last.is_some_and(|last| u128::from(update.report.report.at_ms.abs_diff(last)) >= REPEAT.as_millis())
+        };
+        let repeats_all = updates.iter().any(is_old);
         for Update { topic, groups, starts, mut report, .. } in updates {
             let keys = clusters.store.keys(topic.copy.id);
             let is_new = self.is_uncertain || !self.copies.contains_key(&topic.copy);
@@ -149,6 +159,7 @@ impl Reporter {
             }
             state.follow_settings(&clusters.target, &topic).await?;
             report.report.trouble = report.report.trouble.or_else(|| state.settings_error.clone());
+            report.warning = report.warning.or_else(|| state.rejection.clone().map(|(warning, _)| warning));
             if let Some(groups) = groups.filter(|groups| *groups != state.groups) {
                 offsets.append(&mut group_offsets::changes(&state.groups, &groups, &keys));
                 checkpoints.push((topic.copy.name.clone(), groups.clone(), report.report.at_ms));
@@ -159,7 +170,7 @@ impl Reporter {
                 state.starts = starts;
             }
             let is_busy = report.report.lag_records > 0 && report.condition == Condition::Following;
-            if report.is_due_after(&state.report, if is_busy { busy_repeat } else { REPEAT }) {
+            if repeats_all || report.is_due_after(&state.report, if is_busy { busy_repeat } else { REPEAT }) {
                 reports.insert(keys.report(), report.to_json());
                 state.report = report;
             }
@@ -179,7 +190,8 @@ impl Reporter {
 impl TargetState {
     /// Applies changed settings to the copy. A failure is reported and retried, but does not hold up records.
     async fn follow_settings(&mut self, target: &Client, topic: &Topic) -> Result<(), CopyError> {
-        if self.settings.as_ref() == Some(&topic.settings) {
+        let is_retry_due = self.rejection.as_ref().is_some_and(|(_, due)| *due <= Instant::now());
+        if self.settings.as_ref() == Some(&topic.settings) && !is_retry_due {
             return Ok(());
         }
         // AlterConfigs is not fenced by the epoch, and a promoted topic must keep its own settings.
@@ -188,7 +200,10 @@ impl TargetState {
             return Ok(());
         }
         match topic.settings.apply_to(target, &topic.copy.name).await.map_err(CopyError::from) {
-            Ok(()) => (self.settings, self.settings_error) = (Some(topic.settings.clone()), None),
+            Ok(warning) => {
+                (self.settings, self.settings_error) = (Some(topic.settings.clone()), None);
+                self.rejection = warning.map(|warning| (warning, Instant::now() + REJECTION_PAUSE));
+            }
             Err(error @ CopyError::Unreachable(_)) => return Err(error),
             Err(error) => {
                 if self.settings_error.replace(error.to_string()) != self.settings_error {

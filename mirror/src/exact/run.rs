@@ -1,14 +1,20 @@
 //! Connects to both clusters, however long that takes, and mirrors until shutdown.
 
-use std::{future::Future, pin::pin, sync::Arc, time::Duration};
+use std::{future::Future, sync::Arc, time::Duration};
 
+use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{Client, ClientConfig, ClientError};
 
-use super::{links::Links, mirror::Mirror, topic::Clusters};
+use super::{
+    links::Links,
+    mirror::Mirror,
+    supervision::{Supervision, next_change},
+    topic::Clusters,
+};
 use crate::{
     backoff,
     config::MirrorConfig,
-    store::{Store, StoreError, TOPIC, limit::follow_limit},
+    store::{Store, StoreError, TOPIC, limit::follow_limit, separate_state},
 };
 
 /// How long a client retries a request before the mirror's own backoff takes over.
@@ -39,22 +45,64 @@ pub async fn run(
     config: MirrorConfig,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), MirrorError> {
+    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    let mut mirroring = run_supervised(source, target, config, None, stopped.map(drop).boxed());
+    tokio::select! {
+        result = &mut mirroring => return result,
+        () = shutdown => drop(stop),
+    }
+    mirroring.await
+}
+
+/// Like [`run`], and with a [`Supervision`] it sends little while it is idle.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_supervised(
+    source: ClientConfig,
+    target: ClientConfig,
+    config: MirrorConfig,
+    supervision: Option<Supervision>,
+    shutdown: BoxFuture<'static, ()>,
+) -> BoxFuture<'static, Result<(), MirrorError>> {
+    mirror(source, target, config, supervision, shutdown).boxed()
+}
+
+/// Repeats [`separate_state`] until it succeeds. Each new error is logged.
+pub fn await_separate_state(target: ClientConfig, prefix: String) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let (target, mut retry) = (for_mirroring(target), Retry::default());
+        while let Err(error) =
+            async { separate_state(&Client::connect_once(target.clone()).await?, &prefix).await }.await
+        {
+            retry.pause(&error, &target).await;
+        }
+    })
+}
+
+async fn mirror(
+    source: ClientConfig,
+    target: ClientConfig,
+    config: MirrorConfig,
+    mut supervision: Option<Supervision>,
+    mut shutdown: BoxFuture<'static, ()>,
+) -> Result<(), MirrorError> {
     // The source's topics are listed before they are used, so one that is unknown has been deleted.
     let source = ClientConfig { unknown_topic_wait: Duration::ZERO, ..for_mirroring(source) };
-    let (target, limit, mut shutdown) = (for_mirroring(target), config.bandwidth.get(), pin!(shutdown));
+    let (target, limit, prefix) = (for_mirroring(target), config.bandwidth.get(), config.selection.copy_of(""));
     loop {
         let clusters = tokio::select! {
             () = &mut shutdown => return Ok(()),
-            connected = connect(&source, &target) => Arc::new(connected?),
+            connected = connect(&source, &target, &prefix, &mut supervision) => Arc::new(connected?),
         };
         tracing::info!(source = clusters.source_id, target = clusters.target_id, "the mirror has begun");
-        let mut mirror = Mirror::new(clusters.clone(), config.clone());
+        let mut mirror = Mirror::new(clusters.clone(), config.clone(), supervision.clone());
         tokio::select! {
             () = &mut shutdown => {
                 _ = tokio::time::timeout(EXIT_TIMEOUT, mirror.record_exit()).await;
                 return Ok(());
             }
-            () = follow_limit(&clusters.target, &clusters.source_id, &config.bandwidth) => {}
+            () = follow_limit(&clusters.store, &config.bandwidth) => {}
             () = mirror.run() => tracing::warn!("a cluster has a new id; the mirror starts over"),
         }
         config.bandwidth.set(limit);
@@ -67,19 +115,44 @@ fn for_mirroring(mut config: ClientConfig) -> ClientConfig {
     config.for_slow_link()
 }
 
-async fn connect(source: &ClientConfig, target: &ClientConfig) -> Result<Clusters, MirrorError> {
-    let (mut failures, mut logged) = (0_u32, String::new());
-    loop {
-        let error = match connect_once(source, target).await {
-            Ok(result) => return result,
-            Err(error) => error.to_string(),
-        };
-        if error != logged {
+/// The failed attempts to start.
+#[derive(Default)]
+struct Retry {
+    failures: u32,
+    logged: String,
+}
+
+impl Retry {
+    async fn pause(&mut self, error: &StoreError, client: &ClientConfig) {
+        let error = error.to_string();
+        if error != self.logged {
             tracing::warn!(error, "the mirror cannot start yet and keeps retrying");
-            logged = error;
+            self.logged = error;
         }
-        failures = failures.saturating_add(1);
-        tokio::time::sleep(backoff::pause(failures, source.environment())).await;
+        self.failures = self.failures.saturating_add(1);
+        tokio::time::sleep(backoff::pause(self.failures, client.environment())).await;
+    }
+}
+
+async fn connect(
+    source: &ClientConfig,
+    target: &ClientConfig,
+    prefix: &str,
+    supervision: &mut Option<Supervision>,
+) -> Result<Clusters, MirrorError> {
+    let mut retry = Retry::default();
+    loop {
+        let error = match connect_once(source, target, prefix).await {
+            Ok(result) => return result,
+            Err(error) => error,
+        };
+        if let Some(supervision) = supervision {
+            supervision.summary.send_modify(|all| all.problems = vec![format!("the mirror cannot start: {error}")]);
+        }
+        tokio::select! {
+            () = retry.pause(&error, source) => {}
+            () = next_change(supervision) => {}
+        }
     }
 }
 
@@ -87,6 +160,7 @@ async fn connect(source: &ClientConfig, target: &ClientConfig) -> Result<Cluster
 async fn connect_once(
     source: &ClientConfig,
     target: &ClientConfig,
+    prefix: &str,
 ) -> Result<Result<Clusters, MirrorError>, StoreError> {
     let (source, target) = (Client::connect_once(source.clone()).await?, Client::connect_once(target.clone()).await?);
     let source_id = source.admin().describe_cluster().await?.cluster_id;
@@ -98,6 +172,6 @@ async fn connect_once(
         Err(error @ ClientError::UnsupportedVersion { .. }) => return Ok(Err(MirrorError::TargetUnsupported(error))),
         described => drop(described?),
     }
-    let store = Store::open(&target, &source_id).await?;
+    let store = Store::open(&target, prefix, &source_id).await?;
     Ok(Ok(Clusters { source, source_id, links: Links::new(target.clone()), target, target_id, store }))
 }

@@ -44,14 +44,15 @@ pub(super) struct SettingsSurvey {
     topics: Vec<(Topic, Result<TopicSettings, CopyError>)>,
 }
 
-async fn survey(source: &Client, topics: Vec<Topic>, groups: Option<&Selection>) -> Survey {
+async fn survey(source: &Client, topics: Vec<Topic>, groups: Option<&Selection>, has_groups: bool) -> Survey {
     let (begun, started_ms, mut wanted) = (Instant::now(), source.environment().now_ms(), Vec::new());
     for Topic { source, .. } in &topics {
         wanted.extend(source.partitions.iter().map(|one| (source.name.as_str(), one.partition, OffsetSpec::Latest)));
     }
     let listed = source.admin().list_offsets(&wanted).await.into_iter();
     let ends = listed.map(|(name, index, listed)| (name, index, listed.map(|one| one.offset.unwrap_or(0)))).collect();
-    let groups = if topics.is_empty() { Ok(BTreeMap::new()) } else { group_offsets::fetch(source, groups).await };
+    let groups =
+        if topics.is_empty() || !has_groups { Ok(BTreeMap::new()) } else { group_offsets::fetch(source, groups).await };
     Survey { started_ms, took: begun.elapsed(), topics, ends, groups }
 }
 
@@ -74,13 +75,16 @@ impl Mirror {
         }
         if self.survey_due.take_if(|due| *due <= now).is_some() {
             let (source, topics) = (self.clusters.source.clone(), self.topics.values().cloned().collect());
-            let groups = self.config.groups.clone();
-            self.start(async move { Event::Surveyed(survey(&source, topics, groups.as_ref()).await) });
+            let (groups, has_groups) = (self.config.groups.clone(), !self.is_source_remote());
+            self.start(async move { Event::Surveyed(survey(&source, topics, groups.as_ref(), has_groups).await) });
         }
     }
 
     pub fn on_settings_surveyed(&mut self, SettingsSurvey { took, topics }: SettingsSurvey) {
-        let pause = poll_pause(self.config.report, took, self.config.bandwidth.is_idle(), SETTINGS_PAUSE_MAX);
+        // Changes at a remote source are announced, so only a survey that has failed is repeated soon.
+        let is_settled = self.is_source_remote() && !took.is_zero() && topics.iter().all(|(_, read)| read.is_ok());
+        let interval = if is_settled { SETTINGS_PAUSE_MAX * 6 } else { self.config.report };
+        let pause = poll_pause(interval, took, self.config.bandwidth.is_idle(), SETTINGS_PAUSE_MAX);
         self.settings_due = Some(Instant::now() + pause);
         for (surveyed, result) in topics {
             if let Some(topic) = self.topics.get_mut(&surveyed.source.name).filter(|topic| topic.copy == surveyed.copy)
@@ -126,6 +130,7 @@ impl Mirror {
             self.queue_release(name);
             updates.push(Update { topic, groups, starts, copied, report });
         }
+        self.summarise();
         self.start_reporting(updates);
     }
 

@@ -90,7 +90,7 @@ pub async fn promote_with(
     progress: Progress<'_>,
 ) -> Result<PromotionReport, FailoverError> {
     let copy = describe_copy(target, topic).await?;
-    let (store, keys) = (Store::open(target, &copy.source.cluster_id).await?, Keys::of(&copy));
+    let (store, keys) = (Store::open(target, topic, &copy.source.cluster_id).await?, Keys::of(&copy));
     let candidate = Candidate { target, store: &store, copy: &copy, options };
     let must_be_complete = match copy.state {
         MirrorState::Writable => return overwrite_later(&candidate, rules).await,

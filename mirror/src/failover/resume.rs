@@ -14,7 +14,7 @@ use crate::{
     permission::{PermissionContext, Side},
     settings::TopicSettings,
     status::new_source,
-    store::{self, Store, copy_names::CopyNames},
+    store::{StateTopic, Store, copy_names::CopyNames},
 };
 
 /// What happens to the stopped copy.
@@ -32,22 +32,28 @@ pub enum Resumption {
 /// The copy is not stopped, the new name is in use, or a request failed.
 pub async fn resume(target: &Client, topic: &str, resumption: &Resumption) -> Result<(), FailoverError> {
     let copy = describe_copy(target, topic).await?;
-    if let Some(name) = CopyNames::read(target).await?.replacement(topic) {
+    let store = Store::open(target, topic, &copy.source.cluster_id).await?;
+    if let Some(name) = CopyNames::read(&store).await?.replacement(topic) {
         return Err(FailoverError::Refused(format!("topic {topic} was already resumed as {name}")));
     }
-    let values = store::read_all(target).await?;
+    let values = store.topic.read_all(target).await?;
     let cluster_id = match (&copy.state, new_source(&copy, &values)) {
         (MirrorState::Mirroring | MirrorState::Waiting | MirrorState::Stopped(_), Some(cluster)) => cluster,
         (MirrorState::Stopped(_), None) => &copy.source.cluster_id,
         _ => return Err(FailoverError::Refused(format!("topic {topic} is not stopped, so nothing was changed"))),
     };
     let source = MirrorSource { cluster_id: cluster_id.to_owned(), topic_id: None, topic: copy.source.topic.clone() };
-    let store = Store::open(target, &copy.source.cluster_id).await?;
     match resumption {
         Resumption::Overwrite => {
             let recreated = target.admin().recreate_mirror(&copy, &source, 1).await;
             recreated.requires(Side::Target, "Alter and Delete", topic)?;
             store.clear(copy.topic_id).await?;
+        }
+        Resumption::NewName(name) if StateTopic::of(target, name).await? != store.topic => {
+            return Err(FailoverError::Refused(format!(
+                "the state of {topic} is in topic {}, and that of {name} would not be; keep the prefix of the old name",
+                store.topic.name()
+            )));
         }
         Resumption::NewName(name) => {
             create_replacement(target, &copy, name, source).await?;

@@ -74,7 +74,7 @@ pub async fn reverse(
     let mut reversal = Reversal { promoted: topic.to_owned(), original: name.to_owned(), unmirrored: None };
     let cluster_id = source.admin().describe_cluster().await?.cluster_id;
     let new_source = MirrorSource { cluster_id, topic_id: Some(promoted.topic_id), topic: topic.to_owned() };
-    let (store, keys) = (Store::open(source, &promoted.source.cluster_id).await?, Keys::of(&promoted));
+    let (store, keys) = (Store::open(source, topic, &promoted.source.cluster_id).await?, Keys::of(&promoted));
     let existing = target.admin().describe_mirrors(&[name]).await?.pop().filter(|copy| copy.source == new_source);
     let was_reversed = existing.as_ref().is_some_and(|copy| copy.state == MirrorState::Writable);
     let is_prepared = existing.is_some_and(|copy| matches!(copy.state, MirrorState::Waiting | MirrorState::Mirroring));
@@ -106,7 +106,7 @@ pub async fn reverse(
             store.write(keys.promotion(), json!(fork)).await?;
         }
         // The topic may have been a copy before. The leader epochs and offsets from that time no longer apply.
-        let (target_store, moved) = (Store::open(target, &new_source.cluster_id).await?, fork.groups.clone());
+        let (target_store, moved) = (Store::open(target, name, &new_source.cluster_id).await?, fork.groups.clone());
         target_store.clear(original.topic_id).await?;
         let rebuild = Rebuild { target, links, promoted: &promoted, fork, is_compacted, progress };
         let (original, unmirrored) = rebuild.run_if_needed(original, &ends).await?;

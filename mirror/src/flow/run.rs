@@ -22,7 +22,7 @@ use crate::{
         session::{Memory, Session, Stop, stopped},
         writer,
     },
-    store::limit::follow_limit,
+    store::{StateTopic, Store, limit::follow_limit},
 };
 
 /// How long a shutdown waits for open transactions to commit.
@@ -52,7 +52,9 @@ pub(crate) async fn follow_stored_limit(source: &ClientConfig, target: &ClientCo
             Ok::<_, FlowError>((connect("target", target).await?, cluster.cluster_id))
         };
         match connected.await {
-            Ok((target, cluster)) => follow_limit(&target, &cluster, bandwidth).await,
+            Ok((target, cluster)) => {
+                follow_limit(&Store::existing(&target, StateTopic::shared(), &cluster), bandwidth).await
+            }
             Err(_) => sleep(backoff::pause(failures, source.environment())).await,
         }
     }

@@ -1,6 +1,6 @@
 //! The state of a target's copies, from its metadata, its logs and the last reports of their mirrors.
 
-use std::ops::Range;
+use std::{collections::BTreeMap, ops::Range};
 
 use serde::Deserialize;
 use tidemark_client::{
@@ -14,7 +14,7 @@ use crate::{
     history::{Gap, History},
     lookup::exact_copies,
     report::{Condition, Report, SOURCE_MISSING, StoredReport},
-    store::{self, Keys, StoreError, Values, with_prefix},
+    store::{Keys, StateTopic, StoreError, Values, with_prefix},
 };
 
 /// The state of one copy.
@@ -90,9 +90,14 @@ pub async fn status_details(target: &Client, topics: &[&str]) -> Result<Vec<Copy
 
 pub(crate) async fn reported(target: &Client, topics: &[&str]) -> Result<Vec<CopyDetails>, StoreError> {
     let copies = exact_copies(&target.admin(), topics).await?.unwrap_or_default();
-    let values = if copies.is_empty() { Values::new() } else { store::read_all(target).await? };
-    let mut all: Vec<_> =
-        copies.into_iter().map(|copy| exact_details(copy, &values, target.environment().now_ms())).collect();
+    let names: Vec<&str> = copies.iter().map(|copy| copy.topic.as_str()).collect();
+    let (states, mut values, mut all) = (StateTopic::of_each(target, &names).await?, BTreeMap::new(), Vec::new());
+    for (copy, state) in copies.into_iter().zip(&states) {
+        if !values.contains_key(state) {
+            values.insert(state, state.read_all(target).await?);
+        }
+        all.push(exact_details(copy, &values[state], target.environment().now_ms()));
+    }
     if topics.is_empty() || all.len() < topics.len() {
         let mut relayed = relay::statuses(target, topics).await?;
         // Exact mode takes over a relayed copy that has never had a record.

@@ -1,9 +1,8 @@
 //! The names that `mirror resume --new-name` has given to copies.
 
 use serde_json::Value;
-use tidemark_client::Client;
 
-use super::{OPERATOR_PARTITION, Store, StoreError, Values, read_operator_values};
+use super::{OPERATOR_PARTITION, Store, StoreError, Values};
 use crate::selection::Selection;
 
 /// Maps the name of a stopped copy to the name of its replacement.
@@ -15,8 +14,8 @@ fn key(copy: &str) -> String {
 }
 
 impl CopyNames {
-    pub async fn read(target: &Client) -> Result<Self, StoreError> {
-        read_operator_values(target).await.map(Self)
+    pub async fn read(store: &Store) -> Result<Self, StoreError> {
+        store.read_operator_values().await.map(Self)
     }
 
     /// Makes mirrors write to `new` instead of `old`.

@@ -1,13 +1,13 @@
 //! Changes the bandwidth limit of a running mirror. The limit is stored at the target, so an operator can set it for an
 //! edge that has no open port, and it survives a restart of the mirror.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::{Value, json};
 use tidemark_client::{Client, admin::OffsetSpec};
 
-use super::{OPERATOR_PARTITION, Store, StoreError, TOPIC, read_operator_values};
-use crate::bandwidth::Bandwidth;
+use super::{OPERATOR_PARTITION, StateTopic, Store, StoreError};
+use crate::{bandwidth::Bandwidth, lookup::exact_copies};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -36,17 +36,28 @@ pub async fn set_limit(target: &Client, source_cluster: &str, limit: Limit) -> R
         Limit::Unlimited => json!({ "bytes_per_second": null }),
         Limit::BytesPerSecond(rate) => json!({ "bytes_per_second": rate }),
     };
-    Store::open(target, source_cluster).await?.write_to(OPERATOR_PARTITION, key(source_cluster), value).await
+    let copies = exact_copies(&target.admin(), &[]).await?.unwrap_or_default();
+    let own = copies.iter().filter(|copy| copy.source.cluster_id == source_cluster);
+    let names: Vec<&str> = own.map(|copy| copy.topic.as_str()).collect();
+    let mut topics = BTreeSet::from_iter(StateTopic::of_each(target, &names).await?);
+    topics.extend(names.is_empty().then(StateTopic::shared));
+    for topic in topics {
+        topic.prepare(target).await?;
+        let store = Store::existing(target, topic, source_cluster);
+        store.write_to(OPERATOR_PARTITION, key(source_cluster), value.clone()).await?;
+    }
+    Ok(())
 }
 
 /// Applies the stored limit to `bandwidth` and never returns. It sends no requests while the mirror is idle.
-pub(crate) async fn follow_limit(target: &Client, source_cluster: &str, bandwidth: &Bandwidth) {
+pub(crate) async fn follow_limit(store: &Store, bandwidth: &Bandwidth) {
+    let Store { topic, target, source_cluster, .. } = store;
     let (default, mut applied_end) = (bandwidth.get(), Some(0));
     loop {
         let polled = async {
-            let end = target.list_offset(TOPIC, OPERATOR_PARTITION, OffsetSpec::Latest).await?.offset;
+            let end = target.list_offset(topic.name(), OPERATOR_PARTITION, OffsetSpec::Latest).await?.offset;
             if end != applied_end {
-                let stored = read_operator_values(target).await?.remove(&key(source_cluster));
+                let stored = store.read_operator_values().await?.remove(&key(source_cluster));
                 let bytes_per_second = stored.map_or(default, |value| value["bytes_per_second"].as_u64());
                 if bytes_per_second != bandwidth.get() {
                     tracing::info!(bytes_per_second, "the bandwidth limit has changed");

@@ -1,4 +1,4 @@
-//! The compacted topic `__mirror_state` at the target, which has all state of a mirror besides the copied records.
+//! The compacted topic at the target that has all state of a mirror besides the copied records.
 //!
 //! ```text
 //! COPY ID/SOURCE CLUSTER/report             the last report about the topic (`report`)
@@ -11,18 +11,22 @@
 //! limit/SOURCE CLUSTER                      an operator's bandwidth limit (`limit`)
 //! name/COPY                                 the copy that replaces this one (`copy_names`)
 //! ```
-//! Values are JSON. Partition 0 has the last two kinds, which change rarely and are therefore cheap to watch. The other
-//! keys of a source cluster share one of the remaining partitions, so that an edge reads only a part of the topic.
+//! Values are JSON. In the shared `__mirror_state`, partition 0 has the last two kinds, which change rarely and are
+//! therefore cheap to watch. The other keys of a source cluster share one of the remaining partitions, so that an edge
+//! reads only a part of the topic. `PREFIX__mirror_state` has one partition for all keys of the copies with that prefix.
 
 pub(crate) mod copy_names;
 mod fork_point;
 pub(crate) mod group_offsets;
 pub(crate) mod limit;
 mod reader;
+mod state_topic;
 #[allow(clippy::module_inception)]
 mod store;
 
 pub(crate) use fork_point::ForkPoint;
+pub(crate) use state_topic::StateTopic;
+pub use state_topic::separate_state;
+use store::OPERATOR_PARTITION;
 pub use store::StoreError;
-pub(crate) use store::{Keys, STATE_SETTINGS, Store, TOPIC, Values, read_all, with_prefix};
-use store::{OPERATOR_PARTITION, read_operator_values};
+pub(crate) use store::{Keys, STATE_SETTINGS, Store, TOPIC, Values, with_prefix};

@@ -7,7 +7,7 @@ use tidemark_client::{Client, Isolation, Reader, ReaderConfig, Start};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::{StoreError, TOPIC, Values};
+use super::{StateTopic, StoreError, Values};
 use crate::{
     lookup::{describe_topic, readable_offsets},
     report::STORED_MS,
@@ -30,17 +30,20 @@ impl StoreReader {
     pub async fn read(
         &mut self,
         target: &Client,
+        topic: &StateTopic,
         partition: i32,
         source_cluster: Option<&str>,
     ) -> Result<Values, StoreError> {
-        let topic_id = describe_topic(target, TOPIC).await?.id;
-        let log = readable_offsets(target, TOPIC, partition, Isolation::ReadUncommitted).await?;
+        let topic_id = describe_topic(target, topic.name()).await?.id;
+        let log = readable_offsets(target, topic.name(), partition, Isolation::ReadUncommitted).await?;
         let is_recent = self.read_at.is_some_and(|at| at.elapsed() < AGE_MAX);
         if !is_recent || topic_id != self.topic_id || !(log.start..=log.end).contains(&self.next_offset) {
             *self = Self { values: Values::new(), next_offset: log.start, topic_id, read_at: Some(Instant::now()) };
         }
         if self.next_offset < log.end {
-            self.read_until(target, partition, log.end, source_cluster).await?;
+            self.read_until(target, topic, partition, log.end, source_cluster)
+                .await
+                .map_err(|error| error.naming(topic))?;
         }
         self.read_at = Some(Instant::now());
         Ok(self.values.clone())
@@ -49,12 +52,13 @@ impl StoreReader {
     async fn read_until(
         &mut self,
         target: &Client,
+        topic: &StateTopic,
         partition: i32,
         end: i64,
         source_cluster: Option<&str>,
     ) -> Result<(), StoreError> {
         let start = Start::Offset(self.next_offset);
-        let mut reader = Reader::open(target.clone(), TOPIC, partition, start, ReaderConfig::default()).await?;
+        let mut reader = Reader::open(target.clone(), topic.name(), partition, start, ReaderConfig::default()).await?;
         while self.next_offset < end {
             let fetched = reader.fetch(Duration::from_secs(1)).await?;
             if fetched.is_empty() {

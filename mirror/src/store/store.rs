@@ -1,33 +1,27 @@
 //! Names the keys of the topic, and reads and writes their values.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::try_join_all;
 use serde_json::Value;
 use tidemark_client::{
-    Client, ClientError, KafkaError, ProduceError, Producer, ProducerConfig, ProducerRecord, ReadError,
-    admin::{MirroredTopic, NewTopic},
-    wire::copy_history::state_partition,
+    Client, ClientError, Compression, KafkaError, ProduceError, Producer, ProducerConfig, ProducerRecord, ReadError,
+    admin::MirroredTopic,
 };
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
-use super::reader::StoreReader;
-use crate::{
-    lookup::{find_topic, has_code},
-    permission::{PermissionContext, Side, denied, is_denied},
-};
+use super::{StateTopic, reader::StoreReader};
+use crate::permission::{Side, denied, is_denied};
 
 pub(crate) const TOPIC: &str = "__mirror_state";
 /// The partition for the decisions of operators.
 pub(crate) const OPERATOR_PARTITION: i32 = 0;
-/// Fixed, so that adding partitions to the topic does not move any key.
-const PARTITIONS: i32 = 8;
 /// The settings of the topics in which both modes keep their state. A mirror reads its state at every start, so short
 /// segments let compaction remove old values early. The target's clock dates the reports, because a site's may be wrong.
 pub(crate) const STATE_SETTINGS: [(&str, &str); 2] =
     [("segment.ms", "600000"), ("message.timestamp.type", "LogAppendTime")];
-const SEGMENT_BYTES: &str = "1048576";
+const LINGER: Duration = Duration::from_millis(2);
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// Why the mirror's state cannot be read or written.
@@ -42,6 +36,18 @@ pub enum StoreError {
     /// Writing failed.
     #[error("{}", explain(.0, .0.kafka_error(), "Write"))]
     Write(#[from] ProduceError),
+}
+
+impl StoreError {
+    /// Names the topic of a prefix where the message has the shared one.
+    pub(super) fn naming(self, topic: &StateTopic) -> Self {
+        match self {
+            Self::Read(_) | Self::Write(_) if topic.prefix().is_some() => {
+                ClientError::Invalid(self.to_string().replacen(TOPIC, topic.name(), 1)).into()
+            }
+            other => other,
+        }
+    }
 }
 
 fn explain(error: &dyn std::error::Error, code: Option<&KafkaError>, operation: &str) -> String {
@@ -109,36 +115,33 @@ pub(crate) fn with_prefix(values: &Values, prefix: String) -> impl Iterator<Item
 /// Reads and writes the values of one source cluster. Clones share the producer and what was read.
 #[derive(Debug, Clone)]
 pub(crate) struct Store {
-    target: Client,
+    pub topic: StateTopic,
+    pub(super) target: Client,
     producer: Producer,
     reader: Arc<Mutex<StoreReader>>,
-    source_cluster: String,
+    pub(super) source_cluster: String,
 }
 
 impl Store {
-    /// Opens the store, and creates its topic if necessary.
-    pub async fn open(target: &Client, source_cluster: &str) -> Result<Self, StoreError> {
-        if find_topic(target, TOPIC).await.requires(Side::Target, "Create, Read and Write", TOPIC)?.is_none() {
-            let topic = NewTopic::new(TOPIC)
-                .partitions(PARTITIONS)
-                .config("cleanup.policy", "compact")
-                .config("segment.bytes", SEGMENT_BYTES);
-            let topic = STATE_SETTINGS.iter().fold(topic, |topic, (name, value)| topic.config(*name, *value));
-            for (_, created) in target.admin().create_topics(&[topic], false).await? {
-                if !created.as_ref().is_err_and(|error| has_code(error, KafkaError::TOPIC_ALREADY_EXISTS)) {
-                    created.requires(Side::Target, "Create", TOPIC)?;
-                }
-            }
-        }
-        Ok(Self::existing(target, source_cluster))
+    /// Opens the store of a copy, or of all copies with a prefix, and creates its topic if necessary.
+    pub async fn open(target: &Client, copy: &str, source_cluster: &str) -> Result<Self, StoreError> {
+        let topic = StateTopic::of(target, copy).await?;
+        topic.prepare(target).await?;
+        Ok(Self::existing(target, topic, source_cluster))
     }
 
     /// Opens a store whose topic exists.
-    pub fn existing(target: &Client, source_cluster: &str) -> Self {
-        let config =
-            ProducerConfig { buffer_bytes: BUFFER_BYTES, waits_while_acknowledged: true, ..ProducerConfig::default() };
+    pub fn existing(target: &Client, topic: StateTopic, source_cluster: &str) -> Self {
+        // The reports of several topics are much alike, and they are most of what an idle mirror sends.
+        let config = ProducerConfig {
+            buffer_bytes: BUFFER_BYTES,
+            compression: Compression::Lz4,
+            linger: LINGER,
+            waits_while_acknowledged: true,
+            ..ProducerConfig::default()
+        };
         let (target, producer) = (target.clone(), Producer::new(target.clone(), config));
-        Self { target, producer, reader: Arc::default(), source_cluster: source_cluster.to_owned() }
+        Self { topic, target, producer, reader: Arc::default(), source_cluster: source_cluster.to_owned() }
     }
 
     pub fn keys(&self, copy_id: Uuid) -> Keys {
@@ -147,7 +150,7 @@ impl Store {
 
     /// Writes a value and waits until it is committed. [`Value::Null`] deletes the key.
     pub async fn write(&self, key: String, value: Value) -> Result<(), StoreError> {
-        self.write_to(state_partition(&self.source_cluster), key, value).await
+        self.write_to(self.topic.partition_of(&self.source_cluster), key, value).await
     }
 
     /// Writes several values concurrently.
@@ -156,9 +159,9 @@ impl Store {
     }
 
     pub async fn write_to(&self, partition: i32, key: String, value: Value) -> Result<(), StoreError> {
-        let record = ProducerRecord::new(TOPIC).partition(partition).key(key);
-        self.producer.send(if value.is_null() { record } else { record.value(value.to_string()) }).await?;
-        Ok(())
+        let record = ProducerRecord::new(self.topic.name()).partition(partition).key(key);
+        let sent = self.producer.send(if value.is_null() { record } else { record.value(value.to_string()) }).await;
+        sent.map(drop).map_err(|error| StoreError::from(error).naming(&self.topic))
     }
 
     /// Deletes all values of a copy.
@@ -168,43 +171,19 @@ impl Store {
         self.write_all(keys.map(|key| (key, Value::Null)).collect()).await
     }
 
-    /// Returns the values of this source cluster.
-    pub async fn read(&self) -> Result<Values, StoreError> {
-        let cluster = self.source_cluster.as_str();
-        self.reader.lock().await.read(&self.target, state_partition(cluster), Some(cluster)).await
-    }
-}
-
-/// Returns the values of all source clusters.
-pub(crate) async fn read_all(target: &Client) -> Result<Values, StoreError> {
-    read_if_present(target, OPERATOR_PARTITION + 1..PARTITIONS).await
-}
-
-/// Returns the values that operators have set.
-pub(crate) async fn read_operator_values(target: &Client) -> Result<Values, StoreError> {
-    read_if_present(target, OPERATOR_PARTITION..OPERATOR_PARTITION + 1).await
-}
-
-async fn read_if_present(target: &Client, partitions: std::ops::Range<i32>) -> Result<Values, StoreError> {
-    let mut values = Values::new();
-    if find_topic(target, TOPIC).await.requires(Side::Target, "Read", TOPIC)?.is_some() {
-        for partition in partitions {
-            values.append(&mut StoreReader::default().read(target, partition, None).await?);
+    /// Returns the values that operators have set.
+    pub async fn read_operator_values(&self) -> Result<Values, StoreError> {
+        if self.topic.prefix().is_some() {
+            self.read().await
+        } else {
+            self.topic.read_operator_values(&self.target).await
         }
     }
-    Ok(values)
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn keys_and_partitions_are_stable() {
-        let keys = Keys::new(Uuid::from_u128(7), "a");
-        assert_eq!(keys.history(3), "00000000-0000-0000-0000-000000000007/a/history/3");
-        assert_eq!(state_partition("a"), 1 + (0xe40c_292c_u32 % 7) as i32);
-        let values: Values = [keys.report(), keys.group("x/y"), keys.history(0)].map(|key| (key, 1.into())).into();
-        assert_eq!(with_prefix(&values, keys.group("")).map(|(group, _)| group).collect::<Vec<_>>(), ["x/y"]);
+    /// Returns the values of this source cluster, and all others if the topic is not the shared one.
+    pub async fn read(&self) -> Result<Values, StoreError> {
+        let cluster = self.source_cluster.as_str();
+        let only = self.topic.prefix().is_none().then_some(cluster);
+        self.reader.lock().await.read(&self.target, &self.topic, self.topic.partition_of(cluster), only).await
     }
 }

@@ -15,7 +15,7 @@ use crate::{
     lookup::{describe_topic, find_topic, first_record_in, is_out_of_range, readable_offsets},
     permission::{PermissionContext, Side},
     settings::TopicSettings,
-    store::{ForkPoint, Keys, Store},
+    store::{ForkPoint, Keys, StateTopic, Store},
 };
 
 /// Retention may delete the range that is being compared. The partition is then compared again, this often at most.
@@ -55,7 +55,9 @@ impl Verification {
         let promoted = mirrored.filter(|copy| matches!(copy.state, MirrorState::Promoting | MirrorState::Writable));
         let fork = match promoted {
             Some(copy) => {
-                ForkPoint::stored(&Store::existing(target, &copy.source.cluster_id).read().await?, &Keys::of(copy))
+                let store =
+                    Store::existing(target, StateTopic::of(target, &copy.topic).await?, &copy.source.cluster_id);
+                ForkPoint::stored(&store.read().await?, &Keys::of(copy))
             }
             None => None,
         };

@@ -1,6 +1,6 @@
 //! Compares all selected topics with their copies.
 
-use tidemark_client::{Client, ClientError, Isolation, ReadError, admin::TopicListing};
+use tidemark_client::{Client, ClientError, Isolation, ReadError, admin::TopicListing, wire::edge::DOWN_PREFIX};
 
 use super::{
     relay::RelayedCopies,
@@ -8,10 +8,11 @@ use super::{
 };
 use crate::{
     CopyStatus, Mode, Progress,
+    discovery::{Listing, copies_from},
     lookup::{find_topic, first_record_in, readable_offsets},
     selection::Selection,
     status::reported,
-    store::{StoreError, copy_names::CopyNames},
+    store::{StateTopic, Store, StoreError, copy_names::CopyNames},
 };
 
 /// Why the two sides could not be compared.
@@ -63,12 +64,18 @@ pub async fn verify_with(
     options: &VerifyOptions,
     progress: Progress<'_>,
 ) -> Result<Verification, VerifyError> {
-    let mut topics = source.admin().list_topics().await?;
-    topics.retain(|topic| !topic.internal && selection.contains(&topic.name));
+    let mut topics: Vec<_> = Listing::read(&source.admin()).await?.selected(selection).cloned().collect();
+    // What a core has sent down to an edge is not mirrored back.
+    let from_target = copies_from(&source.admin(), &[&target.admin().describe_cluster().await?.cluster_id]).await?;
+    topics.retain(|topic| {
+        !from_target.iter().any(|copy| copy.topic == topic.name && copy.source.topic.starts_with(DOWN_PREFIX))
+    });
     if topics.is_empty() {
         return Err(VerifyError::NoTopic);
     }
-    let names = CopyNames::read(target).await?;
+    let cluster = source.admin().describe_cluster().await?.cluster_id;
+    let state = StateTopic::of(target, &selection.copy_of("")).await?;
+    let names = CopyNames::read(&Store::existing(target, state, &cluster)).await?;
     let (mut verified, copies) = (Verification::default(), reported(target, &[]).await?);
     verified.report.topics = topics.len();
     let relayed = RelayedCopies::read(source, target, progress).await?;
@@ -93,7 +100,6 @@ pub async fn verify_with(
     }
     // The mirror may have declared a gap during the comparison.
     let copies = reported(target, &[]).await?;
-    let cluster = source.admin().describe_cluster().await?.cluster_id;
     for CopyStatus { copy, gaps, .. } in copies.into_iter().map(|details| details.status) {
         let (name, original) = (&copy.topic, &copy.source.topic);
         if compared.contains(name) {

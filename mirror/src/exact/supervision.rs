@@ -1,0 +1,87 @@
+//! A mirror whose owner knows when a cluster has changed, as the edge link does. Such a mirror asks rarely.
+
+use std::time::Duration;
+
+use tokio::{sync::watch, time::Instant};
+
+use super::{mirror::Mirror, partition::Stage, refusal::Refused};
+
+/// How often a supervised mirror asks without a reason. Brokers close a connection after twice this time.
+pub(super) const QUIET_INTERVAL: Duration = Duration::from_secs(300);
+/// The first pause after a refusal or an error, which may pass without any change.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// The time between an event and the survey of a remote source.
+const SURVEY_DELAY: Duration = Duration::from_secs(3);
+
+/// The channels between a mirror and its owner.
+#[derive(Debug, Clone)]
+pub struct Supervision {
+    /// Signals that topics, their settings or their leaders have changed, or that a cluster is reachable again.
+    pub changes: watch::Receiver<()>,
+    /// Receives the state of the mirror.
+    pub summary: watch::Sender<Summary>,
+    /// Whether the source is behind the link. Fetches then wait for minutes, and consumer groups are left out.
+    pub is_source_remote: bool,
+}
+
+/// The state of all topics of a mirror.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Summary {
+    /// The number of topics that are being copied.
+    pub topics: usize,
+    /// The offsets that remain to be copied in these.
+    pub lag_records: i64,
+    /// A sentence for each topic that is refused or held up.
+    pub problems: Vec<String>,
+}
+
+/// Resolves at the next change. Without an owner, it never does.
+pub(super) async fn next_change(supervision: &mut Option<Supervision>) {
+    if let Some(supervision) = supervision
+        && supervision.changes.changed().await.is_ok()
+    {
+        return;
+    }
+    std::future::pending().await
+}
+
+impl Mirror {
+    pub fn is_source_remote(&self) -> bool {
+        self.supervision.as_ref().is_some_and(|supervision| supervision.is_source_remote)
+    }
+
+    /// Makes everything due that a change may have affected. No discovery or survey of settings may be running, because
+    /// its result would be older than the change.
+    pub fn look_again(&mut self, now: Instant) {
+        (self.discovery_due, self.settings_due) = (Some(now), Some(now));
+        (self.check_due, self.backoff_until) = (now, now);
+        self.refused.values_mut().for_each(Refused::wake);
+        self.waiting_fetches.clear();
+        for partition in self.partitions.values_mut().filter(|partition| matches!(partition.stage, Stage::Due(_))) {
+            partition.stage = Stage::Due(now);
+        }
+    }
+
+    /// Brings the next survey forward, which stores the reports and applies changed settings.
+    pub fn survey_soon(&mut self) {
+        if self.is_source_remote() {
+            self.survey_due = self.survey_due.map(|due| due.min(Instant::now() + SURVEY_DELAY));
+        }
+    }
+
+    pub fn summarise(&self) {
+        let Some(supervision) = &self.supervision else { return };
+        let mut summary = Summary { topics: self.topics.len(), ..Summary::default() };
+        summary.problems.extend(self.discovery_error.iter().map(|error| format!("new topics are not found: {error}")));
+        for (name, Refused { reason, .. }) in &self.refused {
+            summary.problems.push(format!("topic {name} is not mirrored: {reason}"));
+        }
+        for name in self.topics.keys() {
+            let report = self.report_of(name, 0);
+            summary.lag_records += report.lag_records;
+            summary.problems.extend(report.trouble.map(|trouble| format!("topic {name} is held up: {trouble}")));
+        }
+        supervision.summary.send_replace(summary);
+    }
+}
