@@ -8,6 +8,7 @@ use crate::{
     cluster::ClusterCommand,
     completion::Completion,
     consume::Consume,
+    edge::EdgeCommand,
     export::ExportCommand,
     failure::Failure,
     group::GroupCommand,
@@ -41,7 +42,7 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    Server(Server),
+    Server(Box<Server>),
     /// Runs the HTTP bridge in front of any Kafka-compatible cluster, until Ctrl-C
     Bridge(StandaloneBridge),
     /// Creates, lists, describes, changes and deletes topics
@@ -62,6 +63,9 @@ enum Command {
     /// Runs a local cluster, and inspects or changes any cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Invites, lists and revokes edges, and reaches their services
+    #[command(subcommand)]
+    Edge(EdgeCommand),
     /// Copies topics to another cluster, at the same offsets
     #[command(subcommand)]
     Mirror(MirrorCommand),
@@ -99,6 +103,7 @@ impl Cli {
             Command::Group(group) => group.run(),
             Command::Txn(txn) => txn.run(),
             Command::Cluster(cluster) => cluster.run(),
+            Command::Edge(edge) => edge.run(),
             Command::Mirror(mirror) => mirror.run(),
             Command::Partition(partition) => partition.run(),
             Command::Cert(cert) => cert.run(),

@@ -3,6 +3,7 @@
 use std::{fmt, io, process::ExitCode};
 
 use tidemark_client::{ClientError, ConsumeError, KafkaError, ProduceError, ReadError};
+use tidemark_link::{ErrorKind, LinkError};
 use tidemark_mirror::StoreError;
 use tidemark_query::SchemaError;
 use tidemark_table::ExportError;
@@ -105,6 +106,12 @@ fn advice(error: &KafkaError) -> Option<&'static str> {
         }
         _ => return None,
     })
+}
+
+impl From<LinkError> for Failure {
+    fn from(error: LinkError) -> Self {
+        Self { is_temporary: error.kind == ErrorKind::Temporary, ..Self::new(error) }
+    }
 }
 
 impl From<ClientError> for Failure {

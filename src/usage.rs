@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use clap::error::{ContextKind, ContextValue, Error};
+use tidemark_link::Token;
 use tidemark_properties::{has_pem, shown_path};
 
 pub(crate) fn without_secrets(mut error: Error) -> Error {
@@ -12,6 +13,7 @@ pub(crate) fn without_secrets(mut error: Error) -> Error {
         let value = text(&error, kind);
         let shown = match kind {
             _ if has_pem(&value) => "[PEM text]".into(),
+            _ if value.contains(Token::PREFIX) => "[a token]".into(),
             ContextKind::InvalidValue if names_file => shown_path(Path::new(&value)),
             _ => continue,
         };

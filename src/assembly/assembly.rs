@@ -2,8 +2,11 @@
 
 use std::net::SocketAddr;
 
-use futures_util::{FutureExt, future::join};
-use tidemark_bridge_http::BridgeConfig;
+use futures_util::{
+    FutureExt,
+    future::{BoxFuture, join3},
+};
+use tidemark_bridge_http::{BridgeConfig, MetricsPage};
 use tidemark_server::{
     config::Config,
     node::{Node, RunError, StartError},
@@ -18,6 +21,8 @@ use super::{
     connector::LocalClients,
     http::{self, StartingPort},
     http_host,
+    link::EmbeddedLink,
+    link_host::LinkHost,
     mirror::{self, EmbeddedMirror},
     routes,
 };
@@ -26,13 +31,17 @@ use crate::failure::{EXIT_DISK, Failure};
 /// A broker that is ready, with a bridge and a mirror that begin with [`Self::run`].
 pub struct Assembly {
     pub(crate) config: Config,
-    machine: Machine,
+    clients: LocalClients,
     node: Node,
     kafka: Vec<SocketAddr>,
     http: Option<(Listener, SocketAddr)>,
     bridge: BridgeConfig,
     login_required: Option<bool>,
     mirror: Option<EmbeddedMirror>,
+    /// Resolves when the edge link has stopped.
+    link: BoxFuture<'static, ()>,
+    edges: Option<SocketAddr>,
+    metrics_page: MetricsPage,
     stopped: watch::Receiver<bool>,
 }
 
@@ -54,6 +63,7 @@ pub async fn assemble(
     settings.report(&config);
     let mirror = EmbeddedMirror::resolve(config.mirror.as_ref(), &machine)?;
     let BoundPorts { kafka, http, raft } = bound::bind(&config, &*machine.network)?;
+    let link = EmbeddedLink::resolve(&settings, &config, &machine)?;
     let (listeners, kafka): (Vec<_>, Vec<_>) = kafka.into_iter().unzip();
     let disk = machine.disk.clone().map_or_else(|| disk::for_broker(&config.storage.dir), Ok).map_err(Failure::new)?;
     let (registry, (http, http_address)) = (Node::new_registry(), http.unzip());
@@ -65,11 +75,33 @@ pub async fn assemble(
         // A broker that is waiting for its cluster can stop at once, because it has acknowledged nothing yet.
         _ = stopped.wait_for(|stop| *stop) => return Ok(None),
     };
+    let clients = LocalClients { brokers: node.local_connector(), environment: machine.environment() };
+    let host = LinkHost { broker: node.local_link(), clients: clients.clone(), machine };
+    if let Err(failure) = link.check_role(&settings, host.has_joined()) {
+        return node.run(async {}.boxed()).await.map_err(ended).and(Err(failure));
+    }
+    let (of_broker, of_link) = (node.metrics_page(), link.metrics_page());
+    let metrics_page = mirror::metrics_page(mirror.as_ref(), move || of_broker() + &of_link());
+    let edges = link.port.as_ref().map(|(_, address)| *address);
+    let link = link.start(host, stopped.clone()).await?;
     let http = match http {
         Some(starting) => starting.close().await.zip(http_address),
         None => None,
     };
-    Ok(Some(Assembly { config, machine, node, kafka, http, bridge, login_required, mirror, stopped }))
+    Ok(Some(Assembly {
+        config,
+        clients,
+        node,
+        kafka,
+        http,
+        bridge,
+        login_required,
+        mirror,
+        link,
+        edges,
+        metrics_page,
+        stopped,
+    }))
 }
 
 impl Assembly {
@@ -83,14 +115,18 @@ impl Assembly {
         self.http.as_ref().map(|(_, address)| *address)
     }
 
+    /// Returns the address of the port for edges, if there is one.
+    pub fn edges(&self) -> Option<SocketAddr> {
+        self.edges
+    }
+
     /// Serves, mirrors and routes until `stopped` turns true, and then shuts down cleanly.
     ///
     /// # Errors
     /// The disk failed, or another process has the broker's id.
     pub async fn run(self) -> Result<(), Failure> {
-        let Self { config, machine, node, http, bridge, login_required, mirror, stopped, .. } = self;
-        let clients = LocalClients { brokers: node.local_connector(), environment: machine.environment() };
-        let metrics_page = mirror::metrics_page(mirror.as_ref(), node.metrics_page());
+        let Self { config, clients, node, http, bridge, login_required, mirror, link, metrics_page, stopped, .. } =
+            self;
         if let Some(mirror) = mirror {
             mirror.begin(&clients, stopped.clone());
         }
@@ -98,8 +134,8 @@ impl Assembly {
         let host = http_host::host(&node, &config, clients.clone(), login_required);
         let http = http.map(|(listener, _)| (listener, host));
         let routes = routes::run(node.local_routes(), &clients, stopped.clone());
-        let served = join(http::run(http, &clients, bridge, metrics_page, stopped), routes);
-        node.run(served.map(drop)).await.map_err(ended)
+        let served = join3(http::run(http, &clients, bridge, metrics_page, stopped), routes, link);
+        node.run(served.map(drop).boxed()).await.map_err(ended)
     }
 }
 

@@ -2,11 +2,20 @@
 
 use std::{io, net::SocketAddr, sync::Arc};
 
+use futures_util::{FutureExt, TryFutureExt, future::BoxFuture};
 use tidemark_client::{Connector, Environment};
+use tidemark_link::Wire;
 use tidemark_server::{
-    os::{clock::Clock, disk::SharedDisk, network::Listener, random::Random},
+    os::{
+        clock::Clock,
+        disk::SharedDisk,
+        network::{Listener, Stream},
+        random::Random,
+    },
     transport::{Dialer, TcpDialer},
 };
+
+use crate::socket;
 
 /// The disk, the clock, the random numbers and the network. Durations and timeouts come from tokio's clock.
 #[derive(Debug, Clone)]
@@ -31,6 +40,11 @@ pub trait Network: Dialer {
 
     /// Returns the connector with which the mirror reaches its target.
     fn connector(&self) -> Connector;
+
+    /// Opens a connection for the edge link: to the core, a proxy or a service.
+    fn dial_for_link(&self, host: String, port: u16) -> BoxFuture<'static, io::Result<Wire>> {
+        self.dial(host, port).map_ok(|wire| Box::new(wire) as Wire).boxed()
+    }
 }
 
 impl Network for TcpDialer {
@@ -40,6 +54,10 @@ impl Network for TcpDialer {
 
     fn connector(&self) -> Connector {
         Connector::tcp()
+    }
+
+    fn dial_for_link(&self, host: String, port: u16) -> BoxFuture<'static, io::Result<Wire>> {
+        Box::pin(async move { Stream::connect(&host, port).await.map(socket::wire) })
     }
 }
 

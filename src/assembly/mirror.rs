@@ -2,9 +2,10 @@
 
 use std::{net::Ipv4Addr, sync::Arc};
 
+use futures_util::{FutureExt, future::OptionFuture};
 use tidemark_bridge_http::MetricsPage;
 use tidemark_client::ClientConfig;
-use tidemark_mirror::{CopyFilter, MirrorConfig, Mode, run_filtered, run_with_mode};
+use tidemark_mirror::{CopyFilter, MirrorConfig, Mode, await_separate_state, run_filtered, run_with_mode};
 use tidemark_query::{Query, SchemaLocation};
 use tidemark_server::{
     auth::Principal,
@@ -19,7 +20,7 @@ use crate::{
     client_file::ClientFile,
     failure::Failure,
     filter_options::copy_filter,
-    mirror::{bytes_per_second, selection},
+    mirror::{bytes_per_second, check_own_state, selection},
 };
 
 const CLIENT_ID: &str = "tidemark-mirror";
@@ -30,6 +31,7 @@ pub(super) struct EmbeddedMirror {
     config: MirrorConfig,
     mode: Mode,
     filter: Option<CopyFilter>,
+    has_own_state: bool,
 }
 
 /// Appends the mirror's metrics, if there is a mirror, to the broker's page.
@@ -43,12 +45,23 @@ pub(super) fn metrics_page(
     }
 }
 
+/// Reads the settings that the mirror and the edge link share.
+pub(super) fn mirror_config(
+    MirrorSettings { topics, prefix, bandwidth, .. }: &MirrorSettings,
+) -> Result<MirrorConfig, Failure> {
+    let (config, limit) =
+        (MirrorConfig::new(selection(topics, prefix)?), (!bandwidth.is_empty()).then(|| bytes_per_second(bandwidth)));
+    config
+        .bandwidth
+        .set(limit.transpose().map_err(|cause| Failure::new(format!("tidemark.mirror.bandwidth: {cause}")))?);
+    Ok(config)
+}
+
 impl EmbeddedMirror {
     /// Checks the settings. Returns `None` if they name no target.
     pub fn resolve(settings: Option<&MirrorSettings>, machine: &Machine) -> Result<Option<Self>, Failure> {
-        let Some(MirrorSettings { to, topics, prefix, to_config, bandwidth, mode, filter }) = settings else {
-            return Ok(None);
-        };
+        let Some(settings) = settings.filter(|settings| !settings.to.is_empty()) else { return Ok(None) };
+        let MirrorSettings { to, prefix, to_config, mode, filter, has_own_state, .. } = settings;
         let invalid = |key: &'static str| move |cause: String| Failure::new(format!("tidemark.mirror.{key}: {cause}"));
         let file = ClientFile::read(to_config)
             .map_err(|cause| format!("{}: {cause}", tidemark_properties::shown_path(to_config.as_ref())));
@@ -61,10 +74,7 @@ impl EmbeddedMirror {
         let security = target.security().clone();
         let target = ClientConfig { connector: machine.network.connector(), ..target };
         let target = target.with_security(security).with_environment(machine.environment());
-        let config = MirrorConfig::new(selection(topics, prefix)?);
-        if !bandwidth.is_empty() {
-            config.bandwidth.set(Some(bytes_per_second(bandwidth).map_err(invalid("bandwidth"))?));
-        }
+        let config = mirror_config(settings)?;
         let mode = match mode.to_ascii_lowercase().as_str() {
             "auto" => Mode::Auto,
             "exact" => Mode::Exact,
@@ -76,19 +86,23 @@ impl EmbeddedMirror {
         let query =
             Query::parse(condition, columns).map_err(|error| Failure::new(format!("tidemark.mirror.{error}")))?;
         let filter = copy_filter(query, schemas.map(|topic| SchemaLocation::Topic(topic.to_owned())), mode)?;
-        Ok(Some(Self { target, config, mode, filter }))
+        if *has_own_state {
+            check_own_state(prefix, mode == Mode::Relay || filter.is_some())?;
+        }
+        Ok(Some(Self { target, config, mode, filter, has_own_state: *has_own_state }))
     }
 
     /// Starts the mirror, which runs until `stopped` turns true. Its failure does not stop the broker.
     pub fn begin(self, clients: &LocalClients, mut stopped: watch::Receiver<bool>) {
         let source = clients.config(CLIENT_ID, Principal::broker(), Ipv4Addr::LOCALHOST.into());
-        let Self { target, config, mode, filter } = self;
+        let Self { target, config, mode, filter, has_own_state } = self;
+        let separated = has_own_state.then(|| await_separate_state(target.clone(), config.selection.copy_of("")));
         let shutdown = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
         let mirroring = match filter {
             Some(filter) => run_filtered(source, target, config, filter, None, shutdown),
             None => run_with_mode(source, target, config, mode, None, shutdown),
         };
-        let mirroring = tasks::spawn(TaskKind::Mirror, mirroring);
+        let mirroring = tasks::spawn(TaskKind::Mirror, OptionFuture::from(separated).then(|_| mirroring));
         tasks::spawn(TaskKind::Signals, async move {
             match mirroring.await {
                 Ok(Ok(())) => {}

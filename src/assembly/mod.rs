@@ -1,8 +1,9 @@
-//! Assembles the broker, the HTTP bridge and the mirror in one process. `tidemark server` does that on the real
-//! [`Machine`], and a test or a simulation on one of its own.
+//! Assembles the broker, the HTTP bridge, the mirror and the edge link in one process. `tidemark server` does that on
+//! the real [`Machine`], and a test or a simulation on one of its own.
 //!
 //! `bound` opens the ports. `bridge` reads the bridge's settings, `http` connects it to the broker, and `http_host`
-//! gives it TLS and logins. `mirror` runs the mirror, and `connector` makes the clients of both.
+//! gives it TLS and logins. `mirror` runs the mirror, and `connector` makes the clients of both. `link` runs the edge
+//! link, and `link_host` gives it the broker.
 
 #[allow(clippy::module_inception)]
 mod assembly;
@@ -11,6 +12,8 @@ mod bridge;
 mod connector;
 pub(crate) mod http;
 pub(crate) mod http_host;
+pub(crate) mod link;
+mod link_host;
 mod machine;
 mod mirror;
 mod routes;

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, fmt::Display, path::Path, sync::Arc, time::Duration};
 
 use tidemark_bridge_http::BridgeConfig;
+use tidemark_link::{LinkError, Proxy};
 use tidemark_properties::{Property, is_name, shown_path};
 use tidemark_server::{
     api::Loggers,
@@ -28,6 +29,8 @@ pub struct Settings {
     places: BTreeMap<String, String>,
     /// The log levels that clients may change.
     pub(crate) loggers: Arc<Loggers>,
+    /// The proxy that `HTTPS_PROXY` and `NO_PROXY` describe.
+    pub(crate) proxy_of_environment: Option<Result<Proxy, LinkError>>,
 }
 
 impl Settings {
@@ -144,7 +147,7 @@ impl Settings {
         Failure::new(errors.iter().map(placed).collect::<Vec<_>>().join("\n  "))
     }
 
-    fn refused(&self, key: &str, error: &dyn Display) -> Failure {
+    pub(super) fn refused(&self, key: &str, error: &dyn Display) -> Failure {
         Failure::new(self.placed(key, error))
     }
 

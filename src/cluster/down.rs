@@ -14,7 +14,8 @@ Examples:
   tidemark cluster down                            `tidemark cluster up` starts it again, with its data
   tidemark cluster down && rm -r tidemark-cluster  deletes it
 
-With --json, a line per broker:
+With --json, a line per edge and per broker:
+  {\"edge\":\"edge-1\",\"stopped\":true}
   {\"broker\":1,\"stopped\":true}";
 
 /// Stops the local cluster and keeps its data
@@ -33,6 +34,13 @@ impl Down {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let dir = std::path::absolute(&self.dir).unwrap_or(self.dir);
         let cluster = LocalCluster::load(&dir)?;
+        for (name, edge) in cluster.edges()? {
+            for node in &edge.nodes {
+                node.signal(&edge, Signal::TERM)?;
+                node.wait_for_exit(&edge).await?;
+            }
+            output::result(self.json, &json!({ "edge": name, "stopped": true }), &format!("{name} is stopped"))?;
+        }
         for node in &cluster.nodes {
             node.signal(&cluster, Signal::TERM)?;
         }

@@ -16,7 +16,7 @@ use crate::failure::Failure;
 const FILE: &str = "cluster.json";
 
 /// One broker of a local cluster.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct LocalNode {
     pub id: i32,
     pub kafka: u16,
@@ -24,6 +24,10 @@ pub(super) struct LocalNode {
     pub raft: u16,
     /// The port for logins with a password. Only a secure cluster has one; its `kafka` port takes certificates.
     pub sasl: Option<u16>,
+    /// The port for edges, if the cluster has any.
+    pub edges: Option<u16>,
+    /// Whether the broker is an edge of another local cluster.
+    pub is_edge: bool,
     /// The data directory, if it is outside the cluster's directory.
     pub data: Option<PathBuf>,
     /// Whether the broker is a voter of the metadata quorum.
@@ -95,10 +99,10 @@ impl LocalCluster {
     /// Replaces `cluster.json`.
     pub fn save(&self) -> Result<(), Failure> {
         let nodes = self.nodes.iter().map(|node| {
-            let LocalNode { id, kafka, http, raft, sasl, data, voter, pid } = node;
+            let LocalNode { id, kafka, http, raft, sasl, edges, is_edge, data, voter, pid } = node;
             json!({
                 "id": id, "kafka": kafka, "http": http, "raft": raft, "sasl": sasl,
-                "data": data, "voter": voter, "pid": pid,
+                "edges": edges, "is_edge": is_edge, "data": data, "voter": voter, "pid": pid,
             })
         });
         let text = json!({ "nodes": nodes.collect::<Vec<_>>() }).to_string();
@@ -185,16 +189,30 @@ fn broker_of(data: &Path) -> Result<i32, Failure> {
     id.ok_or_else(|| no_data("it has no node.id"))
 }
 
-fn on_free_ports(ids: impl Iterator<Item = i32>, secure: bool) -> Result<Vec<LocalNode>, Failure> {
-    // The listeners stay open until all ports are chosen, so that no port is chosen twice.
-    let mut held = Vec::new();
-    let mut free = |id: i32, place| -> Result<u16, Failure> {
-        let taken = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, port_to_try(id as u16 % 10 * 4 + place))))
+/// Chooses ports. Their listeners stay open until all are chosen, so that no port is chosen twice.
+#[derive(Default)]
+pub(super) struct FreePorts(Vec<TcpListener>);
+
+impl FreePorts {
+    /// Avoids the ports of brokers that may not be running.
+    pub fn beside<'a>(nodes: impl Iterator<Item = &'a LocalNode>) -> Self {
+        let ports =
+            nodes.flat_map(|node| [node.kafka, node.http, node.raft].into_iter().chain(node.sasl).chain(node.edges));
+        Self(ports.filter_map(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()).collect())
+    }
+
+    pub fn take(&mut self, place: u16) -> Result<u16, Failure> {
+        let taken = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, port_to_try(place))))
             .and_then(|listener| Ok((listener.local_addr()?.port(), listener)));
         let (port, listener) = taken.map_err(|cause| Failure::new(format!("no free port: {cause}")))?;
-        held.push(listener);
+        self.0.push(listener);
         Ok(port)
-    };
+    }
+}
+
+fn on_free_ports(ids: impl Iterator<Item = i32>, secure: bool) -> Result<Vec<LocalNode>, Failure> {
+    let mut ports = FreePorts::default();
+    let mut free = |id: i32, place| ports.take(id as u16 % 10 * 4 + place);
     ids.map(|id| {
         let sasl = secure.then(|| free(id, 3)).transpose()?;
         Ok(LocalNode {
@@ -203,9 +221,8 @@ fn on_free_ports(ids: impl Iterator<Item = i32>, secure: bool) -> Result<Vec<Loc
             http: free(id, 1)?,
             raft: free(id, 2)?,
             sasl,
-            data: None,
             voter: true,
-            pid: 0,
+            ..LocalNode::default()
         })
     })
     .collect()
@@ -220,6 +237,8 @@ fn node(value: &Value) -> Option<LocalNode> {
         http: port("http")?,
         raft: port("raft")?,
         sasl: port("sasl"),
+        edges: port("edges"),
+        is_edge: value["is_edge"] == true,
         data: value["data"].as_str().map(PathBuf::from),
         voter: value["voter"].as_bool()?,
         pid: number("pid")?,

@@ -6,6 +6,7 @@ mod command;
 mod descriptions;
 mod down;
 mod drain;
+mod edges;
 mod kill;
 mod local;
 mod process;

@@ -92,6 +92,11 @@ impl LocalNode {
 
     /// Starts the broker in the background, in its own process group.
     pub fn start(&mut self, cluster: &LocalCluster) -> Result<(), Failure> {
+        self.start_with(cluster, None)
+    }
+
+    /// Like [`Self::start`]. The token goes into the environment, which other users cannot read.
+    pub fn start_with(&mut self, cluster: &LocalCluster, token: Option<&str>) -> Result<(), Failure> {
         let program =
             std::env::current_exe().map_err(|cause| Failure::new(format!("cannot find this program: {cause}")))?;
         let path = cluster.log(self.id);
@@ -107,6 +112,15 @@ impl LocalNode {
             None => command.args(["--listen", &address(self.kafka), "--http", &address(self.http)]),
         };
         command.args(["--raft", &address(self.raft)]);
+        command.args(self.edges.map(|port| format!("--edge-listen={}", address(port))));
+        command.env("TIDEMARK_JOIN", token.unwrap_or_default());
+        if self.is_edge {
+            command.args([
+                "--join-proxy=none",
+                "--expose=kafka=write",
+                &format!("--expose=http={}", address(self.http)),
+            ]);
+        }
         command.arg("--data").arg(cluster.data(self.id));
         command.stdin(Stdio::null()).stdout(out).stderr(log).process_group(0);
         let child =

@@ -6,7 +6,7 @@ use clap::Args;
 use tidemark_client::Client;
 
 use super::{
-    local::LocalCluster,
+    local::{LocalCluster, LocalNode},
     voters::{report_change, report_nothing, set_voters},
 };
 use crate::{failure::Failure, output};
@@ -15,13 +15,16 @@ const EXAMPLES: &str = "\
 Examples:
   tidemark cluster up                             three brokers, data in ./tidemark-cluster
   tidemark cluster up --nodes 5 --dir /tmp/five
+  tidemark cluster up --edges 2                   a core with the edges edge-1 and edge-2
   tidemark cluster up --secure                    with TLS, logins and ACLs
   tidemark cluster up --from tidemark-data        turns a single broker into a cluster of three
   tidemark cluster kill 2; tidemark cluster status; tidemark cluster start 2
   tidemark cluster down                           stops them; `up` starts them again with their data
 
 With --json, a line per broker; a secure cluster adds the address `sasl_ssl`:
-  {\"broker\":1,\"kafka\":\"127.0.0.1:40001\",\"http\":\"127.0.0.1:40002\",\"raft\":\"127.0.0.1:40003\",\"pid\":4242,\"ready\":true}";
+  {\"broker\":1,\"kafka\":\"127.0.0.1:40001\",\"http\":\"127.0.0.1:40002\",\"raft\":\"127.0.0.1:40003\",\"pid\":4242,\"ready\":true}
+A line per edge follows:
+  {\"edge\":\"edge-1\",\"kafka\":\"127.0.0.1:40011\",\"http\":\"127.0.0.1:40012\",\"pid\":4245,\"state\":\"online\"}";
 
 /// Starts a local cluster of several brokers
 ///
@@ -35,6 +38,9 @@ pub(crate) struct Up {
     /// Build the cluster from the data directory of a stopped single broker; the data is not moved
     #[arg(long, value_name = "DIR")]
     from: Option<PathBuf>,
+    /// Also start this many edges, which join the cluster and expose `kafka` and `http`
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(..=50))]
+    edges: Option<u8>,
     /// Create certificates, and require TLS, logins and ACLs
     #[arg(long, conflicts_with = "from")]
     secure: bool,
@@ -79,6 +85,7 @@ impl Up {
             cluster.create_certificates()?;
         }
         cluster.save()?;
+        self.edges.map(|count| cluster.plan_edges(count.into())).transpose()?;
         start(&mut cluster, self.json).await?;
         if grows {
             let client = Client::connect(cluster.client_config()?).await?;
@@ -91,9 +98,12 @@ impl Up {
             )
             .await?;
         }
-        if self.json {
-            return Ok(());
-        }
+        cluster.start_edges(self.json).await?;
+        if self.json { Ok(()) } else { Self::suggest(&cluster, grows) }
+    }
+
+    /// Prints commands to try.
+    fn suggest(cluster: &LocalCluster, grows: bool) -> Result<(), Failure> {
         output::print_line("try:")?;
         if cluster.is_secure() {
             output::print_line(&format!(
@@ -113,6 +123,12 @@ impl Up {
                 ))?;
             }
             false => output::print_line("  tidemark topic create orders --partitions 6 --replication-factor 3")?,
+        }
+        if let Some((name, edge)) = cluster.edges()?.first() {
+            let post =
+                |node: &LocalNode| format!("  curl -d 21.5 http://127.0.0.1:{}/v1/streams/sensors/records", node.http);
+            edge.nodes.iter().take(1).try_for_each(|node| output::print_line(&post(node)))?;
+            output::print_line(&format!("  tidemark consume {name}.sensors\n  tidemark edge list"))?;
         }
         Ok(output::print_line("  tidemark cluster status")?)
     }

@@ -19,4 +19,4 @@ mod verify;
 
 pub(crate) use command::MirrorCommand;
 pub(crate) use options::bytes_per_second;
-pub(crate) use selection::selection;
+pub(crate) use selection::{check_own_state, selection};

@@ -4,6 +4,7 @@ use std::{net::SocketAddr, sync::Arc};
 
 use clap::Args;
 use tidemark_client::{Client, ClientConfig};
+use tidemark_link::{KAFKA, Operator, check_service};
 use tidemark_mirror::{Bandwidth, Metrics};
 use tidemark_server::tasks::{self, TaskKind};
 
@@ -32,6 +33,31 @@ impl Security {
     pub fn target(&self, addresses: Vec<String>) -> ClientConfig {
         Bootstrap::of(addresses).with_file(self.to_config.clone()).config()
     }
+
+    /// Returns the settings of source and target. One of them may be `SITE/kafka`, which is reached through the other.
+    pub async fn both(&self, from: Vec<String>, to: Vec<String>) -> Result<(ClientConfig, ClientConfig), Failure> {
+        let service = |addresses: &[String]| addresses.iter().find(|address| address.contains('/')).cloned();
+        let (services, source, target) = ((service(&from), service(&to)), self.source(from), self.target(to));
+        let (service, core, option) = match &services {
+            (None, None) => return Ok((source, target)),
+            (Some(service), None) => (service, &target, "--to"),
+            (None, Some(service)) => (service, &source, "--from"),
+            _ => {
+                return Err(
+                    Failure::new("--from and --to both name an edge").next("give the core's brokers as one of them")
+                );
+            }
+        };
+        let operator = Operator(connect_to(core.clone(), option).await?);
+        operator.check(service).await?;
+        let edge = operator.client_config(service);
+        Ok(if services.0.is_some() { (edge, target) } else { (source, edge) })
+    }
+}
+
+/// Parses the address of a broker, or `SITE/kafka`.
+pub(super) fn broker_or_edge(text: &str) -> Result<String, String> {
+    if matches!(check_service(text), Ok((_, KAFKA))) { Ok(text.to_owned()) } else { address::with_port(text) }
 }
 
 // The options of commands that need only the target.

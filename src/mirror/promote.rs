@@ -7,15 +7,16 @@ use serde_json::json;
 use tidemark_mirror::{FailoverError, GroupOutcome, Promotion, PromotionReport, PromotionRules, promote_with};
 
 use super::{
-    options::{Security, connect_to},
+    options::{Security, broker_or_edge, connect_to},
     spinner::with_spinner,
 };
-use crate::{address, failure::Failure, output, time};
+use crate::{failure::Failure, output, time};
 
 const EXAMPLES: &str = "\
 Examples:
   tidemark mirror promote plant-7.sensors --to core.example:9092 --from edge.example:9092    a planned move: stop the producers first
   tidemark mirror promote plant-7.sensors --to core.example:9092                             the same, where only the mirror reaches the source
+  tidemark mirror promote plant-7.sensors --to core.example:9092 --from plant-7/kafka        the same over the edge link
   tidemark mirror promote plant-7.sensors --to core.example:9092 --now                       the source is lost
 
 The mirror is fenced, open transactions are aborted, and the offsets of the source's consumer groups are committed. A \
@@ -32,12 +33,12 @@ pub(crate) struct Promote {
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
     /// Brokers of the cluster that has the copies
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port, required = true)]
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = broker_or_edge, required = true)]
     to: Vec<String>,
     #[command(flatten)]
     security: Security,
     /// Brokers of the source, if it is reachable from here; otherwise the command waits for the mirror's next report
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port)]
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = broker_or_edge)]
     from: Vec<String>,
     /// Promote without waiting for the last record
     #[arg(long, conflicts_with = "from")]
@@ -58,10 +59,11 @@ pub(crate) struct Promote {
 
 impl Promote {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let target = connect_to(self.security.target(self.to), "--to").await?;
+        let (from, to) = self.security.both(self.from.clone(), self.to).await?;
+        let target = connect_to(to, "--to").await?;
         let source = match self.from.is_empty() {
             true => None,
-            false => Some(connect_to(self.security.source(self.from), "--from").await?),
+            false => Some(connect_to(from, "--from").await?),
         };
         let options = Promotion { source, now: self.now, timeout: self.timeout };
         let rules = PromotionRules {

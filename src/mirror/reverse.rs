@@ -8,11 +8,10 @@ use tidemark_client::{Client, admin::MirrorState};
 use tidemark_mirror::{MirrorConfig, Reversal, reverse};
 
 use super::{
-    options::{Security, TuningOptions, connect_to},
+    options::{Security, TuningOptions, broker_or_edge, connect_to},
     spinner::with_spinner,
 };
 use crate::{
-    address,
     failure::Failure,
     logging::{self, LogFormat},
     output,
@@ -41,10 +40,10 @@ pub(crate) struct Reverse {
     /// The promoted topic
     topic: String,
     /// Brokers of the cluster that has the promoted topic
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', required = true, value_parser = address::with_port)]
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', required = true, value_parser = broker_or_edge)]
     from: Vec<String>,
-    /// Brokers of the former source
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', required = true, value_parser = address::with_port)]
+    /// Brokers of the former source, or SITE/kafka for an edge with --expose kafka=write
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', required = true, value_parser = broker_or_edge)]
     to: Vec<String>,
     #[command(flatten)]
     security: Security,
@@ -68,7 +67,7 @@ impl Reverse {
     }
 
     async fn prepare_and_mirror(self) -> Result<(), Failure> {
-        let (from, to) = (self.security.source(self.from), self.security.target(self.to));
+        let (from, to) = self.security.both(self.from, self.to).await?;
         let (source, target) = (connect_to(from.clone(), "--from").await?, connect_to(to.clone(), "--to").await?);
         let reversal = with_spinner(async |progress| reverse(&source, &target, &self.topic, progress).await).await?;
         let Reversal { promoted, original, unmirrored } = &reversal;

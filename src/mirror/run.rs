@@ -3,12 +3,14 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use tidemark_mirror::{Bandwidth, Metrics, MirrorConfig, Mode, run_file, run_filtered, run_with_mode};
+use tidemark_mirror::{
+    Bandwidth, Metrics, MirrorConfig, Mode, await_separate_state, run_file, run_filtered, run_with_mode,
+};
 
 use super::{
     file::{failed, load},
     options::{Security, TuningOptions},
-    selection::selection,
+    selection::{check_own_state, selection},
 };
 use crate::{
     address,
@@ -66,6 +68,9 @@ pub(crate) struct Run {
     /// The prefix of the copies' names
     #[arg(long, default_value = "")]
     prefix: String,
+    /// Keep the state of exact mode in PREFIX__mirror_state instead of the topic that all mirrors share
+    #[arg(long, conflicts_with = "file")]
+    own_state: bool,
     /// How topics are copied
     #[arg(long, value_enum, default_value = "auto")]
     mode: ModeName,
@@ -98,7 +103,7 @@ impl Run {
 
     async fn mirror(self) -> Result<(), Failure> {
         let mut stopped = signals::watch()?;
-        let shutdown = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
+        let mut shutdown = Box::pin(async move { drop(stopped.wait_for(|stopped| *stopped).await) });
         let (bandwidth, metrics) = (Bandwidth::default(), Metrics::default());
         self.tuning.apply(&bandwidth, &metrics).await?;
         if let Some(path) = &self.file {
@@ -111,7 +116,15 @@ impl Run {
             ModeName::Exact => Mode::Exact,
             ModeName::Relay => Mode::Relay,
         };
-        match copy_filter(self.filter.query.query()?, self.filter.location()?, mode)? {
+        let filter = copy_filter(self.filter.query.query()?, self.filter.location()?, mode)?;
+        if self.own_state {
+            check_own_state(&self.prefix, mode == Mode::Relay || filter.is_some())?;
+            tokio::select! {
+                () = await_separate_state(to.clone(), self.prefix) => {}
+                () = &mut shutdown => return Ok(()),
+            }
+        }
+        match filter {
             Some(filter) => run_filtered(from, to, config, filter, self.name, shutdown).await.map_err(failed),
             None => run_with_mode(from, to, config, mode, self.name, shutdown).await.map_err(failed),
         }

@@ -28,3 +28,14 @@ pub(crate) fn selection(topics: &[String], prefix: &str) -> Result<Selection, Fa
     selection
         .map_err(|error| Failure::new(error).next("write `sensors[.].*`, or several with commas: `sensors,events`"))
 }
+
+/// Checks that a mirror can have a state topic of its own.
+pub(crate) fn check_own_state(prefix: &str, only_relays: bool) -> Result<(), Failure> {
+    match (prefix.ends_with('.'), only_relays) {
+        (true, false) => Ok(()),
+        (false, _) => {
+            Err(Failure::new("a state topic of its own needs a prefix that ends with a dot, such as plant-7."))
+        }
+        (_, true) => Err(Failure::new("only exact mode has the option of a state topic of its own")),
+    }
+}

@@ -5,11 +5,11 @@ use serde_json::json;
 use tidemark_mirror::{Cause, Difference, OneSided, Verification, VerifyOptions, VerifyReport, verify_with};
 
 use super::{
-    options::{Security, connect_to},
+    options::{Security, broker_or_edge, connect_to},
     selection::Topics,
     spinner::with_spinner,
 };
-use crate::{address, failure::Failure, output};
+use crate::{failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -29,11 +29,11 @@ const EXIT_NOT_COMPARED: u8 = 2;
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Verify {
-    /// Brokers of the source
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port, required = true)]
+    /// Brokers of the source, or SITE/kafka for an edge with --expose kafka
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = broker_or_edge, required = true)]
     from: Vec<String>,
     /// Brokers of the target
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port, required = true)]
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = broker_or_edge, required = true)]
     to: Vec<String>,
     #[command(flatten)]
     security: Security,
@@ -51,10 +51,8 @@ impl Verify {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let compared = async {
             let selection = self.topics.selection()?;
-            let (source, target) = (
-                connect_to(self.security.source(self.from), "--from").await?,
-                connect_to(self.security.target(self.to), "--to").await?,
-            );
+            let (from, to) = self.security.both(self.from, self.to).await?;
+            let (source, target) = (connect_to(from, "--from").await?, connect_to(to, "--to").await?);
             let options = VerifyOptions { allows_shorter_history: self.allow_shorter_history };
             with_spinner(async |progress| verify_with(&source, &target, &selection, &options, progress).await)
                 .await

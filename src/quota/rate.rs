@@ -1,7 +1,9 @@
 //! Quota values as people write them: `1MB/s`, `50%`, `10/s`.
 
 /// Byte units from the largest to the smallest.
-const UNITS: [(&str, f64); 7] = [
+const UNITS: [(&str, f64); 9] = [
+    ("TiB", 1_099_511_627_776.0),
+    ("TB", 1e12),
     ("GiB", 1_073_741_824.0),
     ("GB", 1e9),
     ("MiB", 1_048_576.0),
@@ -12,7 +14,7 @@ const UNITS: [(&str, f64); 7] = [
 ];
 
 /// Parses bytes per second. Brokers accept only whole numbers.
-pub(super) fn parse_bytes(text: &str) -> Result<f64, String> {
+pub(crate) fn parse_bytes(text: &str) -> Result<f64, String> {
     let text = text.trim().trim_end_matches("/s");
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
     let unit =

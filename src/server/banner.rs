@@ -21,6 +21,8 @@ pub(super) struct Banner {
     pub needs_client_config: bool,
     pub is_https: bool,
     pub http: Option<SocketAddr>,
+    /// The port for edges.
+    pub edges: Option<SocketAddr>,
     pub data: PathBuf,
     pub node_id: i32,
     pub took: Duration,
@@ -37,6 +39,7 @@ impl Banner {
             needs_client_config: !security.listeners[0].security.is_plaintext(),
             is_https: security.http.tls.is_some(),
             http,
+            edges: None,
             data: std::path::absolute(&config.storage.dir).unwrap_or_else(|_| config.storage.dir.clone()),
             node_id: config.storage.node_id,
             took,
@@ -52,6 +55,9 @@ impl Banner {
             "data": self.data.to_string_lossy(),
             "ready_ms": self.took.as_secs_f64() * 1000.0,
         });
+        if let Some(edges) = self.edges {
+            object["edges"] = edges.to_string().into();
+        }
         for (name, address) in &self.listeners {
             object["listeners"][name] = address.to_string().into();
         }
@@ -69,6 +75,9 @@ impl fmt::Display for Banner {
             let listeners: Vec<String> =
                 self.listeners.iter().map(|(name, address)| format!("{name}={address}")).collect();
             writeln!(f, "listeners {}", listeners.join(" "))?;
+        }
+        if let Some(edges) = self.edges {
+            writeln!(f, "edges connect to {edges}; `tidemark edge invite NAME` prints a token for one")?;
         }
         write!(f, "listening kafka={kafka}")?;
         match http {
@@ -120,6 +129,7 @@ mod tests {
             listeners: Vec::new(),
             needs_client_config: false,
             is_https: false,
+            edges: None,
             data: "d".into(),
             node_id: 1,
             took: Duration::from_micros(7_340),

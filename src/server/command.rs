@@ -23,6 +23,8 @@ Examples:
   tidemark server --node-id 1 --data d1 --listen 10.0.0.1:9092 --voters 1@10.0.0.1:9093,2@10.0.0.2:9093,3@10.0.0.3:9093 --allow-plaintext
   tidemark server --data d1 --voters 1@10.0.0.1:9093 --allow-plaintext   turns a single broker into a cluster that others can join
   tidemark server --config server.properties --set log.retention.hours=24
+  tidemark server --edge-listen 0.0.0.0:7443 --edge-advertise core.example:7443   a core that edges can join
+  tidemark server --join TOKEN --expose kafka --expose hmi=127.0.0.1:8081          an edge
   tidemark server --mirror-to core.example:9092 --mirror-topics 'sensors.*,events' --mirror-prefix plant-7.
   tidemark server --listen 0.0.0.0:9092 --advertise edge-7.example:9092 --allow-plaintext
 
@@ -81,6 +83,27 @@ pub(crate) struct Server {
     /// Limit on the bytes that the mirror sends per second, such as 500kB, 2MiB or 10Mbit
     #[arg(long, value_name = "RATE")]
     pub mirror_bandwidth: Option<String>,
+    /// Keep the mirror's state in PREFIX__mirror_state instead of the topic that all mirrors share
+    #[arg(long)]
+    pub mirror_own_state: bool,
+    /// Accept edges on this port, which makes the broker part of a core
+    #[arg(long, value_name = "HOST:PORT")]
+    pub edge_listen: Option<String>,
+    /// The addresses that edges are given [default: the port for edges]
+    #[arg(long, value_name = "HOST:PORT,…")]
+    pub edge_advertise: Option<String>,
+    /// Join a core with the token of `tidemark edge invite`; later starts do not need it
+    #[arg(long, value_name = "TOKEN", env = "TIDEMARK_JOIN", hide_env_values = true)]
+    pub join: Option<String>,
+    /// Reach the core through this HTTP proxy, or `none` [default: HTTPS_PROXY]
+    #[arg(long, value_name = "URL")]
+    pub join_proxy: Option<String>,
+    /// Offer a service over the link: NAME=HOST:PORT, kafka, or kafka=write; may be repeated
+    #[arg(long, value_name = "SERVICE")]
+    pub expose: Vec<String>,
+    /// Open a local port that leads to a service, as in core/erp=127.0.0.1:8443; may be repeated
+    #[arg(long, value_name = "SERVICE=HOST:PORT")]
+    pub import: Vec<String>,
     /// Settings with Kafka's key names, in the form of server.properties
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
@@ -114,6 +137,7 @@ impl Server {
         settings.loggers = Arc::new(loggers);
         let Some(assembly) = assemble(settings, Machine::real(), signals::watch()?).await? else { return Ok(()) };
         let banner = Banner::new(&assembly.config, assembly.kafka(), assembly.http(), begun.elapsed());
+        let banner = Banner { edges: assembly.edges(), ..banner };
         // The broker keeps running if stdout is closed.
         let mut out = std::io::stdout().lock();
         let printed = if self.json { writeln!(out, "{}", banner.object()) } else { write!(out, "{banner}") };

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use tidemark_link::Proxy;
+
 use super::command::Server;
 use crate::{assembly::Settings, failure::Failure};
 
@@ -23,6 +25,25 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
     flag("tidemark.mirror.mode", server.mirror_mode.clone());
     flag("tidemark.mirror.bandwidth", server.mirror_bandwidth.clone());
     flag("tidemark.allow.plaintext", server.allow_plaintext.then(|| "true".to_owned()));
+    flag("tidemark.mirror.own.state", server.mirror_own_state.then(|| "true".to_owned()));
+    flag("tidemark.edge.listener", server.edge_listen.clone());
+    flag("tidemark.edge.advertised", server.edge_advertise.clone());
+    flag("tidemark.join.token", server.join.clone().filter(|token| !token.is_empty()));
+    flag("tidemark.join.proxy", server.join_proxy.clone());
+    for (key, entries) in [("tidemark.expose", &server.expose), ("tidemark.import", &server.import)] {
+        flag(key, (!entries.is_empty()).then(|| entries.join(",")));
+    }
+    // An empty variable counts as unset, but an empty flag comes from a command that has failed to print a token.
+    if server.join.as_deref() == Some("") && std::env::var_os("TIDEMARK_JOIN").is_none() {
+        return Err(
+            Failure::new("--join: the token is empty").next("`tidemark edge invite NAME` in the core prints one")
+        );
+    }
+    let variable = |names: [&str; 2]| {
+        names.into_iter().filter_map(|name| std::env::var(name).ok()).find(|value| !value.is_empty())
+    };
+    let exceptions = variable(["no_proxy", "NO_PROXY"]).unwrap_or_default();
+    settings.proxy_of_environment = variable(["https_proxy", "HTTPS_PROXY"]).map(|url| Proxy::parse(&url, &exceptions));
     Ok(settings)
 }
 

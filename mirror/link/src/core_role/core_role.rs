@@ -1,0 +1,142 @@
+//! The state of the core's role in one broker, its start and its end.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use tidemark_client::{CompactedTable, wire::edge::CORE_TOPIC};
+use tidemark_system::Mutex;
+use tokio::{
+    sync::Notify,
+    time::{sleep, timeout},
+};
+
+use super::{
+    presence::Presence,
+    registry::{BROKER, BrokerRow, CoreKeys, KEYS},
+    session::Session,
+};
+use crate::{
+    error::Result,
+    host::Incoming,
+    key::StoredKey,
+    mux::UnreadBudget,
+    rows,
+    site::{Readiness, Site},
+};
+
+/// The limit on the bytes that all edges have sent to this broker and that nobody has read yet.
+const UNREAD_BYTES_MAX: usize = 256 << 20;
+const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
+/// How long a shutdown waits until it is stored that the edges are gone.
+const FAREWELL_MAX: Duration = Duration::from_secs(1);
+
+pub(crate) struct Core {
+    pub(super) site: Arc<Site>,
+    pub readiness: Readiness,
+    pub(super) registry: CompactedTable,
+    pub(super) presences: CompactedTable,
+    /// The presences that wait to be stored.
+    pub(super) unstored: Mutex<BTreeMap<String, Presence>>,
+    pub(super) has_unstored: Notify,
+    /// The links that this broker holds, by the names of their edges.
+    pub(super) sessions: Mutex<BTreeMap<String, Arc<Session>>>,
+    /// By `SITE/NAME`: each open stream that this broker has routed there holds a clone.
+    pub(super) loads: Mutex<BTreeMap<String, Arc<()>>>,
+    pub(super) budget: Arc<UnreadBudget>,
+}
+
+impl Core {
+    pub fn new(site: Arc<Site>) -> Arc<Self> {
+        let [registry, presences] =
+            [0, 1].map(|partition| CompactedTable::new(site.client.clone(), CORE_TOPIC, partition));
+        let (unstored, has_unstored, sessions, loads) = Default::default();
+        let (readiness, budget) = (Readiness::new(), UnreadBudget::new(UNREAD_BYTES_MAX));
+        Arc::new(Self { site, readiness, registry, presences, unstored, has_unstored, sessions, loads, budget })
+    }
+
+    /// Serves until the broker stops.
+    pub async fn run(self: &Arc<Self>, edges: Incoming) {
+        let work = async {
+            self.readiness.reach(&|| Box::pin(self.prepare())).await;
+            tracing::info!(addresses = self.site.config.advertised.join(","), "the broker accepts edges");
+            let keys = async {
+                loop {
+                    sleep(KEY_CHECK_INTERVAL).await;
+                    if let Err(error) = self.renew_key(false).await {
+                        tracing::warn!(%error, "the age of the core's key cannot be checked");
+                    }
+                }
+            };
+            tokio::join!(
+                self.registry.follow(),
+                self.presences.follow(),
+                self.keep_storing(),
+                self.accept(edges),
+                keys
+            );
+        };
+        self.site.until_stopped(Box::pin(work)).await;
+        for session in self.all_sessions() {
+            self.end(&session, "the broker of the core stops");
+        }
+        let _ = timeout(FAREWELL_MAX, self.store_presences()).await;
+    }
+
+    async fn prepare(&self) -> Result<()> {
+        let Site { config, process, .. } = &*self.site;
+        self.site.prepare_topic(CORE_TOPIC, 2).await?;
+        self.renew_key(false).await?;
+        let own =
+            BrokerRow { process: *process, addresses: config.advertised.clone(), services: config.exposed.names() };
+        self.registry.update(&mut |_| vec![rows::put(format!("{BROKER}{}", config.broker_id), &own)]).await?;
+        self.catch_up().await
+    }
+
+    /// Makes a new key if one is due or demanded, and removes those that no edge needs.
+    pub(super) async fn renew_key(&self, is_demanded: bool) -> Result<()> {
+        let (key, now_ms) = (StoredKey::generate(&self.site.sealer()?)?, self.site.now_ms());
+        let mut decide = |rows: &_| {
+            let mut keys = CoreKeys::of(rows);
+            if is_demanded || keys.is_due(now_ms) {
+                keys.keys.push(key.clone());
+                keys.renewed_ms = now_ms;
+            }
+            keys.prune(rows);
+            vec![rows::put(KEYS, &keys)]
+        };
+        Ok(self.registry.update(&mut decide).await?)
+    }
+
+    pub(super) async fn catch_up(&self) -> Result<()> {
+        self.registry.catch_up().await?;
+        Ok(self.presences.catch_up().await?)
+    }
+
+    pub(super) fn all_sessions(&self) -> Vec<Arc<Session>> {
+        self.sessions.lock().values().cloned().collect()
+    }
+
+    /// Returns the registered brokers that have accepted edges, each with whether it runs.
+    pub(super) fn brokers(&self) -> Vec<(i32, BrokerRow, bool)> {
+        let row = |id| rows::get(&self.registry.rows(), &format!("{BROKER}{id}"));
+        self.site
+            .host
+            .cluster()
+            .brokers
+            .iter()
+            .filter_map(|broker| Some((broker.id, row(broker.id)?, broker.is_up)))
+            .collect()
+    }
+
+    /// Returns the addresses at which edges reach the core.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        let mut addresses: Vec<String> = self.brokers().into_iter().flat_map(|(_, row, _)| row.addresses).collect();
+        addresses.sort();
+        addresses.dedup();
+        addresses
+    }
+
+    /// Returns the ids of this cluster and of those above it.
+    pub(super) fn ancestors(&self) -> Vec<String> {
+        [vec![self.site.host.cluster().id], self.site.ancestors.borrow().clone()].concat()
+    }
+}

@@ -1,0 +1,17 @@
+//! The core's side of the link. Every broker with `--edge-listen` runs it, and they share the topic `__tidemark_edges`.
+//!
+//! `registry` has the rows of that topic and decides who may join. `admission` takes a connection up to its hello, and
+//! `session` serves it from there. `presence` knows which broker holds which edge, `routing` finds a service, and
+//! `changes` and `description` answer operators.
+
+mod admission;
+mod changes;
+#[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
+mod core_role;
+mod description;
+mod presence;
+mod registry;
+mod routing;
+mod session;
+
+pub(crate) use core_role::Core;

@@ -1,0 +1,171 @@
+//! Finds the site and the broker for a service, by the rules and the load.
+
+use std::{
+    io,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use futures_util::future::BoxFuture;
+use tokio::io::{AsyncRead, ReadBuf, ReadHalf};
+
+use super::{
+    Core,
+    registry::{EDGE, EdgeRow, RULE},
+};
+use crate::{
+    config::{CORE, KAFKA, check_service},
+    error::{ErrorKind, Result, refused, temporary, within},
+    host::Wire,
+    message::{Opened, Request, Rule, ServiceRequest, ask, encode},
+    rows,
+};
+
+/// How long a provider may take before the next one is tried.
+const PROVIDER_MAX: Duration = Duration::from_secs(12);
+
+fn names(patterns: &[String], site: &str) -> bool {
+    patterns.iter().any(|pattern| {
+        pattern.strip_suffix('*').map_or(pattern == site, |start| site.starts_with(start) && site != CORE)
+    })
+}
+
+/// The reading half of a stream that counts towards the load of its provider.
+struct Counted(ReadHalf<Wire>, #[allow(dead_code, reason = "held for its drop")] Arc<()>);
+
+impl AsyncRead for Counted {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(cx, into)
+    }
+}
+
+impl Core {
+    /// Whether a service is one of this core's edges or rules.
+    pub fn knows(&self, service: &str) -> bool {
+        let key = service.split_once('/').map_or_else(|| format!("{RULE}{service}"), |(site, _)| EdgeRow::key(site));
+        self.registry.rows().contains_key(&key)
+    }
+
+    /// Returns the sites at which a service may be used. `consumer` is an edge, or `None` for the core.
+    fn providers(&self, service: &str, consumer: Option<&str>) -> Result<Vec<String>> {
+        let ((site, name), rows) = (check_service(service)?, self.registry.rows());
+        let rule: Rule = rows::get(&rows, &format!("{RULE}{name}")).unwrap_or_default();
+        let command = format!("`tidemark edge service set {name} --providers SITE,… --consumers EDGE,…`");
+        match (site, consumer) {
+            (_, Some(_)) if name == KAFKA => Err(refused("only the core may use the log of an edge")),
+            (_, Some(edge))
+                if !names(&rule.consumers, edge) || site.is_some_and(|site| !names(&rule.providers, site)) =>
+            {
+                Err(refused(format!("no rule lets the edge {edge} use {service}; {command} in the core makes one")))
+            }
+            (Some(site), _) => Ok(vec![site.to_owned()]),
+            (None, _) if rule.providers.is_empty() => {
+                Err(refused(format!("no rule names the providers of {name}; write SITE/{name}, or run {command}")))
+            }
+            (None, _) => {
+                let sites = rows.keys().filter_map(|key| key.strip_prefix(EDGE)).chain([CORE]);
+                Ok(sites.filter(|site| names(&rule.providers, site)).map(str::to_owned).collect())
+            }
+        }
+    }
+
+    /// Resolves when an edge may no longer use `SITE/NAME`.
+    pub(super) async fn withdrawal(&self, service: &str, consumer: &str) {
+        let mut changes = self.registry.subscribe();
+        while self.providers(service, Some(consumer)).is_ok() && changes.changed().await.is_ok() {}
+    }
+
+    /// Returns the brokers through which a site's service can be reached now.
+    fn brokers_for(&self, site: &str, name: &str) -> Result<Vec<i32>> {
+        let (brokers, name) = (self.brokers(), &name.to_owned());
+        let form = if name == KAFKA { "" } else { "=HOST:PORT" };
+        let hidden = || refused(format!("the site {site} does not expose {name}; start it with --expose {name}{form}"));
+        if site == CORE {
+            let ids: Vec<i32> =
+                brokers.iter().filter(|(_, row, _)| row.services.contains(name)).map(|(id, ..)| *id).collect();
+            return Some(ids).filter(|ids| !ids.is_empty()).ok_or_else(hidden);
+        } else if EdgeRow::of(&self.registry.rows(), site)?.is_revoked {
+            return Err(refused(format!("the edge {site} was revoked")));
+        }
+        match self.presence(site).filter(|presence| presence.is_online(&brokers)) {
+            Some(presence) if presence.hello.services.contains(name) => Ok(vec![presence.broker]),
+            Some(_) => Err(hidden()),
+            None => Err(temporary(format!("the edge {site} is offline"))),
+        }
+    }
+
+    /// Opens a stream at the provider with the fewest open ones, or else at the next. Also returns its `SITE/NAME`.
+    pub fn open_service<'a>(
+        &'a self,
+        request: ServiceRequest,
+        consumer: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<(Opened, String)>> {
+        Box::pin(async move {
+            let audit = |event, subject: &str| {
+                request
+                    .caller
+                    .iter()
+                    .filter(|_| !request.is_check)
+                    .for_each(|caller| self.site.host.audit(caller, event, subject))
+            };
+            let (named_site, name) = check_service(&request.service)?;
+            let sites = self
+                .providers(&request.service, consumer)
+                .inspect_err(|_| audit("service denied", &request.service))?;
+            let (mut ways, mut failure) =
+                (Vec::new(), temporary(format!("no provider of {name} is online and exposes it")));
+            for site in sites {
+                match self.brokers_for(&site, name) {
+                    Ok(brokers) => ways.extend(brokers.into_iter().map(|broker| (format!("{site}/{name}"), broker))),
+                    Err(error) if named_site.is_some() => return Err(error),
+                    Err(_) => {}
+                }
+            }
+            while let Some((service, broker, load)) = self.least_loaded(&mut ways) {
+                let request = ServiceRequest { service: service.clone(), ..request.clone() };
+                let opened = match broker == self.site.config.broker_id {
+                    true => self.open_here(request).await,
+                    false => self.site.ask_peer(broker, &Request::Service(request)).await,
+                };
+                match opened {
+                    Ok(Opened { wire, brokers }) => {
+                        audit("service opened", &service);
+                        let (reader, writer) = tokio::io::split(wire);
+                        return Ok((
+                            Opened { wire: Box::new(tokio::io::join(Counted(reader, load), writer)), brokers },
+                            service,
+                        ));
+                    }
+                    Err(error) if named_site.is_some() || error.kind == ErrorKind::Temporary => failure = error,
+                    Err(_) => {}
+                }
+            }
+            Err(failure)
+        })
+    }
+
+    /// Takes the next way to try, and counts it at once, so that streams which open together spread out.
+    fn least_loaded(&self, ways: &mut Vec<(String, i32)>) -> Option<(String, i32, Arc<()>)> {
+        let (mut loads, random) = (self.loads.lock(), self.site.client.environment().random());
+        loads.retain(|_, load| Arc::strong_count(load) > 1);
+        let rank = |(service, broker): &(String, i32)| {
+            let is_detour = service.starts_with("core/") && *broker != self.site.config.broker_id;
+            (loads.get(service).map_or(0, Arc::strong_count), is_detour, random.u64())
+        };
+        let (service, broker) = ways.swap_remove((0..ways.len()).min_by_key(|place| rank(&ways[*place]))?);
+        let load = loads.entry(service.clone()).or_default().clone();
+        Some((service, broker, load))
+    }
+
+    /// Opens `SITE/NAME` through this broker. The rules have been checked.
+    pub async fn open_here(&self, request: ServiceRequest) -> Result<Opened> {
+        let site = check_service(&request.service)?.0.unwrap_or(CORE).to_owned();
+        if site == CORE {
+            return self.site.open_exposed(request).await;
+        }
+        let wire = self.session(&site)?.mux.open(true)?;
+        within(PROVIDER_MAX, &format!("the edge {site}"), Box::pin(ask(wire, encode(&Request::Service(request))))).await
+    }
+}

@@ -1,0 +1,241 @@
+//! The link of one edge after its admission: the notices, the reports, and the streams that the edge opens.
+
+use std::{
+    convert::Infallible,
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    sync::Arc,
+    time::Duration,
+};
+
+use tidemark_client::wire::edge::{DOWN_PREFIX, DOWN_TO_ALL_PREFIX};
+use tidemark_system::Mutex;
+use tokio::{
+    io::{ReadHalf, WriteHalf},
+    sync::watch,
+    time::sleep,
+};
+
+use super::{
+    Core,
+    presence::Presence,
+    registry::{CoreKeys, EdgeRow},
+};
+use crate::{
+    error::{Result, printable, refused, temporary, within},
+    host::{Caller, Wire},
+    message::{Notice, Opened, Report, Request, SMALL_BYTES_MAX, ServiceRequest, answer, encode, receive, send},
+    mux::{Mux, Side},
+    rows,
+    site::{LOCAL_STEP_MAX, read_request},
+};
+
+/// How long an edge may take to show that it is alive when another process wants its place.
+const PROBE_MAX: Duration = Duration::from_secs(10);
+/// The shortest time between two notices or two reports, which limits what a busy core and a chatty edge cost.
+const PAUSE: Duration = Duration::from_millis(250);
+/// How often a quiet link checks whether it was replaced, and the age of its key.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(super) struct Session {
+    name: String,
+    caller: Caller,
+    pub mux: Mux,
+    presence: Mutex<Presence>,
+    /// The last number that the edge was asked to repeat, and the last that it has repeated.
+    ping: watch::Sender<u64>,
+    pong: watch::Sender<u64>,
+}
+
+impl Core {
+    /// Makes a connection the link of its edge.
+    pub(super) fn begin(self: &Arc<Self>, wire: Wire, mut presence: Presence, caller: Caller) {
+        let (name, silence_max) = (presence.hello.name.clone(), Duration::from_millis(presence.hello.timeout_ms));
+        let (mux, first) = Mux::start(wire, Side::Core, silence_max, self.budget.clone());
+        let mut sessions = self.sessions.lock();
+        presence.serial = self.presence(&name).map_or(0, |last| last.serial) + 1;
+        (presence.broker, presence.process) = (self.site.config.broker_id, self.site.process);
+        (presence.is_connected, presence.seen_ms) = (true, self.site.now_ms());
+        self.publish(&presence);
+        tracing::info!(edge = name, address = presence.address, "the edge is connected");
+        let (ping, pong) = Default::default();
+        let session = Arc::new(Session { name: name.clone(), caller, mux, presence: Mutex::new(presence), ping, pong });
+        if let Some(older) = sessions.insert(name, session.clone()) {
+            older.mux.close("a newer link has replaced it");
+        }
+        let core = self.clone();
+        self.site.spawn(Box::pin(async move {
+            let (reader, writer) = tokio::io::split(first);
+            let Err(error) = tokio::select! {
+                biased;
+                ended = core.serve_streams(&session) => ended,
+                ended = core.send_notices(&session, writer) => ended,
+                ended = core.read_reports(&session, reader) => ended,
+            };
+            core.end(&session, &error.message);
+        }));
+    }
+
+    pub(super) fn end(&self, session: &Arc<Session>, reason: &str) {
+        session.mux.close(reason);
+        let mut sessions = self.sessions.lock();
+        if sessions.get(&session.name).is_some_and(|current| Arc::ptr_eq(current, session)) {
+            sessions.remove(&session.name);
+            tracing::info!(edge = session.name, reason, "the edge is disconnected");
+            let mut presence = session.presence.lock();
+            (presence.is_connected, presence.seen_ms) = (false, self.site.now_ms() - session.mux.silent_ms());
+            self.publish(&presence);
+        }
+    }
+
+    pub(super) fn session(&self, name: &str) -> Result<Arc<Session>> {
+        self.sessions.lock().get(name).cloned().ok_or_else(|| temporary(format!("the edge {name} is offline")))
+    }
+
+    /// Reads the latest changes, and closes the links that they forbid.
+    pub async fn refresh(&self) -> Result<()> {
+        self.registry.catch_up().await?;
+        for session in self.all_sessions() {
+            if let Err(error) = self.row_of(&session) {
+                self.end(&session, &error.message);
+            }
+        }
+        Ok(())
+    }
+
+    /// Succeeds if the edge responds on the link that this broker holds.
+    pub async fn probe_here(&self, name: &str, clone: Option<String>) -> Result<()> {
+        let session = self.session(name)?;
+        session.ping.send_modify(|ping| *ping += 1);
+        let (ping, mut pong) = (*session.ping.borrow(), session.pong.subscribe());
+        let response = async {
+            tokio::select! {
+                _ = pong.wait_for(|pong| *pong >= ping) => Ok(()),
+                error = session.mux.closed() => Err(error),
+            }
+        };
+        within(PROBE_MAX, name, Box::pin(response)).await?;
+        let mut presence = session.presence.lock();
+        presence.clone = clone.or(presence.clone.take());
+        self.publish(&presence);
+        Ok(())
+    }
+
+    /// Returns the row of a session's edge, if that still allows the session.
+    fn row_of(&self, session: &Session) -> Result<EdgeRow> {
+        let row = EdgeRow::of(&self.registry.rows(), &session.name)?;
+        match row.knows(&session.presence.lock().pin) {
+            _ if row.is_revoked => Err(refused("it was revoked")),
+            false => Err(refused("another key has replaced its key")),
+            true => Ok(row),
+        }
+    }
+
+    fn notice(&self, session: &Session) -> Result<Notice> {
+        let (row, name, host) = (self.row_of(session)?, &session.name, &self.site.host);
+        let rank = session.presence.lock().rank();
+        if self.presence(name).is_some_and(|latest| latest.rank() > rank) {
+            return Err(temporary("a newer link has replaced it"));
+        }
+        let keys = CoreKeys::of(&self.registry.rows());
+        Ok(Notice {
+            core_pin: keys.newest()?.pin.clone(),
+            addresses: self.addresses(),
+            ancestors: self.ancestors(),
+            up: BuildHasherDefault::<DefaultHasher>::default()
+                .hash_one((host.fingerprint(&format!("{name}.")), host.limits(name))),
+            down: host.fingerprint(&format!("{DOWN_PREFIX}{name}.")) ^ host.fingerprint(DOWN_TO_ALL_PREFIX),
+            renews: row.is_renewal_due(self.site.now_ms()),
+            next_pin: row.next_pin,
+            ping: *session.ping.borrow(),
+            now_ms: 0,
+        })
+    }
+
+    async fn send_notices(&self, session: &Session, mut writer: WriteHalf<Wire>) -> Result<Infallible> {
+        let (mut registry, mut metadata, mut ping) =
+            (self.registry.subscribe(), self.site.host.changes(), session.ping.subscribe());
+        let mut sent = Notice::default();
+        loop {
+            let notice = self.notice(session)?;
+            if notice != sent {
+                // An edge that stopped reading would otherwise keep this task from noticing its revocation.
+                let encoded = encode(&Notice { now_ms: self.site.now_ms(), ..notice.clone() });
+                within(CHECK_INTERVAL, "the edge", Box::pin(send(&mut writer, encoded))).await?;
+                sent = notice;
+            }
+            sleep(PAUSE).await;
+            tokio::select! {
+                _ = registry.changed() => {}
+                _ = metadata.changed() => {}
+                _ = ping.changed() => {}
+                () = sleep(CHECK_INTERVAL) => {}
+            }
+        }
+    }
+
+    async fn read_reports(&self, session: &Session, mut reader: ReadHalf<Wire>) -> Result<Infallible> {
+        loop {
+            let Report { mut health, next_pin, pong, now_ms: their_ms } = receive(&mut reader, SMALL_BYTES_MAX).await?;
+            session.pong.send_replace(pong);
+            health.problems.iter_mut().for_each(|problem| *problem = printable(problem));
+            let (now_ms, row) = (self.site.now_ms(), self.row_of(session)?);
+            let pin = {
+                let mut presence = session.presence.lock();
+                (presence.health, presence.skew_ms, presence.seen_ms) =
+                    (Some(health), Some(their_ms.saturating_sub(now_ms)), now_ms);
+                self.publish(&presence);
+                presence.pin.clone()
+            };
+            if row.is_renewal_due(now_ms)
+                && next_pin != row.next_pin
+                && next_pin.as_ref().is_some_and(|next| next.len() == pin.len())
+            {
+                let mut decide = |rows: &_| {
+                    // Another edge may have taken the name meanwhile.
+                    let own = Some(EdgeRow::of(rows, &session.name)?).filter(|row| row.pin.as_ref() == Some(&pin));
+                    Ok(Vec::from_iter(own.map(|row| {
+                        rows::put(EdgeRow::key(&session.name), &EdgeRow { next_pin: next_pin.clone(), ..row })
+                    })))
+                };
+                rows::update(&self.registry, &mut decide).await?;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn serve_streams(self: &Arc<Self>, session: &Arc<Session>) -> Result<Infallible> {
+        loop {
+            let (wire, core, session) = (session.mux.accept().await?, self.clone(), session.clone());
+            self.site.spawn(Box::pin(async move {
+                // A stream whose other end does not read would otherwise outlive its link.
+                tokio::select! {
+                    () = core.serve_stream(&session, wire) => {}
+                    _ = session.mux.closed() => {}
+                }
+            }));
+        }
+    }
+
+    async fn serve_stream(&self, Session { name, caller, .. }: &Session, mut wire: Wire) {
+        let outcome = match read_request(&mut wire).await {
+            Ok(Request::Kafka(address)) => {
+                let connecting = self.site.host.connect_broker(&address, caller, Vec::new());
+                within(LOCAL_STEP_MAX, "the broker", Box::pin(async { Ok(Opened::of(connecting.await?)) })).await
+            }
+            Ok(Request::Service(request)) => {
+                match self.open_service(ServiceRequest { caller: Some(caller.clone()), ..request }, Some(name)).await {
+                    Ok((opened, service)) => {
+                        return tokio::select! {
+                            () = answer(wire, Ok(opened)) => {}
+                            () = self.withdrawal(&service, name) => {}
+                        };
+                    }
+                    Err(error) => Err(error),
+                }
+            }
+            Ok(_) => Err(refused("an edge must not send this request")),
+            Err(error) => Err(error),
+        };
+        answer(wire, outcome).await;
+    }
+}

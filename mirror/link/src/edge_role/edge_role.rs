@@ -1,0 +1,151 @@
+//! The state of the edge's role in one broker, and which broker of the site holds the link.
+
+use std::sync::Arc;
+
+use tidemark_client::{CompactedTable, wire::edge::EDGE_TOPIC};
+use tidemark_mirror::Metrics;
+use tidemark_system::Mutex;
+
+use super::mirrors::Mirrors;
+use crate::{
+    error::{LinkError, Result, temporary, within},
+    message::{BYTES_MAX, Health, Opened, Request, ServiceRequest, ask, encode, receive},
+    mux::Mux,
+    overview::Uplink,
+    site::{Readiness, STEP_MAX, Site},
+};
+
+pub(crate) struct Edge {
+    pub(super) site: Arc<Site>,
+    pub readiness: Readiness,
+    pub(super) table: CompactedTable,
+    /// The connection and the address of the core.
+    pub(super) link: Mutex<Option<(Mux, String)>>,
+    pub(super) error: Mutex<Option<LinkError>>,
+    /// They keep running between two connections, so a reconnect costs no change of the core's metadata.
+    pub(super) mirrors: Mutex<Option<Mirrors>>,
+    pub metrics: Metrics,
+}
+
+impl Edge {
+    pub fn new(site: Arc<Site>) -> Arc<Self> {
+        let (table, (link, error, mirrors)) =
+            (CompactedTable::new(site.client.clone(), EDGE_TOPIC, 0), Default::default());
+        Arc::new(Self { site, readiness: Readiness::new(), table, link, error, mirrors, metrics: Metrics::default() })
+    }
+
+    fn is_edge(&self) -> bool {
+        self.site.config.token.is_some() || self.site.host.topic(EDGE_TOPIC).is_some()
+    }
+
+    /// Returns the broker that must hold the link, and its leader epoch.
+    pub(super) fn holder(&self) -> Option<(i32, i32)> {
+        self.site.host.topic(EDGE_TOPIC)?.leader
+    }
+
+    /// Returns the holder if it is another broker.
+    fn other_holder(&self) -> Option<i32> {
+        self.holder().map(|(id, _)| id).filter(|id| *id != self.site.config.broker_id)
+    }
+
+    async fn await_metadata(&self, holds: &(dyn Fn() -> bool + Sync)) {
+        let mut changes = self.site.host.changes();
+        while !holds() && changes.changed().await.is_ok() {}
+    }
+
+    /// Serves until the broker stops.
+    pub async fn run(self: &Arc<Self>) {
+        let mut work = Box::pin(async {
+            self.await_metadata(&|| self.is_edge()).await;
+            self.readiness.reach(&|| Box::pin(self.prepare())).await;
+            tokio::join!(self.table.follow(), self.follow_ancestors(), self.hold_while_leading());
+        });
+        self.site.until_stopped(Box::pin(&mut work)).await;
+        // The work is not dropped yet, so the mirrors can use its connection to tell the core that they exit.
+        let mirrors = self.mirrors.lock().take().filter(|_| self.link.lock().is_some());
+        if let Some(mirrors) = mirrors {
+            mirrors.stop().await;
+        }
+        self.disconnect();
+    }
+
+    async fn prepare(&self) -> Result<()> {
+        self.site.prepare_topic(EDGE_TOPIC, 1).await?;
+        match &self.site.config.token {
+            Some(token) => self.store_token(token).await,
+            None => Ok(self.table.catch_up().await?),
+        }
+    }
+
+    async fn follow_ancestors(&self) {
+        let mut changes = self.table.subscribe();
+        changes.mark_changed();
+        while changes.changed().await.is_ok() {
+            self.site.ancestors.send_replace(self.identity().current.map(|own| own.ancestors).unwrap_or_default());
+        }
+    }
+
+    async fn hold_while_leading(self: &Arc<Self>) {
+        let leads = || self.holder().is_some() && self.other_holder().is_none();
+        let follows = || !leads();
+        loop {
+            self.await_metadata(&leads).await;
+            tokio::select! {
+                () = Box::pin(self.keep_connected()) => {}
+                () = self.await_metadata(&follows) => tracing::info!("this broker no longer holds the link to the core"),
+            }
+            *self.mirrors.lock() = None;
+            self.disconnect();
+        }
+    }
+
+    pub(super) fn disconnect(&self) {
+        if let Some((mux, _)) = self.link.lock().take() {
+            mux.close("the link to the core is down");
+        }
+    }
+
+    /// Opens a stream on this broker's connection.
+    pub async fn open(&self, request: &Request) -> Result<Opened> {
+        let (mux, _) = self.link.lock().clone().ok_or_else(|| temporary("the link to the core is down"))?;
+        within(STEP_MAX, "the core", Box::pin(ask(mux.open(matches!(request, Request::Service(_)))?, encode(request))))
+            .await
+    }
+
+    /// Opens a stream to a service through whichever broker holds the link.
+    pub async fn open_service(&self, request: ServiceRequest) -> Result<Opened> {
+        match self.other_holder() {
+            Some(holder) => self.site.ask_peer(holder, &Request::Upward(request)).await,
+            None => self.open(&Request::Service(request)).await,
+        }
+    }
+
+    pub(super) fn health(&self) -> Health {
+        let (brokers, of_mirrors) =
+            (self.site.host.cluster().brokers, self.mirrors.lock().as_ref().map(Mirrors::health));
+        Health {
+            brokers: brokers.len() as u64,
+            brokers_up: brokers.iter().filter(|broker| broker.is_up).count() as u64,
+            free_bytes: self.site.host.free_bytes(),
+            ..of_mirrors.unwrap_or_default()
+        }
+    }
+
+    /// Describes the link as this broker sees it, unless the site is no edge.
+    pub fn uplink(&self) -> Option<Uplink> {
+        let identity = self.is_edge().then(|| self.identity())?;
+        let name = identity.current.or(identity.pending).map(|own| own.name);
+        let name = name.or_else(|| Some(self.site.config.token.as_ref()?.name.clone())).unwrap_or_default();
+        let connected_to = self.link.lock().as_ref().map(|(_, address)| address.clone());
+        let error = self.readiness.now().err().or_else(|| self.error.lock().clone()).map(|error| error.message);
+        Some(Uplink { name, connected_to, error, health: self.health() })
+    }
+
+    /// Describes the link as its holder sees it.
+    pub async fn uplink_of_site(&self) -> Option<Uplink> {
+        let (own, Some(holder)) = (self.uplink()?, self.other_holder()) else { return self.uplink() };
+        let asked =
+            async { receive(&mut self.site.ask_peer(holder, &Request::Describe(None)).await?.wire, BYTES_MAX).await };
+        asked.await.unwrap_or_else(|error| Some(Uplink { error: Some(error.message), ..own }))
+    }
+}

@@ -1,0 +1,184 @@
+//! The two mirrors of an edge, which both run here in exact mode, and the rules that choose their topics.
+
+use std::{fmt, io, sync::Arc, time::Duration};
+
+use futures_util::FutureExt;
+use tidemark_client::{
+    ClientConfig, Connector,
+    wire::edge::{CORE_TOPIC, DOWN_PREFIX},
+};
+use tidemark_mirror::{MirrorConfig, Selection, Summary, Supervision, TopicRule, run_supervised};
+use tokio::{
+    sync::{oneshot, watch},
+    task::JoinHandle,
+};
+
+use super::{Edge, identity::Membership};
+use crate::{
+    config::{CORE, name_at_edge},
+    error::printable,
+    message::{Health, Notice, Request},
+    site::{STEP_MAX, Site},
+    tasks,
+};
+
+/// The core announces new topics, so the downward mirror only looks for them in case that has failed.
+const DOWNWARD_REFRESH: Duration = Duration::from_secs(3600);
+/// `mirror status` calls a copy silent after three minutes without a report.
+const DOWNWARD_REPORT: Duration = Duration::from_secs(120);
+/// The most problems in a report, which must stay below the size that the core accepts.
+const PROBLEMS_MAX: usize = 6;
+
+/// The topics that go in one direction.
+struct Direction {
+    site: Arc<Site>,
+    name: String,
+    core_id: String,
+    is_down: bool,
+}
+
+impl fmt::Debug for Direction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Direction").field("is_down", &self.is_down).finish_non_exhaustive()
+    }
+}
+
+impl TopicRule for Direction {
+    fn contains(&self, topic: &str) -> bool {
+        if self.is_down {
+            return name_at_edge(&self.name, topic).is_some();
+        }
+        let Site { host, config, .. } = &*self.site;
+        let source = host.topic(topic).and_then(|topic| topic.source);
+        let came_down = source.is_some_and(|(cluster, name)| cluster == self.core_id && name.starts_with(DOWN_PREFIX));
+        let goes_down = topic.starts_with(DOWN_PREFIX) && host.topic(CORE_TOPIC).is_some();
+        let is_selected = config.mirror.as_ref().is_none_or(|mirror| mirror.selection.contains(topic));
+        is_selected && !topic.starts_with("__") && !came_down && !goes_down
+    }
+
+    fn copy_of(&self, topic: &str) -> String {
+        match self.is_down {
+            true => name_at_edge(&self.name, topic).unwrap_or_default().to_owned(),
+            false => format!("{}.{topic}", self.name),
+        }
+    }
+}
+
+/// One mirror, which stops when this is dropped.
+struct Running {
+    changes: watch::Sender<()>,
+    summary: watch::Receiver<Summary>,
+    stop: oneshot::Sender<()>,
+    task: JoinHandle<()>,
+}
+
+impl Running {
+    fn start(edge: &Arc<Edge>, (name, core_id): (String, String), is_down: bool) -> Self {
+        let own = edge.site.host.client_config();
+        let core = core_config(edge, &own);
+        let selection = Selection::custom(Arc::new(Direction { site: edge.site.clone(), name, core_id, is_down }));
+        let config = MirrorConfig { metrics: edge.metrics.clone(), ..MirrorConfig::new(selection) };
+        let bandwidth = edge.site.config.mirror.as_ref().and_then(|mirror| mirror.bandwidth.get());
+        config.bandwidth.set(bandwidth.filter(|_| !is_down));
+        let (source, target, config) = match is_down {
+            true => (core, own, MirrorConfig { refresh: DOWNWARD_REFRESH, report: DOWNWARD_REPORT, ..config }),
+            false => (own, core, config),
+        };
+        let (changes, (summaries, summary), (stop, stopped)) =
+            (watch::Sender::new(()), watch::channel(Summary::default()), oneshot::channel());
+        let supervision = Supervision { changes: changes.subscribe(), summary: summaries, is_source_remote: is_down };
+        let mirroring = run_supervised(source, target, config, Some(supervision), stopped.map(drop).boxed());
+        let task = tasks::spawn(Box::pin(async move {
+            if let Err(error) = mirroring.await {
+                tracing::error!(%error, "a mirror of the link has stopped");
+            }
+        }));
+        Self { changes, summary, stop, task }
+    }
+
+    fn summary(&self) -> Summary {
+        let mut summary = self.summary.borrow().clone();
+        if self.task.is_finished() {
+            summary.problems =
+                vec!["a mirror has failed; the edge's log has the cause, and a restart continues it".to_owned()];
+        }
+        summary
+    }
+}
+
+/// Returns the settings of a client that reaches the brokers of the core over whichever connection is current.
+fn core_config(edge: &Arc<Edge>, own: &ClientConfig) -> ClientConfig {
+    let edge = edge.clone();
+    let connector = Connector::new(move |address| {
+        let (edge, request) = (edge.clone(), Request::Kafka(if address == CORE { String::new() } else { address }));
+        async move { edge.open(&request).await.map(|opened| opened.wire).map_err(io::Error::other) }
+    });
+    ClientConfig { client_id: own.client_id.clone(), connector, connect_timeout: STEP_MAX, ..ClientConfig::new([CORE]) }
+        .with_environment(own.environment().clone())
+}
+
+pub(super) struct Mirrors {
+    /// The name of the edge, and the cluster id of the core.
+    between: (String, String),
+    up: Running,
+    /// It starts with the first topic that the core has for this edge.
+    down: Option<Running>,
+}
+
+fn between(membership: &Membership) -> (String, String) {
+    (membership.name.clone(), membership.ancestors.first().cloned().unwrap_or_default())
+}
+
+impl Mirrors {
+    pub fn start(edge: &Arc<Edge>, membership: &Membership) -> Self {
+        Self { between: between(membership), up: Running::start(edge, between(membership), false), down: None }
+    }
+
+    pub fn are_for(&self, membership: &Membership) -> bool {
+        self.between == between(membership)
+    }
+
+    /// Wakes the mirrors whose topics have changed in the core. The first notice of a connection wakes both.
+    pub fn follow(&mut self, edge: &Arc<Edge>, last: Option<&Notice>, notice: &Notice) {
+        if last.is_none_or(|last| last.up != notice.up) {
+            self.up.changes.send_replace(());
+        }
+        match &self.down {
+            Some(down) if last.is_none_or(|last| last.down != notice.down) => down.changes.send_replace(()),
+            None if notice.down != 0 => self.down = Some(Running::start(edge, self.between.clone(), true)),
+            _ => {}
+        }
+    }
+
+    /// A topic that stood in the way of a downward copy may be gone.
+    pub fn wake_for_own_topics(&self) {
+        let down = self.down.iter().filter(|down| !down.summary.borrow().problems.is_empty());
+        down.chain([&self.up]).for_each(|mirror| mirror.changes.send_replace(()));
+    }
+
+    pub fn health(&self) -> Health {
+        let (up, down) = (self.up.summary(), self.down.as_ref().map(Running::summary).unwrap_or_default());
+        let all = up.problems.iter().chain(&down.problems);
+        let mut problems: Vec<String> = all.clone().take(PROBLEMS_MAX).map(|problem| printable(problem)).collect();
+        if let more @ 1.. = all.count() - problems.len() {
+            problems.push(format!("{more} more topics have problems, which the edge's log names"));
+        }
+        let (topics_up, topics_down) = (up.topics as u64, down.topics as u64);
+        Health {
+            topics_up,
+            topics_down,
+            lag_up: up.lag_records,
+            lag_down: down.lag_records,
+            problems,
+            ..Health::default()
+        }
+    }
+
+    /// Waits until both have stored that they exit.
+    pub async fn stop(self) {
+        for Running { stop, task, .. } in [self.up].into_iter().chain(self.down) {
+            drop(stop);
+            let _ = task.await;
+        }
+    }
+}

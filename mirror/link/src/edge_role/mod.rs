@@ -1,0 +1,16 @@
+//! The edge's side of the link. The leader of the topic `__tidemark_link` dials the core and runs both mirrors, and the
+//! other brokers of the site reach the core through it.
+//!
+//! `identity` is the row of that topic, `dial` opens a connection, and `connection` serves it. `visitor` is an edge
+//! without a broker, for tests of what a core allows.
+
+mod connection;
+mod dial;
+#[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
+mod edge_role;
+mod identity;
+mod mirrors;
+mod visitor;
+
+pub(crate) use edge_role::Edge;
+pub use visitor::Visitor;

@@ -1,0 +1,124 @@
+//! Everything that the link needs from its broker and its machine.
+
+use std::{io, net::IpAddr};
+
+use futures_util::{future::BoxFuture, stream::BoxStream};
+use serde::{Deserialize, Serialize};
+use tidemark_client::{ClientConfig, Stream, wire::Secret};
+use tokio::sync::watch;
+
+/// A connection. One that is dropped before its shutdown counts as broken.
+pub type Wire = Box<dyn Stream>;
+/// The connections that a port accepts, each with the address of its peer.
+pub type Incoming = BoxStream<'static, (Wire, IpAddr)>;
+
+/// Who asks for something.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Caller {
+    /// A principal such as `User:alice` or `Edge:plant-7`.
+    pub principal: String,
+    /// The address from which it has connected.
+    pub address: IpAddr,
+}
+
+/// What an edge may store in the core. In a change, 0 keeps a limit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Limits {
+    /// The most partitions.
+    pub partitions: i32,
+    /// The most bytes on one broker.
+    pub disk_bytes: i64,
+}
+
+/// The cluster of the broker.
+#[derive(Debug, Clone)]
+pub struct ClusterView {
+    /// The cluster id.
+    pub id: String,
+    /// All registered brokers, in the order of their ids.
+    pub brokers: Vec<BrokerView>,
+}
+
+/// A registered broker.
+#[derive(Debug, Clone)]
+pub struct BrokerView {
+    /// Its id.
+    pub id: i32,
+    /// The address under which [`Host::connect_broker`] reaches it.
+    pub address: String,
+    /// Whether it is not fenced.
+    pub is_up: bool,
+}
+
+/// A topic of the cluster.
+#[derive(Debug, Clone)]
+pub struct TopicView {
+    /// The leader of partition 0 and its epoch.
+    pub leader: Option<(i32, i32)>,
+    /// For a copy: the id of the source cluster, and the name of the source topic.
+    pub source: Option<(String, String)>,
+}
+
+/// A broker.
+pub trait Host: Send + Sync {
+    /// Returns the settings of a client that reaches the cluster with the broker's own principal.
+    fn client_config(&self) -> ClientConfig;
+
+    /// Opens a Kafka connection for `caller` to the broker with this address, or to this broker for an empty one. Any
+    /// other address is refused. If `ports` is not empty, responses name these ids, hosts and ports as the brokers.
+    fn connect_broker(
+        &self,
+        address: &str,
+        caller: &Caller,
+        ports: Vec<(i32, String, u16)>,
+    ) -> BoxFuture<'static, io::Result<Wire>>;
+
+    /// Opens a connection to the link of another broker of the cluster.
+    fn connect_peer(&self, broker: i32) -> BoxFuture<'static, io::Result<Wire>>;
+
+    /// Opens a TCP connection.
+    fn dial(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Wire>>;
+
+    /// Subscribes to the changes of the metadata, from which the next six functions answer.
+    fn changes(&self) -> watch::Receiver<i64>;
+
+    /// Describes the cluster.
+    fn cluster(&self) -> ClusterView;
+
+    /// Describes a topic.
+    fn topic(&self, name: &str) -> Option<TopicView>;
+
+    /// Lists the topics whose names begin with `prefix`.
+    fn topic_names(&self, prefix: &str) -> Vec<String>;
+
+    /// Returns a number that changes with the ids, partitions, leaders, settings and mirror states of these topics. It
+    /// is 0 if there is none.
+    fn fingerprint(&self, prefix: &str) -> u64;
+
+    /// Returns the limits of an edge.
+    fn limits(&self, edge: &str) -> Option<Limits>;
+
+    /// Returns the secret that only the brokers of the cluster have.
+    fn secret(&self) -> Option<Secret>;
+
+    /// Returns the free bytes on the broker's disk.
+    fn free_bytes(&self) -> Option<u64>;
+
+    /// Returns the machine's time in milliseconds since 1970, even if it is known to be wrong.
+    fn machine_ms(&self) -> i64;
+
+    /// Writes an event to the audit log.
+    fn audit(&self, caller: &Caller, event: &'static str, subject: &str);
+
+    /// Writes a refused edge to the audit log.
+    fn audit_refusal(&self, address: IpAddr, reason: &str);
+}
+
+/// Splits `HOST:PORT`, and removes the brackets of an IPv6 address.
+pub(crate) fn host_port(address: &str) -> Option<(&str, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    let is_host = (1..=253).contains(&host.len())
+        && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_:%".contains(&byte));
+    Some((host, port.parse().ok()?)).filter(|(_, port)| is_host && *port > 0)
+}

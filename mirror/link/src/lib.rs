@@ -1,0 +1,46 @@
+//! The link between an edge and its core: one outbound TLS connection that carries both mirrors and named services.
+//!
+//! The crate reaches its broker only through [`Host`]. It is public only so that the program can assemble it. A module
+//! imports only those further down in this table.
+//!
+//! | module | purpose |
+//! | --- | --- |
+//! | `link`, `operator`, `fuzz` | runs both roles in a broker; the client for commands; the parsers for the fuzzer |
+//! | `core_role`, `edge_role` | accepts edges and routes streams; dials the core and runs the mirrors |
+//! | `site`, `port` | what both roles of a broker share; a local port that leads to a service |
+//! | `config`, `overview` | the settings; what commands and metrics show |
+//! | `message`, `tls`, `token`, `proxy` | what is sent on the connection, and how it is opened |
+//! | `mux`, `key`, `rows` | many streams on one connection; keys and their sealing; JSON in a compacted table |
+//! | `error`, `host`, `tasks` | the error type; the broker; the only place that starts a task |
+
+mod config;
+mod core_role;
+mod edge_role;
+mod error;
+pub mod fuzz;
+mod host;
+mod key;
+mod link;
+mod message;
+mod mux;
+mod operator;
+mod overview;
+mod port;
+mod proxy;
+mod rows;
+mod site;
+mod tasks;
+mod tls;
+mod token;
+
+pub use config::{Exposed, KAFKA, LinkConfig, check_service};
+pub use edge_role::Visitor;
+pub use error::{ErrorKind, LinkError};
+pub use host::{BrokerView, Caller, ClusterView, Host, Incoming, Limits, TopicView, Wire};
+pub use link::{Link, LinkPorts};
+pub use message::{Change, Health, Invitation, Rule};
+pub use operator::Operator;
+pub use overview::{EdgeDescription, EdgeState, Overview, Uplink};
+pub use port::{Bind, ServicePort};
+pub use proxy::Proxy;
+pub use token::Token;

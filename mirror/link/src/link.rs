@@ -1,0 +1,172 @@
+//! Runs both roles in one broker, and passes the streams of clients, other brokers and local ports to the right one.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::{StreamExt, future::BoxFuture, stream::BoxStream};
+use tidemark_client::{
+    Client,
+    wire::edge::{OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
+};
+use tokio::sync::watch;
+
+use crate::{
+    config::LinkConfig,
+    core_role::Core,
+    edge_role::Edge,
+    error::{Result, refused},
+    host::{Caller, Host, Incoming, Wire},
+    message::{Opened, Request, ServiceRequest, answer, encode},
+    mux,
+    overview::Overview,
+    port::ServicePort,
+    site::{Site, read_request},
+};
+
+/// How long the link waits for its own cluster before it reports an error.
+const RETRY_MAX: Duration = Duration::from_secs(15);
+
+/// Everything that arrives at the link.
+pub struct LinkPorts {
+    /// The port for edges.
+    pub edges: Option<Incoming>,
+    /// The ports of `--import`.
+    pub imports: Vec<ServicePort>,
+    /// The connections of clients, which have the permission for their OpenStream requests.
+    pub clients: BoxStream<'static, (Wire, OpenStreamRequest, Caller)>,
+    /// The connections of other brokers.
+    pub peers: BoxStream<'static, Wire>,
+}
+
+/// The link of one broker.
+pub struct Link {
+    site: Arc<Site>,
+    core: Option<Arc<Core>>,
+    edge: Arc<Edge>,
+}
+
+impl Link {
+    /// Connects to the broker. Nothing else happens before [`Self::run`], which ends when `stopped` turns true.
+    ///
+    /// # Errors
+    /// The broker does not respond.
+    pub fn new(
+        host: Arc<dyn Host>,
+        config: LinkConfig,
+        stopped: watch::Receiver<bool>,
+    ) -> BoxFuture<'static, Result<Arc<Self>>> {
+        Box::pin(async move {
+            let mut settings = host.client_config();
+            settings.retry.timeout = RETRY_MAX;
+            let client = Client::connect(settings).await?;
+            let (process, is_core) = (client.environment().random().u64(), !config.advertised.is_empty());
+            let site = Arc::new(Site { host, config, client, process, ancestors: watch::Sender::default(), stopped });
+            Ok(Arc::new(Self { core: is_core.then(|| Core::new(site.clone())), edge: Edge::new(site.clone()), site }))
+        })
+    }
+
+    /// Waits a while until the token is stored, so that the next start does not need it.
+    pub async fn token_stored(&self) {
+        if self.site.config.token.is_some() {
+            // The role logs the error.
+            let _ = self.edge.readiness.wait().await;
+        }
+    }
+
+    /// Returns the metrics as Prometheus text.
+    pub fn metrics(&self) -> String {
+        let of_core = self.core.as_ref().map(|core| core.overview(None)).unwrap_or_default();
+        let overview = Overview { uplink: self.edge.uplink(), ..of_core };
+        overview.metrics() + &overview.uplink.map(|_| self.edge.metrics.encode()).unwrap_or_default()
+    }
+
+    /// Serves until the broker stops.
+    pub fn run(self: Arc<Self>, ports: LinkPorts) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let LinkPorts { edges, imports, mut clients, mut peers } = ports;
+            for port in imports {
+                self.site.spawn(Box::pin(self.clone().import(port)));
+            }
+            let streams = self.site.until_stopped(Box::pin(async {
+                loop {
+                    let (wire, client) = tokio::select! {
+                        Some((wire, permitted, caller)) = clients.next() => (wire, Some((permitted, caller))),
+                        Some(wire) = peers.next() => (wire, None),
+                        else => return,
+                    };
+                    self.site.spawn(Box::pin(self.clone().serve(mux::single(wire), client)));
+                }
+            }));
+            let core = async {
+                if let Some((core, edges)) = self.core.as_ref().zip(edges) {
+                    core.run(edges).await;
+                }
+            };
+            tokio::join!(streams, core, self.edge.run());
+        })
+    }
+
+    async fn import(self: Arc<Self>, port: ServicePort) {
+        let service = port.service.clone();
+        let report = |error: &_| tracing::warn!(service, "a connection to an imported service is refused: {error}");
+        let caller = |address| Caller { principal: "User:ANONYMOUS".to_owned(), address };
+        port.serve(&|request, address| self.open_service(request, caller(address)), &report).await;
+    }
+
+    async fn serve(self: Arc<Self>, mut wire: Wire, client: Option<(OpenStreamRequest, Caller)>) {
+        let outcome = match (read_request(&mut wire).await, client) {
+            (Ok(request), Some((permitted, caller))) => Box::pin(self.serve_client(request, permitted, caller)).await,
+            (Ok(request), None) => Box::pin(self.serve_peer(request)).await,
+            (Err(error), _) => Err(error),
+        };
+        answer(wire, outcome).await;
+    }
+
+    async fn core(&self) -> Result<&Core> {
+        let missing =
+            || refused("this site accepts no edges; ask its core, or start its brokers with --edge-listen HOST:PORT");
+        let core = self.core.as_ref().ok_or_else(missing)?;
+        core.readiness.wait().await?;
+        Ok(core)
+    }
+
+    async fn serve_client(&self, request: Request, permitted: OpenStreamRequest, caller: Caller) -> Result<Opened> {
+        let overview = match (request, permitted.purpose) {
+            (Request::Service(request), TO_SERVICE) if request.service == permitted.service => {
+                return self.open_service(request, caller).await;
+            }
+            (Request::Describe(Some(name)), TO_DESCRIBE) => self.core().await?.describe(Some(&name)).await?,
+            (Request::Describe(None), TO_DESCRIBE) => {
+                let of_core =
+                    if self.core.is_some() { self.core().await?.describe(None).await? } else { Overview::default() };
+                Overview { uplink: self.edge.uplink_of_site().await, ..of_core }
+            }
+            (Request::Change(change), TO_ALTER) => self.core().await?.change(change, &caller).await?,
+            _ => return Err(refused("the stream was opened for another purpose")),
+        };
+        Ok(Opened::with(encode(&overview)))
+    }
+
+    async fn serve_peer(&self, request: Request) -> Result<Opened> {
+        match request {
+            Request::Upward(request) => return self.edge.open(&Request::Service(request)).await,
+            Request::Describe(_) => return Ok(Opened::with(encode(&self.edge.uplink()))),
+            Request::Service(request) => return self.core().await?.open_here(request).await,
+            Request::Probe(name, clone) => self.core().await?.probe_here(&name, clone).await?,
+            Request::Refresh => self.core().await?.refresh().await?,
+            Request::Kafka(_) | Request::Change(_) => return Err(refused("a broker must not send this request")),
+        }
+        Ok(Opened::with(Vec::new()))
+    }
+
+    /// Opens a stream for a caller of this site. A regional site looks among its own edges and rules first.
+    fn open_service(&self, request: ServiceRequest, caller: Caller) -> BoxFuture<'_, Result<Opened>> {
+        Box::pin(async move {
+            let request = ServiceRequest { caller: Some(caller.clone()), ..request };
+            if self.core.is_some() && (self.edge.uplink().is_none() || self.core().await?.knows(&request.service)) {
+                return self.core().await?.open_service(request, None).await.map(|(opened, _)| opened);
+            }
+            self.site.host.audit(&caller, "service requested", &request.service);
+            self.edge.open_service(request).await
+        })
+    }
+}

@@ -1,0 +1,242 @@
+//! The task that owns a connection, and the handles of the connection and of its streams.
+
+use std::{
+    io,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use bytes::{Buf, BytesMut};
+use tidemark_system::Mutex;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf, ReadHalf, WriteHalf},
+    sync::Notify,
+    time::{Instant, sleep, timeout, timeout_at},
+};
+
+use super::{
+    frame::Frame,
+    state::{FIRST, STREAMS_MAX, Side, State, UnreadBudget},
+};
+use crate::{
+    error::{LinkError, Result, temporary},
+    host::Wire,
+    tasks,
+};
+
+/// Services leave the other streams to the mirrors.
+const SERVICE_STREAMS_MAX: usize = 128;
+const SINGLE_SILENCE_MAX: Duration = Duration::from_secs(100);
+/// The part of the timeout after which a side that has sent nothing sends a heartbeat.
+const HEARTBEAT_SHARE: f64 = 0.45;
+const READ_BYTES: usize = 16 << 10;
+
+struct Shared {
+    state: Mutex<State>,
+    begun: Instant,
+    /// Wakes the writer.
+    has_frames: Notify,
+    /// Wakes whoever waits for a new stream or for the end.
+    has_news: Notify,
+}
+
+/// The connection ends in good order when the last of these is dropped.
+struct Handle(Arc<Shared>);
+
+impl Drop for Handle {
+    fn drop(&mut self) {
+        self.0.change(|state, _| state.is_abandoned = true);
+    }
+}
+
+/// A connection. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Mux(Arc<Handle>);
+
+/// Carries one stream over a connection that could not tell its end from its loss, such as one between two brokers.
+pub(crate) fn single(wire: Wire) -> Wire {
+    Mux::start(wire, Side::Single, SINGLE_SILENCE_MAX, UnreadBudget::new(usize::MAX)).1
+}
+
+impl Mux {
+    /// Returns the connection and its first stream. It is given up after `silence_max` without a byte.
+    pub fn start(wire: Wire, side: Side, silence_max: Duration, budget: Arc<UnreadBudget>) -> (Self, Wire) {
+        let (state, begun) = (Mutex::new(State::new(side, budget)), Instant::now());
+        let shared = Arc::new(Shared { state, begun, has_frames: Notify::new(), has_news: Notify::new() });
+        let mux = Self(Arc::new(Handle(shared.clone())));
+        tasks::spawn(Box::pin(async move {
+            let (reader, writer) = tokio::io::split(wire);
+            let ended = tokio::select! {
+                error = shared.closed() => Err(error),
+                ended = shared.read(reader, silence_max) => ended,
+                ended = shared.write(writer, silence_max) => ended,
+            };
+            shared.close(&ended.err().map(|error| error.to_string()).unwrap_or_default());
+        }));
+        (mux.clone(), mux.stream(FIRST))
+    }
+
+    fn shared(&self) -> &Shared {
+        &self.0.0
+    }
+
+    fn stream(&self, id: u32) -> Wire {
+        Box::new(MuxStream { mux: self.clone(), id })
+    }
+
+    /// Opens a stream without waiting for the other side.
+    pub fn open(&self, is_service: bool) -> Result<Wire> {
+        let limit = if is_service { SERVICE_STREAMS_MAX } else { STREAMS_MAX };
+        Ok(self.stream(self.shared().change(|state, now_ms| state.open(limit, now_ms))?))
+    }
+
+    /// Returns the next stream that the other side has opened, or why the connection has ended.
+    pub async fn accept(&self) -> Result<Wire> {
+        loop {
+            let news = self.shared().has_news.notified();
+            self.shared().check_open()?;
+            let id = self.shared().state.lock().unaccepted.pop_front();
+            match id {
+                Some(id) => return Ok(self.stream(id)),
+                None => news.await,
+            }
+        }
+    }
+
+    /// Breaks the connection and all its streams at once.
+    pub fn close(&self, reason: &str) {
+        self.shared().change(|state, _| {
+            if state.closure.is_none() {
+                state.discard();
+            }
+            state.close(reason);
+        });
+        self.shared().has_news.notify_waiters();
+    }
+
+    pub async fn closed(&self) -> LinkError {
+        self.shared().closed().await
+    }
+
+    /// Returns the milliseconds since the last byte arrived.
+    pub fn silent_ms(&self) -> i64 {
+        self.shared().look(|state, now_ms| now_ms - state.heard_ms) as i64
+    }
+}
+
+impl Shared {
+    /// The time is read under the lock, so it never goes back between two calls.
+    fn look<T>(&self, work: impl FnOnce(&mut State, u64) -> T) -> T {
+        let mut state = self.state.lock();
+        work(&mut state, self.begun.elapsed().as_millis() as u64)
+    }
+
+    fn change<T>(&self, work: impl FnOnce(&mut State, u64) -> T) -> T {
+        let result = self.look(work);
+        self.has_frames.notify_one();
+        result
+    }
+
+    fn check_open(&self) -> Result<()> {
+        self.state.lock().closure.as_ref().map_or(Ok(()), |reason| Err(temporary(reason)))
+    }
+
+    fn close(&self, reason: &str) {
+        self.state.lock().close(reason);
+        self.has_news.notify_waiters();
+    }
+
+    async fn closed(&self) -> LinkError {
+        loop {
+            let news = self.has_news.notified();
+            match self.check_open() {
+                Ok(()) => news.await,
+                Err(error) => return error,
+            }
+        }
+    }
+
+    async fn read(&self, mut reader: ReadHalf<Wire>, silence_max: Duration) -> Result<()> {
+        let mut buffer = BytesMut::new();
+        loop {
+            buffer.reserve(READ_BYTES);
+            let silent = |_| temporary(format!("nothing arrived for {} s", silence_max.as_secs()));
+            if timeout(silence_max, reader.read_buf(&mut buffer)).await.map_err(silent)?? == 0 {
+                return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+            }
+            let (used, has_streams) = self.change(|state, now_ms| match state.closure {
+                Some(_) => (Err("the connection is closed"), false),
+                None => (state.receive(&buffer, now_ms), !state.unaccepted.is_empty()),
+            });
+            buffer.advance(used.map_err(temporary)?);
+            if has_streams {
+                self.has_news.notify_waiters();
+            }
+        }
+    }
+
+    async fn write(&self, mut writer: WriteHalf<Wire>, silence_max: Duration) -> Result<()> {
+        let mut written = Instant::now();
+        loop {
+            let (mut frames, pause_ms, is_abandoned) =
+                self.look(|state, now_ms| (state.transmit(now_ms), state.pacer.pause_ms(now_ms), state.is_abandoned));
+            if frames.is_empty() && is_abandoned {
+                // The other side closes when it has read everything. Closing first could discard the last bytes.
+                writer.shutdown().await?;
+                sleep(silence_max).await;
+                return Ok(());
+            } else if frames.is_empty() && pause_ms > 0 {
+                let _ = timeout(Duration::from_millis(pause_ms), self.has_frames.notified()).await;
+                continue;
+            } else if frames.is_empty() {
+                match timeout_at(written + silence_max.mul_f64(HEARTBEAT_SHARE), self.has_frames.notified()).await {
+                    Ok(()) => continue,
+                    Err(_) => Frame::Arrived { at_ms: 0, bytes: 0 }.write(&mut frames),
+                }
+            }
+            writer.write_all(&frames).await?;
+            writer.flush().await?;
+            written = Instant::now();
+        }
+    }
+}
+
+/// One stream. Dropping it before its shutdown discards what was not sent, and the other side reads an error.
+struct MuxStream {
+    mux: Mux,
+    id: u32,
+}
+
+impl AsyncRead for MuxStream {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let shared = self.mux.shared();
+        let (polled, has_frames) =
+            shared.look(|state, now_ms| (state.read(self.id, into, cx.waker(), now_ms), !state.control.is_empty()));
+        if has_frames {
+            shared.has_frames.notify_one();
+        }
+        polled
+    }
+}
+
+impl AsyncWrite for MuxStream {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.mux.shared().change(|state, _| state.write(self.id, bytes, cx.waker()))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.mux.shared().change(|state, _| state.end(self.id, cx.waker())).map(Ok)
+    }
+}
+
+impl Drop for MuxStream {
+    fn drop(&mut self) {
+        self.mux.shared().change(|state, _| state.remove(self.id));
+    }
+}

@@ -1,0 +1,86 @@
+//! Manages edges and reaches their services from outside, through the Kafka port of a broker and with its logins.
+
+use std::{io, time::Duration};
+
+use futures_util::future::BoxFuture;
+use tidemark_client::{
+    Client, ClientConfig, Connector,
+    wire::edge::{OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
+};
+
+use crate::{
+    error::{LinkError, Result, within},
+    message::{Change, Opened, Request, ServiceRequest, ask, encode, receive},
+    mux,
+    overview::Overview,
+    port::ServicePort,
+    site::STEP_MAX,
+};
+
+const OVERVIEW_BYTES_MAX: usize = 256 << 20;
+/// The broker's own steps have shorter limits and better messages.
+const REPLY_MAX: Duration = Duration::from_secs(90);
+
+/// A client of the link. Clones share their connections.
+#[derive(Debug, Clone)]
+pub struct Operator(pub Client);
+
+impl Operator {
+    fn ask(&self, purpose: i8, service: String, request: Request) -> BoxFuture<'_, Result<Opened>> {
+        Box::pin(async move {
+            let wire = self.0.admin().open_stream(&OpenStreamRequest { purpose, service }).await?;
+            within(REPLY_MAX, "the broker", Box::pin(ask(mux::single(wire), encode(&request)))).await
+        })
+    }
+
+    fn overview(&self, purpose: i8, request: Request) -> BoxFuture<'_, Result<Overview>> {
+        Box::pin(async move {
+            receive(&mut self.ask(purpose, String::new(), request).await?.wire, OVERVIEW_BYTES_MAX).await
+        })
+    }
+
+    fn open(&self, request: ServiceRequest) -> BoxFuture<'_, Result<Opened>> {
+        self.ask(TO_SERVICE, request.service.clone(), Request::Service(request))
+    }
+
+    /// Describes one edge, or all.
+    ///
+    /// # Errors
+    /// There is no such edge, the permission is missing, or the cluster has no link.
+    pub async fn describe(&self, edge: Option<String>) -> Result<Overview> {
+        self.overview(TO_DESCRIBE, Request::Describe(edge)).await
+    }
+
+    /// Commits a change, waits until the running brokers have applied it, and describes the edges that it concerns.
+    ///
+    /// # Errors
+    /// The change is refused. After a temporary error it may still have been made.
+    pub async fn change(&self, change: Change) -> Result<Overview> {
+        self.overview(TO_ALTER, Request::Change(change)).await
+    }
+
+    /// Checks that a site offers a service now, without connecting to the service.
+    ///
+    /// # Errors
+    /// The service is unknown or forbidden. The error is temporary if its site is offline.
+    pub async fn check(&self, service: &str) -> Result<()> {
+        self.open(ServiceRequest { service: service.to_owned(), is_check: true, ..Default::default() }).await.map(drop)
+    }
+
+    /// Serves a port until the future is dropped. `report` gets the reasons why connections are refused.
+    pub fn forward<'a>(&'a self, port: ServicePort, report: &'a (dyn Fn(&LinkError) + Sync)) -> BoxFuture<'a, ()> {
+        Box::pin(async move { port.serve(&|request, _| self.open(request), report).await })
+    }
+
+    /// Returns the settings of a client of the service `SITE/kafka`.
+    pub fn client_config(&self, service: &str) -> ClientConfig {
+        let (operator, name) = (self.clone(), service.to_owned());
+        let connector = Connector::new(move |address| {
+            let broker_address = if address == name { String::new() } else { address };
+            let (operator, request) =
+                (operator.clone(), ServiceRequest { service: name.clone(), broker_address, ..Default::default() });
+            async move { operator.open(request).await.map(|opened| opened.wire).map_err(io::Error::other) }
+        });
+        ClientConfig { connector, connect_timeout: STEP_MAX, ..ClientConfig::new([service]) }
+    }
+}

@@ -1,0 +1,136 @@
+//! What a broker knows about its edges and its core, for commands and for metrics.
+
+use std::fmt::Write;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    host::Limits,
+    message::{Health, Rule},
+};
+
+/// The answer to an operator.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Overview {
+    /// Whether the broker accepts edges.
+    pub is_core: bool,
+    /// The broker's time in milliseconds since 1970. The other times are from the same clock.
+    pub now_ms: i64,
+    /// The edges, sorted by name.
+    pub edges: Vec<EdgeDescription>,
+    /// The rules by the names of their services.
+    pub rules: Vec<(String, Rule)>,
+    /// The services of the core itself.
+    pub services: Vec<String>,
+    /// The link to this site's own core, if it has one.
+    pub uplink: Option<Uplink>,
+    /// The token, after an invitation.
+    pub token: Option<String>,
+    /// The brokers that have not confirmed a change. They apply it when they can read it.
+    pub unconfirmed: Vec<i32>,
+}
+
+/// Where an edge stands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum EdgeState {
+    /// Its token has not been used yet.
+    Invited,
+    /// Its token has expired unused.
+    Expired,
+    /// It is connected.
+    Online,
+    /// It has joined, and is not connected.
+    Offline,
+    /// It is locked out.
+    Revoked,
+}
+
+/// One edge. What it has reported is as old as `last_seen_ms`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct EdgeDescription {
+    /// The name.
+    pub name: String,
+    /// The state.
+    pub state: EdgeState,
+    /// When it was last known to be connected.
+    pub last_seen_ms: Option<i64>,
+    /// Its release.
+    pub version: Option<String>,
+    /// The address from which it has connected, which may be that of a proxy.
+    pub address: Option<String>,
+    /// The broker of the core that holds its link.
+    pub broker: Option<i32>,
+    /// How far its clock is ahead of the core's.
+    pub clock_skew_ms: Option<i64>,
+    /// The services that it offers.
+    pub services: Vec<String>,
+    /// What it may store.
+    pub limits: Limits,
+    /// When its current key was first used.
+    pub key_since_ms: Option<i64>,
+    /// Whether it has yet to replace its own key, or to learn the core's newest.
+    pub renewal_pending: bool,
+    /// Until when its unused token is valid.
+    pub token_expires_ms: Option<i64>,
+    /// Its last report.
+    pub health: Option<Health>,
+    /// What the core has noticed, in sentences.
+    pub warnings: Vec<String>,
+}
+
+impl EdgeDescription {
+    /// Returns what either side has noticed.
+    pub fn problems(&self) -> impl Iterator<Item = &String> {
+        self.warnings.iter().chain(self.health.iter().flat_map(|health| &health.problems))
+    }
+}
+
+/// The link of an edge, as the edge sees it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Uplink {
+    /// The name of the edge.
+    pub name: String,
+    /// The address of the core to which it is connected.
+    pub connected_to: Option<String>,
+    /// Why it is not connected, or why its newest token was not accepted.
+    pub error: Option<String>,
+    /// Its state.
+    pub health: Health,
+}
+
+/// A metric's name, its help, and its value for an edge.
+type Gauge = (&'static str, &'static str, fn(&EdgeDescription) -> Option<i64>);
+
+const GAUGES: [Gauge; 7] = [
+    ("online", "1 while the edge is connected", |edge| Some((edge.state == EdgeState::Online).into())),
+    ("last_seen_timestamp_seconds", "when the edge was last connected", |edge| Some(edge.last_seen_ms? / 1000)),
+    ("lag_up_records", "offsets that wait at the edge", |edge| Some(edge.health.as_ref()?.lag_up)),
+    ("lag_down_records", "offsets that wait in the core", |edge| Some(edge.health.as_ref()?.lag_down)),
+    ("disk_usable_bytes", "free bytes at the edge", |edge| edge.health.as_ref()?.free_bytes?.try_into().ok()),
+    ("clock_skew_seconds", "how far the edge's clock is ahead", |edge| Some(edge.clock_skew_ms? / 1000)),
+    ("problems", "the problems that `edge status` shows", |edge| Some(edge.problems().count() as i64)),
+];
+
+impl Overview {
+    /// Returns the metrics as Prometheus text. The names of edges need no escaping.
+    pub(crate) fn metrics(&self) -> String {
+        let mut page = String::new();
+        let joined = self.edges.iter().filter(|edge| matches!(edge.state, EdgeState::Online | EdgeState::Offline));
+        for (name, help, value) in GAUGES.iter().filter(|_| self.is_core) {
+            let _ = writeln!(page, "# HELP tidemark_edge_{name} {help}\n# TYPE tidemark_edge_{name} gauge");
+            for (edge, value) in joined.clone().filter_map(|edge| Some((&edge.name, value(edge)?))) {
+                let _ = writeln!(page, "tidemark_edge_{name}{{edge=\"{edge}\"}} {value}");
+            }
+        }
+        if let Some(uplink) = &self.uplink {
+            let (name, value) = ("tidemark_link_up", u8::from(uplink.connected_to.is_some()));
+            let _ = writeln!(
+                page,
+                "# HELP {name} 1 while this broker is connected to the core\n# TYPE {name} gauge\n{name} {value}"
+            );
+        }
+        page
+    }
+}

@@ -1,0 +1,182 @@
+//! What the two roles of one broker share: its host, its tasks, its topics and its own services.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::future::BoxFuture;
+use tidemark_client::{
+    Client, KafkaError,
+    admin::NewTopic,
+    wire::edge::{AlterNamespaceRequest, PREPARE},
+};
+use tokio::{
+    sync::watch,
+    task::JoinHandle,
+    time::{sleep, timeout},
+};
+
+use crate::{
+    config::{LinkConfig, Target, check_service},
+    error::{ErrorKind, Result, printable, refused, temporary, within},
+    host::{Caller, Host, Wire},
+    key::Sealer,
+    message::{BYTES_MAX, Opened, Request, ServiceRequest, ask, encode, receive},
+    mux, tasks,
+};
+
+/// How long the other side may take for a header, a reply or a handshake.
+pub(crate) const STEP_MAX: Duration = Duration::from_secs(30);
+/// How long a connection within a site may take.
+pub(crate) const LOCAL_STEP_MAX: Duration = Duration::from_secs(5);
+/// Clocks that differ by more are worth a warning.
+pub(crate) const SKEW_MS_MAX: u64 = 60_000;
+const REPLICAS: usize = 3;
+const PREPARATION_PAUSE: Duration = Duration::from_millis(500);
+
+pub(crate) struct Site {
+    pub host: Arc<dyn Host>,
+    pub config: LinkConfig,
+    pub client: Client,
+    /// A random number for this start.
+    pub process: u64,
+    /// The cluster ids of this site's core, of its core, and so on.
+    pub ancestors: watch::Sender<Vec<String>>,
+    pub stopped: watch::Receiver<bool>,
+}
+
+impl Site {
+    pub fn now_ms(&self) -> i64 {
+        self.client.environment().now_ms()
+    }
+
+    pub fn sealer(&self) -> Result<Sealer> {
+        Sealer::new(&self.host.secret().ok_or_else(|| temporary("the broker does not have the cluster's secret yet"))?)
+    }
+
+    /// Runs work until it ends or the broker stops.
+    pub async fn until_stopped(&self, work: BoxFuture<'_, ()>) {
+        let mut stopped = self.stopped.clone();
+        tokio::select! {
+            () = work => {}
+            _ = stopped.wait_for(|stopped| *stopped) => {}
+        }
+    }
+
+    /// Starts a task that ends when the broker stops.
+    pub fn spawn(self: &Arc<Self>, work: BoxFuture<'static, ()>) -> JoinHandle<()> {
+        let site = self.clone();
+        tasks::spawn(Box::pin(async move { site.until_stopped(work).await }))
+    }
+
+    /// Creates the topic of a role, once the cluster's level allows the link.
+    pub async fn prepare_topic(&self, name: &str, partitions: i32) -> Result<()> {
+        let admin = self.client.admin();
+        admin.alter_namespace(&AlterNamespaceRequest { action: PREPARE, ..Default::default() }).await?;
+        if self.host.topic(name).is_some() {
+            return Ok(());
+        }
+        let replicas = self.host.cluster().brokers.len().max(self.config.voters).clamp(1, REPLICAS);
+        let topic = NewTopic::new(name).partitions(partitions).replication_factor(replicas as i16);
+        let settings = [
+            ("cleanup.policy", "compact"),
+            ("segment.bytes", "4194304"),
+            ("max.message.bytes", "2097152"),
+            ("write.caching", "false"),
+            ("message.timestamp.type", "LogAppendTime"),
+        ];
+        let topic = settings.into_iter().fold(topic, |topic, (key, value)| topic.config(key, value));
+        match admin.create_topics(&[topic], false).await?.pop() {
+            Some((_, Err(error)))
+                if error.kafka_error().is_none_or(|error| error.code != KafkaError::TOPIC_ALREADY_EXISTS) =>
+            {
+                Err(temporary(error))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Sends a request to the link of another broker.
+    pub async fn ask_peer(&self, broker: i32, request: &Request) -> Result<Opened> {
+        let who = format!("broker {broker}");
+        let connected = async {
+            self.host.connect_peer(broker).await.map_err(|cause| temporary(format!("{who} cannot be reached: {cause}")))
+        };
+        let wire = within(LOCAL_STEP_MAX, &who, Box::pin(connected)).await?;
+        within(STEP_MAX, &who, Box::pin(ask(mux::single(wire), encode(request)))).await
+    }
+
+    /// Connects to one of this site's own services. Only its settings give the address.
+    pub async fn open_exposed(&self, request: ServiceRequest) -> Result<Opened> {
+        let ServiceRequest { service, caller, is_check, broker_id, broker_address, ports } = request;
+        let unknown = || refused(format!("the service {service} is not exposed; its site offers it with --expose"));
+        let target = self.config.exposed.0.get(check_service(&service)?.1).ok_or_else(unknown)?;
+        let Caller { principal, address } = caller.ok_or_else(|| refused("the request names no caller"))?;
+        let kind = if *target == (Target::Log { is_writable: true }) { "CoreWriter" } else { "Core" };
+        let name = printable(principal.strip_prefix("User:").unwrap_or(&principal));
+        let (caller, cluster) = (Caller { principal: format!("{kind}:{name}"), address }, self.host.cluster());
+        let is_log = matches!(target, Target::Log { .. });
+        let brokers = cluster.brokers.iter().filter(|_| is_log).map(|broker| broker.id).collect();
+        let connecting = match target {
+            _ if is_check => return Ok(Opened { brokers, ..Opened::with(Vec::new()) }),
+            Target::Tcp(host, port) => self.host.dial(host, *port),
+            Target::Log { .. } => {
+                // The port of a broker that is down leads to this one, so that a client can still bootstrap there.
+                let named = cluster.brokers.iter().find(|broker| Some(broker.id) == broker_id && broker.is_up);
+                self.host.connect_broker(named.map_or(&broker_address, |broker| &broker.address), &caller, ports)
+            }
+        };
+        let connected = async {
+            connecting
+                .await
+                .map_err(|cause| temporary(format!("the service {service} cannot be reached at its site: {cause}")))
+        };
+        let wire = within(LOCAL_STEP_MAX, &service, Box::pin(connected)).await?;
+        self.host.audit(&caller, "service reached", &service);
+        Ok(Opened { wire, brokers })
+    }
+}
+
+/// Reads the header of a stream.
+pub(crate) async fn read_request(wire: &mut Wire) -> Result<Request> {
+    within(STEP_MAX, "the opener of the stream", Box::pin(receive(wire, BYTES_MAX))).await
+}
+
+/// Whether a role has its topic and its key, or why not.
+pub(crate) struct Readiness(watch::Sender<Result<()>>);
+
+impl Readiness {
+    pub fn new() -> Self {
+        Self(watch::Sender::new(Err(temporary("the link is starting"))))
+    }
+
+    /// Repeats the preparation of a role until it succeeds. An error that lasts is logged once.
+    pub async fn reach<'a>(&self, prepare: &(dyn Fn() -> BoxFuture<'a, Result<()>> + Sync)) {
+        let mut logged = None;
+        for attempt in 0_u64.. {
+            let outcome = prepare().await;
+            self.0.send_modify(|state| state.clone_from(&outcome));
+            let Err(error) = outcome else { return };
+            // A new cluster needs a moment until all its brokers have registered.
+            if (error.kind == ErrorKind::Refused || attempt > 10)
+                && logged.replace(error.clone()).as_ref() != Some(&error)
+            {
+                tracing::error!("the edge link cannot start yet, and keeps trying: {error}");
+            }
+            sleep(PREPARATION_PAUSE).await;
+        }
+    }
+
+    pub fn now(&self) -> Result<()> {
+        self.0.borrow().clone()
+    }
+
+    /// Waits a while for the preparation. A refusal counts only if it is newer than the call.
+    pub async fn wait(&self) -> Result<()> {
+        let (mut state, mut seen) = (self.0.subscribe(), 0);
+        let is_settled = |state: &Result<()>| {
+            seen += 1;
+            state.as_ref().err().is_none_or(|error| error.kind == ErrorKind::Refused && seen > 2)
+        };
+        drop(timeout(STEP_MAX / 2, state.wait_for(is_settled)).await);
+        self.now()
+    }
+}

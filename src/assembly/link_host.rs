@@ -1,0 +1,131 @@
+//! The broker and the machine as the edge link sees them.
+
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    io,
+    net::{IpAddr, Ipv4Addr},
+};
+
+use futures_util::future::BoxFuture;
+use tidemark_client::{ClientConfig, wire::Secret};
+use tidemark_link::{BrokerView, Caller, ClusterView, Host, Limits, TopicView, Wire};
+use tidemark_server::{
+    api::ForwardedPort,
+    auth::{Principal, audit},
+    metadata::Broker,
+    node::{LOCAL_BOOTSTRAP, LocalLink},
+};
+use tokio::sync::watch;
+
+use super::{Machine, connector::LocalClients};
+use crate::address;
+
+const CLIENT_ID: &str = "tidemark-link";
+
+pub(super) struct LinkHost {
+    pub broker: LocalLink,
+    pub clients: LocalClients,
+    pub machine: Machine,
+}
+
+impl Host for LinkHost {
+    fn client_config(&self) -> ClientConfig {
+        self.clients.config(CLIENT_ID, Principal::broker(), Ipv4Addr::LOCALHOST.into())
+    }
+
+    fn connect_broker(
+        &self,
+        address: &str,
+        caller: &Caller,
+        ports: Vec<ForwardedPort>,
+    ) -> BoxFuture<'static, io::Result<Wire>> {
+        let address = if address.is_empty() { LOCAL_BOOTSTRAP } else { address }.to_owned();
+        // Whatever another site has sent, it never gets the principal of a user or of the broker.
+        let principal = Principal::parse(&caller.principal).filter(|principal| principal.link_role().is_some());
+        let (brokers, client) = (self.clients.brokers.clone(), caller.address);
+        Box::pin(async move {
+            let principal = principal.ok_or(io::ErrorKind::PermissionDenied)?;
+            Ok(Box::new(brokers.connect_forwarded(&address, principal, client, ports).await?) as Wire)
+        })
+    }
+
+    fn connect_peer(&self, broker: i32) -> BoxFuture<'static, io::Result<Wire>> {
+        let brokers = self.clients.brokers.clone();
+        Box::pin(async move { Ok(Box::new(brokers.connect_link(broker).await?) as Wire) })
+    }
+
+    fn dial(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Wire>> {
+        self.machine.network.dial_for_link(host.to_owned(), port)
+    }
+
+    fn changes(&self) -> watch::Receiver<i64> {
+        self.broker.changes()
+    }
+
+    fn cluster(&self) -> ClusterView {
+        let image = self.broker.image();
+        let view = |broker: &Broker| BrokerView {
+            id: broker.id,
+            address: address::join(&broker.host, broker.port),
+            is_up: !broker.fenced,
+        };
+        ClusterView { id: image.cluster_id().to_owned(), brokers: image.brokers().map(view).collect() }
+    }
+
+    fn topic(&self, name: &str) -> Option<TopicView> {
+        let image = self.broker.image();
+        let topic = image.topic(name)?;
+        Some(TopicView {
+            leader: topic.partition(0).and_then(|first| Some((image.leader_of(first)?, first.leader_epoch))),
+            source: topic.mirror.as_ref().map(|mirror| (mirror.source_cluster_id.clone(), mirror.source_topic.clone())),
+        })
+    }
+
+    fn topic_names(&self, prefix: &str) -> Vec<String> {
+        self.broker.image().topics_under(prefix).map(|topic| topic.name.clone()).collect()
+    }
+
+    fn fingerprint(&self, prefix: &str) -> u64 {
+        let (image, mut all) = (self.broker.image(), 0);
+        for topic in image.topics_under(prefix) {
+            let mut hasher = DefaultHasher::new();
+            let mirror = topic.mirror.as_ref().map(|mirror| (mirror.epoch, std::mem::discriminant(&mirror.state)));
+            (topic.id, &topic.configs, mirror).hash(&mut hasher);
+            topic.partitions.iter().for_each(|partition| image.leader_of(partition).hash(&mut hasher));
+            all ^= hasher.finish();
+        }
+        all
+    }
+
+    fn limits(&self, edge: &str) -> Option<Limits> {
+        self.broker
+            .image()
+            .namespace(edge)
+            .map(|own| Limits { partitions: own.partitions_max, disk_bytes: own.bytes_max })
+    }
+
+    fn secret(&self) -> Option<Secret> {
+        self.broker.image().login_secret().cloned()
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        self.broker.free_bytes()
+    }
+
+    fn machine_ms(&self) -> i64 {
+        self.machine.clock.read().machine_ms
+    }
+
+    fn audit(&self, caller: &Caller, event: &'static str, subject: &str) {
+        audit::changed(
+            &Principal::parse(&caller.principal).unwrap_or_else(Principal::anonymous),
+            caller.address,
+            event,
+            &subject,
+        );
+    }
+
+    fn audit_refusal(&self, address: IpAddr, reason: &str) {
+        audit::login_failed(None, address, "edge link", &reason);
+    }
+}

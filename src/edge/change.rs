@@ -1,0 +1,176 @@
+//! `tidemark edge invite`, `set`, `rotate`, `revoke` and `remove`.
+
+use std::time::Duration;
+
+use clap::{ArgGroup, Args};
+use indicatif::DecimalBytes;
+use serde_json::json;
+use tidemark_link::{Change, Invitation, Limits, Overview};
+
+use super::command::{AnyEdge, OneEdge};
+use crate::{failure::Failure, output, quota, time};
+
+const INVITE_EXAMPLES: &str = "\
+Examples:
+  tidemark edge invite plant-7                       then, at the edge: tidemark server --join TOKEN
+  tidemark edge invite plant-8 --valid 7d --disk 1TB
+  tidemark edge invite plant-7 --replace             for new hardware
+  tidemark edge invite plant-9 --adopt               for a site that has used --mirror-to with --mirror-prefix plant-9.
+
+The token is the only text on stdout. It works once, and a newer invitation ends it. With --json:
+  {\"edge\":\"plant-7\",\"token\":\"tmk1_…\",\"expires_ms\":1790000000000}";
+
+const SET_EXAMPLES: &str = "\
+Examples:
+  tidemark edge set plant-7 --disk 500GB --partitions 200
+
+A lower limit deletes nothing. With --json:
+  {\"edge\":\"plant-7\",\"limits\":{\"partitions\":200,\"disk_bytes\":500000000000}}";
+
+pub(super) const ROTATE_EXAMPLES: &str = "\
+Examples:
+  tidemark edge rotate plant-7
+  tidemark edge rotate
+
+Keys renew themselves, so this is rarely needed. An edge that is offline follows when it connects. With --json:
+  {\"edge\":\"plant-7\",\"pending\":1}";
+
+pub(super) const REVOKE_EXAMPLES: &str = "\
+Examples:
+  tidemark edge revoke plant-7
+
+The link is closed when the command returns, and an unused token is withdrawn. With --json:
+  {\"edge\":\"plant-7\",\"revoked\":true}";
+
+pub(super) const REMOVE_EXAMPLES: &str = "\
+Examples:
+  tidemark edge remove plant-7
+
+With --json:
+  {\"edge\":\"plant-7\",\"removed\":true}";
+
+#[derive(Debug, Args)]
+struct LimitOptions {
+    /// The most partitions that the edge may have in the core; a new edge gets 100
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    partitions: Option<i32>,
+    /// The most that its topics may take on one broker of the core; a new edge gets 100GB
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    disk: Option<i64>,
+}
+
+fn size(text: &str) -> Result<i64, &'static str> {
+    quota::parse_bytes(text)
+        .ok()
+        .filter(|_| !text.contains('/'))
+        .map(|bytes| bytes as i64)
+        .ok_or("write a size such as 500MB, 20GiB or 1TB")
+}
+
+impl LimitOptions {
+    fn limits(&self) -> Limits {
+        Limits { partitions: self.partitions.unwrap_or(0), disk_bytes: self.disk.unwrap_or(0) }
+    }
+}
+
+pub(super) fn shown_limits(limits: Limits) -> String {
+    format!("{} partitions, and {} on each broker", limits.partitions, DecimalBytes(limits.disk_bytes as u64))
+}
+
+/// Prints a token with which one edge joins this core
+#[derive(Debug, Args)]
+#[command(after_help = INVITE_EXAMPLES)]
+pub(crate) struct Invite {
+    /// How long the token can be used
+    #[arg(long, value_name = "SPAN", default_value = "24h", value_parser = time::span)]
+    valid: Duration,
+    #[command(flatten)]
+    limits: LimitOptions,
+    /// Let the token replace an edge that has joined; its key works until the token is used
+    #[arg(long)]
+    replace: bool,
+    /// Give the edge the topics that already have its prefix
+    #[arg(long)]
+    adopt: bool,
+    #[command(flatten)]
+    edge: OneEdge,
+}
+
+impl Invite {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let (OneEdge { name, shared }, valid_ms) = (self.edge, self.valid.as_millis() as i64);
+        let invitation = Invitation {
+            name: name.clone(),
+            valid_ms,
+            limits: self.limits.limits(),
+            replaces: self.replace,
+            adopts: self.adopt,
+        };
+        let Overview { token, mut edges, .. } = shared.change(Change::Invite(invitation)).await?;
+        let (token, edge) = token.zip(edges.pop()).ok_or_else(|| Failure::new("the edge was removed meanwhile"))?;
+        output::result(
+            shared.json,
+            &json!({ "edge": name, "token": token, "expires_ms": edge.token_expires_ms }),
+            &token,
+        )?;
+        if !shared.json {
+            let until = edge.token_expires_ms.map(time::format).unwrap_or_default();
+            output::note(&format!(
+                "the token works once, until {until}; at the edge, run `tidemark server --join TOKEN`"
+            ));
+            output::note(&format!("{name} may have {}", shown_limits(edge.limits)));
+        }
+        Ok(())
+    }
+}
+
+/// Changes what an edge may store in the core
+#[derive(Debug, Args)]
+#[command(after_help = SET_EXAMPLES, group = ArgGroup::new("limit").args(["partitions", "disk"]).required(true).multiple(true))]
+pub(crate) struct Set {
+    #[command(flatten)]
+    limits: LimitOptions,
+    #[command(flatten)]
+    edge: OneEdge,
+}
+
+impl Set {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let OneEdge { name, shared } = self.edge;
+        let edges = shared.change(Change::Limit(name.clone(), self.limits.limits())).await?.edges;
+        let limits = edges.first().map(|edge| edge.limits).unwrap_or_default();
+        Ok(output::result(
+            shared.json,
+            &json!({ "edge": name, "limits": limits }),
+            &format!("{name} may have {}", shown_limits(limits)),
+        )?)
+    }
+}
+
+pub(super) async fn rotate(AnyEdge { name, shared }: AnyEdge) -> Result<(), Failure> {
+    let pending =
+        shared.change(Change::Rotate(name.clone())).await?.edges.iter().filter(|edge| edge.renewal_pending).count();
+    let text = match &name {
+        Some(name) => format!("{name} is asked for a new key; `tidemark edge status {name}` shows when it has one"),
+        None => format!("the core has a new key; the number of edges that have yet to learn it is {pending}"),
+    };
+    Ok(output::result(shared.json, &json!({ "edge": name, "pending": pending }), &text)?)
+}
+
+pub(super) async fn revoke(OneEdge { name, shared }: OneEdge) -> Result<(), Failure> {
+    shared.change(Change::Revoke(name.clone())).await?;
+    Ok(output::result(
+        shared.json,
+        &json!({ "edge": name, "revoked": true }),
+        &format!("{name} is revoked, and its topics stay"),
+    )?)
+}
+
+pub(super) async fn remove(OneEdge { name, shared }: OneEdge) -> Result<(), Failure> {
+    shared.change(Change::Remove(name.clone())).await?;
+    Ok(output::result(
+        shared.json,
+        &json!({ "edge": name, "removed": true }),
+        &format!("{name} is removed, and its topics stay"),
+    )?)
+}

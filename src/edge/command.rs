@@ -1,0 +1,109 @@
+//! The subcommands of `tidemark edge`, and the options that all of them have.
+
+use clap::{Args, Subcommand};
+use futures_util::FutureExt;
+use tidemark_link::{Change, Operator, Overview};
+
+use super::{
+    change::{self, Invite, Set},
+    forward::Forward,
+    list,
+    service::ServiceCommand,
+};
+use crate::{
+    connect::{self, Bootstrap},
+    failure::Failure,
+    output,
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum EdgeCommand {
+    Invite(Invite),
+    /// Lists the edges with their state, version, lag, free disk and clock skew
+    #[command(after_help = list::LIST_EXAMPLES)]
+    List(Shared),
+    /// Shows everything about one edge; at an edge, its own link
+    #[command(after_help = list::STATUS_EXAMPLES, alias = "describe")]
+    Status(AnyEdge),
+    Forward(Forward),
+    /// Decides which edges may use which services
+    #[command(subcommand)]
+    Service(ServiceCommand),
+    Set(Set),
+    /// Renews the key of an edge, or without a name that of the core
+    #[command(after_help = change::ROTATE_EXAMPLES)]
+    Rotate(AnyEdge),
+    /// Locks an edge out and keeps its topics
+    #[command(after_help = change::REVOKE_EXAMPLES)]
+    Revoke(OneEdge),
+    /// Forgets an edge that is revoked or has never joined, and keeps its topics
+    #[command(after_help = change::REMOVE_EXAMPLES)]
+    Remove(OneEdge),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Shared {
+    /// Print JSON, one object per line
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct OneEdge {
+    /// The name of the edge
+    pub name: String,
+    #[command(flatten)]
+    pub shared: Shared,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AnyEdge {
+    /// The name of the edge
+    pub name: Option<String>,
+    #[command(flatten)]
+    pub shared: Shared,
+}
+
+impl EdgeCommand {
+    pub(crate) fn run(self) -> Result<(), Failure> {
+        connect::run(match self {
+            Self::Invite(invite) => invite.run().boxed_local(),
+            Self::List(shared) => list::list(shared).boxed_local(),
+            Self::Status(edge) => list::status(edge).boxed_local(),
+            Self::Forward(forward) => forward.run().boxed_local(),
+            Self::Service(service) => service.run().boxed_local(),
+            Self::Set(set) => set.run().boxed_local(),
+            Self::Rotate(edge) => change::rotate(edge).boxed_local(),
+            Self::Revoke(edge) => change::revoke(edge).boxed_local(),
+            Self::Remove(edge) => change::remove(edge).boxed_local(),
+        })
+    }
+}
+
+impl Shared {
+    pub(super) async fn operator(&self) -> Result<Operator, Failure> {
+        Ok(Operator(self.bootstrap.client().await?))
+    }
+
+    /// Describes all edges of a core.
+    pub(super) async fn core(&self) -> Result<Overview, Failure> {
+        let no_core = || {
+            Failure::new("this site is an edge, and accepts no edges itself")
+                .next("ask its core, or run `tidemark edge status` for its own link")
+        };
+        Some(self.operator().await?.describe(None).await?).filter(|overview| overview.is_core).ok_or_else(no_core)
+    }
+
+    pub(super) async fn change(&self, change: Change) -> Result<Overview, Failure> {
+        let overview = self.operator().await?.change(change).await?;
+        if !overview.unconfirmed.is_empty() {
+            let brokers = output::ids(&overview.unconfirmed);
+            output::note(&format!(
+                "broker {brokers} has not confirmed the change, and applies it as soon as it can read it"
+            ));
+        }
+        Ok(overview)
+    }
+}

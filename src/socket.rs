@@ -1,0 +1,80 @@
+//! TCP connections and ports for the edge link and its services.
+
+use std::{
+    io,
+    net::SocketAddr,
+    pin::Pin,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use futures_util::{StreamExt, stream::unfold};
+use rustix::net::sockopt;
+use tidemark_link::{Incoming, Wire};
+use tidemark_server::os::network::{Listener, Stream};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    net::TcpStream,
+};
+
+/// The pause after a failed accept, for example when file descriptors are exhausted.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// A socket that is reset if it is closed before its shutdown, also by the end of the process. A download that the link
+/// has cut short would otherwise look complete.
+struct Socket(TcpStream);
+
+/// Prepares a connection for the link.
+pub(crate) fn wire(stream: Stream) -> Wire {
+    let Stream::Tcp(socket) = stream else { return Box::new(stream) };
+    // The connection also works without these options.
+    let _ = sockopt::set_socket_linger(&socket, Some(Duration::ZERO));
+    let _ = sockopt::set_socket_keepalive(&socket, true);
+    Box::new(Socket(socket))
+}
+
+/// Returns the connections of a port that listens.
+pub(crate) fn incoming(listener: Listener) -> Incoming {
+    let next = |mut listener: Listener| async move {
+        let mut has_warned = false;
+        loop {
+            match listener.accept().await {
+                Ok((stream, peer)) => return Some(((wire(stream), peer.to_canonical()), listener)),
+                Err(error) if error.kind() == io::ErrorKind::NotConnected => return None,
+                Err(error) if !std::mem::replace(&mut has_warned, true) => {
+                    tracing::warn!(%error, "cannot accept a connection")
+                }
+                Err(_) => {}
+            }
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+        }
+    };
+    unfold(listener, next).boxed()
+}
+
+/// Listens on a port that was reserved for `address`.
+pub(crate) fn listen(reserved: Listener, address: SocketAddr) -> io::Result<(Incoming, SocketAddr)> {
+    let address = reserved.local_addr().unwrap_or(address);
+    Ok((incoming(reserved.listen()?), address))
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(cx, into)
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let _ = sockopt::set_socket_linger(&self.0, None);
+        Pin::new(&mut self.0).poll_shutdown(cx)
+    }
+}
