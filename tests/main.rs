@@ -15,6 +15,7 @@ mod brokers;
 mod cli;
 mod compaction;
 mod damage;
+mod edge;
 mod faults;
 mod groups;
 mod mirror;

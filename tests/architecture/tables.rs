@@ -72,7 +72,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
         &[
             "lib main",
             "command",
-            "produce server",
+            "edge produce server",
             "clock",
             "acl assembly cluster quota",
             "cert consume export group mirror partition route topic txn user",
@@ -80,7 +80,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "completion logging report signals",
             "filter_options",
             "client_file failure json",
-            "address key_value output progress runtime separator time usage",
+            "address key_value output progress runtime separator socket time usage",
         ],
     ),
     (
@@ -104,10 +104,25 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
         ],
     ),
     (
+        "mirror/link/src",
+        include_str!("../../mirror/link/src/lib.rs"),
+        &[
+            "lib",
+            "fuzz link operator",
+            "core_role edge_role",
+            "port site",
+            "config overview",
+            "message proxy tls token",
+            "key mux rows",
+            "error host tasks",
+        ],
+    ),
+    (
         "client/src",
         include_str!("../../client/src/lib.rs"),
         &[
             "lib",
+            "compacted_table",
             "append",
             "producer",
             "consumer",
@@ -161,6 +176,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
         ],
     ),
     ("mirror", &["tidemark-query", "tidemark-system", "tidemark-client", "tidemark-properties", "tidemark-record"]),
+    ("mirror/link", &["tidemark-mirror", "tidemark-system", "tidemark-client", "tidemark-record"]),
     ("tests", &["tidemark-system", "tidemark-client", "tidemark-record"]),
 ];
 
@@ -170,7 +186,7 @@ pub const CONFINED: &[(&str, &[&str])] = &[
     ("openraft", &["server/src/raft/"]),
     ("memmap2", &["server/src/os/"]),
     ("crc32c", &["server/src/os/checksum.rs", "client/record/src/batch.rs"]),
-    ("rustls", &["server/src/os/network/", "client/", "src/cert/", "tests/", "benches/"]),
+    ("rustls", &["server/src/os/network/", "client/", "mirror/link/", "src/cert/", "tests/", "benches/"]),
     ("x509_parser", &["server/src/auth/", "client/", "src/cert/", "tests/"]),
     ("parquet", &["client/table/", "tests/"]),
     ("apache_avro", &["client/query/src/avro/"]),

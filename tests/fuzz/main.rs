@@ -13,6 +13,7 @@
     reason = "tests use the real clock, disk and network"
 )]
 
+mod link;
 mod mutation;
 mod tables;
 mod targets;

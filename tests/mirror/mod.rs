@@ -10,7 +10,7 @@ mod faults;
 mod kills;
 mod ledger;
 mod outages;
-mod pair;
+pub mod pair;
 mod promotion;
 mod reports;
 mod slow_links;

@@ -10,7 +10,7 @@ pub struct LocalCluster(tempfile::TempDir, u16);
 impl LocalCluster {
     /// None of its brokers runs yet.
     pub fn new() -> Self {
-        Self(tempfile::tempdir().unwrap(), harness::free_ports(40)[0])
+        Self(tempfile::tempdir().unwrap(), harness::free_ports(56)[0])
     }
 
     pub fn dir(&self) -> &Path {
@@ -50,5 +50,7 @@ impl Drop for LocalCluster {
             let id = node["id"].to_string();
             let _ = command(&["cluster", "kill", &id, "--dir"]).arg(self.place()).output();
         }
+        // This also stops the edges.
+        self.cluster(&["down"]);
     }
 }

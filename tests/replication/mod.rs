@@ -11,7 +11,7 @@ mod http;
 mod idempotence;
 mod idle;
 mod largest;
-mod local;
+pub mod local;
 mod loggers;
 mod misuse;
 mod pair;

@@ -186,10 +186,10 @@ fn the_audit_log_names_principal_and_address_and_is_limited_in_rate() {
     let log = eventually("the last line", TIMEOUT, || Some(broker.printed()).filter(|log| log.contains("ACL deleted")));
     for (event, user, subject) in [
         ("credential set", "admin", "SCRAM-SHA-256 of User:alice"),
-        ("ACL created", "admin", "Allow User:alice All on Topic:Literal:orders"),
+        ("ACL created", "admin", "Allow User:alice All on Topic:Literal:other.orders"),
         ("request denied", "alice", "operation=Create resource=Topic name=\"t0"),
         ("quota changed", "admin", "user=<default> producer_byte_rate=1000000"),
-        ("settings changed", "alice", "topic orders: retention.ms"),
+        ("settings changed", "alice", "topic other.orders: retention.ms"),
     ] {
         let parts = ["audit", event, &format!("principal=\"User:{user}\" address={CLIENT}"), subject];
         assert!(log.lines().any(|line| parts.iter().all(|part| line.contains(part))), "{parts:?} in\n{log}");

@@ -1,14 +1,14 @@
 //! TLS, logins, ACLs and quotas, tested with real brokers and clients. `fixture` starts a secured broker.
 
 mod acls;
-mod api_cases;
+pub mod api_cases;
 mod client;
 mod commands;
 pub mod fixture;
 mod http;
 mod listeners;
 mod mirror;
-mod permissions;
+pub mod permissions;
 mod quotas;
 mod routes;
 mod secrets;

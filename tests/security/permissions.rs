@@ -7,6 +7,7 @@ use tidemark_client::wire::{
     append::*,
     broker::DescribeBrokerRequest,
     copy_history::DescribeCopyHistoryRequest,
+    edge::{AlterNamespaceRequest, OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
     mirror::*,
     retries::{CompareStampsRequest, DescribeRetentionRequest, SkipSequenceRequest},
     route::{AlterRouteRequest, DescribeRoutesRequest},
@@ -16,8 +17,8 @@ use uuid::Uuid;
 use super::api_cases::{case::*, scenario};
 use crate::program;
 
-/// A topic that is a mirror's copy.
-const COPY: Resource = (2, "replica");
+/// A topic that is a mirror's copy. The suite `edge` gives its prefix to an edge.
+const COPY: Resource = (2, "other.replica");
 
 /// Starts a broker with ACLs on, and with the resources of [`scenario::prepare`].
 pub fn prepared_broker() -> (Broker, Uuid) {
@@ -27,7 +28,7 @@ pub fn prepared_broker() -> (Broker, Uuid) {
     (broker, topic_id)
 }
 
-fn alter_mirror(name: &str, action: i8) -> AlterMirrorsRequest {
+pub fn alter_mirror(name: &str, action: i8) -> AlterMirrorsRequest {
     build(|request: &mut AlterMirrorsRequest| {
         let topic = add(&mut request.topics);
         (topic.topic, topic.action, topic.partitions) = (name.into(), action, 1);
@@ -62,6 +63,11 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
             .needs(READ, TOPIC)
             .needs(WRITE, COPY),
         case::<DescribeRoutesRequest>(|_, _| {}),
+        case::<AlterNamespaceRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<OpenStreamRequest>(|request, _| request.purpose = TO_DESCRIBE).needs(DESCRIBE, CLUSTER),
+        case::<OpenStreamRequest>(|request, _| request.purpose = TO_ALTER).needs(ALTER, CLUSTER),
+        case::<OpenStreamRequest>(|request, _| (request.purpose, request.service) = (TO_SERVICE, "other/hmi".into()))
+            .needs(ALTER, (2, "service.other.hmi")),
         case::<DescribeReadinessRequest>(|_, _| {}),
         case::<DescribeBrokerRequest>(|request, _| request.broker_id = 1).needs(DESCRIBE, CLUSTER),
     ]

@@ -45,13 +45,14 @@ pub struct Site {
     /// The doors of both brokers, whose HTTP ports change with each restart.
     pub doors: Arc<[Mutex<Door>; 2]>,
     pub network: Network,
-    _front: ProxyAddress,
+    _fronts: [ProxyAddress; 2],
     _home: TempDir,
 }
 
 impl Site {
-    pub fn start() -> Self {
-        let (home, network, ports) = (tempfile::tempdir().unwrap(), Network::start(), free_ports(2));
+    /// The edge joins the core with a token if `joins`, and otherwise uses `--mirror-to`.
+    pub fn start(joins: bool) -> Self {
+        let (home, network, ports) = (tempfile::tempdir().unwrap(), Network::start(), free_ports(3));
         let (front, link) = (network.front(CORE), home.path().join("link.properties"));
         fs::write(&link, "request.timeout.ms=1500").unwrap();
         let clock_file = |side: usize| home.path().join(format!("clock-{side}"));
@@ -66,18 +67,29 @@ impl Site {
                 .set("group.max.session.timeout.ms", "45000")
                 .set("auto.create.topics.enable", "false")
         });
+        let (edge_front, edge_port) = (network.front(CORE), SocketAddr::from((Ipv4Addr::LOCALHOST, ports[2])));
+        edge_front.set_target(edge_port);
+        let core = core
+            .set("tidemark.edge.listener", &edge_port.to_string())
+            .set("tidemark.edge.advertised", &edge_front.address().to_string());
         let core = core.argument("--advertise").argument(&front.address().to_string()).start();
         front.set_target(core.kafka());
-        let edge = edge
-            .set("tidemark.mirror.to", &front.address().to_string())
-            .set("tidemark.mirror.to.config", link.to_str().unwrap())
-            .set("tidemark.mirror.prefix", "copy.")
-            .start();
+        let edge = match joins {
+            true => edge
+                .set("tidemark.join.token", &cli(&core, "edge invite copy").success())
+                .set("tidemark.join.timeout.ms", "3000")
+                .set("tidemark.join.proxy", "none"),
+            false => edge
+                .set("tidemark.mirror.to", &front.address().to_string())
+                .set("tidemark.mirror.to.config", link.to_str().unwrap())
+                .set("tidemark.mirror.prefix", "copy."),
+        };
+        let edge = edge.start();
         cli(&edge, "topic create t -p 2").success();
         let door =
             |broker: &Broker, topic| Mutex::new(Door { kafka: broker.kafka(), http: broker.http().unwrap(), topic });
         let doors = Arc::new([door(&core, "copy.t"), door(&edge, "t")]);
-        Self { brokers: [Some(core), Some(edge)], clocks, doors, network, _front: front, _home: home }
+        Self { brokers: [Some(core), Some(edge)], clocks, doors, network, _fronts: [front, edge_front], _home: home }
     }
 
     pub fn broker(&self, side: usize) -> &Broker {

@@ -191,9 +191,18 @@ fn schedule(rounds: u64, random: &Random) -> Vec<Condition> {
 
 #[test]
 fn every_record_that_was_answered_with_success_arrives_or_its_loss_is_reported() {
+    run(false);
+}
+
+#[test]
+fn the_same_holds_over_the_edge_link() {
+    run(true);
+}
+
+fn run(joins: bool) {
     let variable = |name| std::env::var(name).map_or(1, |value| value.parse::<u64>().expect(name));
     let (rounds, seed) = (variable("LEDGER_ROUNDS"), variable("LEDGER_SEED"));
-    let (site, book, mut readers) = (Site::start(), Arc::new(Book::default()), Crew::default());
+    let (site, book, mut readers) = (Site::start(joins), Arc::new(Book::default()), Crew::default());
     for &(_, open) in WAYS_OUT {
         let book = book.clone();
         readers.add(&site, CORE, move |door| {

@@ -21,7 +21,8 @@ pub const IDEMPOTENT_WRITE: i8 = 12;
 /// A resource's type and name.
 pub type Resource = (i8, &'static str);
 
-pub const TOPIC: Resource = (2, "orders");
+/// A topic with a record. The suite `edge` gives its prefix to an edge.
+pub const TOPIC: Resource = (2, "other.orders");
 /// A topic that never exists.
 pub const MISSING_TOPIC: Resource = (2, "missing");
 /// A consumer group without members that has committed an offset of [`TOPIC`].

@@ -51,6 +51,11 @@ pub fn any_acl() -> DescribeAclsRequest {
 /// Reserves all resources for 127.0.0.1, creates those that the cases use, and returns the id of [`TOPIC`].
 pub fn prepare(admin: &mut Connection) -> Uuid {
     create_acls(admin, [(2, "*"), (3, "*"), (5, "*"), CLUSTER].map(|all| allow(Ipv4Addr::LOCALHOST, ALL, all)).into());
+    create_resources(admin)
+}
+
+/// Creates the resources that the cases use, and returns the id of [`TOPIC`].
+pub fn create_resources(admin: &mut Connection) -> Uuid {
     let topic_id = admin.ask(&admin::new_topic(TOPIC.1), 7).topics[0].topic_id;
     let mut succeed = |case: Case, version| {
         eventually(case.api, TIMEOUT, || {

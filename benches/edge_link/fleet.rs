@@ -1,0 +1,130 @@
+//! A core of three processes, and 1,000 whole brokers as its edges. They share this process, and keep their logs in memory.
+
+use std::{
+    io,
+    net::SocketAddr,
+    sync::{Arc, OnceLock},
+    time::{Duration, Instant},
+};
+
+use futures_util::{StreamExt, TryStreamExt, future::BoxFuture, stream};
+use harness::{Broker, BrokerOptions, StartingBroker, free_address, voters};
+use tidemark::assembly::{Machine, Network, Settings, assemble};
+use tidemark_client::{Client, ClientConfig, Connector, Producer, ProducerConfig, ProducerRecord, admin::OffsetSpec};
+use tidemark_link::{Change, Invitation, Operator};
+use tidemark_server::{
+    os::{
+        disk::MemoryDisk,
+        network::{InProcessConnector, Listener, in_process},
+    },
+    transport::{Dialer, TcpDialer, Wire},
+};
+use tokio::sync::watch;
+
+use crate::rig::{Failure, Options};
+
+const EDGES: usize = 1000;
+const TOPICS: [&str; 2] = ["a", "b"];
+const GOAL_SECONDS: f64 = 60.0;
+const TIMEOUT: Duration = Duration::from_secs(600);
+
+/// An edge dials over TCP, and has its Kafka port in memory.
+#[derive(Debug, Clone, Default)]
+struct Outbound(Arc<OnceLock<InProcessConnector>>);
+
+impl Dialer for Outbound {
+    fn dial(&self, host: String, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Wire>>> {
+        TcpDialer.dial(host, port)
+    }
+}
+
+impl Network for Outbound {
+    fn reserve(&self, _: SocketAddr) -> io::Result<Listener> {
+        let (listener, port) = in_process();
+        self.0.get_or_init(|| port);
+        Ok(listener)
+    }
+
+    fn connector(&self) -> Connector {
+        let port = self.0.get().cloned();
+        Connector::new(move |_| {
+            let port = port.clone();
+            async move { port.ok_or(io::ErrorKind::ConnectionRefused)?.connect().await }
+        })
+    }
+}
+
+pub fn run(options: &Options) -> Result<(), Failure> {
+    let (home, voters, runtime) =
+        (tempfile::tempdir()?, voters([(); 3].map(|()| free_address())), tokio::runtime::Runtime::new()?);
+    let members = [1, 2, 3].map(|id| {
+        let member = BrokerOptions::new(&options.program).member(id, &voters).listen(free_address());
+        member.data(home.path().join(id.to_string())).set("tidemark.edge.listener", &free_address().to_string())
+    });
+    let start = || {
+        members
+            .clone()
+            .map(BrokerOptions::begin)
+            .map(StartingBroker::listening)
+            .into_iter()
+            .collect::<Result<Vec<_>, _>>()
+    };
+    let (mut core, (_stop, stopped), begun) = (start()?, watch::channel(false), Instant::now());
+    let operator = Operator(runtime.block_on(core[0].client()));
+    let edges = stream::iter(0..EDGES).map(|number| start_edge(&operator, number, stopped.clone()));
+    let edges: Vec<Producer> = runtime.block_on(edges.buffered(8).try_collect())?;
+    runtime.block_on(await_copies(&core[0], 1))?;
+    println!("| {EDGES} edges have joined and mirror | {:.0} s |", begun.elapsed().as_secs_f64());
+
+    for round in 0..options.rounds {
+        core.clear();
+        runtime.block_on(stream::iter(&edges).map(write).buffered(64).try_collect::<()>())?;
+        let begun = Instant::now();
+        core = start()?;
+        let ready = begun.elapsed().as_secs_f64();
+        runtime.block_on(await_copies(&core[0], round as i64 + 2))?;
+        let (seconds, mb) = (begun.elapsed().as_secs_f64(), core[0].resident_bytes() / 1_000_000);
+        let ratio = seconds / GOAL_SECONDS;
+        println!(
+            "| kill -9 of all three; they listen after {ready:.1} s; {mb} MB in one | all mirror again after {seconds:.1} s | ÷ the goal of {GOAL_SECONDS} s: {ratio:.2} |"
+        );
+    }
+    runtime.shutdown_background();
+    Ok(())
+}
+
+async fn start_edge(core: &Operator, number: usize, stopped: watch::Receiver<bool>) -> Result<Producer, Failure> {
+    let invitation = Invitation { name: format!("e{number}"), valid_ms: 3_600_000, ..Invitation::default() };
+    let (mut settings, network) = (Settings::default(), Outbound::default());
+    settings.set("tidemark.join.token", &core.change(Change::Invite(invitation)).await?.token.unwrap_or_default());
+    settings.set("tidemark.http.listener", "none");
+    settings.set("log.dirs", "/data");
+    let machine =
+        Machine { disk: Some(Arc::new(MemoryDisk::default())), network: Arc::new(network.clone()), ..Machine::real() };
+    tokio::spawn(tokio::spawn(assemble(settings, machine, stopped)).await??.ok_or("the edge was stopped")?.run());
+    let client =
+        Client::connect(ClientConfig { connector: network.connector(), ..ClientConfig::new(["edge:1"]) }).await?;
+    let producer = Producer::new(client, ProducerConfig::default());
+    write(&producer).await.map(|()| producer)
+}
+
+async fn write(edge: &Producer) -> Result<(), Failure> {
+    for topic in TOPICS {
+        edge.send(ProducerRecord::new(topic).value("21.5")).await?;
+    }
+    Ok(())
+}
+
+/// Waits until every copy has this many records.
+async fn await_copies(core: &Broker, records: i64) -> Result<(), Failure> {
+    let (client, begun) = (core.client().await, Instant::now());
+    for copy in (0..EDGES).flat_map(|number| TOPICS.map(|topic| format!("e{number}.{topic}"))) {
+        while client.list_offset(&copy, 0, OffsetSpec::Latest).await.ok().and_then(|end| end.offset) != Some(records) {
+            if begun.elapsed() > TIMEOUT {
+                return Err(format!("{copy} lacks a record after {TIMEOUT:?}").into());
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+    Ok(())
+}

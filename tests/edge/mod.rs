@@ -1,0 +1,12 @@
+//! The edge link, with real processes. `sites` starts them, and `middlebox` stands between them.
+
+mod clusters;
+mod confinement;
+mod enrolment;
+mod keys;
+mod middlebox;
+mod services;
+mod sites;
+mod table;
+mod topics;
+mod ways;
