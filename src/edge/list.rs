@@ -31,7 +31,8 @@ Examples:
   tidemark edge status             at an edge
 
 With --json, one object as in `tidemark edge list`. At an edge, it is:
-  {\"name\":\"plant-7\",\"connected_to\":\"core.example:7443\",\"error\":null,\"health\":{…}}";
+  {\"name\":\"plant-7\",\"connected_to\":\"core.example:7443\",\"error\":null,\"health\":{\"brokers\":1,\"brokers_up\":1,\
+\"free_bytes\":9000000000,\"topics_up\":5,\"topics_down\":2,\"lag_up\":0,\"lag_down\":0,\"problems\":[]}}";
 
 fn or_dash(text: Option<String>) -> String {
     text.unwrap_or_else(|| "-".to_owned())

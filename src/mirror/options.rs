@@ -48,11 +48,16 @@ impl Security {
                 );
             }
         };
-        let operator = Operator(connect_to(core.clone(), option).await?);
-        operator.check(service).await?;
-        let edge = operator.client_config(service);
+        let edge = through_core(core.clone(), option, service).await?;
         Ok(if services.0.is_some() { (edge, target) } else { (source, edge) })
     }
+}
+
+/// Returns the settings of a client of `SITE/kafka`. `option` names the core.
+async fn through_core(core: ClientConfig, option: &str, service: &str) -> Result<ClientConfig, Failure> {
+    let operator = Operator(connect_to(core, option).await?);
+    operator.check(service).await?;
+    Ok(operator.client_config(service))
 }
 
 /// Parses the address of a broker, or `SITE/kafka`.
@@ -69,11 +74,18 @@ pub(super) struct Target {
     /// A client.properties with TLS and login settings for that cluster
     #[arg(long, value_name = "FILE", value_parser = ClientFile::read)]
     to_config: Option<ClientFile>,
+    /// Work on the copies at this edge of that cluster; it needs --expose kafka, and kafka=write for changes
+    #[arg(long, value_name = "NAME")]
+    edge: Option<String>,
 }
 
 impl Target {
     pub async fn client(&self) -> Result<Client, Failure> {
-        connect_to(Bootstrap::of(self.to.clone()).with_file(self.to_config.clone()).config(), "--to").await
+        let config = Bootstrap::of(self.to.clone()).with_file(self.to_config.clone()).config();
+        match &self.edge {
+            Some(edge) => connect_to(through_core(config, "--to", &format!("{edge}/{KAFKA}")).await?, "--to").await,
+            None => connect_to(config, "--to").await,
+        }
     }
 }
 

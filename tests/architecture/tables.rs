@@ -113,7 +113,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "port site",
             "config overview",
             "message proxy tls token",
-            "key mux rows",
+            "key mux rows splice",
             "error host tasks",
         ],
     ),

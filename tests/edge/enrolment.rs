@@ -92,6 +92,7 @@ fn a_revoked_edge_is_out_at_once_and_can_be_invited_again() {
     await_values(&core, "a.t", "1");
     cli(&core, "edge invite a").fails_with("--replace");
     cli(&core, "edge remove a").fails_with("revoke");
+    cli(&core, "topic delete __tidemark_edges").fails_with("the keys of all edges");
     cli(&core, "edge revoke b").fails_with("no edge named b");
     cli(&core, "edge revoke a").success();
     produce(&edge, "t", "2");
@@ -113,6 +114,8 @@ fn a_revoked_edge_is_out_at_once_and_can_be_invited_again() {
     await_values(&core, "a.t2", "9");
     ["edge revoke a", "edge remove a"].into_iter().for_each(|line| drop(cli(&core, line).success()));
     assert_eq!(cli(&core, "edge list").success() + &cli(&core, "consume a.t").success(), "1\n2\n");
+    cli(&core, "topic delete __tidemark_edges").success();
+    await_output(&core, "edge invite b", Token::PREFIX);
 }
 
 #[test]

@@ -1,6 +1,11 @@
 //! Topics in both directions, the mirror's commands over the link, and the change from `--mirror-to`.
 
-use harness::{topics::delete_below, until};
+use harness::{
+    now_ms, requests,
+    topics::{batch, delete_below},
+    until,
+};
+use tidemark_client::Compression;
 
 use super::sites::*;
 use crate::{
@@ -152,4 +157,30 @@ fn a_regional_site_passes_topics_on_and_refuses_a_cycle() {
     drop(top);
     let top = with(options, &format!("--join {}", invite(&region, "top"))).data(home.path()).start();
     await_one_message(&top, "would close a cycle");
+}
+
+#[test]
+fn the_core_checks_and_repairs_what_it_sends_down() {
+    let core = core("").start();
+    let edge = join(&core, "a", "--expose kafka=write --set log.retention.ms=3600000");
+    // An application of the edge has created its input topic first.
+    cli(&edge, "topic create in").success();
+    await_output(&core, "mirror status a.in --json", "\"lag_records\":0");
+    produce(&core, "to.a.in", "1");
+    await_values(&edge, "in", "1");
+    await_output(&core, "mirror status a.in", "stopped");
+    assert_eq!(cli(&core, "consume a.in").success(), "");
+    let verify = format!("mirror verify --from {} --to a/kafka --topics to.a.*", core.kafka());
+    assert!(cli(&core, &verify).success().starts_with("equal: 1 offsets"));
+
+    cli(&core, "topic delete to.a.in").success();
+    cli(&core, "topic create to.a.in").success();
+    let old = batch(Compression::None, [(now_ms() - 86_400_000, "2")]);
+    assert_eq!(requests::produce(&mut core.connect(), "to.a.in", -1, old).error_code, 0);
+    await_output(&core, "edge list", "with --edge a");
+    await_output(&core, "mirror status --edge a", "stopped");
+    cli(&core, "mirror resume in --overwrite --edge a").success();
+    await_values(&edge, "in", "2");
+    await_output(&core, "edge list", "as soon as they arrive");
+    cli(&core, "topic create to.all.x --config tidemark.hold.until.mirrored=true").fails_with("cannot have a hold");
 }

@@ -24,6 +24,8 @@ use crate::{
 
 /// How long the link waits for its own cluster before it reports an error.
 const RETRY_MAX: Duration = Duration::from_secs(15);
+/// A broker that has fallen silent delays a takeover of the link by this time.
+const REQUEST_MAX: Duration = Duration::from_secs(10);
 
 /// Everything that arrives at the link.
 pub struct LinkPorts {
@@ -56,7 +58,7 @@ impl Link {
     ) -> BoxFuture<'static, Result<Arc<Self>>> {
         Box::pin(async move {
             let mut settings = host.client_config();
-            settings.retry.timeout = RETRY_MAX;
+            (settings.retry.timeout, settings.request_timeout) = (RETRY_MAX, REQUEST_MAX);
             let client = Client::connect(settings).await?;
             let (process, is_core) = (client.environment().random().u64(), !config.advertised.is_empty());
             let site = Arc::new(Site { host, config, client, process, ancestors: watch::Sender::default(), stopped });

@@ -13,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use crate::{
     error::{LinkError, Result, printable, refused, temporary},
     host::{Caller, Limits, Wire},
+    splice::splice,
 };
 
 /// The only version of the protocol so far.
@@ -257,11 +258,11 @@ pub(crate) async fn ask(mut wire: Wire, encoded: Vec<u8>) -> Result<Opened> {
 
 /// Sends the reply, and then copies bytes until both directions have ended or one side fails.
 pub(crate) async fn answer(mut wire: Wire, outcome: Result<Opened>) {
-    let (reply, mut other) = match outcome {
+    let (reply, other) = match outcome {
         Ok(Opened { wire, brokers }) => (Reply { error: None, brokers }, wire),
         Err(error) => (Reply { error: Some(error), brokers: Vec::new() }, Opened::with(Vec::new()).wire),
     };
     if send(&mut wire, encode(&reply)).await.is_ok() {
-        let _ = tokio::io::copy_bidirectional(&mut wire, &mut other).await;
+        splice(wire, other).await;
     }
 }

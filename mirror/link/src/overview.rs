@@ -81,6 +81,11 @@ pub struct EdgeDescription {
 }
 
 impl EdgeDescription {
+    /// The lag grows while an edge is offline, so an old one would hide a backlog.
+    fn current_health(&self) -> Option<&Health> {
+        self.health.as_ref().filter(|_| self.state == EdgeState::Online)
+    }
+
     /// Returns what either side has noticed.
     pub fn problems(&self) -> impl Iterator<Item = &String> {
         self.warnings.iter().chain(self.health.iter().flat_map(|health| &health.problems))
@@ -106,8 +111,8 @@ type Gauge = (&'static str, &'static str, fn(&EdgeDescription) -> Option<i64>);
 const GAUGES: [Gauge; 7] = [
     ("online", "1 while the edge is connected", |edge| Some((edge.state == EdgeState::Online).into())),
     ("last_seen_timestamp_seconds", "when the edge was last connected", |edge| Some(edge.last_seen_ms? / 1000)),
-    ("lag_up_records", "offsets that wait at the edge", |edge| Some(edge.health.as_ref()?.lag_up)),
-    ("lag_down_records", "offsets that wait in the core", |edge| Some(edge.health.as_ref()?.lag_down)),
+    ("lag_up_records", "offsets that wait at the edge", |edge| Some(edge.current_health()?.lag_up)),
+    ("lag_down_records", "offsets that wait in the core", |edge| Some(edge.current_health()?.lag_down)),
     ("disk_usable_bytes", "free bytes at the edge", |edge| edge.health.as_ref()?.free_bytes?.try_into().ok()),
     ("clock_skew_seconds", "how far the edge's clock is ahead", |edge| Some(edge.clock_skew_ms? / 1000)),
     ("problems", "the problems that `edge status` shows", |edge| Some(edge.problems().count() as i64)),

@@ -19,6 +19,7 @@ use crate::{
     error::{LinkError, Result},
     host::{Incoming, Wire},
     message::{Opened, ServiceRequest},
+    splice::splice,
 };
 
 /// An edge cannot make the other side open more ports than this.
@@ -80,7 +81,7 @@ impl ServicePort {
 }
 
 impl Forwarder<'_> {
-    async fn forward(&self, mut wire: Wire, client: IpAddr, port: u16) -> Result<()> {
+    async fn forward(&self, wire: Wire, client: IpAddr, port: u16) -> Result<()> {
         let mut request = ServiceRequest { service: self.service.clone(), ..ServiceRequest::default() };
         let is_log = check_service(&self.service)?.1 == KAFKA;
         if is_log && self.ports.lock().is_empty() {
@@ -88,12 +89,11 @@ impl Forwarder<'_> {
         }
         request.ports = self.ports.lock().clone();
         request.broker_id = request.ports.iter().find(|(.., own)| *own == port).map(|(id, ..)| *id);
-        let mut opened = (self.open)(request, client).await?;
+        let opened = (self.open)(request, client).await?;
         if is_log {
             self.add_ports(&opened.brokers)?;
         }
-        // A failure reaches both ends as a reset.
-        let _ = tokio::io::copy_bidirectional(&mut wire, &mut opened.wire).await;
+        splice(wire, opened.wire).await;
         Ok(())
     }
 

@@ -46,6 +46,6 @@ pub(super) async fn finish(clusters: &Clusters, copy: &MirroredTopic) -> Result<
 
 fn has_records(name: &str) -> CopyError {
     CopyError::Retry(format!(
-        "topic {name} already exists and is not a mirrored copy; use another prefix, or relay mode to append to its records"
+        "topic {name} already exists and is not a mirrored copy; delete it, copy to another name, or use `mirror run` in relay mode to append to its records"
     ))
 }

@@ -108,8 +108,11 @@ impl Mirror {
         let results = response.unwrap_or_else(|error| vec![Err(error.into()); partitions.len()]);
         let mut by_leader: BTreeMap<i32, Vec<(Key, Batches)>> = BTreeMap::new();
         for ((key, generation), result) in partitions.into_iter().zip(results) {
+            // An empty topic of an edge can become a downward copy between two discoveries.
+            let is_dropped = self.supervision.is_some() && !self.config.selection.contains(&key.0);
             let Some(partition) = self.current(&key, generation) else { continue };
             let stored = result.map_err(|error| CopyError::of_fetch(error, &key.0));
+            let stored = if is_dropped { Err(CopyError::Unclaimed) } else { stored };
             match stored.and_then(|stored| partition.take(&stored).map_err(|error| CopyError::Diverged(error.0))) {
                 Ok(None) => partition.stage = Stage::Ready,
                 Ok(Some(batches)) if partition.is_unsaved || batches.may_lack_markers => {

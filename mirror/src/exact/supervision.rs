@@ -77,7 +77,14 @@ impl Mirror {
         for (name, Refused { reason, .. }) in &self.refused {
             summary.problems.push(format!("topic {name} is not mirrored: {reason}"));
         }
-        for name in self.topics.keys() {
+        for (name, topic) in &self.topics {
+            let warnings = self
+                .retention_warnings
+                .of(&topic.copy.name)
+                .map(str::to_owned)
+                .into_iter()
+                .chain(self.holds.error_of(name));
+            summary.problems.extend(warnings.map(|warning| format!("topic {name}: {warning}")));
             let report = self.report_of(name, 0);
             summary.lag_records += report.lag_records;
             summary.problems.extend(report.trouble.map(|trouble| format!("topic {name} is held up: {trouble}")));

@@ -22,13 +22,12 @@ use super::{
 use crate::{
     Progress,
     exact::{CopyError, CopyHandle, Links, leader_of},
-    lookup::{describe_topic, readable_offsets},
+    lookup::{TOPIC_NAME_LEN_MAX, describe_topic, readable_offsets},
     permission::{PermissionContext, Side},
     store::ForkPoint,
 };
 
 const FETCH: StoredLimits = StoredLimits { bytes_max: 4 << 20, partition_bytes_max: 4 << 20, wait_max: Duration::ZERO };
-const TOPIC_NAME_LEN_MAX: usize = 249;
 /// The backup accepts every batch and keeps it until an operator deletes the topic.
 const BACKUP_SETTINGS: [(&str, &str); 4] = [
     ("cleanup.policy", "delete"),

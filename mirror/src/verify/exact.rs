@@ -12,7 +12,7 @@ use super::{
 use crate::{
     CopyDetails, Progress,
     history::Gap,
-    lookup::{describe_topic, find_topic, first_record_in, is_out_of_range, readable_offsets},
+    lookup::{TOPIC_NAME_LEN_MAX, describe_topic, find_topic, first_record_in, is_out_of_range, readable_offsets},
     permission::{PermissionContext, Side},
     settings::TopicSettings,
     store::{ForkPoint, Keys, StateTopic, Store},
@@ -44,6 +44,10 @@ impl Verification {
         progress: Progress<'_>,
     ) -> Result<(), VerifyError> {
         let topic = describe_topic(source, name).await?;
+        if copy_name.len() > TOPIC_NAME_LEN_MAX {
+            self.add_difference(copy_name, None, None, "the name is too long for a topic, so there is no copy");
+            return Ok(());
+        }
         let Some(copy) = find_topic(target, copy_name).await.requires(Side::Target, "Read", copy_name)? else {
             self.add_difference(copy_name, None, None, "the target has no such topic");
             return Ok(());

@@ -79,7 +79,19 @@ pub async fn verify_with(
     let (mut verified, copies) = (Verification::default(), reported(target, &[]).await?);
     verified.report.topics = topics.len();
     let relayed = RelayedCopies::read(source, target, progress).await?;
-    let compared: Vec<String> = topics.iter().map(|topic| names.copy_of(selection, &topic.name)).collect();
+    // The link shortens the name of a topic that it sends down, which no prefix can express.
+    let name_at_edge = |topic: &str| {
+        let sent_down = copies
+            .iter()
+            .map(|one| &one.status.copy)
+            .filter(|_| topic.starts_with(DOWN_PREFIX) && selection.copy_of("").is_empty());
+        let mut own = sent_down.filter(|copy| copy.source.cluster_id == cluster && copy.source.topic == topic);
+        own.find(|copy| names.replacement(&copy.topic).is_none()).map(|copy| copy.topic.clone())
+    };
+    let compared: Vec<String> = topics
+        .iter()
+        .map(|topic| name_at_edge(&topic.name).unwrap_or_else(|| names.copy_of(selection, &topic.name)))
+        .collect();
     for (topic, name) in topics.iter().zip(&compared) {
         let exact = copies.iter().find(|one| one.status.copy.topic == *name && one.status.mode == Mode::Exact);
         if exact.is_some() || !relayed.compare(&topic.name, name, options, &mut verified).await? {

@@ -253,7 +253,9 @@ mod tests {
         let MirrorSettings { to, topics, prefix, .. } = mirror.unwrap();
         assert_eq!((to, topics, prefix), (vec!["a:1".into(), "b:2".into()], vec![".*".into()], "p.".to_owned()));
         assert_eq!(resolve(&[]).unwrap().mirror, None);
-        assert!(resolve(&[("tidemark.mirror.topics", "a")]).is_err());
+        assert!(resolve(&[("tidemark.mirror.mode", "relay")]).is_err());
+        // The target may be the core of an edge, which only the data directory shows.
+        assert!(resolve(&[("tidemark.mirror.topics", "a")]).unwrap().mirror.unwrap().to.is_empty());
     }
 
     #[test]

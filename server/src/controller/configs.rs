@@ -6,6 +6,7 @@ use super::{
     broker_configs,
     controller::Controller,
     error::ControllerError::{self, InvalidConfig, InvalidRequest},
+    namespaces::check_hold,
     warnings,
 };
 use crate::metadata::{
@@ -277,7 +278,10 @@ impl Controller {
                 let cause = "tidemark.storage cannot change after a topic is created; create a new topic with it";
                 return Err(InvalidConfig(cause.into()));
             }
-            Resource::Topic(_) => check_together(&after).map_err(InvalidConfig)?,
+            Resource::Topic(name) => {
+                check_together(&after).map_err(InvalidConfig)?;
+                check_hold(&self.image.load(), name, &after)?;
+            }
             Resource::Owner(ConfigOwner::Group(_)) => {
                 check_group_together(&after, &self.config.broker_defaults).map_err(InvalidConfig)?;
             }

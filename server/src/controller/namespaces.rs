@@ -1,8 +1,10 @@
 //! Gives out namespaces, and applies their limit on partitions. `api::confinement` applies the limit on bytes.
 
+use std::collections::BTreeMap;
+
 use tidemark_wire::{
     copy_history::{STATE_TOPIC, prefix_of_state_topic},
-    edge::{CORE_TOPIC, DOWN_PREFIX, EDGE_TOPIC, is_label},
+    edge::{CORE_TOPIC, DOWN_PREFIX, DOWN_TO_ALL_PREFIX, EDGE_TOPIC, is_label},
 };
 
 use super::{
@@ -92,6 +94,31 @@ pub(super) fn check_namespace(image: &Image, topic: &str, more: usize) -> Result
             "edge {name} would have {total} partitions in the core, and its limit is {partitions_max}; \
              `tidemark edge set {name} --partitions N` raises it"
         )));
+    }
+    Ok(())
+}
+
+/// Refuses to delete the keys on which edges depend.
+pub(super) fn check_deletion(image: &Image, topic: &str) -> Result<(), ControllerError> {
+    if topic == CORE_TOPIC && image.has_namespaces() {
+        return Err(PolicyViolation(
+            "The topic has the keys of all edges. Run `tidemark edge remove` for each of them first.".into(),
+        ));
+    }
+    Ok(())
+}
+
+/// Refuses a hold on a topic for all edges. A hold follows one mirror, and no edge may release what another lacks.
+pub(super) fn check_hold(
+    image: &Image,
+    topic: &str,
+    configs: &BTreeMap<String, String>,
+) -> Result<(), ControllerError> {
+    let holds = configs.get("tidemark.hold.until.mirrored").is_some_and(|on| on.trim().eq_ignore_ascii_case("true"));
+    if holds && topic.starts_with(DOWN_TO_ALL_PREFIX) && image.topic(CORE_TOPIC).is_some() {
+        return Err(ControllerError::InvalidConfig(
+            "A topic for all edges cannot have a hold. Give it a long retention instead.".into(),
+        ));
     }
     Ok(())
 }

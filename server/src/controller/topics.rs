@@ -11,7 +11,7 @@ use super::{
     error::ControllerError::{
         self, InvalidAssignment, InvalidPartitions, InvalidReplicationFactor, InvalidRequest, InvalidTopic,
     },
-    namespaces::check_namespace,
+    namespaces::{check_deletion, check_hold, check_namespace},
     placement::{Placer, check_assignment, check_available, manual},
     warnings,
 };
@@ -148,6 +148,7 @@ impl Controller {
             self.check_files(image, assignments.iter().flatten().copied())?;
         }
         let configs = check_topic_configs(&topic.configs)?;
+        check_hold(image, name, &configs)?;
         let topic_id = self.random.uuid();
         let mut records = vec![MetadataRecord::CreateTopic { topic_id, name: name.clone() }];
         let replication_factor = assignments.first().map_or(0, |replicas| replicas.len() as i16);
@@ -281,11 +282,13 @@ impl Controller {
                 TopicRef::Name(name) => (image.topic(name), ControllerError::UnknownTopic),
                 TopicRef::Id(id) => (image.topic_by_id(*id), ControllerError::UnknownTopicId),
             };
-            responses.push(match found {
-                None => Err(unknown),
-                Some(found) if !gone.insert(found.id) => Err(InvalidRequest("Duplicate topic name.".into())),
-                Some(found) => Ok((found.name.clone(), found.id)),
-            });
+            responses.push(
+                match found.ok_or(unknown).and_then(|found| check_deletion(&image, &found.name).map(|()| found)) {
+                    Err(error) => Err(error),
+                    Ok(found) if !gone.insert(found.id) => Err(InvalidRequest("Duplicate topic name.".into())),
+                    Ok(found) => Ok((found.name.clone(), found.id)),
+                },
+            );
         }
         let records: Vec<_> = gone.into_iter().map(|topic_id| MetadataRecord::DeleteTopic { topic_id }).collect();
         if let Err(error) = self.commit(&records).await {

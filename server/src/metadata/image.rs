@@ -313,6 +313,11 @@ impl Image {
         self.topics_from(prefix).take_while(move |topic| topic.name.starts_with(prefix))
     }
 
+    /// Whether any edge has a namespace.
+    pub fn has_namespaces(&self) -> bool {
+        !self.namespaces.is_empty()
+    }
+
     /// Finds a namespace by its name, which has no dot.
     pub fn namespace(&self, name: &str) -> Option<Namespace> {
         self.namespaces.get(name).copied()

@@ -58,6 +58,15 @@ impl Core {
         let work = async {
             self.readiness.reach(&|| Box::pin(self.prepare())).await;
             tracing::info!(addresses = self.site.config.advertised.join(","), "the broker accepts edges");
+            let repair = async {
+                // A core without edges allows the deletion of its topic.
+                let mut changes = self.site.host.changes();
+                while changes.changed().await.is_ok() {
+                    if self.site.host.topic(CORE_TOPIC).is_none() {
+                        self.readiness.reach(&|| Box::pin(self.prepare())).await;
+                    }
+                }
+            };
             let keys = async {
                 loop {
                     sleep(KEY_CHECK_INTERVAL).await;
@@ -71,6 +80,7 @@ impl Core {
                 self.presences.follow(),
                 self.keep_storing(),
                 self.accept(edges),
+                repair,
                 keys
             );
         };

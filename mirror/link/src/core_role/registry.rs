@@ -148,9 +148,9 @@ impl EdgeRow {
                     "the core no longer accepts the key of this edge, so the edge was replaced, or its data directory is a clone or an old copy",
                 )
             }),
-            None if presented == self.used_token => {
-                Err(refusal("the token was already used by another site, and it works only once"))
-            }
+            None if presented == self.used_token => Err(refused(
+                "the token was already used, and it works only once; `tidemark edge invite NAME` in the core makes one for a further site, or with --replace for new hardware",
+            )),
             None => Err(refusal("the token was replaced by a newer one")),
         }
     }

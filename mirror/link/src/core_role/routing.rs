@@ -165,7 +165,7 @@ impl Core {
         if site == CORE {
             return self.site.open_exposed(request).await;
         }
-        let wire = self.session(&site)?.mux.open(true)?;
+        let wire = self.session(&site)?.mux.open(Some(&request.service))?;
         within(PROVIDER_MAX, &format!("the edge {site}"), Box::pin(ask(wire, encode(&Request::Service(request))))).await
     }
 }

@@ -108,8 +108,8 @@ impl Edge {
     /// Opens a stream on this broker's connection.
     pub async fn open(&self, request: &Request) -> Result<Opened> {
         let (mux, _) = self.link.lock().clone().ok_or_else(|| temporary("the link to the core is down"))?;
-        within(STEP_MAX, "the core", Box::pin(ask(mux.open(matches!(request, Request::Service(_)))?, encode(request))))
-            .await
+        let service = if let Request::Service(request) = request { Some(request.service.as_str()) } else { None };
+        within(STEP_MAX, "the core", Box::pin(ask(mux.open(service)?, encode(request)))).await
     }
 
     /// Opens a stream to a service through whichever broker holds the link.

@@ -158,8 +158,12 @@ impl Mirrors {
 
     pub fn health(&self) -> Health {
         let (up, down) = (self.up.summary(), self.down.as_ref().map(Running::summary).unwrap_or_default());
-        let all = up.problems.iter().chain(&down.problems);
-        let mut problems: Vec<String> = all.clone().take(PROBLEMS_MAX).map(|problem| printable(problem)).collect();
+        let of_down = |problem: &String| match problem.contains("mirror resume") {
+            true => format!("{problem}, at the edge or with --edge {}", self.between.0),
+            false => problem.clone(),
+        };
+        let all = up.problems.iter().cloned().chain(down.problems.iter().map(of_down));
+        let mut problems: Vec<String> = all.clone().take(PROBLEMS_MAX).map(|problem| printable(&problem)).collect();
         if let more @ 1.. = all.count() - problems.len() {
             problems.push(format!("{more} more topics have problems, which the edge's log names"));
         }

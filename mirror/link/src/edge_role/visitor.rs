@@ -38,6 +38,6 @@ impl Visitor {
 
     /// Opens a stream with any header.
     pub async fn open(&self, header: &serde_json::Value) -> Result<Wire> {
-        Ok(ask(self.mux.open(false)?, encode(header)).await?.wire)
+        Ok(ask(self.mux.open(None)?, encode(header)).await?.wire)
     }
 }

@@ -18,7 +18,7 @@ use tokio::{
 
 use super::{
     frame::Frame,
-    state::{FIRST, STREAMS_MAX, Side, State, UnreadBudget},
+    state::{FIRST, Side, State, UnreadBudget},
 };
 use crate::{
     error::{LinkError, Result, temporary},
@@ -26,8 +26,6 @@ use crate::{
     tasks,
 };
 
-/// Services leave the other streams to the mirrors.
-const SERVICE_STREAMS_MAX: usize = 128;
 const SINGLE_SILENCE_MAX: Duration = Duration::from_secs(100);
 /// The part of the timeout after which a side that has sent nothing sends a heartbeat.
 const HEARTBEAT_SHARE: f64 = 0.45;
@@ -87,9 +85,8 @@ impl Mux {
     }
 
     /// Opens a stream without waiting for the other side.
-    pub fn open(&self, is_service: bool) -> Result<Wire> {
-        let limit = if is_service { SERVICE_STREAMS_MAX } else { STREAMS_MAX };
-        Ok(self.stream(self.shared().change(|state, now_ms| state.open(limit, now_ms))?))
+    pub fn open(&self, service: Option<&str>) -> Result<Wire> {
+        Ok(self.stream(self.shared().change(|state, now_ms| state.open(service, now_ms))?))
     }
 
     /// Returns the next stream that the other side has opened, or why the connection has ended.

@@ -20,7 +20,10 @@ use super::{
 /// The stream that exists from the start.
 pub(super) const FIRST: u32 = 0;
 /// The most streams that each side may have opened.
-pub(super) const STREAMS_MAX: usize = 192;
+pub(super) const STREAMS_MAX: usize = 256;
+/// Services leave the other streams to the mirrors, and one service leaves some to the others.
+const STREAMS_FOR_SERVICES: usize = 192;
+const STREAMS_OF_SERVICE_MAX: usize = 100;
 pub(super) const WINDOW_BYTES_INITIAL: usize = 64 << 10;
 const WINDOW_BYTES_MAX: usize = 16 << 20;
 /// The most by which all windows of a connection have grown.
@@ -59,6 +62,8 @@ impl UnreadBudget {
 
 #[derive(Debug, Default)]
 struct Stream {
+    /// The service for which this side has opened the stream.
+    service: Option<String>,
     unread: BytesMut,
     unsent: BytesMut,
     /// What this side may still send, and what the other side may.
@@ -137,10 +142,14 @@ impl State {
         self.streams.keys().filter(|other| **other != FIRST && *other % 2 == id % 2).count()
     }
 
-    /// Opens a stream unless this side has `limit` of them.
-    pub(super) fn open(&mut self, limit: usize, now_ms: u64) -> io::Result<u32> {
+    /// Opens a stream for a service, or for a mirror.
+    pub(super) fn open(&mut self, service: Option<&str>, now_ms: u64) -> io::Result<u32> {
+        let limit = if service.is_some() { STREAMS_FOR_SERVICES } else { STREAMS_MAX };
+        let alike = self.streams.values().filter(|stream| stream.service.as_deref() == service).count();
         if let Some(closure) = &self.closure {
             return Err(io::Error::other(closure.clone()));
+        } else if let Some(service) = service.filter(|_| alike >= STREAMS_OF_SERVICE_MAX) {
+            return Err(io::Error::other(format!("the service {service} has {alike} connections, which is the limit")));
         } else if self.opened_like(self.next_id) >= limit {
             return Err(io::Error::other(format!("the link has {limit} open streams, which is the limit")));
         }
@@ -149,7 +158,7 @@ impl State {
         }
         let id = self.next_id;
         self.next_id = id.wrapping_add(2);
-        self.streams.insert(id, Stream::new(now_ms));
+        self.streams.insert(id, Stream { service: service.map(str::to_owned), ..Stream::new(now_ms) });
         Frame::Open(id).write(&mut self.control);
         Ok(id)
     }

@@ -64,7 +64,7 @@ fn shaped(shape: (f64, u64)) -> (Mux, Mux) {
 }
 
 async fn stream(from: &Mux, to: &Mux) -> (Wire, Wire) {
-    (from.open(false).unwrap(), to.accept().await.unwrap())
+    (from.open(None).unwrap(), to.accept().await.unwrap())
 }
 
 /// Sends as fast as possible, and returns the bits per second that have arrived.
@@ -168,12 +168,12 @@ async fn silence_ends_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn services_leave_streams_to_the_mirrors() {
+async fn a_service_leaves_streams_to_other_services_and_to_the_mirrors() {
     let (edge, _core) = direct(1 << 16);
-    let mut services: Vec<Wire> = std::iter::from_fn(|| edge.open(true).ok()).collect();
-    assert!(services.len() == 128 && edge.open(false).is_ok());
-    services.pop();
-    assert!(edge.open(true).is_ok());
+    let mut open = ["a", "b"].map(|name| std::iter::from_fn(|| edge.open(Some(name)).ok()).collect::<Vec<_>>());
+    assert_eq!((open[0].len(), open[1].len(), edge.open(None).is_ok()), (100, 92, true));
+    open[0].pop();
+    assert!(edge.open(Some("c")).is_ok());
 }
 
 fn encoded<'a>(frames: impl IntoIterator<Item = Frame<'a>>) -> Vec<u8> {

@@ -51,7 +51,7 @@ fn open(context: &RequestContext, request: OpenStreamRequest) -> Result<Relay, R
     let mut changes = context.broker.controller.image_handle().follow();
     authorize(context, &request)?;
     let link = context.broker.link.get().ok_or_else(|| {
-        let why = "The cluster accepts no edges. Start its brokers with --edge-listen HOST:PORT.";
+        let why = "The cluster is neither a core nor an edge. A core needs --edge-listen, and an edge --join.";
         ResourceError::new(ResponseError::ListenerNotFound, why)
     })?;
     let ((stream, theirs), context) = (duplex(BUFFER_BYTES), context.clone());
