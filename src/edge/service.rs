@@ -15,7 +15,8 @@ Examples:
   tidemark edge service set erp --providers core --consumers plant-7
 
 A provider needs --expose NAME=HOST:PORT, and a consumer --import NAME=HOST:PORT. The rule replaces the earlier one, and \
-ends the streams that it no longer allows. With --json, one object as in `tidemark edge service list`.";
+ends the streams that it no longer allows. With --json:
+  {\"service\":\"ocr\",\"exposed_by\":[\"plant-7\"],\"providers\":[\"plant-7\",\"plant-8\"],\"consumers\":[\"plant-*\"]}";
 
 const LIST_EXAMPLES: &str = "\
 Examples:
