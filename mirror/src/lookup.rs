@@ -8,8 +8,6 @@ use tidemark_client::{
     cluster::TopicMetadata,
 };
 
-pub(crate) const TOPIC_NAME_LEN_MAX: usize = 249;
-
 /// Returns fresh metadata of a topic, or `None` if it does not exist.
 pub(crate) async fn find_topic(client: &Client, topic: &str) -> Result<Option<Arc<TopicMetadata>>, ClientError> {
     match client.admin().describe_topics(&[topic]).await?.pop() {

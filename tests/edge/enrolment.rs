@@ -178,6 +178,7 @@ fn names_and_settings_that_cannot_work_are_refused() {
     let join = format!("--join {}", invite(&core, "a"));
     for (flags, why) in [
         ("--expose hmi=127.0.0.1:1", "has not joined a core"),
+        ("--mirror-topics t", "the target, is not"),
         ("--join=", "the token is empty"),
         ("--edge-listen 127.0.0.1:0 --edge-advertise 0.0.0.0:1", "--edge-advertise"),
         (&format!("{join} --expose hmi"), "NAME=HOST:PORT"),

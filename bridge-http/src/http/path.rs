@@ -1,12 +1,11 @@
 //! Validates request paths before routing, and the topics and partitions in them.
 
+use tidemark_client::wire::TOPIC_NAME_LEN_MAX;
+
 use super::{
     error::{Kind, Problem},
     percent,
 };
-
-/// Kafka's longest topic name.
-const TOPIC_BYTES_MAX: usize = 249;
 
 /// Rejects `.` and `..` (also if encoded), encoded slashes, control characters, invalid UTF-8 and double encoding.
 ///
@@ -53,8 +52,8 @@ pub(crate) fn normalized(path: &str) -> Option<String> {
 pub(crate) fn topic(name: &str) -> Result<(), Problem> {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     let invalid = |detail: String| Err(Problem::new(Kind::InvalidTopic, detail));
-    if name.is_empty() || name.len() > TOPIC_BYTES_MAX {
-        return invalid(format!("a topic's name must have 1 to {TOPIC_BYTES_MAX} characters"));
+    if name.is_empty() || name.len() > TOPIC_NAME_LEN_MAX {
+        return invalid(format!("a topic's name must have 1 to {TOPIC_NAME_LEN_MAX} characters"));
     }
     if name == "." || name == ".." || !name.bytes().all(legal) {
         return invalid(

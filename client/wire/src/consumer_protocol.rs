@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
 
-use crate::fields::{Reader, RecordError, Writer};
+use crate::fields::{Reader, RecordError, TOPIC_NAME_LEN_MAX, Writer};
 
 /// The protocol type of consumers; Kafka Connect has another.
 pub const PROTOCOL_TYPE: &str = "consumer";
@@ -16,8 +16,6 @@ pub const PROTOCOL_TYPE: &str = "consumer";
 const VERSION: i16 = 0;
 /// The newest version whose assignments are written.
 const NEWEST: i16 = 3;
-/// The longest topic name. The name is copied for each partition, so this limit bounds the memory.
-const TOPIC_LEN_MAX: usize = 249;
 
 /// Partitions by topic, in order.
 pub type Partitions = BTreeMap<String, Vec<i32>>;
@@ -85,7 +83,7 @@ pub fn subscription(topics: &[String]) -> Bytes {
 pub fn subscribed(bytes: &[u8]) -> Option<Vec<String>> {
     let mut topics: Vec<String> = Vec::new();
     let (_, version) = open_subscription(bytes, &mut topics).ok()?;
-    (version >= 0 && topics.iter().all(|topic| topic.len() <= TOPIC_LEN_MAX)).then_some(topics)
+    (version >= 0 && topics.iter().all(|topic| topic.len() <= TOPIC_NAME_LEN_MAX)).then_some(topics)
 }
 
 /// Adds the topics of a subscription to a set. Like Kafka's coordinator, it checks neither the version nor the names.
@@ -103,7 +101,8 @@ pub fn assignment(partitions: &Partitions) -> Bytes {
 pub fn assigned(bytes: &[u8]) -> Option<Vec<(String, i32)>> {
     let mut all = Vec::new();
     for (topic, partitions) in Assignment::decode(bytes)?.partitions {
-        if topic.len() > TOPIC_LEN_MAX {
+        // The name is copied for each partition, so its limit bounds the memory.
+        if topic.len() > TOPIC_NAME_LEN_MAX {
             return None;
         }
         all.extend(partitions.into_iter().map(|partition| (topic.clone(), partition)));

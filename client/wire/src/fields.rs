@@ -5,6 +5,9 @@ use bytes::Bytes;
 use tidemark_record::{FieldReader, fields::Number, varint};
 use uuid::Uuid;
 
+/// The length of the longest topic name that Kafka allows.
+pub const TOPIC_NAME_LEN_MAX: usize = 249;
+
 /// Why a record of an internal topic cannot be decoded or encoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {

@@ -23,6 +23,9 @@ pub mod route;
 pub mod scram;
 mod secret;
 pub mod shape;
+mod splice;
 
 pub use call::{AnswerError, Call, decode_answer, encode_request};
+pub use fields::TOPIC_NAME_LEN_MAX;
 pub use secret::Secret;
+pub use splice::splice;

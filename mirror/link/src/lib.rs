@@ -10,7 +10,7 @@
 //! | `site`, `port` | what both roles of a broker share; a local port that leads to a service |
 //! | `config`, `overview` | the settings; what commands and metrics show |
 //! | `message`, `tls`, `token`, `proxy` | what is sent on the connection, and how it is opened |
-//! | `mux`, `splice`, `key`, `rows` | many streams on one connection; copies between two; keys and their sealing; JSON in a compacted table |
+//! | `mux`, `key`, `rows` | many streams on one connection; keys and their sealing; JSON in a compacted table |
 //! | `error`, `host`, `tasks` | the error type; the broker; the only place that starts a task |
 
 mod config;
@@ -29,7 +29,6 @@ mod port;
 mod proxy;
 mod rows;
 mod site;
-mod splice;
 mod tasks;
 mod tls;
 mod token;

@@ -8,12 +8,12 @@
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tidemark_client::wire::edge::is_label;
+use tidemark_client::wire::splice;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::{
     error::{LinkError, Result, printable, refused, temporary},
     host::{Caller, Limits, Wire},
-    splice::splice,
 };
 
 /// The only version of the protocol so far.

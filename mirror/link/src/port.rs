@@ -11,6 +11,7 @@ use futures_util::{
     future::BoxFuture,
     stream::{BoxStream, FuturesUnordered, SelectAll},
 };
+use tidemark_client::wire::splice;
 use tidemark_system::Mutex;
 use tokio::sync::mpsc;
 
@@ -19,7 +20,6 @@ use crate::{
     error::{LinkError, Result},
     host::{Incoming, Wire},
     message::{Opened, ServiceRequest},
-    splice::splice,
 };
 
 /// An edge cannot make the other side open more ports than this.

@@ -13,6 +13,7 @@ use std::time::Duration;
 use tidemark_client::{
     Client, Isolation, StoredLimits, StoredPlace,
     admin::{MirrorClaim, MirrorSource, MirrorState, MirroredTopic},
+    wire::TOPIC_NAME_LEN_MAX,
 };
 
 use super::{
@@ -22,7 +23,7 @@ use super::{
 use crate::{
     Progress,
     exact::{CopyError, CopyHandle, Links, leader_of},
-    lookup::{TOPIC_NAME_LEN_MAX, describe_topic, readable_offsets},
+    lookup::{describe_topic, readable_offsets},
     permission::{PermissionContext, Side},
     store::ForkPoint,
 };

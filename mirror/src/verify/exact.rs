@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use tidemark_client::{Client, Isolation, ReadError, admin::MirrorState};
+use tidemark_client::{Client, Isolation, ReadError, admin::MirrorState, wire::TOPIC_NAME_LEN_MAX};
 
 use super::{
     digests::PartitionPair,
@@ -12,7 +12,7 @@ use super::{
 use crate::{
     CopyDetails, Progress,
     history::Gap,
-    lookup::{TOPIC_NAME_LEN_MAX, describe_topic, find_topic, first_record_in, is_out_of_range, readable_offsets},
+    lookup::{describe_topic, find_topic, first_record_in, is_out_of_range, readable_offsets},
     permission::{PermissionContext, Side},
     settings::TopicSettings,
     store::{ForkPoint, Keys, StateTopic, Store},

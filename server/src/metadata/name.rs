@@ -1,7 +1,6 @@
 //! Validates topic names like Kafka's `Topic.validate`.
 
-/// The maximum length of a name.
-const NAME_LEN_MAX: usize = 249;
+use tidemark_wire::TOPIC_NAME_LEN_MAX;
 
 /// An invalid topic name, with Kafka's message. Clients get INVALID_TOPIC_EXCEPTION.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -20,9 +19,9 @@ pub fn check_topic_name(name: &str) -> Result<(), NameError> {
     if name == "." || name == ".." {
         return refuse(format!("Topic name is invalid: '{name}' is not allowed"));
     }
-    if name.len() > NAME_LEN_MAX {
+    if name.len() > TOPIC_NAME_LEN_MAX {
         return refuse(format!(
-            "Topic name is invalid: the length of '{name}' is longer than the max allowed length {NAME_LEN_MAX}"
+            "Topic name is invalid: the length of '{name}' is longer than the max allowed length {TOPIC_NAME_LEN_MAX}"
         ));
     }
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {

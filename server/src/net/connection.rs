@@ -4,7 +4,6 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use tokio::{
-    io::copy_bidirectional,
     sync::watch,
     task::yield_now,
     time::{Instant, sleep, sleep_until, timeout},
@@ -136,7 +135,7 @@ impl Connection {
         let sasl = self.session.sasl.map(|(_, deadline)| deadline);
         let deadline = sasl.into_iter().chain(self.session.certificate_deadline).min();
         tokio::select! {
-            _ = copy_bidirectional(&mut self.stream, &mut stream) => Close::Peer,
+            () = tidemark_wire::splice(&mut self.stream, &mut stream) => Close::Peer,
             () = withdrawn => Close::Handler("the permission for the stream was withdrawn".into()),
             () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => Close::SessionExpired,
             _ = self.shutdown.changed() => Close::Shutdown,
