@@ -5,17 +5,18 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::{
     messages::{
         AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddRaftVoterRequest, AlterClientQuotasRequest,
-        AlterPartitionReassignmentsRequest, AlterUserScramCredentialsRequest, ApiVersionsRequest,
-        ConsumerGroupDescribeRequest, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
-        DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest,
-        DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest,
-        DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest, DescribeShareGroupOffsetsRequest,
-        DescribeTransactionsRequest, DescribeUserScramCredentialsRequest, ElectLeadersRequest, EndTxnRequest,
-        FetchRequest, FindCoordinatorRequest, HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest,
-        JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
-        ListTransactionsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-        OffsetForLeaderEpochRequest, ProduceRequest, RemoveRaftVoterRequest, RequestHeader, SaslAuthenticateRequest,
-        SaslHandshakeRequest, ShareGroupDescribeRequest, SyncGroupRequest, TxnOffsetCommitRequest,
+        AlterPartitionReassignmentsRequest, AlterShareGroupOffsetsRequest, AlterUserScramCredentialsRequest,
+        ApiVersionsRequest, ConsumerGroupDescribeRequest, CreateAclsRequest, CreatePartitionsRequest,
+        CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
+        DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
+        DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
+        DescribeShareGroupOffsetsRequest, DescribeTransactionsRequest, DescribeUserScramCredentialsRequest,
+        ElectLeadersRequest, EndTxnRequest, FetchRequest, FindCoordinatorRequest, HeartbeatRequest,
+        IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
+        ListOffsetsRequest, ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest,
+        OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest,
+        RemoveRaftVoterRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
+        ShareGroupDescribeRequest, ShareGroupHeartbeatRequest, SyncGroupRequest, TxnOffsetCommitRequest,
         UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
     },
     protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes},
@@ -96,6 +97,8 @@ calls! {
     ShareGroupDescribeRequest, "ShareGroupDescribe", groups::SHARE_GROUP_DESCRIBE, throttles since 0;
     // The next version adds the lag of each partition.
     DescribeShareGroupOffsetsRequest, "DescribeShareGroupOffsets", groups::DESCRIBE_SHARE_GROUP_OFFSETS, throttles since 0, up to 0;
+    ShareGroupHeartbeatRequest, "ShareGroupHeartbeat", groups::SHARE_GROUP_HEARTBEAT, throttles since 0;
+    AlterShareGroupOffsetsRequest, "AlterShareGroupOffsets", groups::ALTER_SHARE_GROUP_OFFSETS, throttles since 0;
     ListGroupsRequest, "ListGroups", groups::LIST_GROUPS, throttles since 2;
     DeleteGroupsRequest, "DeleteGroups", groups::DELETE_GROUPS, throttles since 1;
     JoinGroupRequest, "JoinGroup", groups::JOIN_GROUP, throttles since 3;

@@ -17,12 +17,14 @@ pub mod follower_lag;
 pub mod frame;
 pub mod mirror;
 mod own_message;
+pub mod queue;
 mod response;
 pub mod retries;
 pub mod route;
 pub mod scram;
 mod secret;
 pub mod shape;
+pub mod share;
 mod splice;
 
 pub use call::{AnswerError, Call, decode_answer, encode_request};

@@ -1,5 +1,5 @@
-//! Declares Tidemark's own messages, which use Kafka's compact lengths and tagged fields from version 0 on. The shape,
-//! the encoder and the decoder of a message are derived from the types of its fields.
+//! Declares Tidemark's own messages, and those of Kafka's whose newest version kafka-protocol lacks. All of them use
+//! compact lengths and tagged fields. The shape, the encoder and the decoder are derived from the types of the fields.
 
 use anyhow::Result;
 use bytes::Bytes;
@@ -22,19 +22,19 @@ pub trait Value: Sized {
     ///
     /// # Errors
     /// The value is too long for the wire format.
-    fn put<B: ByteBufMut>(&self, out: &mut B) -> Result<()>;
+    fn put<B: ByteBufMut>(&self, out: &mut B, version: i16) -> Result<()>;
 
     /// Returns the encoded size.
     ///
     /// # Errors
     /// As [`Self::put`].
-    fn size(&self) -> Result<usize>;
+    fn size(&self, version: i16) -> Result<usize>;
 
     /// Decodes a value.
     ///
     /// # Errors
     /// The bytes are not a valid value of this type.
-    fn take<B: ByteBuf>(bytes: &mut B) -> Result<Self>;
+    fn take<B: ByteBuf>(bytes: &mut B, version: i16) -> Result<Self>;
 }
 
 /// A message, or a struct in one.
@@ -48,16 +48,16 @@ macro_rules! numbers {
         $(impl Value for $type {
             const KIND: Kind = $kind;
 
-            fn put<B: ByteBufMut>(&self, out: &mut B) -> Result<()> {
+            fn put<B: ByteBufMut>(&self, out: &mut B, _: i16) -> Result<()> {
                 out.put_slice(&self.to_be_bytes());
                 Ok(())
             }
 
-            fn size(&self) -> Result<usize> {
+            fn size(&self, _: i16) -> Result<usize> {
                 Ok(size_of::<Self>())
             }
 
-            fn take<B: ByteBuf>(bytes: &mut B) -> Result<Self> {
+            fn take<B: ByteBuf>(bytes: &mut B, _: i16) -> Result<Self> {
                 array(bytes).map(Self::from_be_bytes)
             }
         })*
@@ -74,16 +74,16 @@ numbers! {
 impl Value for Uuid {
     const KIND: Kind = Kind::Uuid;
 
-    fn put<B: ByteBufMut>(&self, out: &mut B) -> Result<()> {
+    fn put<B: ByteBufMut>(&self, out: &mut B, _: i16) -> Result<()> {
         out.put_slice(self.as_bytes());
         Ok(())
     }
 
-    fn size(&self) -> Result<usize> {
+    fn size(&self, _: i16) -> Result<usize> {
         Ok(self.as_bytes().len())
     }
 
-    fn take<B: ByteBuf>(bytes: &mut B) -> Result<Self> {
+    fn take<B: ByteBuf>(bytes: &mut B, _: i16) -> Result<Self> {
         array(bytes).map(Self::from_bytes)
     }
 }
@@ -91,15 +91,15 @@ impl Value for Uuid {
 impl Value for Bytes {
     const KIND: Kind = Kind::Records;
 
-    fn put<B: ByteBufMut>(&self, out: &mut B) -> Result<()> {
+    fn put<B: ByteBufMut>(&self, out: &mut B, _: i16) -> Result<()> {
         put_slice(Some(self), out)
     }
 
-    fn size(&self) -> Result<usize> {
+    fn size(&self, _: i16) -> Result<usize> {
         slice_size(Some(self))
     }
 
-    fn take<B: ByteBuf>(bytes: &mut B) -> Result<Self> {
+    fn take<B: ByteBuf>(bytes: &mut B, _: i16) -> Result<Self> {
         take_slice(bytes)?.ok_or_else(null)
     }
 }
@@ -108,15 +108,15 @@ impl Value for Option<String> {
     const KIND: Kind = Kind::String;
     const NULLABLE_SINCE: i16 = 0;
 
-    fn put<B: ByteBufMut>(&self, out: &mut B) -> Result<()> {
+    fn put<B: ByteBufMut>(&self, out: &mut B, _: i16) -> Result<()> {
         put_slice(self.as_deref().map(str::as_bytes), out)
     }
 
-    fn size(&self) -> Result<usize> {
+    fn size(&self, _: i16) -> Result<usize> {
         slice_size(self.as_deref().map(str::as_bytes))
     }
 
-    fn take<B: ByteBuf>(bytes: &mut B) -> Result<Self> {
+    fn take<B: ByteBuf>(bytes: &mut B, _: i16) -> Result<Self> {
         let text = take_slice(bytes)?;
         Ok(text.map(|text| String::from_utf8(text.to_vec())).transpose()?)
     }
@@ -125,35 +125,94 @@ impl Value for Option<String> {
 impl Value for String {
     const KIND: Kind = Kind::String;
 
-    fn put<B: ByteBufMut>(&self, out: &mut B) -> Result<()> {
+    fn put<B: ByteBufMut>(&self, out: &mut B, _: i16) -> Result<()> {
         put_slice(Some(self.as_bytes()), out)
     }
 
-    fn size(&self) -> Result<usize> {
+    fn size(&self, _: i16) -> Result<usize> {
         slice_size(Some(self.as_bytes()))
     }
 
-    fn take<B: ByteBuf>(bytes: &mut B) -> Result<Self> {
-        <Option<Self> as Value>::take(bytes)?.ok_or_else(null)
+    fn take<B: ByteBuf>(bytes: &mut B, _: i16) -> Result<Self> {
+        <Option<Self> as Value>::take(bytes, 0)?.ok_or_else(null)
     }
 }
 
-impl<T: Fields> Value for Vec<T> {
-    const KIND: Kind = Kind::Array(T::FIELDS);
+impl Value for bool {
+    const KIND: Kind = Kind::Bool;
 
-    fn put<B: ByteBufMut>(&self, out: &mut B) -> Result<()> {
+    fn put<B: ByteBufMut>(&self, out: &mut B, version: i16) -> Result<()> {
+        i8::from(*self).put(out, version)
+    }
+
+    fn size(&self, _: i16) -> Result<usize> {
+        Ok(1)
+    }
+
+    fn take<B: ByteBuf>(bytes: &mut B, version: i16) -> Result<Self> {
+        Ok(i8::take(bytes, version)? != 0)
+    }
+}
+
+impl<T: Fields> Value for T {
+    const KIND: Kind = Kind::Struct(T::FIELDS);
+
+    fn put<B: ByteBufMut>(&self, out: &mut B, version: i16) -> Result<()> {
+        self.encode(out, version)
+    }
+
+    fn size(&self, version: i16) -> Result<usize> {
+        self.compute_size(version)
+    }
+
+    fn take<B: ByteBuf>(bytes: &mut B, version: i16) -> Result<Self> {
+        Self::decode(bytes, version)
+    }
+}
+
+impl<T: Value> Value for Vec<T> {
+    const KIND: Kind = match T::KIND {
+        Kind::Struct(fields) => Kind::Array(fields),
+        _ => Kind::List(&T::KIND),
+    };
+
+    fn put<B: ByteBufMut>(&self, out: &mut B, version: i16) -> Result<()> {
         put_len(Some(self.len()), out)?;
-        self.iter().try_for_each(|element| element.encode(out, 0))
+        self.iter().try_for_each(|element| element.put(out, version))
     }
 
-    fn size(&self) -> Result<usize> {
-        self.iter().try_fold(len_size(self.len())?, |size, element| Ok(size + element.compute_size(0)?))
+    fn size(&self, version: i16) -> Result<usize> {
+        self.iter().try_fold(len_size(self.len())?, |size, element| Ok(size + element.size(version)?))
     }
 
-    fn take<B: ByteBuf>(bytes: &mut B) -> Result<Self> {
-        let count = take_len(bytes)?.ok_or_else(null)?;
+    fn take<B: ByteBuf>(bytes: &mut B, version: i16) -> Result<Self> {
+        <Option<Self> as Value>::take(bytes, version)?.ok_or_else(null)
+    }
+}
+
+impl<T: Value> Value for Option<Vec<T>> {
+    const KIND: Kind = Vec::<T>::KIND;
+    const NULLABLE_SINCE: i16 = 0;
+
+    fn put<B: ByteBufMut>(&self, out: &mut B, version: i16) -> Result<()> {
+        match self {
+            Some(elements) => Value::put(elements, out, version),
+            None => put_len(None, out),
+        }
+    }
+
+    fn size(&self, version: i16) -> Result<usize> {
+        self.as_ref().map_or(Ok(1), |elements| elements.size(version))
+    }
+
+    fn take<B: ByteBuf>(bytes: &mut B, version: i16) -> Result<Self> {
+        let Some(count) = take_len(bytes)? else { return Ok(None) };
         // The shape check has validated the count. Even so, memory grows only as elements are read.
-        (0..count).map(|_| T::decode(bytes, 0)).collect()
+        let mut elements = Vec::new();
+        for _ in 0..count {
+            elements.push(T::take(bytes, version)?);
+        }
+        Ok(Some(elements))
     }
 }
 
@@ -230,9 +289,9 @@ pub(super) fn skip_tags<B: ByteBuf>(bytes: &mut B) -> Result<()> {
     Ok(())
 }
 
-/// Declares a struct with its fields on the wire.
+/// Declares a struct with its fields on the wire. `[since N]` after a type names the first version with that field.
 macro_rules! fields {
-    ($($(#[$about:meta])* $name:ident { $($(#[$what:meta])* $field:ident: $type:ty,)* })*) => {
+    ($($(#[$about:meta])* $name:ident { $($(#[$what:meta])* $field:ident: $type:ty $([since $since:literal])?,)* })*) => {
         $($(#[$about])*
         #[derive(Debug, Clone, PartialEq, Eq, Default)]
         pub struct $name {
@@ -242,25 +301,31 @@ macro_rules! fields {
         impl $crate::own_message::Fields for $name {
             const FIELDS: &'static [$crate::shape::Field] = &[
                 $($crate::shape::field(stringify!($field), <$type as $crate::own_message::Value>::KIND)
-                    .nullable_since(<$type as $crate::own_message::Value>::NULLABLE_SINCE),)*
+                    .nullable_since(<$type as $crate::own_message::Value>::NULLABLE_SINCE)$(.since($since))?,)*
             ];
         }
 
         impl kafka_protocol::protocol::Encodable for $name {
-            fn encode<B: kafka_protocol::protocol::buf::ByteBufMut>(&self, out: &mut B, _: i16) -> anyhow::Result<()> {
-                $($crate::own_message::Value::put(&self.$field, out)?;)*
+            fn encode<B: kafka_protocol::protocol::buf::ByteBufMut>(&self, out: &mut B, _version: i16) -> anyhow::Result<()> {
+                $($(if _version >= $since)? {
+                    $crate::own_message::Value::put(&self.$field, out, _version)?;
+                })*
                 out.put_u8(0);
                 Ok(())
             }
 
-            fn compute_size(&self, _: i16) -> anyhow::Result<usize> {
-                Ok(1 $(+ $crate::own_message::Value::size(&self.$field)?)*)
+            fn compute_size(&self, _version: i16) -> anyhow::Result<usize> {
+                Ok(1 $(+ $crate::own_message::Value::size(&self.$field, _version)? $(* usize::from(_version >= $since))?)*)
             }
         }
 
         impl kafka_protocol::protocol::Decodable for $name {
-            fn decode<B: kafka_protocol::protocol::buf::ByteBuf>(bytes: &mut B, _: i16) -> anyhow::Result<Self> {
-                let read = Self { $($field: $crate::own_message::Value::take(bytes)?,)* };
+            fn decode<B: kafka_protocol::protocol::buf::ByteBuf>(bytes: &mut B, _version: i16) -> anyhow::Result<Self> {
+                let read = Self {
+                    $($field: $(if _version < $since { Default::default() } else)? {
+                        $crate::own_message::Value::take(bytes, _version)?
+                    },)*
+                };
                 $crate::own_message::skip_tags(bytes)?;
                 Ok(read)
             }
@@ -268,19 +333,19 @@ macro_rules! fields {
     };
 }
 
-/// Pairs two structs as request and response. The arguments are key, name, request and response. All versions of a
-/// request have the same fields; `up to` names the last one if it is not 0.
+/// Pairs two structs as request and response. The arguments are key, name, request and response. `from` and `up to`
+/// name the first and the last version if they are not 0.
 macro_rules! exchanges {
-    ($($key:literal $name:literal $(up to $last:literal)?: $request:ident => $response:ident $(, $throttle:ident)?;)*) => {
+    ($($key:literal $name:literal $(from $first:literal)? $(up to $last:literal)?: $request:ident => $response:ident $(, $throttle:ident)?;)*) => {
         $(impl kafka_protocol::protocol::Message for $request {
             const VERSIONS: kafka_protocol::protocol::VersionRange =
-                kafka_protocol::protocol::VersionRange { min: 0, max: 0 $(+ $last)? };
+                kafka_protocol::protocol::VersionRange { min: 0 $(+ $first)?, max: 0 $(+ $last)? };
             const DEPRECATED_VERSIONS: Option<kafka_protocol::protocol::VersionRange> = None;
         }
 
         impl kafka_protocol::protocol::Message for $response {
             const VERSIONS: kafka_protocol::protocol::VersionRange =
-                kafka_protocol::protocol::VersionRange { min: 0, max: 0 $(+ $last)? };
+                kafka_protocol::protocol::VersionRange { min: 0 $(+ $first)?, max: 0 $(+ $last)? };
             const DEPRECATED_VERSIONS: Option<kafka_protocol::protocol::VersionRange> = None;
         }
 

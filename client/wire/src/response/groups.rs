@@ -161,6 +161,35 @@ static SHARED_OFFSETS: &[Field] =
 pub(crate) static DESCRIBE_SHARE_GROUP_OFFSETS: Shape =
     Shape { flexible_since: 0, fields: &[THROTTLE_TIME, field("Groups", Kind::Array(SHARED_OFFSETS))] };
 
+static SHARE_ASSIGNMENT: &[Field] = &[field(
+    "TopicPartitions",
+    Kind::Array(&[field("TopicId", Kind::Uuid), field("Partitions", Kind::List(&Kind::Int32))]),
+)];
+
+pub(crate) static SHARE_GROUP_HEARTBEAT: Shape = Shape {
+    flexible_since: 0,
+    fields: &[
+        THROTTLE_TIME,
+        ERROR_CODE,
+        ERROR_MESSAGE,
+        field("MemberId", Kind::String).nullable_since(0),
+        field("MemberEpoch", Kind::Int32),
+        field("HeartbeatIntervalMs", Kind::Int32),
+        field("Assignment", Kind::Struct(SHARE_ASSIGNMENT)).nullable_since(0),
+    ],
+};
+
+static RESET_TOPIC: &[Field] = &[
+    field("TopicName", Kind::String),
+    field("TopicId", Kind::Uuid),
+    field("Partitions", Kind::Array(&[PARTITION_INDEX, ERROR_CODE, ERROR_MESSAGE])),
+];
+
+pub(crate) static ALTER_SHARE_GROUP_OFFSETS: Shape = Shape {
+    flexible_since: 0,
+    fields: &[THROTTLE_TIME, ERROR_CODE, ERROR_MESSAGE, field("Responses", Kind::Array(RESET_TOPIC))],
+};
+
 static LISTED_GROUP: &[Field] = &[
     field("GroupId", Kind::String),
     field("ProtocolType", Kind::String),
