@@ -16,6 +16,7 @@ use crate::{
     mirror::MirrorCommand,
     partition::PartitionCommand,
     produce::Produce,
+    queue::QueueCommand,
     quota::QuotaCommand,
     route::RouteCommand,
     server::{Server, StandaloneBridge},
@@ -54,9 +55,12 @@ enum Command {
     /// Copies the matching records of one topic into another, exactly once
     #[command(subcommand)]
     Route(RouteCommand),
-    /// Lists, describes, resets and deletes consumer groups
+    /// Lists, describes, resets and deletes consumer groups and share groups
     #[command(subcommand)]
     Group(GroupCommand),
+    /// Sets the retries of work queues, describes them, and redrives their dead letters
+    #[command(subcommand)]
+    Queue(QueueCommand),
     /// Lists, describes and aborts transactions
     #[command(subcommand)]
     Txn(TxnCommand),
@@ -101,6 +105,7 @@ impl Cli {
             Command::Export(export) => export.run(),
             Command::Route(route) => route.run(),
             Command::Group(group) => group.run(),
+            Command::Queue(queue) => queue.run(),
             Command::Txn(txn) => txn.run(),
             Command::Cluster(cluster) => cluster.run(),
             Command::Edge(edge) => edge.run(),

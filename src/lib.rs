@@ -28,6 +28,7 @@ mod output;
 mod partition;
 mod produce;
 mod progress;
+mod queue;
 mod quota;
 mod report;
 mod route;

@@ -6,7 +6,7 @@
 //! | folder | content |
 //! | --- | --- |
 //! | `server` | [`serve`], and the table of all routes |
-//! | `streams`, `rest`, `durable`, `console` | one API each; none imports another |
+//! | `streams`, `queues`, `rest`, `durable`, `console` | one API each; none imports another |
 //! | `upload` | requests that write a body of any size |
 //! | `bridge` | routes, the admission of callers, and the state that handlers work with |
 //! | `records` | the formats of records in bodies |
@@ -18,6 +18,7 @@ mod config;
 mod console;
 mod durable;
 mod http;
+mod queues;
 mod records;
 mod rest;
 mod server;

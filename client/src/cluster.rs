@@ -85,6 +85,15 @@ impl Cluster {
         }
     }
 
+    /// Like [`Self::topic`], for a caller that must notice new partitions sooner than others.
+    pub(crate) async fn topic_within(&self, name: &str, age_max: Duration) -> Result<Arc<TopicMetadata>, ClientError> {
+        let fetched = self.known.read().topics.get(name).and_then(|cached| cached.fetched);
+        if fetched.is_some_and(|fetched| fetched.elapsed() > age_max) {
+            self.invalidate(name);
+        }
+        self.topic(name, Creation::Never).await
+    }
+
     fn fetch_topic_with_retries<'a>(
         &'a self,
         name: &'a str,

@@ -89,6 +89,8 @@ impl KafkaError {
     pub const SECURITY_DISABLED: i16 = 54;
     /// The broker rejected the password or token.
     pub const SASL_AUTHENTICATION_FAILED: i16 = 58;
+    /// A worker of a share group does not hold the lock of the record.
+    pub const INVALID_RECORD_STATE: i16 = 121;
 
     /// Returns the error for a code with its default message. See [`Self::from_code`] for code 0.
     pub fn new(code: i16) -> Self {

@@ -44,6 +44,8 @@
 //! # }
 //! ```
 //!
+//! A [`ShareConsumer`] takes single records from a share group, which is a work queue on a topic. See [`queue`].
+//!
 //! A producer with a [`transactional_id`](ProducerConfig::transactional_id) writes in transactions with
 //! [`Producer::begin`], [`Producer::send_offsets`], [`Producer::commit`] and [`Producer::abort`].
 //!
@@ -72,6 +74,7 @@ mod isolation;
 mod kafka_error;
 mod mirror_link;
 mod producer;
+pub mod queue;
 mod reader;
 mod record;
 mod retry;
@@ -96,6 +99,7 @@ pub use producer::{
     Acks, BatchOutcome, BatchProducer, Delivery, PartitionBatches, Producer, ProducerConfig, ProducerRecord,
     RecordPosition,
 };
+pub use queue::{ShareConsumer, ShareConsumerConfig};
 pub use reader::{
     Batch, BatchEvent, BatchReader, Bound, Cursor, Event, FetchLimits, Fetched, InvalidCursor, LogBounds, MissCause,
     Missed, Next, Order, Position, Reader, ReaderConfig, STREAMED_BATCH_BYTES_MAX, Start, Stored, StoredLimits,

@@ -20,6 +20,7 @@ const TARGET_SETTINGS: &[&str] = &[
     "unclean.leader.election.enable",
     "write.caching",
     "tidemark.",
+    "errors.deadletterqueue.",
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
 ];

@@ -17,6 +17,7 @@ pub mod net;
 pub mod node;
 pub mod os;
 pub mod partition;
+mod queue;
 pub mod quota;
 pub mod raft;
 pub mod tasks;

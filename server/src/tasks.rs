@@ -57,6 +57,8 @@ pub enum TaskKind {
     Confirm,
     /// Runs the group and transaction coordinators.
     Coordinator,
+    /// Runs one partition of a share group, or tells new leaders about such partitions.
+    Queue,
     /// Reloads the certificates of one port or the keys of one identity provider.
     KeyReload,
     /// Loads a partition's table of idempotency keys, or updates it after one append.

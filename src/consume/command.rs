@@ -34,6 +34,7 @@ Examples:
   tidemark consume sensors --where \"value.t > 30 AND key LIKE 'oven-%'\" --select \"timestamp, value.t\" --follow
   tidemark consume orders --schema-registry http://localhost:8081   Avro as JSON
   tidemark consume orders payments --group billing   shares the partitions with the group's other members
+  tidemark consume jobs --queue workers              shares single records with the queue's other workers
 
 A position is earliest, latest, an offset, a date (2026-11-23T10:00:00Z or 2026-11-23), @NUMBER (milliseconds or \
 seconds since 1970), or a time ago (1h30m, -1h30m, 2d). --from is inclusive and --to is exclusive, and latest is the end \
@@ -51,16 +52,20 @@ With --group, the command joins a consumer group, which may include other Kafka 
 next member resumes there. A new group starts at --from (earliest, latest or a time). `tidemark group describe \
 billing` shows its progress.
 
+With --queue, the command joins a share group, and accepts each record after it was written to stdout. A new queue \
+starts at --from, else at its setting share.auto.offset.reset, else at the earliest record. `tidemark queue describe \
+workers` shows its progress.
+
 --format supports {topic} {partition} {offset} {timestamp} {time} {key} {value} {headers} {header:NAME}, \\t \\n, {{ and }}.";
 
-/// Reads records by offset or time, follows a topic, or joins a consumer group
+/// Reads records by offset or time, follows a topic, or joins a consumer group or a queue
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Consume {
-    /// The topic to read; several are allowed with --group
+    /// The topic to read; several are allowed with --group or --queue
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// Where to start [default: earliest, or latest with --follow]; with --group, only for a new group
+    /// Where to start [default: earliest, or latest with --follow]; with --group or --queue, only for a new one
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     from: Option<Position>,
     /// Where to end, exclusive [default: latest, with --follow: never]
@@ -99,6 +104,9 @@ pub(crate) struct Consume {
     /// Exit with 0 even if records were missed; they are still named on stderr
     #[arg(long)]
     allow_missed: bool,
+    /// Work in this share group, until Ctrl-C or --max
+    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "to", "partition", "last", "reverse", "read_committed"])]
+    queue: Option<String>,
     #[command(flatten)]
     filter: FilterOptions,
     #[command(flatten)]
@@ -113,7 +121,7 @@ impl Consume {
             return Err(Failure::new("--follow continues past the latest record, so --to must be an offset or a time"));
         }
         // The reader warns if an older broker keeps the gaps of a copy from it.
-        logging::by_default("tidemark_client::reader=warn")?;
+        logging::by_default("tidemark_client::reader=warn,tidemark_client::queue=warn")?;
         connect::run(self.consume())
     }
 
@@ -122,9 +130,21 @@ impl Consume {
         let client = self.bootstrap.client().await?;
         let (decoder, is_filtered) =
             (self.filter.schemas(&client, self.topic())?.map(Decoder::new), query.texts()[0].is_some());
-        let decoder =
-            decoder.map(|decoder| if self.follow || membership.is_some() { decoder.following() } else { decoder });
+        let decoder = decoder.map(|decoder| {
+            if self.follow || membership.is_some() || self.queue.is_some() { decoder.following() } else { decoder }
+        });
         let filter = RecordFilter::for_reading(query.into(), decoder);
+        if let Some(group) = &self.queue {
+            if is_filtered {
+                return Err(Failure::new(
+                    "--where cannot be used with --queue, because the other records would be lost to all workers",
+                )
+                .next("`tidemark route add` copies the matching records into a topic of their own"));
+            }
+            let mut printer = self.printer(self.max).with_filter(filter);
+            let result = super::queue::work(client, group, &self.topics, (self.from, self.max), &mut printer).await;
+            return printer.finish(result, self.allow_missed);
+        }
         if let Some(config) = membership {
             let mut printer = self.printer(self.max).with_filter(filter);
             let result = share(client, &self.topics, config, &mut printer).await;

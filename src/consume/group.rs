@@ -7,7 +7,7 @@ use tidemark_client::{
     Client, Consumer, ConsumerConfig, ConsumerEvent, FetchLimits, Fetched, Isolation, OffsetReset,
     STREAMED_BATCH_BYTES_MAX,
 };
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::print::Printer;
 use crate::{failure::Failure, position::Position, time};
@@ -62,6 +62,12 @@ impl Membership {
     }
 }
 
+/// Listens for SIGTERM and Ctrl-C.
+pub(super) fn signals() -> Result<(Signal, Signal), Failure> {
+    let listen = |kind| signal(kind).map_err(|cause| Failure::new(format!("cannot wait for signals: {cause}")));
+    Ok((listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?))
+}
+
 /// Prints the records of the assigned partitions until a signal arrives or `--max` is reached.
 pub(super) async fn share(
     client: Client,
@@ -73,9 +79,7 @@ pub(super) async fn share(
     for (_, topic) in client.admin().describe_topics(&names).await? {
         topic?;
     }
-    let failed = |cause: io::Error| Failure::new(format!("cannot wait for signals: {cause}"));
-    let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
+    let (mut terminate, mut interrupt) = signals()?;
     let mut consumer = Consumer::subscribe(client, topics, config);
     let result = loop {
         let polled = tokio::select! {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidemark_client::{Admin, admin::OffsetSpec};
+use tidemark_client::{Admin, admin::CommittedOffset, admin::OffsetSpec};
 
 use crate::{failure::Failure, position::Position};
 
@@ -19,11 +19,10 @@ pub(super) struct Change {
 /// Returns the partitions to reset with their committed offsets: those of `topics`, or else all that have an offset.
 pub(super) async fn partitions(
     admin: &Admin,
-    group: &str,
+    committed: Vec<CommittedOffset>,
     topics: &[String],
     only: &[i32],
 ) -> Result<BTreeMap<(String, i32), Option<i64>>, Failure> {
-    let committed = admin.group_offsets(group).await?;
     let committed: BTreeMap<_, _> =
         committed.into_iter().map(|known| ((known.topic, known.partition), Some(known.offset))).collect();
     if topics.is_empty() {

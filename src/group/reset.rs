@@ -31,7 +31,7 @@ becomes its nearest end. The group must have no members, because they would over
 With --json, a line per partition; `from` is null if nothing was committed:
   {\"topic\":\"orders\",\"partition\":0,\"from\":1500,\"to\":1200,\"done\":true}";
 
-/// Changes the committed offsets of a consumer group
+/// Changes the committed offsets of a consumer group, or the start offsets of a share group
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Reset {
@@ -60,8 +60,10 @@ impl Reset {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
         let group = &self.group;
-        refuse_members(&admin, group).await?;
-        let places = partitions(&admin, group, &self.topic, &self.partition).await?;
+        let is_queue = refuse_members(&admin, group).await?;
+        let committed =
+            if is_queue { admin.share_group_offsets(group).await? } else { admin.group_offsets(group).await? };
+        let places = partitions(&admin, committed, &self.topic, &self.partition).await?;
         if places.is_empty() {
             return Err(
                 Failure::new(format!("group {group} has no committed offsets")).next("name a topic: --topic TOPIC")
@@ -74,7 +76,7 @@ impl Reset {
         {
             output::note(&format!("offset {offset} is beyond the end of a partition; a time is written @{offset}"));
         }
-        let outcomes = if self.yes { Some(set(&admin, group, &changes).await?) } else { None };
+        let outcomes = if self.yes { Some(set(&admin, group, is_queue, &changes).await?) } else { None };
         self.print(&changes, outcomes.as_ref())?;
         let Some(outcomes) = outcomes else {
             if !self.json {
@@ -117,9 +119,10 @@ impl Reset {
     }
 }
 
-/// Fails if the group has members. A group that does not exist is created by the reset.
-async fn refuse_members(admin: &Admin, group: &str) -> Result<(), Failure> {
+/// Fails if the group has members, and returns whether it is a share group. The reset creates a missing consumer group.
+async fn refuse_members(admin: &Admin, group: &str) -> Result<bool, Failure> {
     let described = admin.describe_groups(&[group]).await.into_iter().next().map(|(_, described)| described);
+    let is_queue = matches!(&described, Some(Ok(described)) if described.protocol_type == "share");
     let members = match described {
         Some(Ok(described)) => described.members.len(),
         Some(Err(error)) if error.kafka_error().is_some_and(|e| e.code == KafkaError::GROUP_ID_NOT_FOUND) => 0,
@@ -127,7 +130,7 @@ async fn refuse_members(admin: &Admin, group: &str) -> Result<(), Failure> {
         None => 0,
     };
     match members {
-        0 => Ok(()),
+        0 => Ok(is_queue),
         1 => Err(Failure::new(format!("group {group} has a member")).next("stop its consumer, then try again")),
         more => {
             Err(Failure::new(format!("group {group} has {more} members")).next("stop its consumers, then try again"))
@@ -135,7 +138,11 @@ async fn refuse_members(admin: &Admin, group: &str) -> Result<(), Failure> {
     }
 }
 
-async fn set(admin: &Admin, group: &str, changes: &[Change]) -> Result<PartitionOutcomes<()>, Failure> {
+async fn set(admin: &Admin, group: &str, is_queue: bool, changes: &[Change]) -> Result<PartitionOutcomes<()>, Failure> {
     let offsets: Vec<_> = changes.iter().map(|change| (change.topic.as_str(), change.partition, change.to)).collect();
-    Ok(admin.set_group_offsets(group, &offsets).await?)
+    Ok(if is_queue {
+        admin.set_share_group_offsets(group, &offsets).await?
+    } else {
+        admin.set_group_offsets(group, &offsets).await?
+    })
 }

@@ -52,7 +52,7 @@ pub(crate) async fn admit(
     };
     let mut handling = handler(Request::from_parts(head, body), bridge.clone());
     // A broker can throttle a read halfway, for minutes. Unlike a write or a poll, a read can be abandoned then.
-    while traffic == Traffic::Fetch && !path.starts_with("/consumers/") {
+    while traffic == Traffic::Fetch && !path.starts_with("/consumers/") && !path.starts_with("/v1/groups/") {
         match timeout(QUOTA_CHECK_INTERVAL, &mut handling).await {
             Ok(response) => return finish(response),
             Err(_) => check_quota(&bridge, traffic)?,
@@ -92,7 +92,8 @@ fn traffic(method: &Method, path: &str) -> Traffic {
     match *method {
         Method::GET if path.contains("/report/") => Traffic::Produce,
         Method::GET if has_records => Traffic::Fetch,
-        Method::POST if path.ends_with("/records:read") => Traffic::Fetch,
+        Method::POST if path.ends_with("/records:read") || path.ends_with("/records:receive") => Traffic::Fetch,
+        Method::POST if path.starts_with("/v1/groups/") => Traffic::Other,
         Method::POST | Method::PUT if has_records || path.starts_with("/topics/") => Traffic::Produce,
         _ => Traffic::Other,
     }

@@ -34,6 +34,16 @@ impl PollDeadline {
         if stops { Duration::ZERO } else { self.deadline.saturating_duration_since(Instant::now()) }
     }
 
+    /// Counts the wait from now, for a request that has it in its body.
+    pub(crate) fn after(self, wait: Duration) -> Self {
+        Self { deadline: Instant::now() + wait, ..self }
+    }
+
+    /// Resolves when the client has closed its sending side.
+    pub(crate) async fn client_ended(&self) {
+        self.client.client_ended().await;
+    }
+
     /// Resolves when the poll must end.
     pub(crate) async fn ended(&self) {
         let gone = async {

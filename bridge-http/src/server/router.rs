@@ -12,7 +12,7 @@ use crate::{
     bridge::{Bridge, admission::admit, route::Route},
     console, durable,
     http::error::{Kind, Problem},
-    rest, streams,
+    queues, rest, streams,
 };
 
 /// Returns the rows of all modules.
@@ -28,6 +28,8 @@ pub(crate) fn table() -> Vec<Route> {
         streams::report::routes(),
         streams::producers::routes(),
         streams::group_offsets::routes(),
+        queues::receive::routes(),
+        queues::settle::routes(),
         durable::routes(),
         rest::routes(),
         console::routes(),

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use tidemark_client::Bound;
+use tidemark_client::{Bound, admin::OffsetSpec};
 
 use crate::time::Moment;
 
@@ -20,6 +20,16 @@ pub enum Position {
 }
 
 impl Position {
+    /// Returns the lookup that finds this position in any partition, or `None` for an offset.
+    pub fn offset_spec(self, now_ms: i64) -> Option<OffsetSpec> {
+        match self {
+            Self::Earliest => Some(OffsetSpec::Earliest),
+            Self::Latest => Some(OffsetSpec::Latest),
+            Self::Time(moment) => Some(OffsetSpec::Timestamp(moment.resolve(now_ms).max(0))),
+            Self::Offset(_) => None,
+        }
+    }
+
     /// Returns the position as one end of a reader's range.
     pub fn bound(self, now_ms: i64) -> Bound {
         match self {

@@ -1,4 +1,4 @@
-//! Reads and incrementally changes the configs of topics and brokers.
+//! Reads and incrementally changes the configs of topics, brokers and groups.
 
 use kafka_protocol::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest,
@@ -101,6 +101,30 @@ impl ConfigResource {
     }
 }
 
+/// A resource as requests name it. It can also be a group.
+struct Target {
+    kind: i8,
+    name: String,
+    subject: Subject,
+    /// Decides which broker is asked.
+    served_as: ConfigResource,
+}
+
+impl Target {
+    fn of(resource: &ConfigResource) -> Self {
+        Self { kind: resource.kind(), name: resource.name(), subject: resource.subject(), served_as: resource.clone() }
+    }
+
+    fn group(group: &str) -> Self {
+        Self {
+            kind: 32,
+            name: group.to_owned(),
+            subject: Subject::Named(format!("group {group}")),
+            served_as: ConfigResource::Broker(None),
+        }
+    }
+}
+
 impl ConfigSource {
     fn from_code(code: i8) -> Self {
         match code {
@@ -125,7 +149,7 @@ impl Admin {
     ) -> Result<Outcomes<Vec<ConfigEntry>>, ClientError> {
         let mut outcomes = Vec::new();
         for resource in resources {
-            outcomes.extend(self.describe_config(resource, None).await?);
+            outcomes.extend(self.describe_config(&Target::of(resource), None).await?);
         }
         Ok(outcomes)
     }
@@ -135,29 +159,38 @@ impl Admin {
     /// # Errors
     /// The request failed, or the topic cannot be described.
     pub async fn describe_topic_configs(&self, topic: &str, names: &[&str]) -> Result<Vec<ConfigEntry>, ClientError> {
-        let described = self.describe_config(&ConfigResource::Topic(topic.to_owned()), Some(names)).await?.pop();
+        let described =
+            self.describe_config(&Target::of(&ConfigResource::Topic(topic.to_owned())), Some(names)).await?.pop();
         described.map_or(Ok(Vec::new()), |(_, entries)| entries)
+    }
+
+    /// All configs of a group, which need not exist.
+    ///
+    /// # Errors
+    /// The request failed or the broker rejected it.
+    pub async fn describe_group_configs(&self, group: &str) -> Result<Vec<ConfigEntry>, ClientError> {
+        self.describe_config(&Target::group(group), None).await?.pop().map_or(Ok(Vec::new()), |(_, entries)| entries)
     }
 
     async fn describe_config(
         &self,
-        resource: &ConfigResource,
+        resource: &Target,
         names: Option<&[&str]>,
     ) -> Result<Outcomes<Vec<ConfigEntry>>, ClientError> {
         let build = |_| {
             let wanted = DescribeConfigsResource::default()
-                .with_resource_type(resource.kind())
-                .with_resource_name(text(&resource.name()))
+                .with_resource_type(resource.kind)
+                .with_resource_name(text(&resource.name))
                 .with_configuration_keys(names.map(|names| names.iter().map(|name| text(name)).collect()));
             DescribeConfigsRequest::default().with_resources(vec![wanted])
         };
-        let response = self.with_retries(|| async { self.connection_for(resource).await?.call(build).await }).await?;
+        let response =
+            self.with_retries(|| async { self.connection_for(&resource.served_as).await?.call(build).await }).await?;
         let responses = response.results.into_iter().map(|result| {
             let entries = result.configs.into_iter().map(entry).collect();
             (result.resource_name.to_string(), outcome(result.error_code, result.error_message, entries))
         });
-        let name = resource.name();
-        Ok(in_order(std::iter::once(name.as_str()), responses.collect(), |_| resource.subject()))
+        Ok(in_order(std::iter::once(resource.name.as_str()), responses.collect(), |_| resource.subject.clone()))
     }
 
     /// Changes configs of one resource, all or none; others stay as they are.
@@ -170,20 +203,37 @@ impl Admin {
         changes: &[ConfigChange],
         validate_only: bool,
     ) -> Result<(), ClientError> {
+        self.alter(&Target::of(resource), changes, validate_only).await
+    }
+
+    /// Like [`Self::alter_configs`], for a group, which need not exist.
+    ///
+    /// # Errors
+    /// The request failed or the broker rejected it.
+    pub async fn alter_group_configs(
+        &self,
+        group: &str,
+        changes: &[ConfigChange],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
+        self.alter(&Target::group(group), changes, validate_only).await
+    }
+
+    async fn alter(&self, resource: &Target, changes: &[ConfigChange], validate_only: bool) -> Result<(), ClientError> {
         let build = |_| {
             let wanted = AlterConfigsResource::default()
-                .with_resource_type(resource.kind())
-                .with_resource_name(text(&resource.name()))
+                .with_resource_type(resource.kind)
+                .with_resource_name(text(&resource.name))
                 .with_configs(changes.iter().map(alterable).collect());
             IncrementalAlterConfigsRequest::default().with_resources(vec![wanted]).with_validate_only(validate_only)
         };
-        let response = unless_done(self.cluster(), || self.connection_for(resource), build).await?;
+        let response = unless_done(self.cluster(), || self.connection_for(&resource.served_as), build).await?;
         let responses = response
             .responses
             .into_iter()
             .map(|result| (result.resource_name.to_string(), outcome(result.error_code, result.error_message, ())));
-        let name = resource.name();
-        let outcomes = in_order(std::iter::once(name.as_str()), responses.collect(), |_| resource.subject());
+        let outcomes =
+            in_order(std::iter::once(resource.name.as_str()), responses.collect(), |_| resource.subject.clone());
         outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
     }
 

@@ -50,7 +50,7 @@ pub type PartitionOutcomes<T> = Vec<(String, i32, Result<T, ClientError>)>;
 
 impl OffsetSpec {
     /// Returns the wire value: a timestamp, or one of Kafka's negative constants.
-    fn code(self) -> i64 {
+    pub(crate) fn code(self) -> i64 {
         match self {
             Self::Latest => -1,
             Self::Earliest => -2,

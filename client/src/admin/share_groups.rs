@@ -1,18 +1,23 @@
-//! Describes share groups (KIP-932), whose members acquire single records and may read the same partition. `groups`
-//! determines the type of a group.
+//! Describes and resets share groups (KIP-932), whose members acquire single records and may read the same partition.
+//! `groups` determines the type of a group.
 
 use kafka_protocol::messages::{
-    DescribeShareGroupOffsetsRequest, ShareGroupDescribeRequest,
+    AlterShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest, ShareGroupDescribeRequest,
+    alter_share_group_offsets_request::{
+        AlterShareGroupOffsetsRequestPartition as ResetPartition, AlterShareGroupOffsetsRequestTopic as ResetTopic,
+    },
     describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup,
     share_group_describe_response::{DescribedGroup, Member},
 };
 
 use super::{
-    Admin, CommittedOffset, GroupDescription, GroupMember,
+    Admin, CommittedOffset, GroupDescription, GroupMember, PartitionOutcomes,
     admin::{left_out, outcome},
+    by_topic,
     groups::group_id,
+    topic_name,
 };
-use crate::{ClientError, coordinator::RetryPolicy};
+use crate::{ClientError, coordinator::RetryPolicy, error::Subject};
 
 /// The protocol type that brokers report for share groups.
 pub(super) const PROTOCOL_TYPE: &str = "share";
@@ -51,6 +56,44 @@ impl Admin {
         offsets.retain(|known| known.offset >= 0);
         offsets.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
         Ok(offsets)
+    }
+
+    /// Sets start offsets of a share group without members, and creates the group if it is missing. All records from
+    /// there on are delivered, also those that were finished.
+    ///
+    /// # Errors
+    /// The request failed or the coordinator rejected it. Each partition also has its own result.
+    pub async fn set_share_group_offsets(
+        &self,
+        group: &str,
+        offsets: &[(&str, i32, i64)],
+    ) -> Result<PartitionOutcomes<()>, ClientError> {
+        let build = |_| {
+            let partitions = offsets.iter().map(|(topic, index, offset)| {
+                (*topic, ResetPartition::default().with_partition_index(*index).with_start_offset(*offset))
+            });
+            let topics = by_topic(partitions).into_iter().map(|(name, partitions)| {
+                ResetTopic::default().with_topic_name(topic_name(name)).with_partitions(partitions)
+            });
+            AlterShareGroupOffsetsRequest::default().with_group_id(group_id(group)).with_topics(topics.collect())
+        };
+        let topics = self
+            .of_group(group, RetryPolicy::Always, build, |_, response| {
+                outcome(response.error_code, response.error_message, response.responses)
+            })
+            .await?;
+        let result = |&(name, index, _): &(&str, i32, i64)| {
+            let mut partitions =
+                topics.iter().filter(|topic| topic.topic_name.as_str() == name).flat_map(|topic| &topic.partitions);
+            let found = partitions.find(|one| one.partition_index == index).ok_or_else(left_out);
+            let result = found.and_then(|one| outcome(one.error_code, one.error_message.clone(), ()));
+            (
+                name.to_owned(),
+                index,
+                result.map_err(|error| ClientError::kafka(Subject::Partition(name.to_owned(), index), error)),
+            )
+        };
+        Ok(offsets.iter().map(result).collect())
     }
 
     /// A share group with its members.

@@ -8,6 +8,7 @@
 //!
 //! `reader`, `partitions`, `leader` and `stored` offer single fetches to callers that keep their own positions.
 
+mod acquired;
 mod batches;
 mod cursor;
 mod decode;
@@ -30,6 +31,7 @@ mod stored;
 mod tests;
 mod topic;
 
+pub(crate) use acquired::AcquiredRecords;
 pub(crate) use batches::is_temporary;
 pub use batches::{BatchEvent, BatchReader};
 pub use cursor::{Cursor, InvalidCursor, Position};

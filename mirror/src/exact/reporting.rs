@@ -26,7 +26,7 @@ use crate::{
     settings::TopicSettings,
     store::{
         Values,
-        group_offsets::{self, GroupOffsets},
+        group_offsets::{self, GroupOffsets, Offsets},
     },
 };
 
@@ -179,7 +179,7 @@ impl Reporter {
         clusters.store.write_all(offsets).await?;
         for (copy, groups, read_ms) in checkpoints {
             let latency_ms = clusters.environment().now_ms() - read_ms;
-            for (group, offsets) in groups {
+            for (group, Offsets { offsets, .. }) in groups {
                 offsets.iter().for_each(|(partition, _)| metrics.checkpoint(&group, &copy, *partition, latency_ms));
             }
         }

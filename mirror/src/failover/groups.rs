@@ -1,10 +1,10 @@
-//! Commits the offsets of the source's consumer groups at a promotion.
+//! Commits the offsets of the source's consumer groups and share groups at a promotion.
 //!
 //! A group at the target may only share its name with one at the source, so offsets that it has of its own are left
 //! alone. After a failback, the offsets that a group had before the failover are not its own: it has continued in the
 //! other cluster. `reverse` stores them as inherited.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use serde_json::json;
@@ -16,7 +16,7 @@ use crate::{
     permission::{Side, denied, is_denied},
     store::{
         ForkPoint, Keys, Store, Values,
-        group_offsets::{self, GroupOffsets},
+        group_offsets::{self, GroupOffsets, Offsets},
     },
 };
 
@@ -34,7 +34,7 @@ pub struct GroupOutcome {
 
 /// Limits the offsets to the copied ends: a group that was further ahead must not skip new records.
 pub(super) fn limit(groups: &mut GroupOffsets, copy: &MirroredTopic, fork: &ForkPoint) {
-    for offsets in groups.values_mut() {
+    for Offsets { offsets, .. } in groups.values_mut() {
         offsets.retain(|(partition, _)| (0..copy.partitions).contains(partition));
         offsets.iter_mut().for_each(|(partition, offset)| *offset = fork.end_of(*partition).min(*offset));
     }
@@ -46,34 +46,48 @@ pub(super) async fn with_own_offsets(
     copy: &MirroredTopic,
     groups: &GroupOffsets,
     values: &Values,
-) -> Result<GroupOffsets, FailoverError> {
+) -> Result<BTreeMap<String, Vec<(i32, i64)>>, FailoverError> {
     let inherited = values.get(&Keys::of(copy).inherited()).and_then(|stored| GroupOffsets::deserialize(stored).ok());
-    let mut own = GroupOffsets::new();
+    let mut own = BTreeMap::new();
     for (group, wanted) in groups {
-        let committed = target.admin().group_offsets(group).await.map_err(|error| explain(error, group))?;
+        let committed = group_offsets::of_group(target, group, wanted.is_share_group)
+            .await
+            .map_err(|error| explain(error, group))?;
         let committed = committed.into_iter().filter(|one| one.topic == copy.topic);
         let offsets: Vec<_> = committed.map(|one| (one.partition, one.offset)).collect();
         let earlier = inherited.as_ref().and_then(|inherited| inherited.get(group));
-        if !offsets.iter().all(|one| wanted.contains(one) || earlier.is_some_and(|earlier| earlier.contains(one))) {
+        if !offsets
+            .iter()
+            .all(|one| wanted.offsets.contains(one) || earlier.is_some_and(|earlier| earlier.offsets.contains(one)))
+        {
             own.insert(group.clone(), offsets);
         }
     }
     Ok(own)
 }
 
-/// Commits the offsets of a group. Returns false if it has active members.
+/// Commits the offsets of a group. Returns false if it has active members, and `None` if it does not fit the target.
 pub(super) async fn commit(
     target: &Client,
     topic: &str,
     group: &str,
-    offsets: &[(i32, i64)],
-) -> Result<bool, FailoverError> {
+    Offsets { is_share_group, offsets }: &Offsets,
+) -> Result<Option<bool>, FailoverError> {
     let wanted: Vec<_> = offsets.iter().map(|(index, offset)| (topic, *index, *offset)).collect();
-    let committed = target.admin().set_group_offsets(group, &wanted).await;
-    let active = [KafkaError::UNKNOWN_MEMBER_ID, KafkaError::REBALANCE_IN_PROGRESS, KafkaError::ILLEGAL_GENERATION];
+    let committed = match is_share_group {
+        true => target.admin().set_share_group_offsets(group, &wanted).await,
+        false => target.admin().set_group_offsets(group, &wanted).await,
+    };
+    let active = [
+        KafkaError::UNKNOWN_MEMBER_ID,
+        KafkaError::REBALANCE_IN_PROGRESS,
+        KafkaError::ILLEGAL_GENERATION,
+        KafkaError::NON_EMPTY_GROUP,
+    ];
     match committed.and_then(|all| all.into_iter().try_for_each(|(.., result)| result)) {
-        Ok(()) => Ok(true),
-        Err(error) if active.into_iter().any(|code| has_code(&error, code)) => Ok(false),
+        Ok(()) => Ok(Some(true)),
+        Err(error) if active.into_iter().any(|code| has_code(&error, code)) => Ok(Some(false)),
+        Err(error) if group_offsets::is_unfit(&error) => Ok(None),
         Err(error) => Err(explain(error, group)),
     }
 }

@@ -120,7 +120,7 @@ pub async fn promote_with(
     let groups = groups.unwrap_or_else(|| group_offsets::stored(&values, &keys));
     let report = move_groups((target, &store), &copy, groups, fork, rules).await?;
     target.admin().end_promotion(topic, copy.epoch).await?;
-    Ok(PromotionReport { warnings: [missing.deleted, missing.other].concat(), ..report })
+    Ok(PromotionReport { warnings: [missing.deleted, missing.other, report.warnings].concat(), ..report })
 }
 
 async fn source_groups(Candidate { copy, options, .. }: &Candidate<'_>) -> Result<Option<GroupOffsets>, FailoverError> {
@@ -162,12 +162,20 @@ async fn move_groups(
     }
     fork.groups.get_or_insert_default();
     for (group, offsets) in groups {
-        let is_committed =
-            !report.own_offsets.contains_key(&group) && groups::commit(target, &copy.topic, &group, &offsets).await?;
+        let has_own = report.own_offsets.contains_key(&group);
+        let committed =
+            if has_own { Some(false) } else { groups::commit(target, &copy.topic, &group, &offsets).await? };
+        let Some(is_committed) = committed else {
+            report.warnings.push(format!(
+                "group {group:?} was not moved, because the target has a group of another type with this name or serves no \
+                 share groups; correct that, and run the command again with --overwrite-group-offsets"
+            ));
+            continue;
+        };
         if is_committed && fork.groups.get_or_insert_default().insert(group.clone()) {
             store.write(Keys::of(copy).promotion(), json!(fork)).await?;
         }
-        report.groups.push(GroupOutcome { group, offsets, is_committed });
+        report.groups.push(GroupOutcome { group, offsets: offsets.offsets, is_committed });
     }
     store.write(Keys::of(copy).promotion(), json!(fork)).await?;
     Ok(report)

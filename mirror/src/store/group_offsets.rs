@@ -1,15 +1,51 @@
-//! The offsets of the source's consumer groups. The mirror keeps them in its store, and a promotion commits them.
+//! The offsets of the source's consumer groups and share groups. The mirror keeps them in its store, and a promotion
+//! commits them.
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
-use tidemark_client::{Client, ClientError};
+use serde::{Deserialize, Serialize};
+use tidemark_client::{Client, ClientError, KafkaError, admin::CommittedOffset};
 
 use super::{Keys, Values, with_prefix};
-use crate::{permission::is_denied, selection::Selection};
+use crate::{lookup::has_code, permission::is_denied, selection::Selection};
 
-/// The committed offsets in one topic: for each group, pairs of partition and offset.
-pub(crate) type GroupOffsets = BTreeMap<String, Vec<(i32, i64)>>;
+/// The offsets of each group in one topic.
+pub(crate) type GroupOffsets = BTreeMap<String, Offsets>;
+
+/// The committed offsets of a consumer group, or the start offsets of a share group.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct Offsets {
+    /// The key in the store says this, so an earlier release does not take a share group for a consumer group.
+    #[serde(skip)]
+    pub is_share_group: bool,
+    /// Pairs of partition and offset.
+    pub offsets: Vec<(i32, i64)>,
+}
+
+/// Reads the offsets of one group. A cluster that does not serve share groups has none for them.
+pub(crate) async fn of_group(
+    cluster: &Client,
+    group: &str,
+    is_share_group: bool,
+) -> Result<Vec<CommittedOffset>, ClientError> {
+    if !is_share_group {
+        return cluster.admin().group_offsets(group).await;
+    }
+    cluster
+        .admin()
+        .share_group_offsets(group)
+        .await
+        .or_else(|error| if is_unfit(&error) { Ok(Vec::new()) } else { Err(error) })
+}
+
+/// Whether a cluster does not serve a group's type, or has a group of another type under its name.
+pub(crate) fn is_unfit(error: &ClientError) -> bool {
+    matches!(error, ClientError::UnsupportedVersion { .. })
+        || [KafkaError::UNSUPPORTED_VERSION, KafkaError::GROUP_ID_NOT_FOUND]
+            .into_iter()
+            .any(|code| has_code(error, code))
+}
 
 /// Reads the offsets of all selected groups that the user may describe, by topic.
 pub(crate) async fn fetch(
@@ -19,16 +55,17 @@ pub(crate) async fn fetch(
     let mut topics: BTreeMap<String, GroupOffsets> = BTreeMap::new();
     for listing in source.admin().list_groups().await? {
         let is_share_group = listing.protocol_type == "share";
-        if is_share_group || groups.is_some_and(|groups| !groups.contains(&listing.group)) {
+        if groups.is_some_and(|groups| !groups.contains(&listing.group)) {
             continue;
         }
-        let offsets = match source.admin().group_offsets(&listing.group).await {
+        let offsets = match of_group(source, &listing.group, is_share_group).await {
             Err(error) if error.kafka_error().is_some_and(is_denied) => continue,
             offsets => offsets?,
         };
         for committed in offsets {
             let group = topics.entry(committed.topic).or_default().entry(listing.group.clone()).or_default();
-            group.push((committed.partition, committed.offset));
+            group.is_share_group = is_share_group;
+            group.offsets.push((committed.partition, committed.offset));
         }
     }
     Ok(topics)
@@ -36,13 +73,24 @@ pub(crate) async fn fetch(
 
 /// Returns the offsets that are stored for a copy.
 pub(crate) fn stored(values: &Values, keys: &Keys) -> GroupOffsets {
-    with_prefix(values, keys.group(""))
-        .filter_map(|(group, offsets)| Some((group.to_owned(), Vec::deserialize(offsets).ok()?)))
-        .collect()
+    let mut groups = GroupOffsets::new();
+    for is_share_group in [false, true] {
+        for (group, offsets) in with_prefix(values, keys.group("", is_share_group)) {
+            groups.extend(
+                Vec::deserialize(offsets).map(|offsets| (group.to_owned(), Offsets { is_share_group, offsets })),
+            );
+        }
+    }
+    groups
 }
 
 /// Returns the writes that turn the `stored` offsets into the `current` ones.
 pub(crate) fn changes(stored: &GroupOffsets, current: &GroupOffsets, keys: &Keys) -> Values {
-    let changed = stored.keys().chain(current.keys()).filter(|group| stored.get(*group) != current.get(*group));
-    changed.map(|group| (keys.group(group), serde_json::json!(current.get(group)))).collect()
+    let changed = stored.iter().chain(current).filter(|(group, _)| stored.get(*group) != current.get(*group));
+    let mut values = Values::new();
+    for (group, &Offsets { is_share_group, .. }) in changed {
+        let value = current.get(group).filter(|now| now.is_share_group == is_share_group);
+        values.insert(keys.group(group, is_share_group), serde_json::json!(value));
+    }
+    values
 }

@@ -6,6 +6,7 @@
 //! COPY ID/SOURCE CLUSTER/exit               the epoch of the last mirror process that has exited
 //! COPY ID/SOURCE CLUSTER/history/PARTITION  leader epochs and gaps (`history`)
 //! COPY ID/SOURCE CLUSTER/group/GROUP        a consumer group's offsets (`group_offsets`)
+//! COPY ID/SOURCE CLUSTER/share-group/GROUP  a share group's start offsets (`group_offsets`)
 //! COPY ID/SOURCE CLUSTER/promotion          where the copied records end (`failover`)
 //! COPY ID/SOURCE CLUSTER/inherited          the group offsets from before a failback (`failover`)
 //! limit/SOURCE CLUSTER                      an operator's bandwidth limit (`limit`)

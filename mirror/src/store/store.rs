@@ -78,8 +78,8 @@ impl Keys {
         format!("{}history/{partition}", self.0)
     }
 
-    pub fn group(&self, group: &str) -> String {
-        format!("{}group/{group}", self.0)
+    pub fn group(&self, group: &str, is_share_group: bool) -> String {
+        format!("{}{}/{group}", self.0, if is_share_group { "share-group" } else { "group" })
     }
 
     pub fn promotion(&self) -> String {

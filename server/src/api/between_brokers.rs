@@ -7,11 +7,18 @@ use kafka_protocol::{
     messages::{ApiKey, RequestHeader},
     protocol::{Decodable, Encodable, Request},
 };
+use tidemark_wire::queue::{DescribeQueueRequest, UpdateQueueStateRequest};
 
 use super::{context::BrokerServices, forward::ForwardError, forwarded::handle_forwarded};
 
 /// The APIs that brokers call on each other, apart from requests forwarded to the controller.
-pub(super) const INTER_BROKER_APIS: &[i16] = &[ApiKey::AddPartitionsToTxn as i16, ApiKey::WriteTxnMarkers as i16];
+pub(super) const INTER_BROKER_APIS: &[i16] = &[
+    ApiKey::AddPartitionsToTxn as i16,
+    ApiKey::WriteTxnMarkers as i16,
+    ApiKey::Produce as i16,
+    DescribeQueueRequest::KEY,
+    UpdateQueueStateRequest::KEY,
+];
 
 /// Encodes a request with its header, but without the length prefix.
 ///

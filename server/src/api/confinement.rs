@@ -26,6 +26,8 @@ const METADATA: i16 = ApiKey::Metadata as i16;
 const CREATE_TOPICS: i16 = ApiKey::CreateTopics as i16;
 const CREATE_PARTITIONS: i16 = ApiKey::CreatePartitions as i16;
 const DELETE_RECORDS: i16 = ApiKey::DeleteRecords as i16;
+const COMMIT: i16 = ApiKey::OffsetCommit as i16;
+const RESET_QUEUE: i16 = ApiKey::AlterShareGroupOffsets as i16;
 const ALTER_SETTINGS: i16 = ApiKey::IncrementalAlterConfigs as i16;
 
 /// The beginnings of the settings that an edge may change. None of them removes a record or multiplies files.
@@ -85,7 +87,7 @@ impl RequestContext {
             (_, ResourceType::Topic, Describe | DescribeConfigs | Read) | (_, ResourceType::Group, Describe) => true,
             (LinkRole::CoreWriter, ResourceType::Topic, _) => self.core_may_change(operation, name, mirror),
             // A failback gives the groups of the edge their offsets.
-            (LinkRole::CoreWriter, ResourceType::Group, Read) if self.api_key == ApiKey::OffsetCommit as i16 => true,
+            (LinkRole::CoreWriter, ResourceType::Group, Read) if matches!(self.api_key, COMMIT | RESET_QUEUE) => true,
             (_, ResourceType::Group, Read) => GROUPS_OF_THE_CORE.iter().any(|start| name.starts_with(start)),
             _ => false,
         }

@@ -20,6 +20,7 @@ use crate::{
     metadata::GROUP_VERSION,
     os::clock::Clock,
     partition::Partitions,
+    queue::{ConnectionSessions, Queues},
     quota::{ClientQuotas, QuotaUsage},
     txn::TxnCoordinator,
 };
@@ -35,6 +36,8 @@ pub struct BrokerServices {
     pub controller: Arc<Controller>,
     /// The coordinator of consumer groups.
     pub groups: Arc<GroupCoordinator>,
+    /// The partitions of share groups that this broker leads.
+    pub queues: Arc<Queues>,
     /// The transaction coordinator.
     pub transactions: Arc<TxnCoordinator>,
     /// Sends requests to other brokers. A standalone broker has none.
@@ -140,6 +143,7 @@ pub struct ConnectionInfo {
     pub is_encrypted: bool,
     /// The batches of idempotent producers that are not acknowledged yet, or that the client will resend.
     pub(super) unacknowledged: UnacknowledgedBatches,
+    pub(super) share_sessions: ConnectionSessions,
 }
 
 impl ConnectionInfo {
@@ -154,6 +158,7 @@ impl ConnectionInfo {
             principal: Principal::anonymous(),
             is_encrypted: false,
             unacknowledged: UnacknowledgedBatches::default(),
+            share_sessions: ConnectionSessions::default(),
         }
     }
 

@@ -6,6 +6,7 @@ use crate::{
     controller::{ControllerError, ProposeError},
     group::GroupError,
     partition::{AppendError, CommitError, DeleteRecordsError, FetchError, OffsetError},
+    queue::QueueError,
     txn::TxnError,
 };
 
@@ -179,7 +180,25 @@ impl ErrorCode for GroupError {
             Self::StaleMemberEpoch => ResponseError::StaleMemberEpoch,
             Self::InvalidRegularExpression => ResponseError::InvalidRegularExpression,
             Self::UnsupportedVersion => ResponseError::UnsupportedVersion,
+            Self::FencedStateEpoch => ResponseError::FencedStateEpoch,
             Self::GroupSubscribedToTopic => ResponseError::GroupSubscribedToTopic,
+        }
+    }
+}
+
+impl ErrorCode for QueueError {
+    fn response_error(&self) -> ResponseError {
+        match self {
+            Self::NotLeader | Self::Fenced => ResponseError::NotLeaderOrFollower,
+            Self::NotFound => ResponseError::GroupIdNotFound,
+            Self::CoordinatorNotAvailable => ResponseError::CoordinatorNotAvailable,
+            Self::Storage => ResponseError::KafkaStorageError,
+            Self::Damaged => ResponseError::UnknownServerError,
+            Self::NotLocked | Self::RenewalDisabled => ResponseError::InvalidRecordState,
+            Self::Invalid(_) => ResponseError::InvalidRequest,
+            Self::SessionNotFound => ResponseError::ShareSessionNotFound,
+            Self::SessionEpoch => ResponseError::InvalidShareSessionEpoch,
+            Self::SessionLimit => ResponseError::ShareSessionLimitReached,
         }
     }
 }

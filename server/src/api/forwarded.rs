@@ -167,7 +167,7 @@ pub async fn handle_forwarded(broker: &Arc<BrokerServices>, from: i32, frame: By
     Ok(body.freeze())
 }
 
-fn without_address(principal: Principal) -> ConnectionInfo {
+pub(super) fn without_address(principal: Principal) -> ConnectionInfo {
     ConnectionInfo::new("".into(), 0, Ipv4Addr::UNSPECIFIED.into()).with_principal(principal)
 }
 

@@ -122,12 +122,15 @@ fn broker_over(
     let controller = Arc::new(created(controller));
     let groups = GroupCoordinator::new(GroupConfig::default(), partitions.clone(), clock.clone(), random.clone());
     let transactions = TxnCoordinator::new(TxnConfig::default(), partitions.clone(), clock.clone());
+    let queues =
+        crate::queue::Queues::new(partitions.clone(), groups.clone(), clock.clone(), random.clone(), &Registry::new());
     let fetch_sessions = FetchSessions::new(random);
     BrokerServices {
         node_id,
         partitions,
         controller,
         groups,
+        queues,
         transactions,
         forward: None,
         routes: Default::default(),

@@ -10,6 +10,7 @@ use kafka_protocol::{error::ResponseError, messages::ApiKey, protocol::Request};
 use tidemark_wire::{
     append::{ConditionalAppendRequest, IdempotentAppendRequest},
     mirror::MirrorAppendRequest,
+    queue::{ReceiveRecordsRequest, SettleRecordsRequest},
 };
 use tokio::time::Instant;
 
@@ -95,7 +96,13 @@ pub(super) fn metered(
 /// the field itself.
 fn field_position(api_key: i16, version: i16) -> Option<usize> {
     use ApiKey as Key;
-    if matches!(api_key, ConditionalAppendRequest::KEY | IdempotentAppendRequest::KEY) {
+    if matches!(
+        api_key,
+        ConditionalAppendRequest::KEY
+            | IdempotentAppendRequest::KEY
+            | ReceiveRecordsRequest::KEY
+            | SettleRecordsRequest::KEY
+    ) {
         return Some(0);
     }
     let since = match Key::try_from(api_key).ok()? {

@@ -3,7 +3,9 @@
 use super::{error::ConfigError, settings::Settings};
 use crate::{
     api::InternalTopic,
-    group::{Assignor, ConsumerGroupConfig, ConsumerTimes, GroupConfig, MigrationPolicy},
+    group::{
+        Assignor, ConsumerGroupConfig, ConsumerTimes, GroupConfig, MigrationPolicy, ShareGroupConfig, ShareNumbers,
+    },
 };
 
 const MINUTE_MS: i64 = 60_000;
@@ -22,6 +24,7 @@ pub(super) fn config(settings: &Settings<'_>) -> Result<GroupConfig, ConfigError
         load_buffer_bytes: settings.value("offsets.load.buffer.size")?,
         batch_bytes_max: settings.value("message.max.bytes")?,
         consumer: consumer(settings)?,
+        share: share(settings)?,
     };
     if config.session_timeout_min_ms > config.session_timeout_max_ms {
         let (min, max) = (config.session_timeout_min_ms, config.session_timeout_max_ms);
@@ -43,6 +46,27 @@ fn consumer(settings: &Settings<'_>) -> Result<ConsumerGroupConfig, ConfigError>
         group_size_max: settings.value("group.consumer.max.size")?,
         assignors: assignors(settings)?,
         migration_policy: migration_policy(settings)?,
+    })
+}
+
+/// Reads the settings of share groups.
+fn share(settings: &Settings<'_>) -> Result<ShareGroupConfig, ConfigError> {
+    let numbers = |before: &str| {
+        let mut values = [0; 5];
+        for (value, name) in values.iter_mut().zip(ShareNumbers::NAMES) {
+            *value = settings.value(&format!("group.share.{before}{name}"))?;
+        }
+        Ok::<_, ConfigError>(ShareNumbers::of_values(values))
+    };
+    // The controller applies the prefix when a group's settings change.
+    settings.text("errors.deadletterqueue.topic.name.prefix");
+    Ok(ShareGroupConfig {
+        usual: numbers("")?,
+        min: numbers("min.")?,
+        max: numbers("max.")?,
+        group_size_max: settings.value("group.share.max.size")?,
+        sessions_max: settings.value("group.share.max.share.sessions")?,
+        creates_dead_letter_topics: settings.value("errors.deadletterqueue.auto.create.topics.enable")?,
     })
 }
 

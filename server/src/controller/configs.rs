@@ -12,8 +12,8 @@ use super::{
 use crate::metadata::{
     ConfigOwner, Image, MetadataRecord, check_topic_name,
     topic_config::{
-        BrokerDefaults, CLIENT_METRICS_KEYS, ConfigKind, GROUP_KEYS, TopicKey, broker_setting, check_group_together,
-        check_together, check_value, topic_key,
+        BrokerDefaults, CLIENT_METRICS_KEYS, ConfigKind, GROUP_KEYS, TopicKey, broker_setting, check_dead_letters,
+        check_group_together, check_share_value, check_together, check_value, topic_key,
     },
 };
 
@@ -86,7 +86,9 @@ fn check_owner_config(
     let checked = |known: &TopicKey| check_value(known.name, known.kind, known.valid_at(broker), value);
     match (owner, known) {
         (ConfigOwner::Group(_), None) => Err(InvalidConfig(format!("Unknown group config name: {key}"))),
-        (ConfigOwner::Group(_), Some(known)) => checked(known).map_err(InvalidConfig),
+        (ConfigOwner::Group(_), Some(known)) => {
+            checked(known).and_then(|()| check_share_value(key, value, broker)).map_err(InvalidConfig)
+        }
         (ConfigOwner::ClientMetrics(_), None) => {
             Err(InvalidRequest(format!("Unknown client metrics configuration: {key}")))
         }
@@ -284,6 +286,7 @@ impl Controller {
             }
             Resource::Owner(ConfigOwner::Group(_)) => {
                 check_group_together(&after, &self.config.broker_defaults).map_err(InvalidConfig)?;
+                check_dead_letters(&after, &image, &self.config.broker_defaults).map_err(InvalidConfig)?;
             }
             Resource::Broker(_) | Resource::Owner(ConfigOwner::ClientMetrics(_)) => {}
         }

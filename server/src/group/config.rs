@@ -28,6 +28,8 @@ pub struct GroupConfig {
     pub load_buffer_bytes: usize,
     /// Groups under the consumer protocol.
     pub consumer: ConsumerGroupConfig,
+    /// Share groups.
+    pub share: super::ShareGroupConfig,
 }
 
 /// Settings of groups under the consumer protocol: `group.consumer.…`.
@@ -123,6 +125,7 @@ impl Default for GroupConfig {
             batch_bytes_max: 1_048_588,
             load_buffer_bytes: 5 << 20,
             consumer: ConsumerGroupConfig::default(),
+            share: Default::default(),
         }
     }
 }

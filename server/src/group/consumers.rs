@@ -31,7 +31,7 @@ impl GroupShard {
         let id = request.group_id.clone();
         match self.groups.get(&id).map(|entry| &entry.group) {
             Some(GroupKind::Consumer(_)) => self.change(&id, at, |group, step| group.heartbeat(request, step)),
-            _ if request.member_epoch == 0 => self.begin_consumer_group(request, at),
+            None | Some(GroupKind::Classic(_)) if request.member_epoch == 0 => self.begin_consumer_group(request, at),
             _ => Err(GroupError::GroupIdNotFound),
         }
     }

@@ -3,10 +3,12 @@
 use std::{collections::HashMap, ops::Deref, sync::Arc};
 
 use arc_swap::ArcSwap;
+use tokio::sync::Notify;
 
 use super::{
     config::{ConsumerGroupConfig, ConsumerTimes, GroupConfig},
     consumer::Topics,
+    share::{SettingsByGroup, ShareSettings},
 };
 use crate::metadata::{ConfigOwner, Image};
 
@@ -18,13 +20,24 @@ pub struct GroupContext {
     broker_id: i32,
     topics: ArcSwap<Topics>,
     times: ArcSwap<Times>,
+    share_settings: ArcSwap<SettingsByGroup>,
+    /// Notified when a shard gets a share group.
+    pub(super) has_share_groups: Notify,
 }
 
 impl GroupContext {
     /// Creates a context without any metadata.
     pub fn new(config: GroupConfig, broker_id: i32) -> Self {
         let times = Times { usual: config.consumer.times, own: HashMap::new() };
-        Self { config, broker_id, topics: ArcSwap::default(), times: ArcSwap::from_pointee(times) }
+        let share_settings = ArcSwap::from_pointee(SettingsByGroup::of(&Image::default(), &config.share));
+        Self {
+            config,
+            broker_id,
+            share_settings,
+            has_share_groups: Notify::new(),
+            topics: ArcSwap::default(),
+            times: ArcSwap::from_pointee(times),
+        }
     }
 
     /// The topics as they are now.
@@ -38,12 +51,17 @@ impl GroupContext {
         times.own.get(group_id).copied().unwrap_or(times.usual)
     }
 
+    pub(super) fn share_settings(&self, group_id: &str) -> Arc<ShareSettings> {
+        self.share_settings.load().get(group_id)
+    }
+
     /// Applies a metadata change. Calls must not overlap.
     pub fn follow(&self, image: &Image) {
         if let Some(topics) = self.topics.load().renewed(image) {
             self.topics.store(Arc::new(topics));
         }
         self.times.store(Arc::new(Times::of(image, self.broker_id, &self.config.consumer)));
+        self.share_settings.store(Arc::new(SettingsByGroup::of(image, &self.config.share)));
     }
 }
 

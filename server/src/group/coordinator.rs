@@ -33,9 +33,9 @@ pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// [`GroupError::CoordinatorLoadInProgress`].
 #[derive(Debug)]
 pub struct GroupCoordinator {
-    context: Arc<GroupContext>,
+    pub(super) context: Arc<GroupContext>,
     random: Random,
-    shards: Shards<GroupShard>,
+    pub(super) shards: Shards<GroupShard>,
 }
 
 impl GroupCoordinator {
@@ -59,8 +59,11 @@ impl GroupCoordinator {
         self.shards.follow(new);
         for gone in old.topics().filter(|topic| new.topic_by_id(topic.id).is_none()) {
             for shard in self.shards.all() {
-                let topic = gone.name.clone();
-                shard.when_active(move |active, at| active.forget_topic(&topic, at));
+                let (topic, topic_id) = (gone.name.clone(), gone.id);
+                shard.when_active(move |active, at| {
+                    active.forget_topic(&topic, at);
+                    active.forget_share_topic(topic_id, at);
+                });
             }
         }
     }
@@ -75,7 +78,7 @@ impl GroupCoordinator {
     }
 
     /// The shard for a membership request, which requires a non-empty group id.
-    fn named(&self, group_id: &str) -> Result<Arc<Shard<GroupShard>>, GroupError> {
+    pub(super) fn named(&self, group_id: &str) -> Result<Arc<Shard<GroupShard>>, GroupError> {
         if group_id.is_empty() { Err(GroupError::InvalidGroupId) } else { self.shard(group_id) }
     }
 
@@ -105,7 +108,10 @@ impl GroupCoordinator {
         joined.await.unwrap_or_else(|_| Err(refused(GroupError::NotCoordinator)))
     }
 
-    async fn once_written(shard: &Shard<GroupShard>, done: Option<oneshot::Receiver<()>>) -> Result<(), GroupError> {
+    pub(super) async fn once_written(
+        shard: &Shard<GroupShard>,
+        done: Option<oneshot::Receiver<()>>,
+    ) -> Result<(), GroupError> {
         match done {
             Some(done) => shard.committed(done).await,
             None => Ok(()),

@@ -80,6 +80,9 @@ pub enum GroupError {
     /// GROUP_SUBSCRIBED_TO_TOPIC (86).
     #[error("the group is subscribed to the topic")]
     GroupSubscribedToTopic,
+    /// FENCED_STATE_EPOCH (124): the state of a share group's partition was reset, or another leader has loaded it.
+    #[error("the state of the partition has another owner")]
+    FencedStateEpoch,
 }
 
 impl From<CoordinatorError> for GroupError {

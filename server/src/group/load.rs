@@ -11,6 +11,7 @@ use super::{
     kind::GroupKind,
     offset_store::GroupOffsets,
     record::{ConsumerGroupRecord, GroupMetadataValue, OffsetCommitValue, RecordError, RecordKey},
+    share,
 };
 
 /// The groups loaded so far.
@@ -19,6 +20,7 @@ pub(super) struct LoadState {
     by_id: HashMap<String, (Option<GroupMetadataValue>, GroupOffsets)>,
     /// The consumer-protocol groups. Their earlier classic state is in `by_id`.
     consumers: HashMap<String, consumer::Group>,
+    shares: HashMap<String, share::Group>,
     /// Groups with offsets in the open transaction of a producer.
     in_transaction: HashMap<i64, HashSet<String>>,
 }
@@ -73,6 +75,13 @@ impl LoadState {
                     self.consumers.remove(&group);
                 }
             }
+            RecordKey::ShareGroup { group, key } => {
+                let entry = self.shares.entry(group.clone()).or_insert_with(|| share::Group::new(&group));
+                entry.load(key, value)?;
+                if entry.is_unused() {
+                    self.shares.remove(&group);
+                }
+            }
             RecordKey::Unknown(version) => return Err(RecordError::Version { what: "a key", version }),
         }
         Ok(())
@@ -96,6 +105,9 @@ impl LoadState {
                 }
             };
             groups.insert(&id, GroupEntry::new(GroupKind::Classic(group), offsets, true));
+        }
+        for (id, group) in self.shares {
+            groups.insert(&id, GroupEntry::new(GroupKind::Share(group), GroupOffsets::default(), true));
         }
         for (producer_id, ids) in self.in_transaction {
             ids.into_iter().for_each(|id| groups.note_transaction(producer_id, &id.into()));

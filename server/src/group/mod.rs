@@ -2,7 +2,7 @@
 //! `__consumer_offsets`, which has Kafka's record formats.
 //!
 //! ```text
-//! GroupCoordinator ─▶ Shard (one per partition) ─▶ GroupShard ─▶ classic::Group or consumer::Group, GroupOffsets
+//! GroupCoordinator ─▶ Shard (one per partition) ─▶ GroupShard ─▶ a classic, consumer or share group, GroupOffsets
 //! ```
 //!
 //! `coordinator` provides the shards, their logs and their tasks. Writes take effect in log order once they are
@@ -29,6 +29,7 @@ mod offset_store;
 mod pending_write;
 mod record;
 mod shard;
+mod share;
 mod topic_filter;
 mod transactions;
 
@@ -49,4 +50,6 @@ pub use message::{
 };
 pub use name_pattern::name_pattern;
 pub use record::Partitions;
+pub(crate) use share::{PartitionId, ShareHeartbeat, ShareMember, ShareSettings, StoredStart};
+pub use share::{ShareGroupConfig, ShareNumbers};
 pub use topic_filter::TopicFilter;

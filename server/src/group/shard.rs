@@ -111,6 +111,15 @@ impl GroupShard {
         }
     }
 
+    /// All types of groups have one namespace, and a share group never changes its type.
+    fn refuse_share_group(&self, id: &str, error: GroupError) -> Result<(), GroupError> {
+        if matches!(self.groups.get(id), Some(GroupEntry { group: GroupKind::Share(_), .. })) {
+            Err(error)
+        } else {
+            Ok(())
+        }
+    }
+
     fn wait(&mut self, waiter: Waiter) -> Token {
         self.next_token += 1;
         self.waiting.insert(Token(self.next_token), waiter);
@@ -127,7 +136,8 @@ impl GroupShard {
         at: OperationContext<'_>,
     ) {
         let id = request.group_id.clone();
-        if let Err(error) = self.leave_consumer_protocol(&id, at) {
+        let checked = self.refuse_share_group(&id, GroupError::InconsistentGroupProtocol);
+        if let Err(error) = checked.and_then(|()| self.leave_consumer_protocol(&id, at)) {
             let _ = sender.send(Err(error.into()));
             return;
         }
@@ -146,7 +156,7 @@ impl GroupShard {
     pub fn sync(&mut self, request: SyncGroup, sender: SyncSender, at: OperationContext<'_>) {
         let id = request.group_id.clone();
         let refused = match self.groups.get(&id).map(|entry| &entry.group) {
-            None => Some(Err(GroupError::UnknownMemberId)),
+            None | Some(GroupKind::Share(_)) => Some(Err(GroupError::UnknownMemberId)),
             Some(GroupKind::Classic(_)) => None,
             Some(GroupKind::Consumer(_)) => {
                 let synced = self.change(&id, at, |group, step| group.classic_sync(request.clone(), step));
@@ -178,6 +188,7 @@ impl GroupShard {
         members: Vec<LeavingMember>,
         at: OperationContext<'_>,
     ) -> Result<Vec<LeftMember>, GroupError> {
+        self.refuse_share_group(id, GroupError::UnknownMemberId)?;
         if self.groups.get(id).is_none() {
             let unknown = |LeavingMember { member_id, group_instance_id, .. }| LeftMember {
                 member_id,
@@ -195,6 +206,7 @@ impl GroupShard {
 
     /// Writes offsets; they are seen once they are committed.
     pub fn commit(&mut self, request: CommitOffsets, at: OperationContext<'_>) -> Result<PendingCommit, GroupError> {
+        self.refuse_share_group(&request.group_id, GroupError::GroupIdNotFound)?;
         if let Some(GroupEntry { group: GroupKind::Consumer(group), .. }) = self.groups.get(&request.group_id) {
             group.check_commit(&request, at.config.offset_metadata_bytes_max)?;
         }
@@ -290,6 +302,7 @@ impl StateMachine for GroupShard {
         for id in ids {
             active.step(&id, at, Group::begin);
             active.step_consumers(&id, at, consumer::Group::begin);
+            active.tick_share(&id, at);
         }
         active
     }
@@ -351,6 +364,7 @@ impl StateMachine for GroupShard {
         for id in self.groups.due_by(at.now.mono_ms) {
             self.step(&id, at, Group::tick);
             self.step_consumers(&id, at, consumer::Group::tick);
+            self.tick_share(&id, at);
         }
         if self.retention_ms <= at.now.mono_ms {
             self.expire(at, expiry_ms);

@@ -15,6 +15,9 @@ pub struct Feature {
 /// Controls whether consumer groups may use the consumer protocol.
 pub const GROUP_VERSION: &str = "group.version";
 
+/// Controls whether share groups are served. It needs level 1 of [`TIDEMARK_VERSION`].
+pub const SHARE_VERSION: &str = "share.version";
+
 /// Selects the transaction protocol of producers, coordinators and partitions.
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 
@@ -38,6 +41,7 @@ pub static FEATURES: &[Feature] = &[
     Feature { name: "metadata.version", levels: 30..=30 },
     // At level 0, ConsumerGroupHeartbeat (KIP-848) is refused but still listed, as in Kafka.
     Feature { name: GROUP_VERSION, levels: 0..=1 },
+    Feature { name: SHARE_VERSION, levels: 0..=1 },
     // At level 2, Kafka's clients rely on the brokers to add partitions to a transaction (KIP-890).
     Feature { name: TRANSACTION_VERSION, levels: 0..=2 },
     Feature { name: TIDEMARK_VERSION, levels: LEVEL_MIN..=LEVEL_MAX },

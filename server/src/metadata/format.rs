@@ -36,6 +36,8 @@ pub enum Format {
     Segment,
     /// The kinds of internal frames in a segment.
     InternalFrame,
+    /// The versions of the records of share groups in `__consumer_offsets`, and of their requests between brokers.
+    ShareGroup,
 }
 
 /// The kinds, their versions, and the first level.
@@ -62,6 +64,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::JournalRecord, 12..=12, 1),
     (Format::Segment, 1..=2, 0),
     (Format::InternalFrame, 1..=6, 0),
+    (Format::ShareGroup, 0..=0, 1),
 ];
 
 impl Format {

@@ -27,7 +27,9 @@ pub use acl_index::{AclIndex, AclsByPrincipal};
 pub use broker::{Broker, DEFAULT_LISTENER, Endpoint, ListenerEndpoint};
 pub use client_quota::{EntityType, QuotaEntity, QuotaValue};
 pub use config_owner::ConfigOwner;
-pub use feature::{FEATURES, Feature, GROUP_VERSION, TIDEMARK_VERSION, TRANSACTION_VERSION, first_release};
+pub use feature::{
+    FEATURES, Feature, GROUP_VERSION, SHARE_VERSION, TIDEMARK_VERSION, TRANSACTION_VERSION, first_release,
+};
 pub use format::Format;
 pub use image::Image;
 pub use name::{NameError, check_topic_name, metric_name};

@@ -44,6 +44,7 @@ impl Node {
         );
         move || {
             failing.set(broker.upgrade().map_or(0, |broker| broker.failing_routes() as i64));
+            broker.upgrade().inspect(|broker| broker.queues.sample());
             behind.set(partitions.is_clock_behind().into());
             expired.raise_to(partitions.expired_arrivals());
             let dir = partitions.log_dir();

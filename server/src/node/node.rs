@@ -13,7 +13,7 @@ use super::{
     ports::{Ports, advertised_endpoints, reload_keys},
 };
 use crate::{
-    api::{BrokerServices, BrokerTxnServices, FetchSessions, Forward, HandlerMetrics},
+    api::{BrokerServices, BrokerTxnServices, FetchSessions, Forward, HandlerMetrics, serve_queues},
     config::{ClusterConfig, Config},
     controller::{Controller, ControllerConfig, ImageHandle, Registration, own_release},
     group::GroupCoordinator,
@@ -22,6 +22,7 @@ use crate::{
     net::{Authenticator, HttpAdmission, TlsAcceptor},
     os::{blocking::off_runtime, clock::Clock, descriptors, disk::SharedDisk, network::Listener, random::Random},
     partition::{self, Partitions},
+    queue::Queues,
     raft::{MetaProperties, ReplicaKind, Storage, StorageConfig, StorageError},
     tasks::TaskKind,
     transport::Dependencies,
@@ -129,6 +130,7 @@ impl Node {
             node_id,
             partitions: partitions.clone(),
             controller,
+            queues: Queues::new(partitions.clone(), groups.clone(), clock.clone(), random.clone(), &registry),
             groups,
             transactions,
             forward: links.map(|links| Arc::new(links) as Arc<dyn Forward>),
@@ -141,7 +143,7 @@ impl Node {
         });
         broker.controller.setting_problems().iter().for_each(|problem| tracing::error!("{}", problem.message));
         cluster.iter().for_each(|cluster| cluster.serve_forwarded(&broker));
-        broker.transactions.start(BrokerTxnServices::new(&broker), stop.subscribe());
+        connect_coordinators(&broker, &stop);
         let ports =
             Ports::open(config, listeners, broker.clone(), cluster.as_ref(), (&random, dialer, &registry), &stop)?;
         until_stopped(TaskKind::Retention, stop.subscribe(), partitions.clone().run_retention());
@@ -320,4 +322,10 @@ fn controller_config(config: &Config, advertised: &[ListenerEndpoint]) -> Contro
         advertised.iter().map(|ListenerEndpoint { name, host, port }| format!("{name}://{host}:{port}")).collect();
     controller.broker_defaults.fixed.entry("advertised.listeners".into()).or_insert_with(|| urls.join(","));
     controller
+}
+
+/// Starts the modules that send requests to other brokers.
+fn connect_coordinators(broker: &Arc<BrokerServices>, stop: &watch::Sender<bool>) {
+    broker.transactions.start(BrokerTxnServices::new(broker), stop.subscribe());
+    until_stopped(TaskKind::Queue, stop.subscribe(), serve_queues(broker, stop.subscribe()));
 }

@@ -16,6 +16,7 @@
 //! held across an await.
 
 mod append;
+mod batches;
 mod clock_history;
 mod compaction;
 mod conditional;
@@ -49,6 +50,7 @@ mod waiters;
 mod tests;
 
 pub use append::{AckLevel, Append, AppendError, AppendOptions, AppendOrigin, AppendResult, ProposedAppend};
+pub(crate) use batches::StoredBatch;
 pub use compaction::CleanerConfig;
 pub use damaged::renew_metadata;
 pub use dedup::Deduplicator;

@@ -63,6 +63,7 @@ fn parse(context: &RequestContext, resource: &AlterConfigsResource) -> Result<Re
     resource::authorize(context, Operation::AlterConfigs, resource.resource_type, &resource.resource_name)?;
     let parsed = resource::parse(resource.resource_type, &resource.resource_name)?;
     let configs = resource.configs.iter();
+    configs.clone().try_for_each(|config| context.authorize_setting(&config.name, config.value.as_deref()))?;
     let configs = configs.map(|config| (config.name.to_string(), config.value.as_ref().map(ToString::to_string)));
     Ok((parsed, configs.collect()))
 }

@@ -1,4 +1,4 @@
-//! DeleteGroups (KIP-229): deletes empty consumer groups and their offsets.
+//! DeleteGroups (KIP-229): deletes empty groups and their offsets.
 
 use std::collections::HashSet;
 
@@ -38,7 +38,9 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteGroupsRequ
 
 async fn delete(context: &RequestContext, group: &str) -> Result<(), ResponseError> {
     context.authorize_group(Operation::Delete, group)?;
+    let queues: Vec<_> = context.broker.groups.share_starts(group).iter().flatten().map(|start| start.id).collect();
     context.broker.groups.delete_group(group).await.map_err(|error| error.response_error())?;
     context.audit("group deleted", group);
+    crate::api::share::ask_leaders(&context.broker, group, &queues, false).await;
     Ok(())
 }

@@ -8,6 +8,8 @@ mod envelope;
 mod preferred;
 mod read;
 
+pub(in crate::api) use read::RESPONSE_BYTES_MAX;
+
 use std::{
     collections::{HashMap, HashSet},
     sync::Arc,
@@ -91,10 +93,10 @@ static PARTITION: &[Field] = &[
 /// The first version with the replica id in a tagged field.
 const REPLICA_STATE_SINCE: i16 = 15;
 /// The longest wait. The protocol allows 24 days, which is too long to keep a fetch for a client that has vanished.
-const WAIT_MAX: Duration = Duration::from_secs(600);
+pub(in crate::api) const WAIT_MAX: Duration = Duration::from_secs(600);
 /// A request with more unknown partitions does not wait, because a client can invent any number of them and they would
 /// stay in memory.
-const UNKNOWN_HELD_MAX: usize = 1000;
+pub(super) const UNKNOWN_HELD_MAX: usize = 1000;
 
 /// Reads immediately, and waits only if there is too little data and the request allows it.
 pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest) -> HandlerAction {

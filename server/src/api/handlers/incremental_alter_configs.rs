@@ -133,6 +133,7 @@ fn parse(
     let parsed = resource::parse(resource.resource_type, &resource.resource_name)?;
     let changes = resource.configs.iter().map(|config| {
         context.confine_setting(&resource.resource_name, &config.name)?;
+        context.authorize_setting(&config.name, config.value.as_deref())?;
         let op = match config.config_operation {
             0 => ConfigOp::Set,
             1 => ConfigOp::Delete,

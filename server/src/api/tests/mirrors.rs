@@ -128,7 +128,8 @@ async fn mirror_apis_are_advertised_only_on_request() {
             &tidemark_wire::copy_history::VERSIONS,
             &tidemark_wire::retries::VERSIONS,
             &tidemark_wire::route::VERSIONS,
-            &tidemark_wire::edge::VERSIONS
+            &tidemark_wire::edge::VERSIONS,
+            &tidemark_wire::queue::VERSIONS
         ]
         .concat()
     );

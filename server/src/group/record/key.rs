@@ -3,6 +3,7 @@
 
 use super::consumer_group::ConsumerGroupKey;
 use crate::coordinator::{Reader, RecordError, Writer};
+use crate::group::share::ShareKey;
 
 const WHAT: &str = "a key";
 /// The version of a key identifies the kind of record.
@@ -33,6 +34,13 @@ pub enum RecordKey {
         /// The part.
         key: ConsumerGroupKey,
     },
+    /// A part of a share group.
+    ShareGroup {
+        /// The group.
+        group: String,
+        /// The part.
+        key: ShareKey,
+    },
     /// A kind of record that this broker does not know; a newer one wrote it.
     Unknown(i16),
 }
@@ -51,7 +59,8 @@ impl RecordKey {
             GROUP_VERSION => Ok(Self::Group { group: reader.string()? }),
             version => match ConsumerGroupKey::decode(version, &mut reader)? {
                 Some((group, key)) => Ok(Self::ConsumerGroup { group, key }),
-                None => Ok(Self::Unknown(version)),
+                None => Ok(ShareKey::decode(version, &mut reader)?
+                    .map_or(Self::Unknown(version), |(group, key)| Self::ShareGroup { group, key })),
             },
         }
     }

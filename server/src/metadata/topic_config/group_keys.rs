@@ -1,10 +1,11 @@
 //! The settings of consumer groups and metrics subscriptions in Kafka 4.3, with types, defaults and valid values.
 //!
-//! The source is the DescribeConfigs response of Apache Kafka 4.3.1, and the values that it refuses.
+//! The source is the DescribeConfigs response of Apache Kafka 4.3.1, and the values that it refuses. The settings for
+//! dead letters are those of Kafka 4.4.
 
 use super::{
     BrokerDefaults,
-    ConfigKind::{Boolean, Int, List, String},
+    ConfigKind::{Boolean, Double, Int, List, Long, String},
     Constraint, TopicKey,
 };
 
@@ -19,6 +20,17 @@ const fn number(
     TopicKey { name, kind: Int, default, broker_key: Some(broker_key), valid, acts: false, doc }
 }
 
+/// A setting that has an effect, and no default among the broker's settings.
+const fn own(
+    name: &'static str,
+    kind: super::ConfigKind,
+    default: &'static str,
+    valid: Constraint,
+    doc: &'static str,
+) -> TopicKey {
+    TopicKey { name, kind, default, broker_key: None, valid, acts: true, doc }
+}
+
 const fn acting(key: TopicKey) -> TopicKey {
     TopicKey { acts: true, ..key }
 }
@@ -28,6 +40,7 @@ const HEARTBEAT_INTERVAL: &str = "the interval between a member's heartbeats";
 const SESSION_TIMEOUT: &str = "how long a member may send no heartbeat before it is removed";
 const ASSIGNMENT_INTERVALS: Constraint = Constraint::Range(0, 15_000);
 const HEARTBEAT_INTERVALS: Constraint = Constraint::Range(5_000, 15_000);
+const DELAYS: Constraint = Constraint::Range(0, tidemark_wire::queue::DELAY_MS_MAX as i64);
 const SESSION_TIMEOUTS: Constraint = Constraint::Range(45_000, 60_000);
 
 impl TopicKey {
@@ -46,44 +59,26 @@ pub static GROUP_KEYS: &[TopicKey] = &[
     acting(number("consumer.assignment.interval.ms", "group.consumer.assignment.interval.ms", "1000", ASSIGNMENT_INTERVALS, ASSIGNMENT_INTERVAL)),
     acting(number("consumer.heartbeat.interval.ms", "group.consumer.heartbeat.interval.ms", "5000", HEARTBEAT_INTERVALS, HEARTBEAT_INTERVAL)),
     acting(number("consumer.session.timeout.ms", "group.consumer.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT)),
+    own("errors.deadletterqueue.copy.record.enable", Boolean, "false", Constraint::Any, "whether a dead letter has the key and the value of its original"),
+    own("errors.deadletterqueue.topic.name", String, "", Constraint::Any, "the topic for rejected, exhausted and expired records"),
     number("share.assignment.interval.ms", "group.share.assignment.interval.ms", "1000", ASSIGNMENT_INTERVALS, ASSIGNMENT_INTERVAL),
-    TopicKey {
-        name: "share.auto.offset.reset",
-        kind: String,
-        default: "latest",
-        broker_key: None,
-        valid: Constraint::Any,
-        acts: false,
-        doc: "where a share group begins: earliest, latest, or by_duration: and how long ago",
-    },
-    number("share.delivery.count.limit", "group.share.delivery.count.limit", "5", Constraint::Range(2, 10), "how often a record is delivered at most"),
-    number("share.heartbeat.interval.ms", "group.share.heartbeat.interval.ms", "5000", HEARTBEAT_INTERVALS, HEARTBEAT_INTERVAL),
-    TopicKey {
-        name: "share.isolation.level",
-        kind: String,
-        default: "read_uncommitted",
-        broker_key: None,
-        valid: Constraint::OneOf(&["read_committed", "read_uncommitted"]),
-        acts: false,
-        doc: "whether a share group sees records of open and aborted transactions",
-    },
-    number("share.partition.max.record.locks", "group.share.partition.max.record.locks", "2000", Constraint::Range(100, 4_000), "how many records of a partition may be locked at once"),
-    number("share.record.lock.duration.ms", "group.share.record.lock.duration.ms", "30000", Constraint::Range(15_000, 60_000), "how long an acquired record stays locked"),
-    TopicKey {
-        name: "share.renew.acknowledge.enable",
-        kind: Boolean,
-        default: "true",
-        broker_key: None,
-        valid: Constraint::Any,
-        acts: false,
-        doc: "whether a record's lock may be renewed",
-    },
-    number("share.session.timeout.ms", "group.share.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT),
+    own("share.auto.offset.reset", String, "latest", Constraint::Any, "where a share group begins: earliest, latest, or by_duration: and how long ago"),
+    acting(number("share.delivery.count.limit", "group.share.delivery.count.limit", "5", Constraint::Range(2, 10), "how often a record is delivered at most")),
+    acting(number("share.heartbeat.interval.ms", "group.share.heartbeat.interval.ms", "5000", HEARTBEAT_INTERVALS, HEARTBEAT_INTERVAL)),
+    own("share.isolation.level", String, "read_uncommitted", Constraint::OneOf(&["read_committed", "read_uncommitted"]), "whether a share group sees records of open and aborted transactions"),
+    acting(number("share.partition.max.record.locks", "group.share.partition.max.record.locks", "2000", Constraint::Range(100, 4_000), "how many records of a partition may be locked at once")),
+    acting(number("share.record.lock.duration.ms", "group.share.record.lock.duration.ms", "30000", Constraint::Range(15_000, 60_000), "how long an acquired record stays locked")),
+    own("share.renew.acknowledge.enable", Boolean, "true", Constraint::Any, "whether a record's lock may be renewed"),
+    acting(number("share.session.timeout.ms", "group.share.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT)),
     number("streams.assignment.interval.ms", "group.streams.assignment.interval.ms", "1000", ASSIGNMENT_INTERVALS, ASSIGNMENT_INTERVAL),
     number("streams.heartbeat.interval.ms", "group.streams.heartbeat.interval.ms", "5000", HEARTBEAT_INTERVALS, HEARTBEAT_INTERVAL),
     number("streams.initial.rebalance.delay.ms", "group.streams.initial.rebalance.delay.ms", "3000", Constraint::Min(0), "how long a new group waits for more members"),
     number("streams.num.standby.replicas", "group.streams.num.standby.replicas", "0", Constraint::Range(0, 2), "copies of each task's state"),
     number("streams.session.timeout.ms", "group.streams.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT),
+    own("tidemark.share.record.age.max.ms", Long, "-1", Constraint::Min(-1), "the age at which a record expires, or -1"),
+    own("tidemark.share.retry.delay.max.ms", Int, "900000", DELAYS, "the value up to which the delay grows"),
+    own("tidemark.share.retry.delay.ms", Int, "0", DELAYS, "how long a record waits after its first failed attempt"),
+    own("tidemark.share.retry.multiplier", Double, "2", Constraint::Any, "the factor by which the delay grows with each attempt"),
 ];
 
 /// The keys of metrics subscriptions, sorted by name.

@@ -68,6 +68,15 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         doc: "how long tombstones of a compacted topic stay readable after they were first compacted",
     },
     TopicKey {
+        name: "errors.deadletterqueue.group.enable",
+        kind: Boolean,
+        default: "false",
+        broker_key: None,
+        valid: Constraint::Any,
+        acts: true,
+        doc: "lets share groups write their dead letters to the topic",
+    },
+    TopicKey {
         name: "file.delete.delay.ms",
         kind: Long,
         default: "60000",

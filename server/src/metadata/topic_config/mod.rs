@@ -5,6 +5,7 @@ mod group_keys;
 mod key;
 mod keys;
 mod settings;
+mod share_values;
 
 #[allow(deprecated, reason = "programs may use these names")]
 pub use broker::{BROKER_KEYS, BrokerKey, OWN_KEYS, broker_doc, broker_valid, check_broker_value};
@@ -15,3 +16,4 @@ pub use keys::{BATCH_BYTES_MAX, TOPIC_KEYS};
 pub use settings::{
     BrokerDefaults, TopicSettings, Value, ValueSource, check_group_together, check_together, effective,
 };
+pub(crate) use share_values::{ShareStart, check_dead_letters, check_share_value, dead_letter_settings};

@@ -23,7 +23,7 @@ use crate::{
 /// The first version in which consumers may read from a follower (KIP-392).
 pub(super) const FOLLOWERS_SINCE: i16 = 11;
 /// The size limit of a response, 55 MiB, which is the default of Kafka's broker setting `fetch.max.bytes`.
-const RESPONSE_BYTES_MAX: i32 = 57_671_680;
+pub(in crate::api) const RESPONSE_BYTES_MAX: i32 = 57_671_680;
 /// The offset in a response with an error.
 const NO_OFFSET: i64 = -1;
 

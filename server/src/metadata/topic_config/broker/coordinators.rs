@@ -1,9 +1,9 @@
-//! The settings of consumer groups and transactions.
+//! The settings of consumer groups, share groups and transactions.
 
 use super::setting::{BrokerSetting, setting};
 use crate::metadata::topic_config::{
     ConfigKind::{Boolean, Int, List, Long, Short, String},
-    Constraint::Min,
+    Constraint::{Min, Range},
 };
 
 /// Consumer groups and their offsets.
@@ -103,4 +103,62 @@ pub(super) const TRANSACTIONS: &[BrokerSetting] = &[
         .dynamic(),
     setting("request.timeout.ms", Int, Some("30000"),
         "How long a write of a transaction's state waits for the replicas."),
+];
+
+/// Share groups and their dead letters.
+#[rustfmt::skip]
+pub(super) const QUEUES: &[BrokerSetting] = &[
+    setting("group.share.delivery.count.limit", Int, Some("5"),
+        "The default of `share.delivery.count.limit` for groups.")
+        .valid(Min(1)),
+    setting("group.share.heartbeat.interval.ms", Int, Some("5000"),
+        "The default of `share.heartbeat.interval.ms` for groups.")
+        .valid(Min(1)),
+    setting("group.share.max.delivery.count.limit", Int, Some("10"),
+        "The highest value that a group may have for `share.delivery.count.limit`.")
+        .valid(Min(1)),
+    setting("group.share.max.heartbeat.interval.ms", Int, Some("15000"),
+        "The highest value that a group may have for `share.heartbeat.interval.ms`.")
+        .valid(Min(1)),
+    setting("group.share.max.partition.max.record.locks", Int, Some("4000"),
+        "The highest value that a group may have for `share.partition.max.record.locks`.")
+        .valid(Range(1, 10_000)),
+    setting("group.share.max.record.lock.duration.ms", Int, Some("60000"),
+        "The highest value that a group may have for `share.record.lock.duration.ms`.")
+        .valid(Min(1)),
+    setting("group.share.max.session.timeout.ms", Int, Some("60000"),
+        "The highest value that a group may have for `share.session.timeout.ms`.")
+        .valid(Min(1)),
+    setting("group.share.max.share.sessions", Int, Some("2000"), "How many share sessions a broker keeps.")
+        .valid(Min(1)),
+    setting("group.share.max.size", Int, Some("200"), "How many members a share group may have.")
+        .valid(Min(1)),
+    setting("group.share.min.delivery.count.limit", Int, Some("2"),
+        "The lowest value that a group may have for `share.delivery.count.limit`.")
+        .valid(Min(1)),
+    setting("group.share.min.heartbeat.interval.ms", Int, Some("5000"),
+        "The lowest value that a group may have for `share.heartbeat.interval.ms`.")
+        .valid(Min(1)),
+    setting("group.share.min.partition.max.record.locks", Int, Some("100"),
+        "The lowest value that a group may have for `share.partition.max.record.locks`.")
+        .valid(Range(1, 10_000)),
+    setting("group.share.min.record.lock.duration.ms", Int, Some("15000"),
+        "The lowest value that a group may have for `share.record.lock.duration.ms`.")
+        .valid(Min(1)),
+    setting("group.share.min.session.timeout.ms", Int, Some("45000"),
+        "The lowest value that a group may have for `share.session.timeout.ms`.")
+        .valid(Min(1)),
+    setting("group.share.partition.max.record.locks", Int, Some("2000"),
+        "The default of `share.partition.max.record.locks` for groups.")
+        .valid(Range(1, 10_000)),
+    setting("group.share.record.lock.duration.ms", Int, Some("30000"),
+        "The default of `share.record.lock.duration.ms` for groups.")
+        .valid(Min(1)),
+    setting("group.share.session.timeout.ms", Int, Some("45000"),
+        "The default of `share.session.timeout.ms` for groups.")
+        .valid(Min(1)),
+    setting("errors.deadletterqueue.topic.name.prefix", String, Some("dlq."),
+        "The beginning that the name of a topic for dead letters must have. It may be empty."),
+    setting("errors.deadletterqueue.auto.create.topics.enable", Boolean, Some("false"),
+        "Whether the broker creates a missing topic for dead letters."),
 ];

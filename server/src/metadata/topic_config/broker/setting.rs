@@ -164,8 +164,8 @@ impl BrokerSetting {
     pub fn why_harmless(&self) -> &'static str {
         const WHY: &[(&str, &str)] = &[
             ("delegation.", "there are no delegation tokens"),
-            ("group.share.", "there are no share groups"),
-            ("share.", "there are no share groups"),
+            ("group.share.", "share groups have one assignor, which assigns at once"),
+            ("share.", "the state of share groups is in __consumer_offsets"),
             ("group.streams.", "there are no streams groups"),
             ("remote.", "there is no remote storage"),
             ("log.local.", "there is no remote storage"),

@@ -2,7 +2,7 @@
 
 use super::{
     cluster::{CLUSTER, LINK, MIRROR},
-    coordinators::{GROUPS, TRANSACTIONS},
+    coordinators::{GROUPS, QUEUES, TRANSACTIONS},
     harmless::HARMLESS,
     network::{HTTP, NETWORK},
     security::{ACLS, PLACEHOLDERS, SASL, TLS},
@@ -24,6 +24,7 @@ pub(super) const SECTIONS: &[(&str, &[BrokerSetting])] = &[
     ("topic-defaults", TOPIC_DEFAULTS),
     ("cluster", CLUSTER),
     ("groups", GROUPS),
+    ("queues", QUEUES),
     ("transactions", TRANSACTIONS),
     ("mirror", MIRROR),
     ("link", LINK),

@@ -1,0 +1,103 @@
+//! Reads dead letters, and makes their originals available again. Nothing is produced, so other groups see no change.
+
+use futures_util::{FutureExt, future::BoxFuture};
+use tidemark_wire::queue::{
+    ENTRIES_MAX, ID_HEADER, LetterOrigin, OFFSET_HEADER, QueueStatus, RedriveRecordsRequest, RedriveRecordsResponse,
+};
+
+use super::{Queue, queue::RESPONSE_WAIT};
+use crate::{
+    ClientError, Event, Order, ReadError, Record, TopicReader, TopicReaderConfig,
+    cluster::{Creation, Purpose},
+};
+
+/// What [`Queue::redrive`] has done.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RedriveReport {
+    /// The records that are available again.
+    pub redriven: i64,
+    /// The letters whose original has left the log. Later redrives skip them.
+    pub gone: i64,
+    /// The letters that a later redrive takes: the queue had no room for them, or they are not written yet.
+    pub postponed: i64,
+    /// The other dead records. They have no letter in this topic, or an earlier redrive has found them gone.
+    pub without_letter: i64,
+}
+
+/// Returns the queue id, the number and the original offset of a dead letter. Its own headers follow the original's.
+fn origin(letter: &Record) -> Option<(i64, (i64, i64))> {
+    let header =
+        |name: &str| str::from_utf8(letter.headers.iter().rfind(|header| header.name == name)?.value.as_ref()?).ok();
+    let (queue_id, number) = header(ID_HEADER)?.split_once(':')?;
+    Some((queue_id.parse().ok()?, (number.parse().ok()?, header(OFFSET_HEADER)?.parse().ok()?)))
+}
+
+impl Queue {
+    /// Gives the originals of this queue's dead letters a new set of attempts. Each letter counts once, however often
+    /// this is called. `progress` is called for each letter that is read.
+    ///
+    /// # Errors
+    /// The letters cannot be read, or a leader has failed. Some records may have been redriven.
+    pub fn redrive<'a>(
+        &'a self,
+        dead_letter_topic: &'a str,
+        progress: &'a (dyn Fn() + Sync),
+    ) -> BoxFuture<'a, Result<RedriveReport, ReadError>> {
+        async move {
+            let mut partitions = Vec::new();
+            for (_, status) in self.describe().await? {
+                partitions.extend(Some((status?, Vec::new())).filter(|(status, _)| status.counts.dead() > 0));
+            }
+            let mut report = RedriveReport::default();
+            if partitions.is_empty() {
+                return Ok(report);
+            }
+            let config = TopicReaderConfig { order: Order::Arrival, ..TopicReaderConfig::default() };
+            let mut reader = TopicReader::open(self.client.clone(), dead_letter_topic, config).await?;
+            while let Some(event) = reader.next().await? {
+                progress();
+                if let Event::Record(_, letter) = event
+                    && let Some((queue_id, letter)) = origin(&letter)
+                    && let Some((_, letters)) = partitions.iter_mut().find(|(status, _)| status.queue_id == queue_id)
+                {
+                    letters.push(letter);
+                }
+            }
+            for (status, mut letters) in partitions {
+                letters.sort_unstable();
+                letters.dedup();
+                let (mut left, mut postponed) = (status.counts.dead(), 0);
+                for letters in letters.chunks(ENTRIES_MAX) {
+                    // Later letters must not overtake postponed ones.
+                    if postponed > 0 {
+                        postponed += letters.len() as i64;
+                        continue;
+                    }
+                    let done = self.retry(&|| self.redrive_once(&status, letters).boxed()).await?;
+                    report.redriven += i64::from(done.redriven);
+                    report.gone += i64::from(done.gone);
+                    (left, postponed) = (left - i64::from(done.redriven) - i64::from(done.gone), done.postponed.into());
+                }
+                postponed += status.unwritten_letters.min(left - postponed).max(0);
+                report.postponed += postponed;
+                report.without_letter += (left - postponed).max(0);
+            }
+            Ok(report)
+        }
+        .boxed()
+    }
+
+    async fn redrive_once(
+        &self,
+        status: &QueueStatus,
+        letters: &[(i64, i64)],
+    ) -> Result<RedriveRecordsResponse, ClientError> {
+        let QueueStatus { topic_id, partition, queue_id, .. } = *status;
+        let letters = letters.iter().map(|&(number, offset)| LetterOrigin { number, offset }).collect();
+        let request = RedriveRecordsRequest { group_id: self.group.clone(), topic_id, partition, queue_id, letters };
+        let (leader, _) = self.client.cluster().leader(&self.topic, partition, Creation::Never).await?;
+        let mut response = self.call(leader, Purpose::Coordinator, &request, RESPONSE_WAIT).await?;
+        self.check(response.error_code, response.error_message.take()).map(|()| response)
+    }
+}

@@ -1,0 +1,182 @@
+//! Writes dead letters (KIP-1191). A letter is stored in the state first, then appended, and only then forgotten. It is
+//! retried without end, and counts against the limit of locks meanwhile.
+
+use std::{convert::Infallible, ops::Range};
+
+use bytes::Bytes;
+use tidemark_record::{BatchBuilder, BatchDecoder, BatchHeader, Compression, Records};
+use tidemark_wire::queue::{ID_HEADER, OFFSET_HEADER};
+use tokio::time::sleep;
+
+use super::{
+    DeadLetterLimits, QueueError, SharePartition,
+    acquire::{decoder, seek, timestamp},
+    states::{Cause, Letters},
+    task::pause,
+};
+use crate::{os::cached::when_cached, partition::FetchError};
+
+/// A batch of several letters stays below this size.
+const BATCH_BYTES_MAX: usize = 256 << 10;
+/// The size of the headers that a letter adds, without the group id.
+const HEADERS_BYTES_MAX: usize = 1024;
+
+/// The letters that were unwritten at one moment.
+struct Unwritten {
+    letters: Vec<Letters>,
+    queue_id: i64,
+    first_number: i64,
+    copies_records: bool,
+}
+
+/// The batch of originals that is being read, and the offsets that it can still return.
+type OpenBatch = Option<(Range<i64>, BatchHeader, Option<BatchDecoder>)>;
+
+impl SharePartition {
+    pub(super) async fn write_dead_letters(&self) -> Result<Infallible, QueueError> {
+        let (mut failures, group, topic, partition) = (0, &self.group_id, &self.topic, self.id().1);
+        loop {
+            self.wakes_letters.notified().await;
+            let (target, unwritten, stored) = self.with(|guarded, at| {
+                let states = &mut guarded.states;
+                if let (false, letters @ 1..) = (at.writes_letters, states.unwritten_letters()) {
+                    tracing::warn!(
+                        group,
+                        topic,
+                        partition,
+                        letters,
+                        "the group no longer has a topic for dead letters, so those that waited are only counted"
+                    );
+                    states.letters_written(letters);
+                    guarded.problem = None;
+                }
+                let unwritten = Unwritten {
+                    letters: states.letters.clone(),
+                    queue_id: states.queue_id,
+                    first_number: states.letter_number,
+                    copies_records: at.settings.copies_records,
+                };
+                (
+                    at.settings.dead_letter_topic.clone().filter(|_| !states.letters.is_empty()),
+                    unwritten,
+                    self.pending(states.sequence, 0),
+                )
+            })?;
+            let Some(target) = target else { continue };
+            let written = match stored.committed().await {
+                Ok(()) => Box::pin(self.write_batch(&target, &unwritten)).await,
+                Err(error) => Err(error.to_string()),
+            };
+            self.with(|guarded, _| {
+                match &written {
+                    Ok(count) => guarded.states.letters_written(*count),
+                    Err(cause) if guarded.problem.as_ref() == Some(cause) => {}
+                    Err(cause) => tracing::warn!(
+                        group,
+                        topic,
+                        partition,
+                        cause,
+                        "dead letters cannot be written, and wait until they can"
+                    ),
+                }
+                guarded.problem = written.clone().err();
+            })?;
+            if written.is_ok() {
+                failures = 0;
+                // More expired records have room now.
+                self.wakes_timer.notify_one();
+            } else {
+                sleep(pause(&mut failures)).await;
+            }
+        }
+    }
+
+    /// Writes the first letters, and returns their number.
+    async fn write_batch(&self, target: &str, unwritten: &Unwritten) -> Result<i64, String> {
+        let services = self.queues.services().map_err(|error| error.to_string())?;
+        let limits = services.prepare_dead_letters(target).await?;
+        let (mut batch, mut open) = (BatchBuilder::new(), None);
+        'letters: for letters in &unwritten.letters {
+            for offset in letters.offsets.clone() {
+                let original = self
+                    .original(offset, &mut open)
+                    .await
+                    .map_err(|error| format!("offset {offset} cannot be read: {error}"))?;
+                let len =
+                    original.as_ref().map_or(0, |(_, bytes)| bytes.len()) + HEADERS_BYTES_MAX + self.group_id.len();
+                if batch.records_count() > 0
+                    && batch.size_in_bytes() + len > BATCH_BYTES_MAX.min(limits.batch_bytes_max)
+                {
+                    break 'letters;
+                }
+                self.add_letter(&mut batch, unwritten, (offset, letters), original.as_ref(), limits);
+            }
+        }
+        let (count, is_large) = (batch.records_count(), batch.size_in_bytes() > limits.batch_bytes_max);
+        let batch = batch.compression(if is_large { Compression::Zstd } else { Compression::None }, None);
+        let batch = batch.build().map_err(|error| error.to_string())?;
+        if batch.len() > limits.batch_bytes_max {
+            return Err(format!("a letter has {} bytes; raise max.message.bytes of topic {target}", batch.len()));
+        }
+        services.append(target, self.id().1 % limits.partitions.max(1), batch).await.map(|()| count.into())
+    }
+
+    /// Returns a record's timestamp and bytes, or `None` if it has left the log or cannot be decoded.
+    async fn original(&self, offset: i64, open: &mut OpenBatch) -> Result<Option<(i64, Bytes)>, FetchError> {
+        if !open.as_ref().is_some_and(|(offsets, ..)| offsets.contains(&offset)) {
+            let read = when_cached(|| match self.partition.list_batches(offset..offset + 1, false) {
+                Err(FetchError::OffsetOutOfRange { .. }) => Ok(None),
+                listed => listed?
+                    .pop()
+                    .map(|batch| Ok((offset..batch.header.next_offset(), batch.header, decoder(&batch)?)))
+                    .transpose(),
+            });
+            let read: Result<OpenBatch, FetchError> = read.await;
+            *open = read?;
+        }
+        let Some((offsets, header, Some(decoder))) = open else { return Ok(None) };
+        offsets.start = offset + 1;
+        let head =
+            seek(decoder, header, offset).filter(|head| header.base_offset + i64::from(head.offset_delta) == offset);
+        Ok(head.and_then(|head| Some((timestamp(header, &head), decoder.take(&head).ok()?))))
+    }
+
+    fn add_letter(
+        &self,
+        batch: &mut BatchBuilder,
+        unwritten: &Unwritten,
+        (offset, letters): (i64, &Letters),
+        original: Option<&(i64, Bytes)>,
+        limits: DeadLetterLimits,
+    ) {
+        let record = original.and_then(|(_, bytes)| Records::new(bytes, 1).next()?.ok());
+        let (now_ms, original_ms) =
+            (self.queues.clock.wall_ms(), original.map_or(-1, |(timestamp_ms, _)| *timestamp_ms));
+        let cause = match letters.cause {
+            Cause::Rejected => "A worker rejected the record.",
+            Cause::Exhausted => "The record used up its attempts.",
+            Cause::Expired => "The record passed the maximum age.",
+        };
+        let loss = if record.is_some() { "" } else { " It has left the log, or cannot be decoded." };
+        let added = [
+            ("__dlq.errors.topic", self.topic.clone()),
+            ("__dlq.errors.partition", self.id().1.to_string()),
+            (OFFSET_HEADER, offset.to_string()),
+            ("__dlq.errors.group", self.group_id.clone()),
+            ("__dlq.errors.delivery.count", letters.attempts.to_string()),
+            ("__dlq.errors.message", format!("{cause}{loss}")),
+            ("__tidemark.dlq.timestamp", original_ms.to_string()),
+            (
+                ID_HEADER,
+                format!("{}:{}", unwritten.queue_id, unwritten.first_number + i64::from(batch.records_count())),
+            ),
+        ];
+        let mut headers: Vec<_> =
+            record.iter().flat_map(|record| record.headers()).map(|header| (header.name, header.value)).collect();
+        headers.extend(added.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes()))));
+        let (key, value) =
+            record.filter(|_| unwritten.copies_records).map_or((None, None), |record| (record.key, record.value));
+        let is_kept = (now_ms.saturating_sub(limits.age_max_ms).max(0)..=now_ms).contains(&original_ms);
+        batch.append(if is_kept { original_ms } else { now_ms }, key, value, headers.into_iter());
+    }
+}

@@ -1,0 +1,32 @@
+//! Share groups on the leaders of their partitions: locks, retries, dead letters and share sessions.
+//!
+//! ```text
+//! Queues ─▶ SharePartition (one per group and partition) ─▶ RecordStates
+//!                 │ task
+//!                 ▼
+//!           QueueServices ─▶ the group's coordinator, and the topic for dead letters
+//! ```
+//!
+//! The topic's log is only read. Locks live in memory, and everything else is stored as one record by the group's
+//! coordinator. An acknowledgement is answered once a state that includes it is committed there.
+
+mod acquire;
+mod dead_letters;
+mod error;
+mod load;
+mod poll;
+mod queues;
+mod services;
+mod sessions;
+mod share_partition;
+mod states;
+mod task;
+
+pub(crate) use acquire::Acquisition;
+pub(crate) use error::QueueError;
+pub(crate) use poll::Poll;
+pub(crate) use queues::Queues;
+pub(crate) use services::{DeadLetterLimits, QueueServices};
+pub(crate) use sessions::{ConnectionSessions, Session};
+pub(crate) use share_partition::{PendingStore, SharePartition};
+pub(crate) use states::{Demand, Holder};

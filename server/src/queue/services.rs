@@ -1,0 +1,28 @@
+//! What share partitions need from other brokers. `api` implements it.
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use tidemark_wire::queue::{QueueState, UpdateQueueStateRequest};
+
+use super::QueueError;
+
+/// What a topic for dead letters accepts and keeps.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct DeadLetterLimits {
+    pub partitions: i32,
+    pub batch_bytes_max: usize,
+    /// A letter with an older timestamp would be refused, or be removed early.
+    pub age_max_ms: i64,
+}
+
+/// The cluster, as share partitions see it. Errors of the type `String` are for operators.
+pub(crate) trait QueueServices: Send + Sync {
+    /// Sends a request to the group's coordinator, once.
+    fn update_state(&self, request: UpdateQueueStateRequest) -> BoxFuture<'_, Result<QueueState, QueueError>>;
+
+    /// Checks that a topic takes dead letters, and creates it if the broker's settings allow that.
+    fn prepare_dead_letters<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<DeadLetterLimits, String>>;
+
+    /// Appends a batch, and waits for its commit.
+    fn append<'a>(&'a self, topic: &'a str, partition: i32, batch: Bytes) -> BoxFuture<'a, Result<(), String>>;
+}

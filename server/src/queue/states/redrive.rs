@@ -1,0 +1,53 @@
+//! Numbers dead letters, and makes their originals available again. A letter gets its number before it is written, so
+//! one that a new leader writes a second time is still redriven only once.
+
+use tidemark_wire::queue::{LetterOrigin, RedriveRecordsResponse};
+
+use super::states::{RecordStates, Run, len};
+
+/// A redrive stops at this many ranges, because each write of the state repeats them all.
+const RUNS_MAX: usize = 20_000;
+
+impl RecordStates {
+    /// Forgets the first letters.
+    pub fn letters_written(&mut self, mut count: i64) {
+        self.letter_number += count;
+        self.sequence += 1;
+        self.letters.retain_mut(|letters| {
+            let written = count.min(len(&letters.offsets));
+            letters.offsets.start += written;
+            count -= written;
+            !letters.offsets.is_empty()
+        });
+        self.tidy();
+    }
+
+    /// Gives the originals of letters a new set of attempts.
+    pub fn redrive(&mut self, letters: &[LetterOrigin], log_start_offset: i64) -> RedriveRecordsResponse {
+        let (mut result, next_number) =
+            (RedriveRecordsResponse::default(), self.letter_number + self.unwritten_letters());
+        for &LetterOrigin { number, offset } in letters {
+            match () {
+                () if !(self.redrive_number..next_number).contains(&number) => continue,
+                () if self.runs.len() >= RUNS_MAX => {
+                    result.postponed += 1;
+                    continue;
+                }
+                () if offset < log_start_offset => result.gone += 1,
+                () => {
+                    // After a reset, the record may be waiting already.
+                    if offset < self.next_offset && self.run_at(offset).is_none() {
+                        let offsets = offset..offset + 1;
+                        self.replace(&offsets, Some(Run { is_redriven: true, ..Run::available(offsets.clone()) }));
+                    }
+                    self.counts.redriven += 1;
+                    result.redriven += 1;
+                }
+            }
+            self.redrive_number = number + 1;
+            self.sequence += 1;
+        }
+        self.tidy();
+        result
+    }
+}

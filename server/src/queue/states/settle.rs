@@ -1,0 +1,127 @@
+//! Applies acknowledgements: those of members, which succeed together, and those of tokens, which succeed one by one.
+
+use std::ops::Range;
+
+use tidemark_wire::{
+    queue::{FINISHED, HeldLock, LOCK_LOST, RETURN, SETTLED},
+    share::{ACCEPT, AcknowledgedRange, REJECT, RELEASE, RENEW},
+};
+
+use super::states::{Cause, Holder, Letters, Moment, RecordStates, Run, State, len};
+use crate::queue::QueueError;
+
+/// How many ranges of settled records are remembered, so that a repeated request succeeds.
+const RECEIPTS_MAX: usize = 4096;
+
+/// Records that a token has settled.
+#[derive(Debug, Clone)]
+pub(super) struct Receipt {
+    offsets: Range<i64>,
+    token: i64,
+    action: i8,
+}
+
+impl RecordStates {
+    /// Applies all acknowledgements or none. The ranges must ascend, and have one type or one for each offset. As in
+    /// Kafka, offsets below the start offset are ignored.
+    pub fn acknowledge(
+        &mut self,
+        holder: &Holder,
+        ranges: &[AcknowledgedRange],
+        at: Moment<'_>,
+    ) -> Result<(), QueueError> {
+        let mut settled = Vec::new();
+        for range in ranges {
+            if range.last_offset >= self.next_offset {
+                let unknown = QueueError::Invalid("the acknowledged records have not been fetched");
+                return Err(if self.runs.is_empty() { QueueError::NotLocked } else { unknown });
+            }
+            let mut start = range.first_offset;
+            for alike in range.types.chunk_by(i8::eq) {
+                let end = if range.types.len() == 1 { range.last_offset + 1 } else { start + alike.len() as i64 };
+                if alike[0] == RENEW && !at.settings.may_renew {
+                    return Err(QueueError::RenewalDisabled);
+                }
+                let mut rest = start.max(self.start_offset())..end;
+                while !rest.is_empty() {
+                    let run =
+                        self.run_at(rest.start).filter(|run| run.is_held_by(holder)).ok_or(QueueError::NotLocked)?;
+                    settled.push((run.within(&rest), alike[0]));
+                    rest.start = run.offsets.end;
+                }
+                start = end;
+            }
+        }
+        settled.into_iter().for_each(|(run, action)| self.apply(run, action, None, at));
+        self.tidy();
+        Ok(())
+    }
+
+    /// Applies one action to each record whose lock its token holds, and returns the result for each.
+    pub fn settle(
+        &mut self,
+        locks: &[HeldLock],
+        action: i8,
+        duration_ms: Option<u64>,
+        at: Moment<'_>,
+    ) -> Result<Vec<i8>, QueueError> {
+        if action == RENEW && !at.settings.may_renew {
+            return Err(QueueError::RenewalDisabled);
+        }
+        let mut results = Vec::with_capacity(locks.len());
+        for &HeldLock { offset, token } in locks {
+            let is_same = |receipt: &Receipt| (receipt.token, receipt.action) == (token, action);
+            results.push(match self.run_at(offset) {
+                Some(run) if run.is_held_by(&Holder::Token(token)) => {
+                    self.apply(run.within(&(offset..offset + 1)), action, duration_ms, at);
+                    match self.receipts.front_mut() {
+                        _ if action == RENEW => {}
+                        Some(last) if is_same(last) && last.offsets.end == offset => last.offsets.end += 1,
+                        _ => {
+                            self.receipts.truncate(RECEIPTS_MAX - 1);
+                            self.receipts.push_front(Receipt { offsets: offset..offset + 1, token, action });
+                        }
+                    }
+                    SETTLED
+                }
+                _ if self.receipts.iter().any(|receipt| is_same(receipt) && receipt.offsets.contains(&offset)) => {
+                    SETTLED
+                }
+                None if offset < self.next_offset => FINISHED,
+                _ => LOCK_LOST,
+            });
+        }
+        self.tidy();
+        Ok(results)
+    }
+
+    fn apply(&mut self, mut run: Run, action: i8, duration_ms: Option<u64>, at: Moment<'_>) {
+        let offsets = run.offsets.clone();
+        let left = match (action, &mut run.state) {
+            (RENEW, State::Locked { until_ms, .. }) => {
+                *until_ms = at.now_ms + duration_ms.unwrap_or(at.settings.numbers.lock_ms as u64) + 1;
+                Some(run)
+            }
+            (RETURN, _) => Some(Run { state: State::Available, ..run }),
+            (RELEASE, _) => self.fail(run, duration_ms, at),
+            (REJECT, _) => {
+                self.count_dead(
+                    Letters { offsets: run.offsets, attempts: run.failures + 1, cause: Cause::Rejected },
+                    at,
+                );
+                None
+            }
+            _ => {
+                *if action == ACCEPT { &mut self.counts.accepted } else { &mut self.counts.skipped } += len(&offsets);
+                self.sequence += 1;
+                None
+            }
+        };
+        self.replace(&offsets, left);
+    }
+
+    /// Releases the records of a member whose session has ended.
+    pub fn release_all(&mut self, holder: &Holder, at: Moment<'_>) {
+        self.change_all(&mut |states, run| if run.is_held_by(holder) { states.fail(run, None, at) } else { Some(run) });
+    }
+}

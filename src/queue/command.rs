@@ -1,0 +1,23 @@
+//! The subcommands of `tidemark queue`.
+
+use clap::Subcommand;
+
+use super::{describe::Describe, redrive::Redrive, set::Set};
+use crate::{connect, failure::Failure};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum QueueCommand {
+    Set(Set),
+    Describe(Describe),
+    Redrive(Redrive),
+}
+
+impl QueueCommand {
+    pub(crate) fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::Set(set) => connect::run(set.run()),
+            Self::Describe(describe) => connect::run(describe.run()),
+            Self::Redrive(redrive) => connect::run(redrive.run()),
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! `tidemark queue describe`.
+
+use std::io::Write;
+
+use clap::Args;
+use serde_json::{Value, json};
+use tidemark_client::{
+    Admin, ClientError, KafkaError,
+    queue::{Queue, QueueCounts, QueueStatus},
+};
+
+use super::settings::{Settings, span};
+use crate::{connect::Bootstrap, failure::Failure, output, time};
+
+const EXAMPLES: &str = "\
+Examples:
+  tidemark queue describe workers
+  tidemark queue describe workers --json
+
+WAITING records can be delivered, IN PROGRESS ones are locked, and DELAYED ones wait for their next attempt. DEAD records \
+were rejected, have used up their attempts or have expired, and are not redriven. REMOVED records left the log while \
+they were unfinished. OLDEST is the age of the first unfinished record. The exit code is 1 if a partition's leader does \
+not answer.
+
+With --json, one line with the sums. Each of `partitions` has the same counts:
+  {\"group\":\"workers\",\"members\":2,\"waiting\":40,\"in_progress\":8,\"delayed\":1,\"dead\":3,\"accepted\":900,\"rejected\":1,\"exhausted\":2,\"expired\":0,\"removed\":0,\"skipped\":0,\"redriven\":0,\"unwritten_dead_letters\":0,\"oldest_age_ms\":5200,\"problems\":[],\"settings\":{},\"partitions\":[{\"topic\":\"jobs\",\"partition\":0,\"start_offset\":890,\"end_offset\":952}]}";
+
+/// Shows how many records of a queue are waiting, in progress, delayed and dead
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Describe {
+    /// Name of the share group
+    group: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+/// Returns the number of members, or `None` if there is no such group. Fails for a group of another type.
+pub(super) async fn members(admin: &Admin, group: &str) -> Result<Option<usize>, Failure> {
+    match admin.describe_groups(&[group]).await.pop().map(|(_, described)| described) {
+        Some(Ok(described)) if described.protocol_type == "share" => Ok(Some(described.members.len())),
+        Some(Ok(_)) => Err(Failure::new(format!("{group} is a consumer group, not a queue"))
+            .next(format!("`tidemark group describe {group}` shows it"))),
+        Some(Err(error)) if error.kafka_error().is_none_or(|error| error.code != KafkaError::GROUP_ID_NOT_FOUND) => {
+            Err(error.into())
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Returns the topics that a queue has read.
+pub(super) async fn topics(admin: &Admin, group: &str) -> Result<Vec<String>, Failure> {
+    let mut topics: Vec<_> = admin.share_group_offsets(group).await?.into_iter().map(|start| start.topic).collect();
+    topics.dedup();
+    Ok(topics)
+}
+
+pub(super) fn missing(group: &str) -> Failure {
+    Failure::new(format!("there is no queue named {group}"))
+        .next("`tidemark group list` shows the groups; a queue's first worker creates it")
+}
+
+impl Describe {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let (client, group) = (self.bootstrap.client().await?, &self.group);
+        let admin = client.admin();
+        // The settings need a permission of their own.
+        let (members, settings) = (members(&admin, group).await?, Settings::read(&admin, group).await);
+        if members.is_none() && !settings.as_ref().is_ok_and(Settings::has_own) {
+            return Err(missing(group));
+        }
+        let (mut partitions, mut problems, mut result) = (Vec::new(), Vec::new(), Ok(()));
+        for topic in topics(&admin, group).await? {
+            for (partition, status) in Queue::new(client.clone(), group, &topic).describe().await? {
+                match status {
+                    Ok(status) => {
+                        problems.extend(status.problem.as_ref().map(|why| {
+                            format!(
+                                "{} dead letters of {topic}-{partition} are not written yet: {why}",
+                                status.unwritten_letters
+                            )
+                        }));
+                        partitions.push((topic.clone(), status));
+                    }
+                    Err(ClientError::UnsupportedVersion { .. }) => {
+                        return Err(Failure::new("this broker does not count the records of queues")
+                            .next(format!("`tidemark group describe {group}` shows the offsets")));
+                    }
+                    Err(error) => {
+                        problems.push(format!("partition {topic}-{partition} is missing from the counts: {error}"));
+                        result = Err(Failure::new(format!("the counts of queue {group} are incomplete"))
+                            .next("`tidemark cluster status` shows the brokers"));
+                    }
+                }
+            }
+        }
+        let mut all = counts(json!({"group": group, "members": members.unwrap_or(0)}), &partitions);
+        let rows = partitions.chunks(1).map(|one| {
+            let (topic, QueueStatus { partition, start_offset, end_offset, .. }) = &one[0];
+            counts(
+                json!({"topic": topic, "partition": partition, "start_offset": start_offset, "end_offset": end_offset}),
+                one,
+            )
+        });
+        if self.json {
+            (all["problems"], all["settings"]) =
+                (problems.into(), settings.map(|settings| settings.to_json()).unwrap_or_default());
+            all["partitions"] = rows.collect();
+            output::print_line(&all.to_string())?;
+        } else {
+            let settings = settings
+                .map_or_else(|error| format!("the settings cannot be read ({error})"), |settings| settings.to_text());
+            output::print_line(&format!("queue {group}: members {}; {settings}", all["members"]))?;
+            print(&all, rows.collect(), &problems)?;
+        }
+        result
+    }
+}
+
+/// Adds the sums over partitions to an object.
+fn counts(mut object: Value, partitions: &[(String, QueueStatus)]) -> Value {
+    let mut sum = |name: &str, of: &dyn Fn(&QueueStatus) -> i64| {
+        object[name] = partitions.iter().map(|(_, status)| of(status)).sum::<i64>().into()
+    };
+    sum("waiting", &|status| status.waiting);
+    sum("in_progress", &|status| status.in_progress);
+    sum("delayed", &|status| status.delayed);
+    sum("dead", &|status| status.counts.dead());
+    for (place, name) in QueueCounts::NAMES.into_iter().enumerate() {
+        sum(name, &|status| status.counts.values()[place]);
+    }
+    sum("unwritten_dead_letters", &|status| status.unwritten_letters);
+    let oldest_ms = partitions.iter().map(|(_, status)| status.oldest_ms).filter(|ms| *ms >= 0).min();
+    object["oldest_age_ms"] = oldest_ms.map(|ms| (time::now_ms() - ms).max(0)).into();
+    object
+}
+
+fn print(all: &Value, mut partitions: Vec<Value>, problems: &[String]) -> std::io::Result<()> {
+    const COLUMNS: [&str; 8] =
+        ["topic", "partition", "waiting", "in_progress", "delayed", "dead", "removed", "accepted"];
+    if partitions.is_empty() && problems.is_empty() {
+        return output::print_line("no worker has read a topic yet");
+    }
+    let mut rows =
+        vec![COLUMNS.iter().chain(&["oldest"]).map(|name| name.to_uppercase().replace('_', " ")).collect::<Vec<_>>()];
+    if partitions.len() > 1 {
+        let mut sums = all.clone();
+        (sums["topic"], sums["partition"]) = ("(all)".into(), "-".into());
+        partitions.push(sums);
+    }
+    for row in &partitions {
+        let cells = COLUMNS.iter().map(|name| row[name].as_str().map_or_else(|| row[name].to_string(), str::to_owned));
+        rows.push(
+            cells.chain([row["oldest_age_ms"].as_i64().map_or("-".to_owned(), |ms| span(ms / 1000 * 1000))]).collect(),
+        );
+    }
+    let mut out = output::stdout();
+    output::table(&mut out, &rows)?;
+    if all["dead"] != 0 || all["redriven"] != 0 {
+        writeln!(
+            out,
+            "{} rejected, {} exhausted their attempts, {} expired; {} of these redriven",
+            all["rejected"], all["exhausted"], all["expired"], all["redriven"]
+        )?;
+    }
+    problems.iter().try_for_each(|problem| writeln!(out, "{problem}"))?;
+    out.flush()
+}

@@ -1,0 +1,88 @@
+//! `tidemark queue redrive`.
+
+use clap::Args;
+use serde_json::json;
+use tidemark_client::{
+    queue::{Queue, RedriveReport},
+    wire::queue::DEAD_LETTER_TOPIC,
+};
+
+use super::{
+    describe::{members, missing, topics},
+    settings::Settings,
+};
+use crate::{
+    connect::Bootstrap,
+    failure::Failure,
+    output,
+    progress::{self, Unit},
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  tidemark queue redrive workers
+  tidemark queue redrive workers --topic jobs
+
+The originals of the queue's dead letters get a new set of attempts, at their old offsets. Nothing is produced, so other \
+groups see no change. The letters stay in their topic, and each is redriven only once. The exit code is 1 if a letter \
+could not be redriven.
+
+With --json, a line per topic:
+  {\"topic\":\"jobs\",\"redriven\":3,\"gone\":0,\"postponed\":0,\"without_letter\":0}";
+
+/// Delivers the dead records of a queue again
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Redrive {
+    /// Name of the share group
+    group: String,
+    /// Only the records of this topic; may be repeated
+    #[arg(long, short, value_name = "TOPIC")]
+    topic: Vec<String>,
+    /// Print JSON, one object per line
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+impl Redrive {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let (client, group) = (self.bootstrap.client().await?, &self.group);
+        let admin = client.admin();
+        members(&admin, group).await?.ok_or_else(|| missing(group))?;
+        let (settings, read) = (Settings::read(&admin, group).await?, topics(&admin, group).await?);
+        let letters = settings.text(DEAD_LETTER_TOPIC);
+        if letters.is_empty() {
+            return Err(Failure::new(format!("queue {group} keeps no dead letters, so it has only counted its dead records"))
+                .next(format!("`tidemark queue set {group} --dead-letters dlq.NAME` keeps later ones; `tidemark group reset` delivers all records again")));
+        } else if let Some(other) = self.topic.iter().find(|topic| !read.contains(topic)) {
+            return Err(Failure::new(format!("queue {group} has not read topic {other}")));
+        }
+        let mut result = Ok(());
+        for topic in if self.topic.is_empty() { &read } else { &self.topic } {
+            let bar = progress::bar(output::progress_is_seen(), None, Unit::Records);
+            let report = Queue::new(client.clone(), group, topic).redrive(letters, &|| bar.inc(1)).await;
+            bar.finish_and_clear();
+            let RedriveReport { redriven, gone, postponed, without_letter, .. } = report?;
+            let line = json!({"topic": topic, "redriven": redriven, "gone": gone, "postponed": postponed, "without_letter": without_letter});
+            output::result(self.json, &line, &format!("topic {topic}: {redriven} redriven"))?;
+            for (count, why) in [
+                (gone, format!("the original has left the log; `tidemark consume {letters}` shows the letters")),
+                (
+                    postponed,
+                    "the queue is full, or the letter is not written yet; run the command again later".to_owned(),
+                ),
+                (without_letter, format!("{letters} has no letter that leads to the original")),
+            ] {
+                if count > 0 {
+                    output::note(&format!("topic {topic}: {count} not redriven, because {why}"));
+                }
+            }
+            if gone + postponed > 0 {
+                result = Err(Failure::already_reported());
+            }
+        }
+        result
+    }
+}

@@ -1,0 +1,175 @@
+//! `tidemark queue set`.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde_json::json;
+use tidemark_client::{
+    Admin, ClientError, KafkaError,
+    admin::{ConfigChange, ConfigOp, ConfigResource, NewTopic},
+    wire::queue::{DEAD_LETTER_SETTINGS, DEAD_LETTER_TOPIC, TAKES_DEAD_LETTERS},
+};
+
+use super::{
+    describe::members,
+    settings::{AGE_MAX, ATTEMPTS, DELAY, DELAY_MAX, LOCK, MULTIPLIER, Settings, span},
+};
+use crate::{connect::Bootstrap, failure::Failure, output, time};
+
+const IN_PROGRESS: &str = "share.partition.max.record.locks";
+
+const EXAMPLES: &str = "\
+Examples:
+  tidemark queue set workers --retry-delay 1s --max-attempts 5 --dead-letters dlq.jobs
+  tidemark queue set workers --from earliest        Kafka's share consumers also get the records that exist already
+  tidemark queue set workers --max-age 1d           older records expire instead of being delivered
+  tidemark queue set workers --dead-letters none
+
+A queue is a share group, and it need not exist yet. Changes apply to running workers. --dead-letters creates its topic, \
+without a limit on retention, and makes each letter a full copy of its record.
+
+With --json, one line with the group's settings:
+  {\"group\":\"workers\",\"settings\":{\"share.delivery.count.limit\":\"5\",\"errors.deadletterqueue.topic.name\":\"dlq.jobs\"}}";
+
+/// Changes the attempts, delays and dead letters of a queue
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Set {
+    /// Name of the share group
+    group: String,
+    /// How often a record is delivered at most
+    #[arg(long, value_name = "N")]
+    max_attempts: Option<u32>,
+    /// How long a record waits after its first failed attempt; 0s turns delays off
+    #[arg(long, value_name = "SPAN", value_parser = time::span)]
+    retry_delay: Option<Duration>,
+    /// The factor by which the delay grows with each attempt
+    #[arg(long, value_name = "FACTOR")]
+    retry_multiplier: Option<String>,
+    /// The value up to which the delay grows
+    #[arg(long, value_name = "SPAN", value_parser = time::span)]
+    max_retry_delay: Option<Duration>,
+    /// The topic for rejected, exhausted and expired records, or none
+    #[arg(long, value_name = "TOPIC")]
+    dead_letters: Option<String>,
+    /// The age at which a record expires, or none
+    #[arg(long, value_name = "SPAN", value_parser = age_max)]
+    max_age: Option<String>,
+    /// How long a worker may take for a record
+    #[arg(long, value_name = "SPAN", value_parser = time::span)]
+    lock: Option<Duration>,
+    /// How many records of a partition may be in progress or delayed
+    #[arg(long, value_name = "N")]
+    max_in_progress: Option<u32>,
+    /// Where the queue begins in a topic that it has not read: earliest, latest, or a time ago such as 1h
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true, value_parser = start)]
+    from: Option<String>,
+    /// Whether records of open and aborted transactions are delivered
+    #[arg(long, value_name = "LEVEL", value_parser = ["read_committed", "read_uncommitted"])]
+    isolation: Option<String>,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+fn age_max(text: &str) -> Result<String, String> {
+    match text {
+        "none" => Ok("-1".to_owned()),
+        _ if time::span(text)?.is_zero() => Err("every record would expire at once; none turns expiry off".to_owned()),
+        _ => Ok(time::span(text)?.as_millis().to_string()),
+    }
+}
+
+fn start(text: &str) -> Result<String, String> {
+    match text {
+        "earliest" | "latest" => Ok(text.to_owned()),
+        _ => Ok(format!("by_duration:PT{}S", time::span(text.trim_start_matches('-'))?.as_secs_f64())),
+    }
+}
+
+fn change(name: &str, value: String) -> ConfigChange {
+    ConfigChange { name: name.to_owned(), op: ConfigOp::Set(value) }
+}
+
+impl Set {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let (group, ms) = (&self.group, |span: Option<Duration>| span.map(|span| span.as_millis().to_string()));
+        let letters = self.dead_letters.as_deref().map(|topic| if topic == "none" { "" } else { topic });
+        let target = letters.filter(|topic| !topic.is_empty());
+        let values = [
+            (ATTEMPTS, self.max_attempts.map(|count| count.to_string())),
+            (DELAY, ms(self.retry_delay)),
+            (MULTIPLIER, self.retry_multiplier),
+            (DELAY_MAX, ms(self.max_retry_delay)),
+            (DEAD_LETTER_TOPIC, letters.map(str::to_owned)),
+            ("errors.deadletterqueue.copy.record.enable", target.map(|_| "true".to_owned())),
+            (AGE_MAX, self.max_age),
+            (LOCK, ms(self.lock)),
+            (IN_PROGRESS, self.max_in_progress.map(|count| count.to_string())),
+            ("share.auto.offset.reset", self.from.clone()),
+            ("share.isolation.level", self.isolation),
+        ];
+        let changes: Vec<_> = values.into_iter().filter_map(|(name, value)| Some(change(name, value?))).collect();
+        if changes.is_empty() {
+            return Err(Failure::new("no setting is given").next("`tidemark queue set --help` lists them"));
+        }
+        let admin = self.bootstrap.client().await?.admin();
+        if members(&admin, group).await?.is_some() && self.from.is_some() {
+            output::note("--from does not move the queue in the topics that it has read; `tidemark group reset` does");
+        }
+        if let Some(topic) = target {
+            admin.alter_group_configs(group, &changes, true).await.map_err(explain)?;
+            prepare(&admin, topic).await?;
+        }
+        admin.alter_group_configs(group, &changes, false).await.map_err(explain)?;
+        let settings = Settings::read(&admin, group).await?;
+        Ok(output::result(
+            self.json,
+            &json!({"group": group, "settings": settings.to_json()}),
+            &format!("queue {group}: {}", settings.to_text()),
+        )?)
+    }
+}
+
+/// Names the broker's settings that have refused a value.
+fn explain(error: ClientError) -> Failure {
+    let key = [ATTEMPTS, LOCK, IN_PROGRESS].into_iter().find(|key| error.to_string().contains(key));
+    match key.and_then(|key| key.strip_prefix("share.")) {
+        Some(name) => Failure::new(error)
+            .next(format!("the broker's settings group.share.min.{name} and group.share.max.{name} are the bounds")),
+        None => error.into(),
+    }
+}
+
+/// Creates the topic for dead letters, or lets an existing one take them.
+async fn prepare(admin: &Admin, topic: &str) -> Result<(), Failure> {
+    let entries = match admin.describe_topic_configs(topic, &[TAKES_DEAD_LETTERS, "retention.ms"]).await {
+        Err(error) if error.kafka_error().is_some_and(|error| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION) => {
+            let new =
+                DEAD_LETTER_SETTINGS.into_iter().fold(NewTopic::new(topic), |new, (key, value)| new.config(key, value));
+            admin.create_topics(&[new], false).await?.into_iter().try_for_each(|(_, created)| created.map(drop))?;
+            output::note(&format!("created topic {topic}"));
+            return Ok(());
+        }
+        entries => entries?,
+    };
+    let value = |name| entries.iter().find(|entry| entry.name == name)?.value.as_deref();
+    if let Some(Ok(ms @ 0..)) = value("retention.ms").map(str::parse) {
+        output::note(&format!(
+            "topic {topic} removes dead letters after {}; its setting retention.ms changes that",
+            span(ms)
+        ));
+    }
+    if value(TAKES_DEAD_LETTERS) != Some("true") {
+        admin
+            .alter_configs(
+                &ConfigResource::Topic(topic.to_owned()),
+                &[change(TAKES_DEAD_LETTERS, "true".to_owned())],
+                false,
+            )
+            .await?;
+    }
+    Ok(())
+}
