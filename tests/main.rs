@@ -21,6 +21,7 @@ mod groups;
 mod mirror;
 mod mirror_maker;
 mod program;
+mod queues;
 mod replay;
 mod replication;
 mod security;

@@ -13,13 +13,18 @@ pub const ALLOWED: &[AllowedDifference] = &[
     AllowedDifference {
         case: "ApiVersions*",
         path: "*features*",
-        reason: "unsupported features (KRaft, share groups, streams groups) are not listed, and the epoch is an offset in Tidemark's metadata log",
+        reason: "unsupported features (KRaft, streams groups) are not listed, and the epoch is an offset in Tidemark's metadata log",
     },
     AllowedDifference { case: "*", path: "*configs[name=tidemark.*", reason: "Tidemark has topic configs of its own" },
     AllowedDifference {
         case: "*",
         path: "*configs[name=write.caching]*",
         reason: "a topic config of our own: when acks=all waits for the disk",
+    },
+    AllowedDifference {
+        case: "*",
+        path: "*configs[name=errors.deadletterqueue.*",
+        reason: "the settings for dead letters come from Kafka 4.4",
     },
     AllowedDifference { case: "*", path: "*configs.len", reason: "Tidemark also lists its own topic configs" },
     AllowedDifference {

@@ -144,6 +144,12 @@ fn transactions_are_coordinated_as_in_kafka() {
     assert_alike(&broker, &kafka, &unique("g-"), stories::coordinated::run);
 }
 
+#[test]
+fn share_groups_are_as_in_kafka() {
+    let kafka = kafka(&[("group.share.assignment.interval.ms", "0")]);
+    assert_alike(&program::broker().start(), &kafka, &unique("q-"), stories::share_groups::run);
+}
+
 /// Both brokers check retention frequently.
 #[test]
 fn retention_leaves_what_kafka_leaves() {

@@ -91,6 +91,8 @@ fn requests() -> Vec<Vec<u8>> {
     out.extend((4..=12).map(|version| harness::encode_request(&fetch, version, 4)));
     out.extend((1..=10).map(|version| harness::encode_request(&list, version, 5)));
     out.extend((0..=2).map(|version| harness::encode_request(&ApiVersionsRequest::default(), version, 6)));
+    let share_fetch = harness::share::Sharer::new("group", "member", Default::default()).fetch(5, &[(0, 1, &[1, 2])]);
+    out.extend((1..=2).map(|version| harness::encode_request(&share_fetch, version, 7)));
     out.iter().map(|request| request.to_vec()).collect()
 }
 

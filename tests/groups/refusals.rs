@@ -152,7 +152,7 @@ fn groups_are_listed_by_state_and_type() {
 }
 
 #[test]
-fn share_groups_have_no_coordinators_yet() {
+fn there_is_no_separate_share_coordinator() {
     let broker = broker_with("t", 1);
     let mut connection = Group::of(&broker, "group").connection;
     for (kind, version, code) in [(0, 6, 0), (1, 2, 0), (1, 6, 0), (2, 5, 42), (2, 6, 15)] {

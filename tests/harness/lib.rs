@@ -25,6 +25,7 @@ pub mod requests;
 pub mod rest;
 #[path = "../rig/mod.rs"]
 pub mod rig;
+pub mod share;
 pub mod topics;
 pub mod transactions;
 pub mod wait;

@@ -9,7 +9,7 @@ mod http;
 mod listeners;
 mod mirror;
 pub mod permissions;
-mod quotas;
+pub mod quotas;
 mod routes;
 mod secrets;
 mod stores;

@@ -9,8 +9,13 @@ use tidemark_client::wire::{
     copy_history::DescribeCopyHistoryRequest,
     edge::{AlterNamespaceRequest, OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
     mirror::*,
+    queue::{
+        DescribeQueueRequest, ReceiveRecordsRequest, RedriveRecordsRequest, SettleRecordsRequest,
+        UpdateQueueStateRequest,
+    },
     retries::{CompareStampsRequest, DescribeRetentionRequest, SkipSequenceRequest},
     route::{AlterRouteRequest, DescribeRoutesRequest},
+    share::TopicPartitions,
 };
 use uuid::Uuid;
 
@@ -40,6 +45,7 @@ pub fn alter_mirror(name: &str, action: i8) -> AlterMirrorsRequest {
 /// The cases of the APIs that only Tidemark has.
 pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
     let copy_id = admin.ask(&alter_mirror(COPY.1, CLAIM), 0).topics[0].topic_id;
+    let (queue, copy) = ((3, "jobs"), move || TopicPartitions { topic_id: copy_id, partitions: vec![0] });
     vec![
         case::<MirrorAppendRequest>(move |request, _| add(&mut request.partitions).topic_id = copy_id)
             .needs(WRITE, COPY),
@@ -68,6 +74,36 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
         case::<OpenStreamRequest>(|request, _| request.purpose = TO_ALTER).needs(ALTER, CLUSTER),
         case::<OpenStreamRequest>(|request, _| (request.purpose, request.service) = (TO_SERVICE, "other/hmi".into()))
             .needs(ALTER, (2, "service.other.hmi")),
+        case::<ReceiveRecordsRequest>(move |request, _| {
+            (request.group_id, request.lock_ms, request.topic) = (queue.1.into(), -1, copy())
+        })
+        .needs(READ, queue)
+        .needs(READ, COPY),
+        case::<SettleRecordsRequest>(move |request, _| {
+            (request.group_id, request.topic_id) = (queue.1.into(), copy_id)
+        })
+        .needs(READ, queue)
+        .needs(READ, COPY),
+        case::<RedriveRecordsRequest>(move |request, _| {
+            (request.group_id, request.topic_id) = (queue.1.into(), copy_id)
+        })
+        .needs(READ, queue)
+        .needs(READ, COPY),
+        case::<DescribeQueueRequest>(move |request, _| {
+            *request = DescribeQueueRequest { group_id: queue.1.into(), creates: true, topics: vec![copy()] }
+        })
+        .needs(DESCRIBE, queue)
+        .needs(DESCRIBE, COPY)
+        .needs(CLUSTER_ACTION, CLUSTER),
+        case::<UpdateQueueStateRequest>(move |request, _| request.group_id = queue.1.into())
+            .needs(CLUSTER_ACTION, CLUSTER)
+            .needs(READ, queue),
+        case(move |request, _| {
+            *request =
+                harness::requests::alter_request((32, queue.1), "errors.deadletterqueue.topic.name", Some("dlq.a"))
+        })
+        .needs(ALTER_CONFIGS, queue)
+        .needs(WRITE, (2, "dlq.a")),
         case::<DescribeReadinessRequest>(|_, _| {}),
         case::<DescribeBrokerRequest>(|request, _| request.broker_id = 1).needs(DESCRIBE, CLUSTER),
     ]

@@ -20,6 +20,7 @@ mod ending;
 mod faults;
 mod network;
 mod plan;
+mod queue;
 mod readers;
 mod run;
 mod series;

@@ -104,6 +104,7 @@ fn end_at_panic(history: std::path::PathBuf, keeps_history: bool) {
 async fn work(apps: Rc<Apps>, stage: Rc<Cell<Stage>>) -> turmoil::Result {
     let (client, plan) = (|| Client::new(&apps), apps.plan.clone());
     join_all(plan.keys.iter().map(async |key| client().create(*key).await)).await;
+    let queue = if apps.random.one_in(2) { Some(client().create_queue().await) } else { None };
     stage.set(Stage::Writing);
     let mut clients = vec![client().commit_offsets(PLAIN).boxed_local()];
     for key in plan.keys.iter().copied() {
@@ -120,6 +121,9 @@ async fn work(apps: Rc<Apps>, stage: Rc<Cell<Stage>>) -> turmoil::Result {
             _ => None,
         });
     }
+    for (queue, is_member) in queue.iter().cycle().zip([false, false, true]) {
+        clients.push(client().work(queue.clone(), is_member).boxed_local());
+    }
     if apps.random.one_in(2) {
         clients.push(client().operate().boxed_local());
     }
@@ -133,6 +137,9 @@ async fn work(apps: Rc<Apps>, stage: Rc<Cell<Stage>>) -> turmoil::Result {
     apps.recorder.event(Event::Final(State::Begin));
     join_all(plan.keys.iter().map(|key| client().check_replicas(*key))).await;
     apps.recorder.event(Event::Final(State::End));
+    if let Some(queue) = queue {
+        client().check_queue(&queue).await;
+    }
     stage.set(Stage::Done);
     std::future::pending().await
 }

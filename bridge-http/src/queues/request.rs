@@ -37,6 +37,7 @@ pub(super) async fn parse(
     Query::parse_or_advise(request.uri().query(), &[], Some("the options of a queue go into the JSON body"))?;
     let (head, body) = request.into_parts();
     let body = bridge.bodies.take(&head.headers, body).await?;
+    bridge.session.client.topic(&topic).await?;
     let members = match body.bytes.trim_ascii() {
         [] => Some(json!({})),
         _ => serde_json::from_slice(&json_body::text(&body.bytes, Charset::Utf8)?).ok(),

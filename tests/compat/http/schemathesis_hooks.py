@@ -44,3 +44,9 @@ def before_call(context, case, kwargs):
             if str(case.query.get(name)).strip("[]'").isdigit():
                 case.query[name] = 10
         case.query.pop("live", None)
+    if "/queues/" in case.operation.label:
+        # A share group cannot have the name of the consumer group.
+        if case.path_parameters and case.path_parameters.get("group") == "g":
+            case.path_parameters["group"] = "q"
+        if isinstance(case.body, dict) and "wait" in case.body:
+            case.body["wait"] = 10

@@ -24,6 +24,7 @@ pub mod raw;
 mod replicas;
 pub mod retention;
 mod scram;
+pub mod share_groups;
 mod topics;
 pub mod transactions;
 

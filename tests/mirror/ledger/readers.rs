@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::{
     book::{Book, Received},
+    queue::{self, QUEUE},
     request::{block, request},
     site::Door,
 };
@@ -44,6 +45,7 @@ pub const WAYS_OUT: &[(&str, Open)] = &[
     (DOWNLOADS, downloads),
     (EXPORT, export),
     (ROUTE, route),
+    (QUEUE, |_| Box::new(queue::worker())),
 ];
 
 fn kafka(door: &Door, reader: &'static str, topic: &str) -> Read {
@@ -72,7 +74,7 @@ fn route(door: &Door) -> Read {
     })
 }
 
-fn run(door: &Door, line: &str) -> CommandOutput {
+pub fn run(door: &Door, line: &str) -> CommandOutput {
     CommandOutput::of(command(door.kafka, line).output().unwrap())
 }
 

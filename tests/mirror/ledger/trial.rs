@@ -19,6 +19,7 @@ use harness::{
 
 use super::{
     book::Book,
+    queue::{self, QUEUE},
     readers::{self, KAFKA, ROUTE, WAYS_OUT},
     site::{CORE, Door, EDGE, Site},
     writers::WAYS_IN,
@@ -163,7 +164,7 @@ impl Trial {
         self.writers.stop();
         let [from, to] = [EDGE, CORE].map(|side| self.site.door(side).kafka.to_string());
         let compared = await_equal(&from, &to, "t");
-        for reader in [KAFKA, ROUTE] {
+        for reader in [KAFKA, ROUTE, QUEUE] {
             self.book.receive(reader, |own| own.add_losses(&compared["gaps"]));
         }
         cli(self.site.broker(CORE), &format!("mirror promote copy.t --from {from} --to {to}")).success();
@@ -225,6 +226,7 @@ fn run(joins: bool) {
     while !names().all(is_complete) && ended.elapsed() < TIMEOUT * rounds as u32 {
         thread::sleep(Duration::from_millis(200));
     }
+    queue::await_all_counted(&trial.site.door(CORE));
     readers.stop();
     let replayed = readers::consume(&trial.site.door(CORE), "--read-committed");
     let mut entries = book.open();

@@ -9,4 +9,5 @@ pub mod case;
 mod groups;
 mod records;
 pub mod scenario;
+mod share_groups;
 mod transactions;

@@ -6,7 +6,7 @@ use harness::{Connection, eventually, wait::TIMEOUT};
 use kafka_protocol::messages::{create_acls_request::AclCreation, *};
 use uuid::Uuid;
 
-use super::{admin, case::*, groups, records, transactions};
+use super::{admin, case::*, groups, records, share_groups, transactions};
 
 /// The broker is open until the first ACLs cover every resource. The member of [`LIVE_GROUP`] sends no heartbeats.
 pub const SETTINGS: &[(&str, &str)] = &[
@@ -66,6 +66,7 @@ pub fn create_resources(admin: &mut Connection) -> Uuid {
     succeed(groups::find_coordinator(1, TRANSACTION), 4);
     succeed(records::produce(TOPIC, topic_id), 9);
     succeed(groups::commit(TOPIC), 8);
+    succeed(share_groups::create(), 0);
     let join = build(|request: &mut ConsumerGroupHeartbeatRequest| {
         (request.group_id, request.member_id) = (text(LIVE_GROUP.1), text("reader"));
         (request.rebalance_timeout_ms, request.topic_partitions) = (60_000, Some(Vec::new()));
@@ -84,10 +85,16 @@ pub fn create_resources(admin: &mut Connection) -> Uuid {
 
 /// The cases of all APIs that Apache Kafka also has.
 pub fn kafka_cases(topic_id: Uuid) -> Vec<Case> {
-    [records::cases(topic_id), groups::cases(), transactions::cases(), admin::cases(topic_id)]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        records::cases(topic_id),
+        groups::cases(),
+        transactions::cases(),
+        share_groups::cases(topic_id),
+        admin::cases(topic_id),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 /// The response to one version of a case under one set of permissions.

@@ -34,11 +34,6 @@ async fn acknowledge(
     let ShareAcknowledgeRequest { group_id, member_id, session_epoch, is_renewal, topics } = request;
     let checked = if session_epoch == OPENS { Err(QueueError::SessionEpoch.into()) } else { Ok(()) };
     let session = share::session(context, (group_id, member_id), session_epoch, checked)?;
-    let mut results = share::acknowledge(context, &session, &topics, session_epoch, is_renewal).await;
-    for topic in &topics {
-        for one in &topic.partitions {
-            results.entry((topic.topic_id, one.partition));
-        }
-    }
+    let results = share::acknowledge(context, &session, &topics, session_epoch, is_renewal).await;
     Ok(results.acknowledged(context, context.broker.groups.share_settings(session.group_id()).numbers.lock_ms))
 }

@@ -149,7 +149,10 @@ impl GroupCoordinator {
             }
             Ok(offsets.iter().map(|(id, offset)| (*id, Some(group.reset(*id, *offset)))).collect())
         };
-        self.change_share(id, true, step).await
+        match self.change_share(id, !offsets.is_empty(), step).await {
+            Err(GroupError::GroupIdNotFound) if offsets.is_empty() => Ok(()),
+            changed => changed,
+        }
     }
 
     /// Makes a group without members forget these topics, and returns the partitions that had a state.

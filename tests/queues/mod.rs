@@ -1,0 +1,8 @@
+//! Share groups with real processes. The suite `differential` compares their protocol with Kafka's.
+
+mod clusters;
+mod dead_letters;
+mod http;
+mod losses;
+mod members;
+mod worker;
