@@ -192,7 +192,6 @@ pub const CONFINED: &[(&str, &[&str])] = &[
     ("rustls", &["server/src/os/network/", "client/", "mirror/link/", "src/cert/", "tests/", "benches/"]),
     ("x509_parser", &["server/src/auth/", "client/", "src/cert/", "tests/"]),
     ("parquet", &["client/table/", "tests/"]),
-    ("apache_avro", &["client/query/src/avro/"]),
     ("axum", &["bridge-http/"]),
     ("httparse", &["bridge-http/src/http/guard/"]),
 ];
