@@ -11,5 +11,6 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    tokio::spawn(future)
+    // With a boxed future, tokio's task code is compiled once for each type of output.
+    tokio::spawn(futures_util::FutureExt::boxed(future))
 }

@@ -14,6 +14,7 @@ use tidemark_client::{
     cluster::{Broker, TopicMetadata},
     wire::broker::kind::UNSAFE_SETTING,
 };
+use tidemark_system::SharedSort;
 use tokio::time::Instant;
 
 use super::{descriptions::Descriptions, target::Target};
@@ -287,7 +288,7 @@ impl ClusterState {
 
     fn brokers(&self) -> Vec<&Broker> {
         let mut brokers: Vec<_> = self.cluster.brokers.iter().chain(&self.fenced).collect();
-        brokers.sort_by_key(|broker| broker.id);
+        brokers.shared_sort_by_key(|broker| broker.id);
         brokers.dedup_by_key(|broker| broker.id);
         brokers
     }

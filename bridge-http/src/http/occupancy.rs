@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use tidemark_system::SharedSort;
 use tokio::time::Instant;
 
 use super::guard::Exchange;
@@ -54,7 +55,7 @@ impl Occupancy {
                 .iter()
                 .filter_map(|connection| Some((connection.upgrade()?.idle_since()?, connection.clone())));
             self.idle = idle.filter(|(since, _)| since.elapsed() >= IDLE_MIN).collect();
-            self.idle.sort_unstable_by_key(|(since, _)| Reverse(*since));
+            self.idle.shared_sort_by_key(|(since, _)| Reverse(*since));
             self.passed_at = Some(Instant::now());
         }
     }

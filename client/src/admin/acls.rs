@@ -4,6 +4,7 @@ use kafka_protocol::messages::{
     CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, create_acls_request::AclCreation,
     delete_acls_request::DeleteAclsFilter,
 };
+use tidemark_system::SharedSort;
 
 use super::{
     Acl, AclFilter, AclOperation, AclPermission, Admin, PatternType, ResourceType, admin::left_out, outcome, text,
@@ -41,7 +42,7 @@ impl Admin {
                 permission: AclPermission::from_code(acl.permission_type),
             }));
         }
-        acls.sort();
+        acls.shared_sort();
         Ok(acls)
     }
 
@@ -92,7 +93,7 @@ impl Admin {
                 });
             }
         }
-        deleted.sort();
+        deleted.shared_sort();
         deleted.dedup();
         Ok(deleted)
     }

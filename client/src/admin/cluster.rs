@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kafka_protocol::messages::{DescribeLogDirsRequest, describe_log_dirs_response::DescribeLogDirsResult};
+use tidemark_system::SharedSort;
 use tokio::time::timeout;
 
 use super::Admin;
@@ -69,7 +70,7 @@ impl Admin {
         // Metadata has the same information as DescribeCluster, and every broker supports it.
         let response = self.with_retries(|| async { self.cluster().describe(Some(&[])).await }).await?;
         let mut brokers = response.brokers;
-        brokers.sort_by_key(|broker| broker.id);
+        brokers.shared_sort_by_key(|broker| broker.id);
         let cluster_id = response.cluster_id.unwrap_or_default();
         Ok(ClusterDescription { cluster_id, controller_id: response.controller, brokers })
     }

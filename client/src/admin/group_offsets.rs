@@ -13,6 +13,7 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
+use tidemark_system::SharedSort;
 
 use super::{
     Admin, PartitionOutcomes,
@@ -137,7 +138,7 @@ pub(crate) async fn committed_offsets(
         }
     };
     let mut offsets = coordinator.ask(RetryPolicy::Always, build, |_, response| committed(response)).await?;
-    offsets.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
+    offsets.shared_sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
     Ok(offsets)
 }
 

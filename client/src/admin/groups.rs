@@ -5,6 +5,7 @@ use kafka_protocol::messages::{
     ListGroupsRequest, ListGroupsResponse, consumer_group_describe_response as consumers,
     describe_groups_response::{DescribedGroup, DescribedGroupMember},
 };
+use tidemark_system::SharedSort;
 
 use super::{
     Admin, Outcomes,
@@ -98,7 +99,7 @@ impl Admin {
         for broker in brokers {
             groups.extend(self.with_retries(|| self.groups_of(broker.id)).await?);
         }
-        groups.sort_by(|one: &GroupListing, other| one.group.cmp(&other.group));
+        groups.shared_sort_by(|one: &GroupListing, other| one.group.cmp(&other.group));
         Ok(groups)
     }
 
@@ -214,7 +215,7 @@ fn listed(response: ListGroupsResponse, coordinator: i32) -> Result<Vec<GroupLis
 fn describe(group: DescribedGroup, coordinator: i32) -> GroupDescription {
     let is_consumer = group.protocol_type.as_str() == PROTOCOL_TYPE;
     let mut members: Vec<_> = group.members.into_iter().map(|member| describe_member(member, is_consumer)).collect();
-    members.sort_by(|one, other| one.id.cmp(&other.id));
+    members.shared_sort_by(|one, other| one.id.cmp(&other.id));
     GroupDescription {
         group: group.group_id.to_string(),
         state: group.group_state.to_string(),
@@ -227,7 +228,7 @@ fn describe(group: DescribedGroup, coordinator: i32) -> GroupDescription {
 
 fn describe_consumers(group: consumers::DescribedGroup, coordinator: i32) -> GroupDescription {
     let mut members: Vec<_> = group.members.into_iter().map(describe_consumer).collect();
-    members.sort_by(|one, other| one.id.cmp(&other.id));
+    members.shared_sort_by(|one, other| one.id.cmp(&other.id));
     GroupDescription {
         group: group.group_id.to_string(),
         state: group.group_state.to_string(),

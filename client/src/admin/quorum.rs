@@ -6,6 +6,7 @@ use kafka_protocol::messages::{
     describe_quorum_request::{PartitionData as RequestedPartition, TopicData as RequestedTopic},
     describe_quorum_response::{DescribeQuorumResponse, PartitionData, ReplicaState},
 };
+use tidemark_system::SharedSort;
 
 use uuid::Uuid;
 
@@ -94,7 +95,7 @@ impl Admin {
                 rack: broker.rack.map(|rack| rack.to_string()),
             })
             .collect();
-        fenced.sort_by_key(|broker| broker.id);
+        fenced.shared_sort_by_key(|broker| broker.id);
         Ok(fenced)
     }
 

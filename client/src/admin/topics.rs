@@ -9,6 +9,7 @@ use kafka_protocol::messages::{
     create_topics_response::CreatableTopicResult,
     delete_topics_request::DeleteTopicState,
 };
+use tidemark_system::SharedSort;
 
 use super::{
     Admin, Outcomes,
@@ -150,7 +151,7 @@ impl Admin {
             partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
         };
         let mut topics: Vec<_> = response.into_iter().filter_map(|(_, topic)| topic.ok().map(listing)).collect();
-        topics.sort_by(|one, other| one.name.cmp(&other.name));
+        topics.shared_sort_by(|one, other| one.name.cmp(&other.name));
         Ok(topics)
     }
 

@@ -4,6 +4,7 @@ use kafka_protocol::messages::{
     AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest,
     alter_user_scram_credentials_request::{ScramCredentialDeletion, ScramCredentialUpsertion},
 };
+use tidemark_system::SharedSort;
 
 use super::{Admin, admin::left_out, outcome, text};
 use crate::{
@@ -42,7 +43,7 @@ impl Admin {
                 }));
             }
         }
-        credentials.sort();
+        credentials.shared_sort();
         Ok(credentials)
     }
 

@@ -3,6 +3,7 @@
 use std::{future::pending, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
+use tidemark_system::SharedSort;
 use tokio::{
     sync::watch,
     task::JoinHandle,
@@ -85,7 +86,7 @@ impl Consumer {
     /// Reads the given partitions from the group's committed offsets, without joining the group. The coordinator
     /// accepts the commits of such a consumer only while the group has no members.
     pub fn assign(client: Client, mut partitions: Vec<(String, i32)>, config: ConsumerConfig) -> Self {
-        partitions.sort();
+        partitions.shared_sort();
         partitions.dedup();
         Self::start(client, Vec::new(), config, |member| tasks::spawn(manual::run(member, partitions)))
     }

@@ -85,7 +85,7 @@ impl ShareConsumer {
         let (coordinator, group) = (Coordinator::of_group(&cluster, &config.group), config.group.clone());
         let member = Arc::new(Member { cluster, coordinator, group, id, topics });
         let (sender, assignment) = watch::channel(Ok(Vec::new()));
-        let heartbeats = tasks::spawn(member.clone().stay(sender).boxed());
+        let heartbeats = tasks::spawn(member.clone().stay(sender));
         Self { config, member, assignment, heartbeats, topics: Vec::new(), sessions: Vec::new(), turn: 0, failures: 0 }
     }
 

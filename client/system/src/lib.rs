@@ -1,13 +1,16 @@
 //! What all of Tidemark's crates take from the operating system: the wall clock, random numbers and locks.
+//! They also share one sort.
 //!
 //! Tests and simulations replace the first two. Durations and timeouts come from tokio's clock.
 
 mod environment;
 mod lock;
 mod random;
+mod sort;
 mod states;
 
 pub use environment::{Environment, machine_ms};
 pub use lock::{Condvar, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 pub use random::Random;
+pub use sort::SharedSort;
 pub use states::States;

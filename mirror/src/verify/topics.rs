@@ -1,6 +1,7 @@
 //! Compares all selected topics with their copies.
 
 use tidemark_client::{Client, ClientError, Isolation, ReadError, admin::TopicListing, wire::edge::DOWN_PREFIX};
+use tidemark_system::SharedSort;
 
 use super::{
     relay::RelayedCopies,
@@ -127,7 +128,7 @@ pub async fn verify_with(
             }
         }
     }
-    verified.report.gaps.sort_by_key(|(topic, partition, gap)| (topic.clone(), *partition, gap.from));
+    verified.report.gaps.shared_sort_by_key(|(topic, partition, gap)| (topic.clone(), *partition, gap.from));
     if !options.allows_shorter_history {
         verified.refuse_shorter_history();
     }

@@ -157,11 +157,16 @@ impl HandlerAction {
         version: i16,
         message: impl Future<Output = M> + Send + 'static,
     ) -> Self {
-        let decision = tasks::spawn(TaskKind::Decision, message);
-        Self::Exclusive(Box::pin(async move {
-            let message = decision.await.map_err(|error| error.to_string())?;
-            let not_controller = message.is_not_controller();
-            Ok(Reply { not_controller, ..Reply::encode(&message, version)? })
-        }))
+        // The task encodes the message, so that all APIs share one type of task.
+        Self::await_decision(tasks::spawn(
+            TaskKind::Decision,
+            message.map(move |message| {
+                Ok(Reply { not_controller: message.is_not_controller(), ..Reply::encode(&message, version)? })
+            }),
+        ))
+    }
+
+    fn await_decision(decision: tokio::task::JoinHandle<Result<Reply, String>>) -> Self {
+        Self::Exclusive(Box::pin(async move { decision.await.map_err(|error| error.to_string())? }))
     }
 }

@@ -2,6 +2,8 @@
 
 use std::net::SocketAddr;
 
+use tidemark_system::SharedSort;
+
 use super::{address::plain_host_port, error::ConfigError, security::controller_address, settings::Settings};
 use crate::{os::memory, transport::PeerTls};
 
@@ -101,7 +103,7 @@ fn voters(text: &str) -> Result<Vec<Voter>, ConfigError> {
         }
         voters.push(Voter { id, host, port });
     }
-    voters.sort();
+    voters.shared_sort();
     if voters.windows(2).any(|pair| pair[0].id == pair[1].id) {
         return Err(ConfigError::value(VOTERS, format!("{VOTERS}={text} names one id twice")));
     }

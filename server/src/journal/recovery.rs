@@ -6,6 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use tidemark_system::SharedSort;
+
 use super::{
     checkpoint::{self, Checkpoint, LogEnd, ReplicaCheckpoint},
     emergency,
@@ -152,7 +154,7 @@ impl Recovery {
         if !self.covers(replay.from) && (any_record || replay.from > Lsn(0)) {
             return Err(JournalError::Missing { path: self.dir.clone(), from: replay.from.0 });
         }
-        self.parts.sort_by_key(|part| (part.header.start, part.file.sequence));
+        self.parts.shared_sort_by_key(|part| (part.header.start, part.file.sequence));
         Ok(())
     }
 
@@ -191,7 +193,7 @@ impl Recovery {
             tracing::error!(path = %part.file.path.display(), len = part.file.len, was = part.header.len, "a journal file is truncated");
             self.damage.push(Damage::of(from, to, None));
         }
-        self.damage.sort_by_key(|damage| damage.from);
+        self.damage.shared_sort_by_key(|damage| damage.from);
         Ok(())
     }
 

@@ -9,6 +9,7 @@ mod snapshot;
 use std::collections::{HashMap, VecDeque};
 
 use tidemark_record::{BatchHeader, EndTransactionMarker, TransactionResult, batch::increment_sequence};
+use tidemark_system::SharedSort;
 
 use super::{error::SequenceError, open_transactions::OpenTransactions, txn_index::AbortedTransaction};
 
@@ -351,7 +352,7 @@ impl ProducerStates {
                 current_txn_start_offset: producer.txn_start_offset.unwrap_or(-1),
             })
             .collect();
-        all.sort_by_key(|producer| producer.producer_id);
+        all.shared_sort_by_key(|producer| producer.producer_id);
         all
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use tidemark_system::SharedSort;
 use tokio::time::Instant;
 
 use super::requests::{FetchKind, Request};
@@ -192,7 +193,7 @@ impl BatchReader {
 
     fn start_all(&mut self) {
         let mut wanted: Vec<_> = self.slots.iter().filter(|slot| !slot.is_paused).collect();
-        wanted.sort_by_key(|slot| slot.turn);
+        wanted.shared_sort_by_key(|slot| slot.turn);
         let wanted: Vec<_> = wanted.into_iter().map(|slot| slot.key.clone()).collect();
         self.start(wanted.iter().map(|(topic, partition)| (&**topic, *partition, true)), FetchKind::Exclusive);
     }

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use tidemark_system::SharedSort;
 use tidemark_wire::queue::{CHECK, CREATE, LOAD, QueueState, STORE, UpdateQueueStateRequest};
 use uuid::Uuid;
 
@@ -116,7 +117,7 @@ impl Group {
             leader_epoch: state.leader_epoch,
         };
         let mut starts: Vec<_> = self.states.iter().map(start).collect();
-        starts.sort_unstable();
+        starts.shared_sort();
         starts
     }
 

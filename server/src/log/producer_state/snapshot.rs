@@ -4,6 +4,7 @@
 use std::{collections::VecDeque, io::IoSlice, path::Path};
 
 use tidemark_record::FieldReader;
+use tidemark_system::SharedSort;
 
 use super::{
     super::error::{LogError, at},
@@ -25,7 +26,7 @@ impl ProducerStates {
             body.extend_from_slice(&marker_offset.to_le_bytes());
         }
         let mut ids: Vec<&i64> = self.producers.keys().collect();
-        ids.sort();
+        ids.shared_sort();
         for id in ids {
             self.producers[id].encode(*id, &mut body);
         }

@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use tidemark_record::BatchBuilder;
+use tidemark_system::SharedSort;
 
 use super::{
     error::RecoverError,
@@ -79,7 +80,7 @@ impl Recovery {
             let remains = storage.remains().into_iter().collect();
             opened.push(OpenDirectory { broker_id: properties.node_id, storage, remains });
         }
-        opened.sort_by_key(|opened| opened.broker_id);
+        opened.shared_sort_by_key(|opened| opened.broker_id);
         let metadata = metadata_group(&opened);
         let image = match longest(&metadata.found) {
             Some(longest) => image_of(&opened, longest.broker_id)?,
