@@ -105,7 +105,7 @@ pub(crate) struct Consume {
     #[arg(long)]
     allow_missed: bool,
     /// Work in this share group, until Ctrl-C or --max
-    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "to", "partition", "last", "reverse", "read_committed"])]
+    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "to", "partition", "last", "reverse"])]
     queue: Option<String>,
     #[command(flatten)]
     filter: FilterOptions,
@@ -135,7 +135,10 @@ impl Consume {
         });
         let filter = RecordFilter::for_reading(query.into(), decoder);
         if let Some(group) = &self.queue {
-            if is_filtered {
+            if self.read_committed {
+                return Err(Failure::new("the isolation level of a queue is the same for all its workers")
+                    .next(format!("run `tidemark queue set {group} --isolation read_committed`")));
+            } else if is_filtered {
                 return Err(Failure::new(
                     "--where cannot be used with --queue, because the other records would be lost to all workers",
                 )

@@ -142,7 +142,7 @@ fn print(all: &Value, mut partitions: Vec<Value>, problems: &[String]) -> std::i
     const COLUMNS: [&str; 8] =
         ["topic", "partition", "waiting", "in_progress", "delayed", "dead", "removed", "accepted"];
     if partitions.is_empty() && problems.is_empty() {
-        return output::print_line("no worker has read a topic yet");
+        return output::print_line("the queue has read no topic yet, or none that you may describe");
     }
     let mut rows =
         vec![COLUMNS.iter().chain(&["oldest"]).map(|name| name.to_uppercase().replace('_', " ")).collect::<Vec<_>>()];

@@ -24,8 +24,8 @@ Examples:
   tidemark queue redrive workers --topic jobs
 
 The originals of the queue's dead letters get a new set of attempts, at their old offsets. Nothing is produced, so other \
-groups see no change. The letters stay in their topic, and each is redriven only once. The exit code is 1 if a letter \
-could not be redriven.
+groups see no change. The letters stay in their topic, and each is redriven only once. The exit code is 1 if a dead \
+record could not be redriven.
 
 With --json, a line per topic:
   {\"topic\":\"jobs\",\"redriven\":3,\"gone\":0,\"postponed\":0,\"without_letter\":0}";
@@ -73,13 +73,13 @@ impl Redrive {
                     postponed,
                     "the queue is full, or the letter is not written yet; run the command again later".to_owned(),
                 ),
-                (without_letter, format!("{letters} has no letter that leads to the original")),
+                (without_letter, format!("the original has left the log, or {letters} has no letter for it")),
             ] {
                 if count > 0 {
                     output::note(&format!("topic {topic}: {count} not redriven, because {why}"));
                 }
             }
-            if gone + postponed > 0 {
+            if gone + postponed + without_letter > 0 {
                 result = Err(Failure::already_reported());
             }
         }

@@ -26,7 +26,7 @@ Examples:
   tidemark queue set workers --dead-letters none
 
 A queue is a share group, and it need not exist yet. Changes apply to running workers. --dead-letters creates its topic, \
-without a limit on retention, and makes each letter a full copy of its record.
+with up to three replicas and no limit on retention, and makes each letter a full copy of its record.
 
 With --json, one line with the group's settings:
   {\"group\":\"workers\",\"settings\":{\"share.delivery.count.limit\":\"5\",\"errors.deadletterqueue.topic.name\":\"dlq.jobs\"}}";
@@ -149,6 +149,9 @@ async fn prepare(admin: &Admin, topic: &str) -> Result<(), Failure> {
         Err(error) if error.kafka_error().is_some_and(|error| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION) => {
             let new =
                 DEAD_LETTER_SETTINGS.into_iter().fold(NewTopic::new(topic), |new, (key, value)| new.config(key, value));
+            let brokers = admin.describe_cluster().await?.brokers.len()
+                + admin.fenced_brokers().await.map_or(0, |stopped| stopped.len());
+            let new = new.replication_factor(brokers.clamp(1, 3) as i16);
             admin.create_topics(&[new], false).await?.into_iter().try_for_each(|(_, created)| created.map(drop))?;
             output::note(&format!("created topic {topic}"));
             return Ok(());

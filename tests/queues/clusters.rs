@@ -54,6 +54,7 @@ fn a_reset_and_a_deletion_reach_all_leaders_before_they_are_confirmed() {
     cli(three.broker(1), "queue set q --dead-letters dlq.t").success();
     settle(three.broker(2), "reject", &receive(three.broker(1), 99));
     assert_eq!(letters(three.broker(3), 24).len(), 24);
+    assert_eq!(three.partitions("dlq.t")[0]["replicas"].as_array().unwrap().len(), 3);
     for line in ["queue redrive q", "group reset q --to earliest --yes", "group delete q"] {
         cli(three.broker(1), line).success();
         let records = receive(three.broker(3), 99);
@@ -101,4 +102,20 @@ fn a_queue_follows_a_promotion_and_the_failback() {
     until("the new records are back", || cli(&edge, "consume t").out.lines().count() == 8);
     cli(&edge, &format!("mirror promote t --from {to} --to {from}")).success();
     assert_eq!(receive(&edge, 9).iter().map(|record| &record["value"]).collect::<Vec<_>>(), ["7"]);
+}
+
+#[test]
+fn a_partition_without_a_leader_is_named_and_the_others_are_served() {
+    let mut three = ThreeBrokers::start_with(|_, options| options.http());
+    cli(three.broker(1), "topic create t -p 3 --replication-factor 1").success();
+    let lost = three.leader("t");
+    until("the queue exists", || post(three.broker(1), "receive", &json!({})).status == 200);
+    three.stop(lost);
+    let other = three.broker(lost % 3 + 1);
+    until("the partition is named", || {
+        post(other, "receive", &json!({})).json().to_string().contains("t-0 has no leader")
+    });
+    cli(other, "produce t x --partition 1").success();
+    assert_eq!(receive(other, 9).len(), 1);
+    cli(other, "queue describe q").fails_with("incomplete");
 }

@@ -1,11 +1,17 @@
 //! Dead letters and their redrive.
 
-use harness::{now_ms, requests::alter_request, topics, until};
+use harness::{Connection, now_ms, requests::alter_request, topics, until};
 use serde_json::Value;
 use tidemark_record::{BatchBuilder, Compression};
 
 use super::worker::*;
-use crate::program::{BINARY, broker, cli};
+use crate::{
+    program::{BINARY, broker, cli},
+    security::api_cases::{
+        case::{ALTER_CONFIGS, READ, WRITE},
+        scenario::{allow, create_acls},
+    },
+};
 
 fn header<'a>(letter: &'a Value, name: &str) -> &'a Value {
     &letter["headers"].as_array().unwrap().iter().find(|header| header["name"] == name).unwrap()["value"]
@@ -66,7 +72,9 @@ fn a_letter_waits_for_its_topic_through_a_reset_and_a_restart_without_workers() 
         header(&letters[0], "__dlq.errors.message").as_str().unwrap().contains("has left the log")
             && letters[1]["value"] == "1"
     );
-    cli(&broker, "queue redrive q").fails_with("1 not redriven, because the original has left the log");
+    for _repeated in 0..2 {
+        cli(&broker, "queue redrive q").fails_with("1 not redriven, because the original has left the log");
+    }
     assert_eq!(offsets(&receive(&broker, 9)), [1]);
 }
 
@@ -105,4 +113,47 @@ fn a_topic_that_would_not_keep_letters_is_refused() {
     cli(&broker, "queue set q --dead-letters dlq.c").fails_with("is compacted");
     settle(&broker, "reject", &receive(&broker, 1));
     cli(&broker, "queue redrive q").fails_with("keeps no dead letters");
+}
+
+#[test]
+fn letters_wait_while_their_owner_may_not_read_the_originals() {
+    let (broker, _) = crate::security::permissions::prepared_broker();
+    produce(&broker, 0..1);
+    cli(&broker, "queue set q --dead-letters dlq.t").success();
+    let host = [127, 3, 0, 1].into();
+    create_acls(&mut broker.connect(), vec![allow(host, ALTER_CONFIGS, (3, "q")), allow(host, WRITE, (2, "dlq.t"))]);
+    for (key, value) in [("record.age.max.ms", "3600000"), ("dead.letters.owner", "127.0.0.1 User:ANONYMOUS")] {
+        let request = alter_request((32, "q"), &format!("tidemark.share.{key}"), Some(value));
+        assert_eq!(Connection::open_from(host, broker.kafka()).ask(&request, 1).responses[0].error_code, 0);
+    }
+    settle(&broker, "reject", &receive(&broker, 1));
+    until("describe names the cause", || cli(&broker, "queue describe q").out.contains("lacks Read on topic t"));
+    assert!(letters(&broker, 0).is_empty());
+    create_acls(&mut broker.connect(), vec![allow(host, READ, (2, "t"))]);
+    assert_eq!(letters(&broker, 1)[0]["value"], "0");
+}
+
+#[test]
+fn a_cycle_of_expiring_queues_ends() {
+    let broker = start(0);
+    for (group, target) in [("q", "dlq.t"), ("back", "dlq.a")] {
+        cli(&broker, &format!("queue set {group} --max-age 1ms --dead-letters {target}")).success();
+    }
+    for line in ["consume dlq.a --queue q -n 0", "consume dlq.t --queue back -n 0", "produce dlq.a x"] {
+        cli(&broker, line).success();
+    }
+    until("the record has come back", || counts(&broker, ["expired", "unwritten_dead_letters"]) == [2, 0]);
+    assert_eq!(letters(&broker, 1).len(), 1);
+}
+
+#[test]
+fn waiting_letters_are_given_up_only_on_request() {
+    let broker = start(1);
+    let set = |name| broker.connect().ask(&alter_request((32, "q"), "errors.deadletterqueue.topic.name", name), 1);
+    set(Some("dlq.t"));
+    settle(&broker, "reject", &receive(&broker, 1));
+    set(None);
+    until("the letter waits", || cli(&broker, "queue describe q").out.contains("--dead-letters none` gives them up"));
+    cli(&broker, "queue set q --dead-letters none").success();
+    until("it is given up", || counts(&broker, ["dead", "unwritten_dead_letters"]) == [1, 0]);
 }

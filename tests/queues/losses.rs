@@ -79,7 +79,9 @@ fn records_that_reuse_the_offsets_of_a_lost_log_are_delivered() {
     let mut broker = broker().http().start();
     cli(&broker, "topic create t --config tidemark.storage=volatile").success();
     produce(&broker, 0..3);
-    settle(&broker, "acknowledge", &receive(&broker, 3)[1..]);
+    cli(&broker, "queue set q --dead-letters dlq.t").success();
+    settle(&broker, "reject", &receive(&broker, 3)[1..]);
+    letters(&broker, 2);
     broker.kill();
     let broker = broker.restart();
     produce(&broker, 3..8);
@@ -88,4 +90,5 @@ fn records_that_reuse_the_offsets_of_a_lost_log_are_delivered() {
         ["3", "4", "5", "6", "7"]
     );
     assert!(counts(&broker, ["removed"])[0] >= 1);
+    cli(&broker, "queue redrive q").fails_with("2 not redriven");
 }

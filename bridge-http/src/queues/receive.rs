@@ -59,7 +59,10 @@ pub(crate) fn routes() -> Vec<Route> {
 async fn receive(State(bridge): State<Bridge>, path: QueuePath, request: Request) -> Result<Response, Problem> {
     let deadline = PollDeadline::new(&bridge, &request, Duration::ZERO);
     let (queue, members) = request::parse(&bridge, path, request, &["max", "wait", "lock", "from", "format"]).await?;
-    let (options, wait) = (options(&bridge, &members)?, members.duration("wait", &(0..=i32::MAX), "up to 24 days")?);
+    let (options, wait) = (
+        options(&bridge, &members)?,
+        members.duration("wait", &(0..=i32::MAX), "of which at most a minute is waited")?,
+    );
     let encoding = members
         .get("format", "json, text or base64", |value| Encoding::from_name(value.as_str()?))?
         .unwrap_or(Encoding::Json);

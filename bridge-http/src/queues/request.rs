@@ -4,7 +4,7 @@ use std::{ops::RangeInclusive, time::Duration};
 
 use axum::extract::{Path, Request};
 use serde_json::{Map, Value, json};
-use tidemark_client::{ClientError, KafkaError, queue::Queue, wire::queue::LOCKS_MS};
+use tidemark_client::{ClientError, KafkaError, error::Subject, queue::Queue, wire::queue::LOCKS_MS};
 
 use crate::{
     bridge::Bridge,
@@ -23,7 +23,7 @@ pub(super) type QueuePath = Path<(String, String)>;
 pub(super) struct Members(Map<String, Value>);
 
 pub(super) fn invalid(detail: String) -> Problem {
-    Problem::new(Kind::InvalidBody, detail)
+    Problem::new(Kind::InvalidOption, detail)
 }
 
 /// Reads a request whose body is empty, or an object with some of the `known` members.
@@ -100,6 +100,15 @@ pub(super) fn problem(error: ClientError) -> Problem {
             (Kind::GroupConflict, "a consumer group has this name; choose another for the queue")
         }
         (_, Some((KafkaError::INVALID_RECORD_STATE, why))) => (Kind::GroupConflict, why),
+        (
+            ClientError::Kafka { subject: subject @ Subject::Partition(..), .. },
+            Some((KafkaError::LEADER_NOT_AVAILABLE, _)),
+        ) => {
+            return Problem::new(
+                Kind::BrokerUnavailable,
+                format!("{subject} has no leader; the other partitions are still served"),
+            );
+        }
         _ => return error.into(),
     };
     Problem::new(kind, detail)

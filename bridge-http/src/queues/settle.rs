@@ -21,7 +21,7 @@ use crate::{
     },
 };
 
-const LOCK_LOST: &str = "the lock has expired or its leader has changed, so the record goes to the next worker";
+const LOCK_LOST: &str = "its lock has ended, by expiry, a release, a new leader, a reset or a deletion";
 const FINISHED: &str = "the record is finished already, and is not delivered again";
 
 pub(crate) fn routes() -> Vec<Route> {

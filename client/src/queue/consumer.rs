@@ -16,6 +16,7 @@ use uuid::Uuid;
 use super::{
     Acknowledgement, QueueRecord,
     heartbeat::{Assignment, Member},
+    queue::SILENT_AFTER,
     session::{Offsets, Session},
 };
 use crate::{
@@ -118,10 +119,15 @@ impl ShareConsumer {
         let (count, first) = (leaders.len(), self.turn % leaders.len().max(1));
         leaders.rotate_left(first);
         let mut wait = if count == 1 { WAIT_ALONE } else { WAIT_IN_TURN * u32::from(may_wait) };
+        // The patience grows, in case the leader or the link is only slow.
+        let patience = self.member.cluster.config.request_timeout.min(SILENT_AFTER * (1 + self.failures));
         for leader in leaders {
             self.turn += 1;
             match self
-                .fetch(leader, std::mem::take(&mut wait).min(deadline.saturating_duration_since(Instant::now())))
+                .fetch(
+                    leader,
+                    (std::mem::take(&mut wait).min(deadline.saturating_duration_since(Instant::now())), patience),
+                )
                 .await
             {
                 Ok(records) if records.is_empty() => {}
@@ -174,7 +180,11 @@ impl ShareConsumer {
         Ok(leaders)
     }
 
-    async fn fetch(&mut self, (leader, partitions): Leader, wait: Duration) -> Result<Vec<QueueRecord>, ClientError> {
+    async fn fetch(
+        &mut self,
+        (leader, partitions): Leader,
+        waits: (Duration, Duration),
+    ) -> Result<Vec<QueueRecord>, ClientError> {
         self.sessions.retain(Session::is_open);
         let (member, place) = (
             &*self.member,
@@ -184,7 +194,7 @@ impl ShareConsumer {
             self.sessions.push(Session::connect(member, leader).await?);
         }
         let (session, asked) = (&mut self.sessions[place], Instant::now());
-        let response = session.fetch(member, partitions, &self.config, wait).await?;
+        let response = session.fetch(member, partitions, &self.config, waits).await?;
         let locked_until = asked + Duration::from_millis(response.lock_ms.max(0) as u64);
         let (mut records, mut failure, mut bytes_left) = (Vec::new(), Ok(()), STREAMED_BATCH_BYTES_MAX);
         for fetched in response.topics {

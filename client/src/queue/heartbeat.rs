@@ -71,6 +71,9 @@ impl Member {
                     continue;
                 }
                 Err(error) if epoch != JOINS && is_forgotten(&error) => epoch = JOINS,
+                Err(error) if error.retryable() && failures == 8 => {
+                    tracing::warn!(%error, "the share consumer cannot reach its coordinator, and keeps trying")
+                }
                 Err(error) if error.retryable() => {}
                 Err(error) => return drop(assignment.send_replace(Err(error))),
             }

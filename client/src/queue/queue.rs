@@ -27,6 +27,10 @@ pub(super) const METADATA_AGE_MAX: Duration = Duration::from_secs(2);
 pub(super) const RESPONSE_WAIT: Duration = Duration::from_secs(12);
 /// How long an operation is retried, unless the client's own limit is lower. This is enough for an election.
 pub(super) const RETRY_MAX: Duration = Duration::from_secs(15);
+/// The same for operations on all partitions, of which one may stay without a leader.
+pub(super) const RETRY_BRIEFLY: Duration = Duration::from_secs(4);
+/// A leader that is silent for this long must not keep a worker from the others.
+pub(super) const SILENT_AFTER: Duration = Duration::from_secs(3);
 
 /// A topic in a share group. Its methods need Tidemark, and fail with [`ClientError::UnsupportedVersion`] elsewhere.
 #[derive(Debug, Clone)]
@@ -106,12 +110,13 @@ impl Queue {
     /// Repeats an attempt with fresh metadata after retriable errors.
     pub(super) async fn retry<'a, T>(
         &'a self,
+        limit: Duration,
         attempt: &(dyn Fn() -> BoxFuture<'a, Result<T, ClientError>> + Sync),
     ) -> Result<T, ClientError> {
         let (mut backoff, began) = (self.client.cluster().backoff(), tokio::time::Instant::now());
         loop {
             match attempt().await {
-                Err(error) if error.retryable() && began.elapsed() < RETRY_MAX => {
+                Err(error) if error.retryable() && began.elapsed() < limit => {
                     self.client.cluster().invalidate(&self.topic);
                     backoff.pause(error).await?;
                 }
@@ -167,7 +172,7 @@ impl Queue {
         for requests in requests.chunks(16) {
             let sent: Vec<_> = requests
                 .iter()
-                .map(|request| async move { self.retry(&|| self.apply_once(request).boxed()).await })
+                .map(|request| async move { self.retry(RETRY_MAX, &|| self.apply_once(request).boxed()).await })
                 .collect();
             results.extend(join_all(sent).await);
         }
@@ -214,7 +219,7 @@ impl Queue {
                 }
                 .boxed()
             };
-            match self.retry(&complete).await {
+            match self.retry(RETRY_BRIEFLY, &complete).await {
                 Err(error) if error.retryable() => self.describe_once().await,
                 described => described,
             }

@@ -12,9 +12,9 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     Queue, QueueRecord, Receipt,
-    queue::{RESPONSE_WAIT, milliseconds},
+    queue::{RESPONSE_WAIT, RETRY_BRIEFLY, SILENT_AFTER, check, milliseconds},
 };
-use crate::{ClientError, admin::OffsetSpec, cluster::Purpose, reader::AcquiredRecords};
+use crate::{ClientError, KafkaError, admin::OffsetSpec, cluster::Purpose, error::Subject, reader::AcquiredRecords};
 
 /// A wait ends after this time, so that new partitions join the next one.
 const WAIT_MAX: Duration = Duration::from_secs(5);
@@ -63,7 +63,9 @@ impl Queue {
         let deadline = Instant::now() + wait_max.min(WAIT_MAX);
         async move {
             Ok(!self
-                .retry(&|| async move { self.find_ready(self.leaders().await?, from, deadline).await }.boxed())
+                .retry(RETRY_BRIEFLY, &|| {
+                    async move { self.find_ready(self.leaders().await?, from, deadline).await }.boxed()
+                })
                 .await?
                 .is_empty())
         }
@@ -75,7 +77,7 @@ impl Queue {
     /// # Errors
     /// No record was acquired, and a leader has failed or refused.
     pub fn receive<'a>(&'a self, options: &'a ReceiveOptions) -> BoxFuture<'a, Result<Received, ClientError>> {
-        async move { self.retry(&|| self.receive_once(options).boxed()).await }.boxed()
+        async move { self.retry(RETRY_BRIEFLY, &|| self.receive_once(options).boxed()).await }.boxed()
     }
 
     fn request(&self, topic: TopicPartitions, from: Option<OffsetSpec>) -> ReceiveRecordsRequest {
@@ -89,8 +91,13 @@ impl Queue {
         leader: i32,
         request: &ReceiveRecordsRequest,
     ) -> Result<(Duration, Vec<FetchedPartition>), ClientError> {
+        if let (..0, Some(partition)) = (leader, request.topic.partitions.first()) {
+            check(|| Subject::Partition(self.topic.to_string(), *partition), KafkaError::LEADER_NOT_AVAILABLE, None)?;
+        }
+        // Giving up on a request that acquires would cost its records an attempt.
+        let patience = if request.max_records == 0 { SILENT_AFTER } else { RESPONSE_WAIT };
         let response = self
-            .call(leader, Purpose::Fetch, request, RESPONSE_WAIT + Duration::from_millis(request.max_wait_ms as u64))
+            .call(leader, Purpose::Fetch, request, patience + Duration::from_millis(request.max_wait_ms as u64))
             .await?;
         self.check(response.error_code, response.error_message)?;
         let (mut found, mut failure) = (Vec::new(), Ok(()));

@@ -5,7 +5,10 @@ use tidemark_wire::queue::{
     ENTRIES_MAX, ID_HEADER, LetterOrigin, OFFSET_HEADER, QueueStatus, RedriveRecordsRequest, RedriveRecordsResponse,
 };
 
-use super::{Queue, queue::RESPONSE_WAIT};
+use super::{
+    Queue,
+    queue::{RESPONSE_WAIT, RETRY_MAX},
+};
 use crate::{
     ClientError, Event, Order, ReadError, Record, TopicReader, TopicReaderConfig,
     cluster::{Creation, Purpose},
@@ -74,7 +77,7 @@ impl Queue {
                         postponed += letters.len() as i64;
                         continue;
                     }
-                    let done = self.retry(&|| self.redrive_once(&status, letters).boxed()).await?;
+                    let done = self.retry(RETRY_MAX, &|| self.redrive_once(&status, letters).boxed()).await?;
                     report.redriven += i64::from(done.redriven);
                     report.gone += i64::from(done.gone);
                     (left, postponed) = (left - i64::from(done.redriven) - i64::from(done.gone), done.postponed.into());
@@ -82,6 +85,16 @@ impl Queue {
                 postponed += status.unwritten_letters.min(left - postponed).max(0);
                 report.postponed += postponed;
                 report.without_letter += (left - postponed).max(0);
+            }
+            if report.without_letter > 0 {
+                // Another redrive may have taken them meanwhile.
+                let dead: Result<i64, _> = self
+                    .describe()
+                    .await?
+                    .into_iter()
+                    .map(|(_, status)| status.map(|status| status.counts.dead()))
+                    .sum();
+                report.without_letter = (dead? - report.gone - report.postponed).clamp(0, report.without_letter);
             }
             Ok(report)
         }

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::{
     ShareConsumerConfig,
     heartbeat::Member,
-    queue::{check, milliseconds},
+    queue::{RESPONSE_WAIT, check, milliseconds},
 };
 use crate::{ClientError, cluster::Purpose, connection::Connection, error::Subject};
 
@@ -67,7 +67,7 @@ impl Session {
         member: &Member,
         partitions: Vec<(Uuid, i32)>,
         config: &ShareConsumerConfig,
-        wait: Duration,
+        (wait, patience): (Duration, Duration),
     ) -> Result<ShareFetchResponse, ClientError> {
         let (session_epoch, max_records) =
             (std::mem::replace(&mut self.epoch, OPENS), config.records_max.try_into().unwrap_or(i32::MAX));
@@ -92,8 +92,7 @@ impl Session {
                 .map(|&(topic_id, partition)| TopicPartitions { topic_id, partitions: vec![partition] })
                 .collect();
         }
-        let mut response =
-            self.connection.call_within(wait + member.cluster.config.request_timeout, |_| request).await?;
+        let mut response = self.connection.call_within(wait + patience, |_| request).await?;
         member.check(response.error_code, response.error_message.take())?;
         (self.epoch, self.partitions) = (session_epoch.checked_add(1).unwrap_or(1), partitions);
         Ok(response)
@@ -128,7 +127,13 @@ impl Session {
         let (group_id, member_id) = (Some(member.group.clone()), Some(member.id.clone()));
         let response = self
             .connection
-            .call(|_| ShareAcknowledgeRequest { group_id, member_id, session_epoch, is_renewal, topics })
+            .call_within(RESPONSE_WAIT, |_| ShareAcknowledgeRequest {
+                group_id,
+                member_id,
+                session_epoch,
+                is_renewal,
+                topics,
+            })
             .await?;
         member.check(response.error_code, response.error_message)?;
         self.epoch = session_epoch.checked_add(1).unwrap_or(1);

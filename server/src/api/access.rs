@@ -6,9 +6,9 @@
 use std::fmt::Display;
 
 use kafka_protocol::error::ResponseError;
-use tidemark_wire::{edge::PROTECTED_MARK, queue::DEAD_LETTER_TOPIC};
+use tidemark_wire::edge::PROTECTED_MARK;
 
-use super::{confinement::is_shown_to_core, context::RequestContext, resource::ResourceError};
+use super::{confinement::is_shown_to_core, context::RequestContext};
 use crate::{
     auth::{LinkRole, Permissions, audit},
     group::TopicFilter,
@@ -27,19 +27,6 @@ impl RequestContext {
     /// Requires a permission on a consumer group.
     pub(super) fn authorize_group(&self, operation: Operation, id: &str) -> Result<(), ResponseError> {
         self.authorize(operation, ResourceType::Group, id, ResponseError::GroupAuthorizationFailed)
-    }
-
-    /// The broker writes dead letters with its own principal, so whoever chooses their topic must be allowed to write there.
-    pub(super) fn authorize_setting(&self, key: &str, value: Option<&str>) -> Result<(), ResourceError> {
-        let Some(topic) = value.map(str::trim).filter(|name| key == DEAD_LETTER_TOPIC && !name.is_empty()) else {
-            return Ok(());
-        };
-        self.authorize_topic(Operation::Write, topic).map_err(|denial| {
-            ResourceError::new(
-                denial,
-                format!("Sending dead letters to topic {topic} needs the permission to write to it."),
-            )
-        })
     }
 
     /// Requires a permission on a transactional id.

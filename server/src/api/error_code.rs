@@ -196,6 +196,7 @@ impl ErrorCode for QueueError {
             Self::Damaged => ResponseError::UnknownServerError,
             Self::NotLocked | Self::RenewalDisabled => ResponseError::InvalidRecordState,
             Self::Invalid(_) => ResponseError::InvalidRequest,
+            Self::TooMany => ResponseError::PolicyViolation,
             Self::SessionNotFound => ResponseError::ShareSessionNotFound,
             Self::SessionEpoch => ResponseError::InvalidShareSessionEpoch,
             Self::SessionLimit => ResponseError::ShareSessionLimitReached,

@@ -35,7 +35,7 @@ pub(super) async fn check_upgraded(broker: &BrokerServices) -> Result<(), Resour
 pub(super) async fn await_all_brokers(broker: &BrokerServices) {
     for (broker_id, error) in await_offset(broker, broker.controller.image_handle().applied()).await {
         if !matches!(error, ForwardError::Refused(_)) {
-            tracing::warn!(broker_id, %error, "a broker has not confirmed a change of ACLs, users, quotas or features");
+            tracing::warn!(broker_id, %error, "a broker has not confirmed a change of ACLs, users, quotas, features or group settings");
         }
     }
 }

@@ -9,9 +9,10 @@ use tidemark_wire::queue::{ID_HEADER, OFFSET_HEADER};
 use tokio::time::sleep;
 
 use super::{
-    DeadLetterLimits, QueueError, SharePartition,
+    DeadLetterLimits, PendingStore, QueueError, SharePartition,
     acquire::{decoder, seek, timestamp},
-    states::{Cause, Letters},
+    share_partition::Guarded,
+    states::{Cause, Letters, LostOriginals, Moment},
     task::pause,
 };
 use crate::{os::cached::when_cached, partition::FetchError};
@@ -21,11 +22,16 @@ const BATCH_BYTES_MAX: usize = 256 << 10;
 /// The size of the headers that a letter adds, without the group id.
 const HEADERS_BYTES_MAX: usize = 1024;
 
+const TOPIC_HEADER: &str = "__dlq.errors.topic";
+const NO_TOPIC: &str = "the group has no topic for them; `tidemark queue set GROUP --dead-letters none` gives them up";
+
 /// The letters that were unwritten at one moment.
 struct Unwritten {
+    target: Option<String>,
     letters: Vec<Letters>,
     queue_id: i64,
     first_number: i64,
+    lost: LostOriginals,
     copies_records: bool,
 }
 
@@ -37,34 +43,9 @@ impl SharePartition {
         let (mut failures, group, topic, partition) = (0, &self.group_id, &self.topic, self.id().1);
         loop {
             self.wakes_letters.notified().await;
-            let (target, unwritten, stored) = self.with(|guarded, at| {
-                let states = &mut guarded.states;
-                if let (false, letters @ 1..) = (at.writes_letters, states.unwritten_letters()) {
-                    tracing::warn!(
-                        group,
-                        topic,
-                        partition,
-                        letters,
-                        "the group no longer has a topic for dead letters, so those that waited are only counted"
-                    );
-                    states.letters_written(letters);
-                    guarded.problem = None;
-                }
-                let unwritten = Unwritten {
-                    letters: states.letters.clone(),
-                    queue_id: states.queue_id,
-                    first_number: states.letter_number,
-                    copies_records: at.settings.copies_records,
-                };
-                (
-                    at.settings.dead_letter_topic.clone().filter(|_| !states.letters.is_empty()),
-                    unwritten,
-                    self.pending(states.sequence, 0),
-                )
-            })?;
-            let Some(target) = target else { continue };
+            let Some((unwritten, stored)) = self.with(|guarded, at| self.unwritten(guarded, at))? else { continue };
             let written = match stored.committed().await {
-                Ok(()) => Box::pin(self.write_batch(&target, &unwritten)).await,
+                Ok(()) => Box::pin(self.write_batch(&unwritten)).await,
                 Err(error) => Err(error.to_string()),
             };
             self.with(|guarded, _| {
@@ -91,17 +72,50 @@ impl SharePartition {
         }
     }
 
+    /// Returns the letters to write, and the commit of the state that has them.
+    fn unwritten(
+        &self,
+        Guarded { states, problem, .. }: &mut Guarded,
+        at: Moment<'_>,
+    ) -> Option<(Unwritten, PendingStore)> {
+        let letters = Some(states.unwritten_letters()).filter(|letters| *letters > 0)?;
+        if at.settings.gives_up_letters {
+            let (group, topic, partition) = (&self.group_id, &self.topic, self.id().1);
+            tracing::warn!(
+                group,
+                topic,
+                partition,
+                letters,
+                "dead letters were turned off, so those that waited are only counted"
+            );
+            states.letters_written(letters);
+            *problem = None;
+            return None;
+        }
+        let unwritten = Unwritten {
+            target: at.settings.dead_letter_topic.clone(),
+            letters: states.letters.clone(),
+            queue_id: states.queue_id,
+            first_number: states.letter_number,
+            lost: states.lost,
+            copies_records: at.settings.copies_records,
+        };
+        Some((unwritten, self.pending(states.sequence, 0)))
+    }
+
     /// Writes the first letters, and returns their number.
-    async fn write_batch(&self, target: &str, unwritten: &Unwritten) -> Result<i64, String> {
+    async fn write_batch(&self, unwritten: &Unwritten) -> Result<i64, String> {
+        let target = unwritten.target.as_deref().ok_or(NO_TOPIC)?;
         let services = self.queues.services().map_err(|error| error.to_string())?;
-        let limits = services.prepare_dead_letters(target).await?;
-        let (mut batch, mut open) = (BatchBuilder::new(), None);
+        let limits = services.prepare_dead_letters(&self.group_id, &self.topic, target).await?;
+        let (mut batch, mut open, mut number) = (BatchBuilder::new(), None, unwritten.first_number);
         'letters: for letters in &unwritten.letters {
             for offset in letters.offsets.clone() {
                 let original = self
                     .original(offset, &mut open)
                     .await
                     .map_err(|error| format!("offset {offset} cannot be read: {error}"))?;
+                let original = original.filter(|_| !unwritten.lost.includes(number, offset));
                 let len =
                     original.as_ref().map_or(0, |(_, bytes)| bytes.len()) + HEADERS_BYTES_MAX + self.group_id.len();
                 if batch.records_count() > 0
@@ -109,16 +123,20 @@ impl SharePartition {
                 {
                     break 'letters;
                 }
-                self.add_letter(&mut batch, unwritten, (offset, letters), original.as_ref(), limits);
+                self.add_letter(&mut batch, unwritten, (number, offset, letters), original.as_ref(), limits);
+                number += 1;
             }
         }
-        let (count, is_large) = (batch.records_count(), batch.size_in_bytes() > limits.batch_bytes_max);
+        let (count, is_large) = (number - unwritten.first_number, batch.size_in_bytes() > limits.batch_bytes_max);
+        if batch.records_count() == 0 {
+            return Ok(count);
+        }
         let batch = batch.compression(if is_large { Compression::Zstd } else { Compression::None }, None);
         let batch = batch.build().map_err(|error| error.to_string())?;
         if batch.len() > limits.batch_bytes_max {
             return Err(format!("a letter has {} bytes; raise max.message.bytes of topic {target}", batch.len()));
         }
-        services.append(target, self.id().1 % limits.partitions.max(1), batch).await.map(|()| count.into())
+        services.append(target, self.id().1 % limits.partitions.max(1), batch).await.map(|()| count)
     }
 
     /// Returns a record's timestamp and bytes, or `None` if it has left the log or cannot be decoded.
@@ -145,7 +163,7 @@ impl SharePartition {
         &self,
         batch: &mut BatchBuilder,
         unwritten: &Unwritten,
-        (offset, letters): (i64, &Letters),
+        (number, offset, letters): (i64, i64, &Letters),
         original: Option<&(i64, Bytes)>,
         limits: DeadLetterLimits,
     ) {
@@ -159,20 +177,22 @@ impl SharePartition {
         };
         let loss = if record.is_some() { "" } else { " It has left the log, or cannot be decoded." };
         let added = [
-            ("__dlq.errors.topic", self.topic.clone()),
+            (TOPIC_HEADER, self.topic.clone()),
             ("__dlq.errors.partition", self.id().1.to_string()),
             (OFFSET_HEADER, offset.to_string()),
             ("__dlq.errors.group", self.group_id.clone()),
             ("__dlq.errors.delivery.count", letters.attempts.to_string()),
             ("__dlq.errors.message", format!("{cause}{loss}")),
             ("__tidemark.dlq.timestamp", original_ms.to_string()),
-            (
-                ID_HEADER,
-                format!("{}:{}", unwritten.queue_id, unwritten.first_number + i64::from(batch.records_count())),
-            ),
+            (ID_HEADER, format!("{}:{number}", unwritten.queue_id)),
         ];
         let mut headers: Vec<_> =
             record.iter().flat_map(|record| record.headers()).map(|header| (header.name, header.value)).collect();
+        // The record is a letter from this very topic. Expiry needs no worker, so it would go round in a cycle for ever.
+        if letters.cause == Cause::Expired && headers.contains(&(TOPIC_HEADER.as_bytes(), Some(self.topic.as_bytes())))
+        {
+            return;
+        }
         headers.extend(added.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes()))));
         let (key, value) =
             record.filter(|_| unwritten.copies_records).map_or((None, None), |record| (record.key, record.value));

@@ -29,6 +29,8 @@ pub(crate) enum QueueError {
     SessionEpoch,
     #[error("this broker has as many share sessions as group.share.max.share.sessions allows")]
     SessionLimit,
+    #[error("this broker serves 100,000 partitions of share groups, which is its limit; delete unused groups")]
+    TooMany,
 }
 
 impl From<FetchError> for QueueError {

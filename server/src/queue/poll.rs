@@ -50,7 +50,7 @@ impl Poll {
                 let Ok(available) = queue.first_available() else { return };
                 if let Some(offset) = available {
                     let read = when_cached(|| queue.partition.fetch(&FetchParams::whole_batch(offset, missing))).await;
-                    missing = read.map_or(0, |read| missing.saturating_sub(read.records.bytes));
+                    missing = read.map_or(0, |read| missing.saturating_sub(read.records.bytes.max(1)));
                 }
             }
             let is_woken = match missing {

@@ -20,6 +20,9 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
+/// Each share partition has a task and takes a few kB.
+const LOADED_MAX: usize = 100_000;
+
 /// The entry point of the module.
 pub struct Queues {
     pub(super) partitions: Arc<Partitions>,
@@ -93,6 +96,9 @@ impl Queues {
         let known = loaded.get(group_id).and_then(|queues| queues.get(place_of(queues, id).ok()?));
         if let Some(queue) = known.filter(|queue| queue.check_current().is_ok()) {
             return Ok((queue.clone(), queue.pending(0, 0)));
+        }
+        if loaded.values().map(Vec::len).sum::<usize>() >= LOADED_MAX {
+            return Err(QueueError::TooMany);
         }
         let queue = Arc::new(SharePartition::new(self.clone(), group_id, topic, partition));
         let queues = loaded.entry(group_id.to_owned()).or_default();

@@ -20,8 +20,13 @@ pub(crate) trait QueueServices: Send + Sync {
     /// Sends a request to the group's coordinator, once.
     fn update_state(&self, request: UpdateQueueStateRequest) -> BoxFuture<'_, Result<QueueState, QueueError>>;
 
-    /// Checks that a topic takes dead letters, and creates it if the broker's settings allow that.
-    fn prepare_dead_letters<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<DeadLetterLimits, String>>;
+    /// Checks that a topic takes a group's dead letters from `source`, and creates it if the broker's settings allow that.
+    fn prepare_dead_letters<'a>(
+        &'a self,
+        group_id: &'a str,
+        source: &'a str,
+        topic: &'a str,
+    ) -> BoxFuture<'a, Result<DeadLetterLimits, String>>;
 
     /// Appends a batch, and waits for its commit.
     fn append<'a>(&'a self, topic: &'a str, partition: i32, batch: Bytes) -> BoxFuture<'a, Result<(), String>>;

@@ -12,6 +12,7 @@ use crate::{
         error_code::NONE,
         reply::HandlerAction,
         resource::{self, ResourceError},
+        share::letter_owner::{self, OWNER},
         topic::text,
     },
     controller::Resource,
@@ -63,9 +64,11 @@ fn parse(context: &RequestContext, resource: &AlterConfigsResource) -> Result<Re
     resource::authorize(context, Operation::AlterConfigs, resource.resource_type, &resource.resource_name)?;
     let parsed = resource::parse(resource.resource_type, &resource.resource_name)?;
     let configs = resource.configs.iter();
-    configs.clone().try_for_each(|config| context.authorize_setting(&config.name, config.value.as_deref()))?;
+    let named: Vec<_> = configs.clone().map(|config| (config.name.as_str(), config.value.as_deref())).collect();
+    let owner = letter_owner::after_change(context, &parsed, &named)?;
+    let configs = configs.filter(|config| owner.is_none() || config.name.as_str() != OWNER);
     let configs = configs.map(|config| (config.name.to_string(), config.value.as_ref().map(ToString::to_string)));
-    Ok((parsed, configs.collect()))
+    Ok((parsed, configs.chain(owner.clone().map(|owner| (OWNER.to_owned(), Some(owner)))).collect()))
 }
 
 fn response(resource: AlterConfigsResource, outcome: Result<(), ResourceError>) -> AlterConfigsResourceResponse {

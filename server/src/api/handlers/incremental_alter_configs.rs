@@ -18,8 +18,10 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::NONE,
+        propagation,
         reply::HandlerAction,
         resource::{self, BROKER_LOGGER, ResourceError, check_logger_owner},
+        share::letter_owner::{self, OWNER},
         topic::text,
     },
     controller::{ConfigChange, ConfigOp, Resource},
@@ -108,6 +110,13 @@ pub(in crate::api) fn handle(context: &RequestContext, request: IncrementalAlter
             controller.incremental_alter_configs(&readable, received_by, request.validate_only).await
         };
         let mut outcomes = resource::decided(parsed, decide).await.into_iter();
+        // A record that dies right after this response must get its dead letter.
+        if !request.validate_only
+            && outcomes.as_slice().contains(&Ok(()))
+            && request.resources.iter().any(|one| one.resource_type == resource::GROUP)
+        {
+            propagation::await_all_brokers(&context.broker).await;
+        }
         let responses = request.resources.into_iter().map(|resource| {
             let outcome = if is_local_resource(&context, &resource) { of_local.next() } else { outcomes.next() };
             if outcome == Some(Ok(())) && !request.validate_only {
@@ -133,7 +142,7 @@ fn parse(
     let parsed = resource::parse(resource.resource_type, &resource.resource_name)?;
     let changes = resource.configs.iter().map(|config| {
         context.confine_setting(&resource.resource_name, &config.name)?;
-        context.authorize_setting(&config.name, config.value.as_deref())?;
+
         let op = match config.config_operation {
             0 => ConfigOp::Set,
             1 => ConfigOp::Delete,
@@ -146,7 +155,13 @@ fn parse(
         };
         Ok(ConfigChange { key: config.name.to_string(), op, value: config.value.as_ref().map(ToString::to_string) })
     });
-    Ok((parsed, changes.collect::<Result<_, _>>()?))
+    let mut changes: Vec<_> = changes.collect::<Result<_, _>>()?;
+    let named: Vec<_> = changes.iter().map(|change| (change.key.as_str(), change.value.as_deref())).collect();
+    if let value @ Some(_) = letter_owner::after_change(context, &parsed, &named)? {
+        changes.retain(|change| change.key != OWNER);
+        changes.push(ConfigChange { key: OWNER.to_owned(), op: ConfigOp::Set, value });
+    }
+    Ok((parsed, changes))
 }
 
 fn response(resource: AlterConfigsResource, outcome: Result<(), ResourceError>) -> AlterConfigsResourceResponse {

@@ -4,6 +4,7 @@ mod access;
 mod acknowledgements;
 mod fetch;
 mod leaders;
+pub(super) mod letter_owner;
 mod results;
 mod services;
 

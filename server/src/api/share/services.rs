@@ -17,7 +17,7 @@ use kafka_protocol::{
 use tidemark_wire::queue::{DEAD_LETTER_SETTINGS, QueueState, UpdateQueueStateRequest};
 use tokio::{sync::watch, time::timeout};
 
-use super::leaders::inform_new_leaders;
+use super::{leaders::inform_new_leaders, letter_owner};
 use crate::{
     api::{
         BrokerServices, RequestContext, auto_create,
@@ -52,7 +52,7 @@ pub(crate) fn serve_queues(
 
 struct Services(Weak<BrokerServices>);
 
-/// Creates a topic with the broker's own principal, unless it exists.
+/// Creates a topic with the broker's own principal and as many replicas as the queues' states have, unless it exists.
 async fn create(broker: &Arc<BrokerServices>, name: &str, settings: &[(&str, &str)]) {
     if broker.controller.image().topic(name).is_none() {
         let context = RequestContext::new(
@@ -62,6 +62,7 @@ async fn create(broker: &Arc<BrokerServices>, name: &str, settings: &[(&str, &st
             None,
         );
         let mut topic = automatic(broker, name);
+        topic.replication_factor = automatic(broker, OFFSETS_TOPIC).replication_factor;
         topic.configs.extend(settings.iter().map(|(key, value)| (key.to_string(), Some(value.to_string()))));
         // A change of the metadata must not be abandoned halfway.
         let _ = tasks::spawn(TaskKind::Decision, async move { auto_create::create(&context, &[topic]).await }).await;
@@ -96,9 +97,15 @@ impl QueueServices for Services {
         .boxed()
     }
 
-    fn prepare_dead_letters<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<DeadLetterLimits, String>> {
+    fn prepare_dead_letters<'a>(
+        &'a self,
+        group_id: &'a str,
+        source: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<DeadLetterLimits, String>> {
         async move {
             let broker = self.0.upgrade().ok_or(STOPPED)?;
+            letter_owner::authorize(&broker, group_id, source, name)?;
             if broker.groups.config().share.creates_dead_letter_topics {
                 create(&broker, name, &DEAD_LETTER_SETTINGS).await;
             }

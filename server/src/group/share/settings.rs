@@ -91,6 +91,8 @@ pub(crate) struct ShareSettings {
     pub retry_delay_max_ms: f64,
     pub age_max_ms: Option<i64>,
     pub dead_letter_topic: Option<String>,
+    /// Whether the topic is set to the empty name. A missing setting may only mean that this broker's metadata is behind.
+    pub gives_up_letters: bool,
     pub copies_records: bool,
 }
 
@@ -115,6 +117,7 @@ impl ShareSettings {
             retry_delay_max_ms: number("tidemark.share.retry.delay.max.ms"),
             age_max_ms: Some(number("tidemark.share.record.age.max.ms") as i64).filter(|ms| *ms >= 0),
             dead_letter_topic: Some(text(DEAD_LETTER_TOPIC).to_owned()).filter(|name| !name.is_empty()),
+            gives_up_letters: own.get(DEAD_LETTER_TOPIC).is_some_and(|name| name.trim().is_empty()),
             copies_records: text("errors.deadletterqueue.copy.record.enable").eq_ignore_ascii_case("true"),
         }
     }

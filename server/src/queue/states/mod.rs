@@ -23,5 +23,6 @@ mod tests;
 
 pub(crate) use offer::Demand;
 pub(super) use offer::{Content, Span};
+pub(super) use redrive::LostOriginals;
 pub(crate) use states::Holder;
 pub(super) use states::{Cause, Letters, Moment, RecordStates};

@@ -8,6 +8,19 @@ use super::states::{RecordStates, Run, len};
 /// A redrive stops at this many ranges, because each write of the state repeats them all.
 const RUNS_MAX: usize = 20_000;
 
+/// The letters whose offset may have another record now, because the log has lost its end.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct LostOriginals {
+    pub(super) below_number: i64,
+    pub(super) from_offset: i64,
+}
+
+impl LostOriginals {
+    pub fn includes(self, number: i64, offset: i64) -> bool {
+        number < self.below_number && offset >= self.from_offset
+    }
+}
+
 impl RecordStates {
     /// Forgets the first letters.
     pub fn letters_written(&mut self, mut count: i64) {
@@ -33,7 +46,7 @@ impl RecordStates {
                     result.postponed += 1;
                     continue;
                 }
-                () if offset < log_start_offset => result.gone += 1,
+                () if offset < log_start_offset || self.lost.includes(number, offset) => result.gone += 1,
                 () => {
                     // After a reset, the record may be waiting already.
                     if offset < self.next_offset && self.run_at(offset).is_none() {

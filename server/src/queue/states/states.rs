@@ -4,7 +4,7 @@ use std::{collections::VecDeque, ops::Range, sync::Arc};
 
 use tidemark_wire::queue::{QueueCounts, QueueStatus};
 
-use super::settle::Receipt;
+use super::{LostOriginals, settle::Receipt};
 use crate::group::ShareSettings;
 
 /// The owner of a lock.
@@ -83,6 +83,7 @@ pub struct RecordStates {
     pub letter_number: i64,
     /// The letters below this number have been redriven.
     pub(super) redrive_number: i64,
+    pub lost: LostOriginals,
     pub counts: QueueCounts,
     /// Rises with each change that must be stored.
     pub sequence: i64,

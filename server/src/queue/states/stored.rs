@@ -25,6 +25,7 @@ impl RecordStates {
         let batch_epoch = self.batch_epoch.map_or(0, |epoch| i64::from(epoch) + 1);
         write(&[self.queue_id, self.next_offset, batch_epoch, self.letter_number, self.redrive_number, wall_ms.max(0)]);
         write(&self.counts.values());
+        write(&[self.lost.below_number, self.lost.from_offset]);
         write(&[runs.len() as i64, self.letters.len() as i64]);
         let mut end = 0;
         for run in runs {
@@ -49,6 +50,7 @@ impl RecordStates {
         let counts = QueueCounts::of_values(read(rest)?);
         let mut states =
             Self { queue_id, next_offset, batch_epoch, letter_number, redrive_number, counts, ..Self::default() };
+        [states.lost.below_number, states.lost.from_offset] = read(rest)?;
         let ([runs, letters], passed_ms, mut end) = (read(rest)?, (wall_ms.max(0) - written_ms).max(0), 0);
         let range = |start: i64, len: i64, end_max: i64| -> Option<Range<i64>> {
             (len > 0 && start + len <= end_max).then_some(start..start + len)
@@ -90,6 +92,10 @@ impl RecordStates {
     pub fn truncate(&mut self, end_offset: i64) {
         (self.next_offset, self.batch_epoch) = (end_offset, None);
         self.sequence += 1;
+        // While letters of an earlier loss remain, both count as one.
+        let earlier = if self.lost.below_number > self.redrive_number { self.lost.from_offset } else { i64::MAX };
+        (self.lost.below_number, self.lost.from_offset) =
+            (self.letter_number + self.unwritten_letters(), end_offset.min(earlier));
         self.keep_only(&(0..end_offset));
     }
 }
