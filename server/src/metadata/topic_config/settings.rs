@@ -236,8 +236,10 @@ mod tests {
     fn each_acting_key_changes_the_settings() {
         let broker = BrokerDefaults::default();
         let plain = TopicSettings::resolve(&BTreeMap::new(), None, &broker);
-        // `partition::throttles` reads the lists of replicas from the metadata.
-        for key in TOPIC_KEYS.iter().filter(|key| key.acts && key.valid != Constraint::Replicas) {
+        // `partition::throttles` reads the lists of replicas from the metadata, and `share_values` reads its own key.
+        let is_read_elsewhere =
+            |key: &TopicKey| key.valid == Constraint::Replicas || key.name == tidemark_wire::queue::TAKES_DEAD_LETTERS;
+        for key in TOPIC_KEYS.iter().filter(|key| key.acts && !is_read_elsewhere(key)) {
             let other = match key.valid {
                 Constraint::OneOf(names) | Constraint::ListOf(names) => {
                     names.iter().find(|name| **name != key.default).unwrap().to_string()
