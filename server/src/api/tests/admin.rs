@@ -50,8 +50,13 @@ async fn api_versions_reports_the_table_and_checks_the_clients_name() {
         assert_eq!((response.error_code, metadata.min_version, metadata.max_version), (0, 0, 13));
         let levels =
             response.finalized_features.iter().map(|feature| (feature.name.as_str(), feature.max_version_level));
-        let newest =
-            [("group.version", 1), ("metadata.version", 30), ("tidemark.version", 1), ("transaction.version", 2)];
+        let newest = [
+            ("group.version", 1),
+            ("metadata.version", 30),
+            ("share.version", 1),
+            ("tidemark.version", 1),
+            ("transaction.version", 2),
+        ];
         assert_eq!(levels.collect::<Vec<_>>(), if version >= 3 { newest.to_vec() } else { Vec::new() });
         assert_eq!(response.finalized_features_epoch >= 0, version >= 3);
     }
