@@ -2,6 +2,7 @@
 
 use std::{
     net::IpAddr,
+    panic::AssertUnwindSafe,
     sync::{Arc, OnceLock},
 };
 
@@ -143,7 +144,8 @@ pub struct ConnectionInfo {
     pub is_encrypted: bool,
     /// The batches of idempotent producers that are not acknowledged yet, or that the client will resend.
     pub(super) unacknowledged: UnacknowledgedBatches,
-    pub(super) share_sessions: ConnectionSessions,
+    /// The wrapper keeps this struct unwind safe, as released programs may expect.
+    pub(super) share_sessions: AssertUnwindSafe<ConnectionSessions>,
 }
 
 impl ConnectionInfo {
@@ -158,7 +160,7 @@ impl ConnectionInfo {
             principal: Principal::anonymous(),
             is_encrypted: false,
             unacknowledged: UnacknowledgedBatches::default(),
-            share_sessions: ConnectionSessions::default(),
+            share_sessions: AssertUnwindSafe::default(),
         }
     }
 
