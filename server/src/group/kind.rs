@@ -36,7 +36,7 @@ impl GroupKind {
         any_type!(self, group => group.wakes_ms())
     }
 
-    /// Whether the group has nany_type members nor pending member ids.
+    /// Whether the group has neither members nor pending member ids.
     pub fn is_unused(&self) -> bool {
         any_type!(self, group => group.is_unused())
     }
