@@ -28,6 +28,8 @@ const FORGOTTEN_AT_ONCE: usize = IDLE_MAX / 10;
 const FORGOTTEN: i16 = -1;
 /// Kafka's default of `producer.id.expiration.ms`.
 const DAY_MS: i64 = 86_400_000;
+/// How long a producer may still repeat a batch. By default, Java gives up after 2 minutes and librdkafka after 5.
+const RETRY_WINDOW_MS: i64 = 15 * 60_000;
 
 /// One batch of a producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +52,8 @@ struct Producer {
     /// The offset of the producer's last marker, or -1 if there is none.
     last_marker_offset: i64,
     batches: VecDeque<Batch>,
+    /// When [`ProducerStates::expire`] first ran after the producer's last batch. It is not stored.
+    idle_since_ms: Option<i64>,
 }
 
 /// A producer as DescribeProducers shows it.
@@ -324,9 +328,15 @@ impl ProducerStates {
     }
 
     /// Removes producers that were idle for longer than `expiration_ms`, unless they have an open transaction.
+    ///
+    /// Clients choose the timestamps, so a producer of old records looks idle while it writes. The broker's own clock
+    /// therefore has to show that its retries are over.
     pub fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
         self.producers.retain(|_, producer| {
-            producer.txn_start_offset.is_some() || now_ms.saturating_sub(producer.last_timestamp) < expiration_ms
+            let idle_ms = now_ms.saturating_sub(*producer.idle_since_ms.get_or_insert(now_ms));
+            producer.txn_start_offset.is_some()
+                || now_ms.saturating_sub(producer.last_timestamp) < expiration_ms
+                || idle_ms < expiration_ms.min(RETRY_WINDOW_MS)
         });
     }
 
@@ -366,6 +376,7 @@ impl Producer {
             coordinator_epoch: -1,
             last_marker_offset: -1,
             batches: VecDeque::new(),
+            idle_since_ms: None,
         }
     }
 
@@ -458,6 +469,7 @@ impl Producer {
     }
 
     fn note_batch(&mut self, header: &BatchHeader) {
+        self.idle_since_ms = None;
         self.take_epoch(header.producer_epoch);
         self.last_timestamp = header.max_timestamp;
         if header.attributes.is_transactional() && self.txn_start_offset.is_none() {

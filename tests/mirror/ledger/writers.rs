@@ -44,7 +44,7 @@ impl ProducerContext for Delivered {
     }
 }
 
-/// Sends a record with a timestamp from two days ago, so that its producer counts as expired at once.
+/// Sends a record with a timestamp from two days ago, so that its producer looks expired while it still retries.
 fn send(producer: &BaseProducer<Delivered>, door: &Door, id: u64) -> Option<()> {
     let (key, payload) = (id.to_string(), value(id).to_string());
     let record = BaseRecord::with_opaque_to(door.topic, id as usize).key(&key).payload(&payload);

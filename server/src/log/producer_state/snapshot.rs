@@ -88,7 +88,14 @@ impl Producer {
         let batches: Option<VecDeque<Batch>> = (0..count).map(|_| read_batch(body)).collect();
         let txn_start_offset = (txn_start >= 0).then_some(txn_start);
         let batches = batches?;
-        Some(Self { epoch, last_timestamp, txn_start_offset, coordinator_epoch, last_marker_offset, batches })
+        Some(Self {
+            last_timestamp,
+            txn_start_offset,
+            coordinator_epoch,
+            last_marker_offset,
+            batches,
+            ..Self::new(epoch)
+        })
     }
 }
 

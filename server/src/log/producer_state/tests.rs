@@ -45,6 +45,21 @@ impl ProducerStates {
     }
 }
 
+#[test]
+fn a_producer_of_old_records_is_remembered_while_it_can_retry() {
+    let (mut states, mut now_ms) = (ProducerStates::default(), 2 * DAY_MS);
+    for sequence in 0..3 {
+        let batch = header(0, sequence, 1, sequence.into());
+        states.update(&batch, None, true);
+        states.expire(now_ms, DAY_MS);
+        now_ms += RETRY_WINDOW_MS - 1;
+        states.expire(now_ms, DAY_MS);
+        assert!(matches!(states.check_data(&batch), Ok(SequenceCheck::Duplicate { .. })));
+    }
+    states.expire(now_ms + 1, DAY_MS);
+    assert_eq!(states.describe(), []);
+}
+
 /// The batch holds different records, which would be lost if it were acknowledged as a duplicate.
 #[test]
 fn a_duplicate_from_a_finished_transaction_is_rejected() {
@@ -225,7 +240,8 @@ fn truncation_reverts_state_and_snapshots_preserve_it() {
     let file = disk.open(Path::new("/s"), OpenMode::ReadWrite).unwrap();
     file.write_all_at(&[IoSlice::new(b"!")], 20).unwrap();
     assert!(ProducerStates::read(&disk, Path::new("/s")).is_none());
-    states.expire(1 + 86_400_000, 86_400_000);
+    states.expire(1, DAY_MS);
+    states.expire(1 + DAY_MS, DAY_MS);
     assert_eq!(
         states.producers.keys().collect::<Vec<_>>(),
         [&8],
