@@ -22,13 +22,14 @@ fn id(group: &str) -> GroupId {
     GroupId(text(group))
 }
 
-/// A connection to the coordinator, once there is one.
+/// A connection to the coordinator, once it has loaded all its partitions.
 fn coordinator(attacked: &TargetBroker) -> Connection {
     let mut connection = attacked.broker.connect();
     until("a coordinator of groups", || {
         let found = connection.ask(&FindCoordinatorRequest::default().with_key(text("g")), 3);
-        let mut is_loaded = |group| connection.ask(&consumer(group, "m", 1), 1).error_code == GroupIdNotFound.code();
-        found.error_code == 0 && is_loaded("none") && is_loaded("g")
+        let is_loaded =
+            |group: i32| connection.ask(&consumer(&group.to_string(), "m", 1), 1).error_code == GroupIdNotFound.code();
+        found.error_code == 0 && (0..100).all(is_loaded)
     });
     connection
 }
