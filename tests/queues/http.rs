@@ -120,6 +120,16 @@ fn requests_that_cannot_work_name_their_cause() {
 }
 
 #[test]
+fn an_offset_under_the_name_of_a_queue_is_a_conflict() {
+    let broker = start(1);
+    receive(&broker, 1);
+    let mut http = Http::open(&broker);
+    http.send("PUT", "/v1/groups/q/offsets/t/0", &[("content-type", "application/json")], br#"{"offset":1}"#);
+    let response = http.receive();
+    assert_eq!((response.status, &response.json()["type"]), (409, &json!("/problems/group-conflict")));
+}
+
+#[test]
 fn queues_wait_for_the_upgrade_of_the_cluster() {
     let mut old = broker().http().at_level_0().start();
     produce(&old, 0..1);

@@ -199,6 +199,10 @@ impl Problem {
             24 => Kind::InvalidPath,
             29 | 30 | 31 | 53 => Kind::Forbidden,
             58 => return crate::http::credential::unauthorized(),
+            KafkaError::GROUP_ID_NOT_FOUND => {
+                let detail = "no consumer group has this name; if a queue has it, choose another for the group";
+                return Self::new(Kind::GroupConflict, detail).kafka(error.code);
+            }
             32 | 42 | 44 | 76 | 87 => Kind::RecordRefused,
             56 => Kind::StorageUnavailable,
             89 => Kind::Throttled,
