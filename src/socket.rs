@@ -1,4 +1,4 @@
-//! TCP connections and ports for the edge link and its services.
+//! TCP connections and ports for the edge link, its services, and MQTT.
 
 use std::{
     io,
@@ -35,11 +35,16 @@ pub(crate) fn wire(stream: Stream) -> Wire {
 
 /// Returns the connections of a port that listens.
 pub(crate) fn incoming(listener: Listener) -> Incoming {
+    accepted(listener).map(|(stream, peer)| (wire(stream), peer)).boxed()
+}
+
+/// Like [`incoming`], with the sockets as they are.
+pub(crate) fn accepted(listener: Listener) -> futures_util::stream::BoxStream<'static, (Stream, std::net::IpAddr)> {
     let next = |mut listener: Listener| async move {
         let mut has_warned = false;
         loop {
             match listener.accept().await {
-                Ok((stream, peer)) => return Some(((wire(stream), peer.to_canonical()), listener)),
+                Ok((stream, peer)) => return Some(((stream, peer.to_canonical()), listener)),
                 Err(error) if error.kind() == io::ErrorKind::NotConnected => return None,
                 Err(error) if !std::mem::replace(&mut has_warned, true) => {
                     tracing::warn!(%error, "cannot accept a connection")

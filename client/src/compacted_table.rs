@@ -36,6 +36,19 @@ pub struct CompactedTable {
     position: Mutex<Position>,
     /// The number of reads that have begun.
     reads: AtomicU64,
+    observer: Observer,
+}
+
+/// Receives the key, the old value and the new value of a row.
+pub type RowObserver = Box<dyn Fn(&str, Option<&Bytes>, Option<&Bytes>) + Send + Sync>;
+
+#[derive(Default)]
+struct Observer(Option<RowObserver>);
+
+impl std::fmt::Debug for Observer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Observer")
+    }
 }
 
 #[derive(Debug, Default)]
@@ -49,8 +62,14 @@ struct Position {
 impl CompactedTable {
     /// Creates an empty table, and sends no request.
     pub fn new(client: Client, topic: &str, partition: i32) -> Self {
-        let (rows, position, reads) = Default::default();
-        Self { client, topic: topic.to_owned(), partition, rows, position, reads }
+        let (rows, position, reads, observer) = Default::default();
+        Self { client, topic: topic.to_owned(), partition, rows, position, reads, observer }
+    }
+
+    /// Reports each change of a row. The rows are locked meanwhile, so `observer` must not read them.
+    #[must_use]
+    pub fn observed(self, observer: RowObserver) -> Self {
+        Self { observer: Observer(Some(observer)), ..self }
     }
 
     /// Returns the rows as they were last read. Do not hold the result across an `await`.
@@ -124,7 +143,7 @@ impl CompactedTable {
                 match self.client.append_if_ends_at(&self.topic, self.partition, position.next_offset, &records).await {
                     Ok(ConditionalAppend::Appended { next_offset }) => {
                         position.next_offset = next_offset;
-                        self.rows.send_modify(|rows| apply(rows, changes));
+                        self.rows.send_modify(|rows| self.apply(rows, changes));
                         return Ok(());
                     }
                     Ok(ConditionalAppend::EndsElsewhere { .. }) => {
@@ -171,21 +190,24 @@ impl CompactedTable {
         if !continues || !changes.is_empty() {
             self.rows.send_modify(|rows| {
                 if !continues {
-                    rows.clear();
+                    rows.keys().for_each(|key| _ = changes.entry(key.clone()).or_insert(None));
                 }
-                apply(rows, changes.into_iter().collect());
+                self.apply(rows, changes.into_iter().collect());
             });
         }
         *position = Position { topic_id, next_offset, complete: Some((number, Instant::now())) };
         Ok(())
     }
-}
 
-fn apply(rows: &mut Rows, changes: RowChanges) {
-    for (key, value) in changes {
-        match value {
-            Some(value) => rows.insert(key, value),
-            None => rows.remove(&key),
-        };
+    fn apply(&self, rows: &mut Rows, changes: RowChanges) {
+        for (key, value) in changes {
+            if let Some(observer) = &self.observer.0 {
+                observer(&key, rows.get(&key), value.as_ref());
+            }
+            match value {
+                Some(value) => rows.insert(key, value),
+                None => rows.remove(&key),
+            };
+        }
     }
 }

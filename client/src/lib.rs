@@ -86,7 +86,7 @@ pub mod timestamp;
 pub use admin::Admin;
 pub use append::{ConditionalAppend, IdempotentWriter, StampedRecord};
 pub use client::Client;
-pub use compacted_table::{CompactedTable, RowChanges, Rows};
+pub use compacted_table::{CompactedTable, RowChanges, RowObserver, Rows};
 pub use config::ClientConfig;
 pub use connection::Traffic;
 pub use connector::Connector;

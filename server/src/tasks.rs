@@ -67,6 +67,8 @@ pub enum TaskKind {
     Mirror,
     /// Runs the edge link of a core or of an edge.
     Link,
+    /// Does the work that the connections of MQTT and of devices share.
+    Gateway,
     /// Runs one route.
     Route,
     /// Waits for SIGTERM and Ctrl-C.

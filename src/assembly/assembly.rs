@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use futures_util::{
     FutureExt,
-    future::{BoxFuture, join3},
+    future::{BoxFuture, join, join3},
 };
 use tidemark_bridge_http::{BridgeConfig, MetricsPage};
 use tidemark_server::{
@@ -24,6 +24,7 @@ use super::{
     link::EmbeddedLink,
     link_host::LinkHost,
     mirror::{self, EmbeddedMirror},
+    mqtt::EmbeddedMqtt,
     routes,
 };
 use crate::failure::{EXIT_DISK, Failure};
@@ -38,7 +39,8 @@ pub struct Assembly {
     bridge: BridgeConfig,
     login_required: Option<bool>,
     mirror: Option<EmbeddedMirror>,
-    /// Resolves when the edge link has stopped.
+    optional_ports: Vec<(&'static str, SocketAddr)>,
+    /// Resolves when the edge link and MQTT have stopped.
     link: BoxFuture<'static, ()>,
     edges: Option<SocketAddr>,
     metrics_page: MetricsPage,
@@ -64,6 +66,7 @@ pub async fn assemble(
     let mirror = EmbeddedMirror::resolve(config.mirror.as_ref(), &machine)?;
     let BoundPorts { kafka, http, raft } = bound::bind(&config, &*machine.network)?;
     let link = EmbeddedLink::resolve(&settings, &config, &machine)?;
+    let mqtt = EmbeddedMqtt::resolve(&settings, &config, &machine)?;
     let (listeners, kafka): (Vec<_>, Vec<_>) = kafka.into_iter().unzip();
     let disk = machine.disk.clone().map_or_else(|| disk::for_broker(&config.storage.dir), Ok).map_err(Failure::new)?;
     let (registry, (http, http_address)) = (Node::new_registry(), http.unzip());
@@ -83,7 +86,11 @@ pub async fn assemble(
     let (of_broker, of_link) = (node.metrics_page(), link.metrics_page());
     let metrics_page = mirror::metrics_page(mirror.as_ref(), move || of_broker() + &of_link());
     let edges = link.port.as_ref().map(|(_, address)| *address);
-    let link = link.start(host, stopped.clone()).await?;
+    let mut link = link.start(host, stopped.clone()).await?;
+    let optional_ports = mqtt.as_ref().map(EmbeddedMqtt::addresses).unwrap_or_default();
+    if let Some(mqtt) = mqtt {
+        link = join(link, mqtt.start(&node, &config, &clients, stopped.clone()).await?).map(drop).boxed();
+    }
     let http = match http {
         Some(starting) => starting.close().await.zip(http_address),
         None => None,
@@ -99,6 +106,7 @@ pub async fn assemble(
         mirror,
         link,
         edges,
+        optional_ports,
         metrics_page,
         stopped,
     }))
@@ -118,6 +126,11 @@ impl Assembly {
     /// Returns the address of the port for edges, if there is one.
     pub fn edges(&self) -> Option<SocketAddr> {
         self.edges
+    }
+
+    /// Returns the ports for MQTT, each with the name of its kind.
+    pub fn optional_ports(&self) -> &[(&'static str, SocketAddr)] {
+        &self.optional_ports
     }
 
     /// Serves, mirrors and routes until `stopped` turns true, and then shuts down cleanly.

@@ -83,12 +83,11 @@ fn reports(settings: &Settings<'_>) -> Result<ReportAccess, ConfigError> {
     }
 }
 
-/// Returns `tidemark.http.login.required`, or `None` for `auto`.
-pub(super) fn login_required(settings: &Settings<'_>) -> Result<Option<bool>, ConfigError> {
-    const KEY: &str = "tidemark.http.login.required";
-    match settings.text(KEY).to_ascii_lowercase().as_str() {
+/// Reads a setting such as `tidemark.http.login.required`, and returns `None` for `auto`.
+pub(super) fn login_required(settings: &Settings<'_>, key: &str) -> Result<Option<bool>, ConfigError> {
+    match settings.text(key).to_ascii_lowercase().as_str() {
         "auto" => Ok(None),
-        value => value.parse().map(Some).map_err(|_| invalid(settings, KEY, "the value is not auto, true or false")),
+        value => value.parse().map(Some).map_err(|_| invalid(settings, key, "the value is not auto, true or false")),
     }
 }
 
@@ -104,7 +103,7 @@ fn list<T: FromStr<Err = String>>(settings: &Settings<'_>, key: &str) -> Result<
     items(settings, key).map(str::parse).collect::<Result<_, String>>().map_err(|cause| invalid(settings, key, &cause))
 }
 
-fn items<'a>(settings: &Settings<'a>, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+pub(super) fn items<'a>(settings: &Settings<'a>, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     settings.text(key).split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 

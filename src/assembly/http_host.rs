@@ -22,28 +22,32 @@ use super::{connector::LocalClients, http::client_config};
 
 /// `login_required` is `tidemark.http.login.required`, or `None` for `auto`.
 pub(super) fn host(node: &Node, config: &Config, clients: LocalClients, login_required: Option<bool>) -> Host {
-    let has_acls = config.api.authorizer.is_some();
-    let has_credentials = |way: &Requirements| {
-        way.needs_certificate || !way.mechanisms.is_empty() || !way.accounts.is_empty() || way.tokens.is_some()
-    };
-    let logins = BrokerLogins {
-        clients,
-        admission: node.http_admission(),
-        certificate: None,
-        has_acls,
-        login_required,
-        checks_credentials: has_acls
-            || login_required == Some(true)
-            || config.security.http.tls.is_some()
-            || config.security.http_ways_in.iter().any(has_credentials),
-    };
+    let port = (node.http_tls(), &config.security.http_ways_in[..]);
+    let (tls, logins) = admission(node.http_admission(), port, config, clients, login_required);
     let peers = BrokerPeers {
         node_id: config.storage.node_id,
         brokers: node.local_connector(),
         incoming: Mutex::new(node.bridge_streams()),
     };
-    let tls = node.http_tls().map(|acceptor| Arc::new(BrokerTls { acceptor, logins: Some(logins.clone()) }) as _);
-    Host { tls, logins: Some(Arc::new(logins)), peers: Some(Arc::new(peers)) }
+    Host { tls, logins: Some(logins), peers: Some(Arc::new(peers)) }
+}
+
+/// Returns the TLS and the logins of one port.
+pub(super) fn admission(
+    admission: Arc<HttpAdmission>,
+    (tls, ways_in): (Option<TlsAcceptor>, &[Requirements]),
+    config: &Config,
+    clients: LocalClients,
+    login_required: Option<bool>,
+) -> (Option<Arc<dyn Tls>>, Arc<dyn Logins>) {
+    let has_acls = config.api.authorizer.is_some();
+    let has_credentials = |way: &Requirements| {
+        way.needs_certificate || !way.mechanisms.is_empty() || !way.accounts.is_empty() || way.tokens.is_some()
+    };
+    let checks_credentials =
+        has_acls || login_required == Some(true) || tls.is_some() || ways_in.iter().any(has_credentials);
+    let logins = BrokerLogins { clients, admission, certificate: None, has_acls, login_required, checks_credentials };
+    (tls.map(|acceptor| Arc::new(BrokerTls { acceptor, logins: Some(logins.clone()) }) as _), Arc::new(logins))
 }
 
 /// Returns TLS for a port on which no broker checks the certificates.

@@ -3,7 +3,7 @@
 //!
 //! `bound` opens the ports. `bridge` reads the bridge's settings, `http` connects it to the broker, and `http_host`
 //! gives it TLS and logins. `mirror` runs the mirror, and `connector` makes the clients of both. `link` runs the edge
-//! link, and `link_host` gives it the broker.
+//! link, and `link_host` gives it the broker. `mqtt` runs the MQTT broker on `local_broker`.
 
 #[allow(clippy::module_inception)]
 mod assembly;
@@ -14,8 +14,10 @@ pub(crate) mod http;
 pub(crate) mod http_host;
 pub(crate) mod link;
 mod link_host;
+mod local_broker;
 mod machine;
 mod mirror;
+mod mqtt;
 mod routes;
 mod settings;
 

@@ -104,11 +104,23 @@ impl Settings {
     /// Returns the HTTP bridge's configuration and `tidemark.http.login.required`. `request_bytes_max` is the broker's
     /// request size limit.
     pub(crate) fn bridge(&self, request_bytes_max: usize) -> Result<(BridgeConfig, Option<bool>), Failure> {
+        self.interpret(|settings| {
+            Ok((
+                bridge::config(settings, request_bytes_max)?,
+                bridge::login_required(settings, "tidemark.http.login.required")?,
+            ))
+        })
+    }
+
+    /// Reads settings that the broker leaves to the program.
+    pub(super) fn interpret<T>(
+        &self,
+        read: impl FnOnce(&CheckedSettings<'_>) -> Result<T, ConfigError>,
+    ) -> Result<T, Failure> {
         let (values, _) = fill_placeholders(&self.values);
-        let read = CheckedSettings::check(&values).and_then(|settings| {
-            Ok((bridge::config(&settings, request_bytes_max)?, bridge::login_required(&settings)?))
-        });
-        read.map_err(|error| self.refused(error.key(), &error))
+        CheckedSettings::check(&values)
+            .and_then(|settings| read(&settings))
+            .map_err(|error| self.refused(error.key(), &error))
     }
 
     /// Fills in the placeholders for `tidemark bridge`, which has no data directory that could excuse a literal one.

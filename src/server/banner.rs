@@ -23,6 +23,7 @@ pub(super) struct Banner {
     pub http: Option<SocketAddr>,
     /// The port for edges.
     pub edges: Option<SocketAddr>,
+    pub optional_ports: Vec<(&'static str, SocketAddr)>,
     pub data: PathBuf,
     pub node_id: i32,
     pub took: Duration,
@@ -40,6 +41,7 @@ impl Banner {
             is_https: security.http.tls.is_some(),
             http,
             edges: None,
+            optional_ports: Vec::new(),
             data: std::path::absolute(&config.storage.dir).unwrap_or_else(|_| config.storage.dir.clone()),
             node_id: config.storage.node_id,
             took,
@@ -57,6 +59,10 @@ impl Banner {
         });
         if let Some(edges) = self.edges {
             object["edges"] = edges.to_string().into();
+        }
+        // The first port of each kind is written last.
+        for (name, address) in self.optional_ports.iter().rev() {
+            object[name.replace('-', "_")] = address.to_string().into();
         }
         for (name, address) in &self.listeners {
             object["listeners"][name] = address.to_string().into();
@@ -80,10 +86,10 @@ impl fmt::Display for Banner {
             writeln!(f, "edges connect to {edges}; `tidemark edge invite NAME` prints a token for one")?;
         }
         write!(f, "listening kafka={kafka}")?;
-        match http {
-            Some(http) => writeln!(f, " http={http}")?,
-            None => writeln!(f)?,
+        for (name, address) in http.map(|http| ("http", http)).iter().chain(&self.optional_ports) {
+            write!(f, " {name}={address}")?;
         }
+        writeln!(f)?;
         let near = reachable(*kafka);
         let bootstrap = if self.needs_client_config {
             " --client-config client.properties".to_owned()
@@ -130,6 +136,7 @@ mod tests {
             needs_client_config: false,
             is_https: false,
             edges: None,
+            optional_ports: Vec::new(),
             data: "d".into(),
             node_id: 1,
             took: Duration::from_micros(7_340),

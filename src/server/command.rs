@@ -22,6 +22,7 @@ Examples:
   tidemark server --listen 127.0.0.1:0 --no-http  a free port, which the line `listening kafka=…` names
   tidemark server --node-id 1 --data d1 --listen 10.0.0.1:9092 --voters 1@10.0.0.1:9093,2@10.0.0.2:9093,3@10.0.0.3:9093 --allow-plaintext
   tidemark server --data d1 --voters 1@10.0.0.1:9093 --allow-plaintext   turns a single broker into a cluster that others can join
+  tidemark server --mqtt 127.0.0.1:1883           also an MQTT broker, whose messages are in the topic mqtt
   tidemark server --config server.properties --set log.retention.hours=24
   tidemark server --edge-listen 0.0.0.0:7443 --edge-advertise core.example:7443   a core that edges can join
   tidemark server --join TOKEN --expose kafka --expose hmi=127.0.0.1:8081          an edge
@@ -49,6 +50,12 @@ pub(crate) struct Server {
     /// Disable the HTTP port
     #[arg(long, conflicts_with = "http")]
     pub no_http: bool,
+    /// Where MQTT clients connect; mqtts://HOST:PORT uses TLS; may be repeated
+    #[arg(long, value_name = "HOST:PORT")]
+    pub mqtt: Vec<String>,
+    /// Map MQTT topics to a topic and a key, as in 'plant/{site}/{machine}/# plant-{site} {machine}'; may be repeated
+    #[arg(long, value_name = "RULE")]
+    pub mqtt_map: Vec<String>,
     /// The data directory [default: tidemark-data]
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
@@ -137,7 +144,7 @@ impl Server {
         settings.loggers = Arc::new(loggers);
         let Some(assembly) = assemble(settings, Machine::real(), signals::watch()?).await? else { return Ok(()) };
         let banner = Banner::new(&assembly.config, assembly.kafka(), assembly.http(), begun.elapsed());
-        let banner = Banner { edges: assembly.edges(), ..banner };
+        let banner = Banner { edges: assembly.edges(), optional_ports: assembly.optional_ports().to_vec(), ..banner };
         // The broker keeps running if stdout is closed.
         let mut out = std::io::stdout().lock();
         let printed = if self.json { writeln!(out, "{}", banner.object()) } else { write!(out, "{banner}") };

@@ -30,7 +30,12 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
     flag("tidemark.edge.advertised", server.edge_advertise.clone());
     flag("tidemark.join.token", server.join.clone().filter(|token| !token.is_empty()));
     flag("tidemark.join.proxy", server.join_proxy.clone());
-    for (key, entries) in [("tidemark.expose", &server.expose), ("tidemark.import", &server.import)] {
+    for (key, entries) in [
+        ("tidemark.expose", &server.expose),
+        ("tidemark.import", &server.import),
+        ("tidemark.mqtt.listeners", &server.mqtt),
+        ("tidemark.mqtt.map", &server.mqtt_map),
+    ] {
         flag(key, (!entries.is_empty()).then(|| entries.join(",")));
     }
     // An empty variable counts as unset, but an empty flag comes from a command that has failed to print a token.

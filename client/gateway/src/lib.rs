@@ -5,8 +5,11 @@
 //! that is connected as the caller, so the brokers decide what the caller may do. The readers of one session share
 //! their waiting fetches. [`MemoryBudget`] bounds what all callers hold together, and a [`Reading`] stays within it.
 //! [`Attempts`] and [`Progress`] find the writes that a caller repeats, and [`Expired`] those that retention may delete.
+//!
+//! A gateway with too many callers for that runs inside a broker, and uses [`embedded`].
 
 mod attempts;
+pub mod embedded;
 mod host;
 mod memory_budget;
 mod passthrough;

@@ -55,6 +55,12 @@ impl FieldWriter {
         self.0.extend_from_slice(value.as_bytes());
     }
 
+    /// Writes bytes after their length in 32 bits.
+    pub fn blob(&mut self, value: &[u8]) {
+        self.uint(value.len() as u32);
+        self.0.extend_from_slice(value);
+    }
+
     /// Writes a string, truncated to 65,534 bytes. Validated names and settings are never longer.
     pub fn text(&mut self, value: &str) {
         let len = value.floor_char_boundary(usize::from(NO_TEXT) - 1);
@@ -194,6 +200,12 @@ impl<'a> FieldReader<'a> {
     /// Reads a string that must not be null.
     pub fn text(&mut self) -> Option<String> {
         self.optional_text()?
+    }
+
+    /// Reads what [`FieldWriter::blob`] has written.
+    pub fn blob(&mut self) -> Option<&'a [u8]> {
+        let len = self.uint()?;
+        self.bytes(len as usize)
     }
 
     /// Reads a nullable string. The outer `None` means that the input is malformed.

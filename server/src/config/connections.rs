@@ -48,6 +48,15 @@ pub fn http_connections_max(settings: &Settings<'_>) -> Result<usize, ConfigErro
     Ok(settings.if_set("tidemark.http.connections.max")?.unwrap_or_else(|| default() as usize))
 }
 
+/// Returns `tidemark.mqtt.connections.max`.
+///
+/// # Errors
+/// The value is invalid.
+pub fn mqtt_connections_max(settings: &Settings<'_>) -> Result<usize, ConfigError> {
+    let default = || (descriptors::limit() / 4 * 3).min(memory::total_bytes() / (32 << 10)).clamp(1, 10_000_000);
+    Ok(settings.if_set("tidemark.mqtt.connections.max")?.unwrap_or_else(|| default() as usize))
+}
+
 /// Requests get a quarter of the memory. The rest is left to the page cache, which serves reads.
 fn request_memory_bytes(total_bytes: u64) -> usize {
     usize::try_from((total_bytes / 4).max(REQUEST_MEMORY_BYTES_MIN)).unwrap_or(usize::MAX)

@@ -21,12 +21,12 @@ mod unapplied;
 
 pub use cluster::{ClusterConfig, Voter};
 pub use config::Config;
-pub use connections::http_connections_max;
+pub use connections::{http_connections_max, mqtt_connections_max};
 pub use error::ConfigError;
 pub use link::LinkSettings;
 pub use mirror::MirrorSettings;
 pub use placeholders::fill_placeholders;
-pub use security::{ListenerConfig, SecurityConfig};
+pub use security::{ListenerConfig, OptionalPort, PortKind, SecurityConfig};
 pub use settings::Settings;
 pub use typed::SettingType;
 pub use unapplied::Unapplied;

@@ -89,7 +89,7 @@ impl Unapplied {
 fn names_own_listener(key: &str, settings: &Settings<'_>, config: &Config) -> bool {
     let clients = config.security.listeners.iter().map(|listener| listener.name.as_str());
     let controllers = settings.text("controller.listener.names").split(',').map(str::trim);
-    let mut names = clients.chain(controllers).chain(["http", "raft", "controller"]);
+    let mut names = clients.chain(controllers).chain(["http", "mqtt", "raft", "controller"]);
     split_listener_prefix(key).0.is_none_or(|name| names.any(|own| own.to_lowercase() == name))
 }
 
@@ -107,6 +107,7 @@ fn is_read_later(setting: &BrokerSetting, config: &Config) -> bool {
     setting.topic_key.is_some()
         || setting.name.ends_with(".throttled.rate")
         || (setting.name.starts_with("tidemark.http.") && config.http_listener.is_some())
+        || (setting.name.starts_with("tidemark.mqtt.") && !config.security.optional_ports.is_empty())
 }
 
 fn is_unsafe(setting: &BrokerSetting, value: &str, settings: &Settings<'_>, config: &Config) -> bool {
@@ -127,7 +128,12 @@ fn is_unsafe(setting: &BrokerSetting, value: &str, settings: &Settings<'_>, conf
             is_secured && has_open_peer_port(config)
         }
         // These classes judge logins and certificates, of which an open broker has none.
-        _ if setting.is_per_listener && !guards_clients(config) && config.security.http.tls.is_none() => false,
+        _ if setting.is_per_listener
+            && !guards_clients(config)
+            && config.security.gateways().all(|(_, port)| port.tls.is_none()) =>
+        {
+            false
+        }
         _ => setting.unsafe_with(value).is_some(),
     }
 }

@@ -38,6 +38,8 @@ pub enum Format {
     InternalFrame,
     /// The versions of the records of share groups in `__consumer_offsets`, and of their requests between brokers.
     ShareGroup,
+    /// The versions of the rows in the topics of MQTT and of devices.
+    DeviceState,
 }
 
 /// The kinds, their versions, and the first level.
@@ -65,6 +67,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::Segment, 1..=2, 0),
     (Format::InternalFrame, 1..=6, 0),
     (Format::ShareGroup, 0..=0, 1),
+    (Format::DeviceState, 0..=0, 1),
 ];
 
 impl Format {

@@ -34,7 +34,9 @@ impl CertificateWatch {
     /// Returns a watch for each port that uses TLS.
     pub fn all(config: &SecurityConfig, registry: &Registry) -> Vec<Self> {
         let clients = config.listeners.iter().map(|listener| (listener.name.as_str(), &listener.security));
-        let clients = clients.chain([("HTTP", &config.http)]);
+        let gateways: Vec<_> =
+            config.gateways().map(|(kind, security)| (kind.name().to_uppercase(), security)).collect();
+        let clients = clients.chain(gateways.iter().map(|(name, security)| (name.as_str(), *security)));
         let clients = clients.filter_map(|(name, security)| Some((name, &security.tls.as_ref()?.context, None)));
         let ports = clients.chain(config.peers.iter().map(|tls| ("RAFT", &tls.context, Some(tls.name))));
         let help = "whole days until the certificate of a listener expires; negative after that";

@@ -6,6 +6,7 @@
 mod certificates;
 mod cluster;
 mod error;
+mod local_access;
 mod local_connector;
 mod local_link;
 mod metadata_log;
@@ -19,6 +20,7 @@ mod voters;
 
 pub use certificates::CertificateWatch;
 pub use error::{RunError, StartError};
+pub use local_access::LocalAccess;
 pub use local_connector::{BridgeStream, LOCAL_BOOTSTRAP, LocalConnector};
 pub use local_link::LocalLink;
 pub use node::Node;

@@ -91,7 +91,8 @@ pub(super) fn reload_keys(config: &SecurityConfig, clock: &Clock, registry: &Reg
     for watch in CertificateWatch::all(config, registry) {
         until_stopped(TaskKind::KeyReload, stop.subscribe(), watch.start(clock.clone()));
     }
-    let ports = config.listeners.iter().map(|listener| &listener.security).chain([&config.http]);
+    let ports =
+        config.listeners.iter().map(|listener| &listener.security).chain(config.gateways().map(|(_, port)| port));
     let mut started: Vec<&Arc<TokenVerifier>> = Vec::new();
     for verifier in ports.filter_map(|port| port.logins.tokens.as_ref()) {
         // The HTTP port may share the verifier of a listener.

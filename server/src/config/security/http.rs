@@ -1,4 +1,4 @@
-//! Reads the address of the HTTP port and its `listener.name.http.*` settings.
+//! Reads the address of the HTTP port and its `listener.name.http.*` settings. The ports for MQTT follow the same rules.
 
 use std::net::SocketAddr;
 
@@ -11,31 +11,102 @@ use crate::{
 
 const KEY: &str = "tidemark.http.listener";
 
+/// The kinds of ports for clients that do not speak Kafka's protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PortKind {
+    /// The HTTP bridge.
+    Http,
+    /// MQTT for the broker's users.
+    Mqtt,
+}
+
+impl PortKind {
+    /// Returns the name in `listener.name.NAME.*`.
+    pub fn name(self) -> &'static str {
+        self.words().0
+    }
+
+    /// Returns the name, the setting with the address, and the scheme without TLS.
+    fn words(self) -> (&'static str, &'static str, &'static str) {
+        match self {
+            Self::Http => ("http", KEY, "http"),
+            Self::Mqtt => ("mqtt", "tidemark.mqtt.listeners", "mqtt"),
+        }
+    }
+}
+
+/// A port that is closed by default.
+#[derive(Debug, Clone)]
+pub struct OptionalPort {
+    /// What it serves.
+    pub kind: PortKind,
+    /// The address to bind.
+    pub address: SocketAddr,
+    /// The TLS and login settings.
+    pub security: ListenerSecurity,
+    /// The ways in which a caller can be admitted.
+    pub ways_in: Vec<Requirements>,
+}
+
+pub(super) fn optional_ports(
+    settings: &Settings<'_>,
+    listeners: &[ListenerConfig],
+    allow_plaintext: bool,
+) -> Result<Vec<OptionalPort>, ConfigError> {
+    let mut ports = Vec::new();
+    for kind in [PortKind::Mqtt] {
+        for text in settings.list(kind.words().1) {
+            let (address, security) = port(settings, kind, text, listeners, allow_plaintext)?;
+            ports.push(OptionalPort {
+                ways_in: ways_in(settings, kind, listeners, &security)?,
+                kind,
+                address,
+                security,
+            });
+        }
+    }
+    Ok(ports)
+}
+
 /// Returns the address and the security settings, or `None` if HTTP is turned off.
-///
-/// An address without a scheme uses TLS if the port has its own keystore, or if a Kafka listener uses TLS and there is
-/// a keystore without a prefix.
 pub(super) fn resolve(
     settings: &Settings<'_>,
     listeners: &[ListenerConfig],
     allow_plaintext: bool,
 ) -> Result<Option<(SocketAddr, ListenerSecurity)>, ConfigError> {
     let text = settings.text(KEY);
-    if text == "none" {
-        return Ok(None);
-    }
-    let scope = Scope::new(settings, "http");
+    (text != "none").then(|| port(settings, PortKind::Http, text, listeners, allow_plaintext)).transpose()
+}
+
+/// An address without a scheme uses TLS if the port has its own keystore, or if a Kafka listener uses TLS and there is
+/// a keystore without a prefix.
+fn port(
+    settings: &Settings<'_>,
+    kind: PortKind,
+    text: &str,
+    listeners: &[ListenerConfig],
+    allow_plaintext: bool,
+) -> Result<(SocketAddr, ListenerSecurity), ConfigError> {
+    let (name, key, plain) = kind.words();
+    let scope = Scope::new(settings, name);
     let inherits_tls = listeners.iter().any(|listener| listener.security.tls.is_some()) && stores::has_keystore(&scope);
     let (has_tls, address) = match text.split_once("://") {
-        Some((scheme, address)) if scheme.eq_ignore_ascii_case("https") => (true, address),
-        Some((scheme, address)) if scheme.eq_ignore_ascii_case("http") => (false, address),
+        Some((scheme, address)) if scheme.eq_ignore_ascii_case(&format!("{plain}s")) => (true, address),
+        Some((scheme, address)) if scheme.eq_ignore_ascii_case(plain) => (false, address),
+        Some(_) if kind != PortKind::Http => {
+            return Err(ConfigError::not_allowed(
+                key,
+                text,
+                &format!("HOST:PORT, which may follow {plain}:// or {plain}s://"),
+            ));
+        }
         _ => (inherits_tls || stores::has_keystore(&scope.prefixed_only()), text),
     };
-    let address = settings.address(KEY, address.trim_end_matches('/'), has_tls || allow_plaintext)?;
+    let address = settings.address(key, address.trim_end_matches('/'), has_tls || allow_plaintext)?;
     let asking = listeners.iter().filter(|listener| requirements(listener).tls.is_some());
     let asking: Vec<_> = asking.map(|listener| Scope::new(settings, &listener.name)).collect();
     let tls = has_tls.then(|| tls::http_acceptor(&scope, &asking)).transpose()?;
-    Ok(Some((address, ListenerSecurity { tls, logins: logins(&scope, listeners)?, ..ListenerSecurity::default() })))
+    Ok((address, ListenerSecurity { tls, logins: logins(&scope, listeners)?, ..ListenerSecurity::default() }))
 }
 
 fn requirements(listener: &ListenerConfig) -> Requirements {
@@ -45,10 +116,11 @@ fn requirements(listener: &ListenerConfig) -> Requirements {
 /// Returns the ways in which an HTTP caller can be admitted: one for each listener, and one for the port's own settings.
 pub(super) fn ways_in(
     settings: &Settings<'_>,
+    kind: PortKind,
     listeners: &[ListenerConfig],
     http: &ListenerSecurity,
 ) -> Result<Vec<Requirements>, ConfigError> {
-    let scope = Scope::new(settings, "http").prefixed_only();
+    let scope = Scope::new(settings, kind.name()).prefixed_only();
     let mut ways: Vec<_> = listeners.iter().map(requirements).collect();
     let mut own = Requirements { is_own: true, ..Requirements::default() };
     if scope.get("sasl.enabled.mechanisms").is_some() {

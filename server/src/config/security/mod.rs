@@ -12,6 +12,7 @@ mod security;
 mod stores;
 mod tls;
 
+pub use http::{OptionalPort, PortKind};
 pub use listeners::ListenerConfig;
 pub(super) use listeners::{controller_address, own_hosts, secured_controller};
 pub use security::SecurityConfig;

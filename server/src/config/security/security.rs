@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, net::SocketAddr};
 
 use super::{
-    http,
+    http::{self, OptionalPort, PortKind},
     listeners::{self, ListenerConfig, invalid},
     peers,
     scope::Scope,
@@ -25,6 +25,8 @@ pub struct SecurityConfig {
     pub http: ListenerSecurity,
     /// The ways in which an HTTP caller can be admitted.
     pub http_ways_in: Vec<Requirements>,
+    /// The ports for MQTT.
+    pub optional_ports: Vec<OptionalPort>,
     /// The TLS settings between brokers.
     pub peers: Option<PeerTls>,
 }
@@ -39,8 +41,9 @@ impl SecurityConfig {
         let listeners = listeners::resolve(settings, allow_plaintext)?;
         let (http_address, http) = http::resolve(settings, &listeners, allow_plaintext)?.unzip();
         let http = http.unwrap_or_default();
-        let http_ways_in = http::ways_in(settings, &listeners, &http)?;
-        let config = Self { listeners, http, http_ways_in, peers: peers::resolve(settings, node_id)? };
+        let http_ways_in = http::ways_in(settings, PortKind::Http, &listeners, &http)?;
+        let optional_ports = http::optional_ports(settings, &listeners, allow_plaintext)?;
+        let config = Self { listeners, http, http_ways_in, optional_ports, peers: peers::resolve(settings, node_id)? };
         if !config.has_only_default_listener() {
             config.check_inter_broker_settings(settings)?;
         }
@@ -66,9 +69,17 @@ impl SecurityConfig {
         Ok(Self {
             listeners: Vec::new(),
             http_ways_in: Vec::new(),
+            optional_ports: Vec::new(),
             http: ListenerSecurity { tls, ..ListenerSecurity::default() },
             peers: None,
         })
+    }
+
+    /// Returns the HTTP port and the optional ones.
+    pub fn gateways(&self) -> impl Iterator<Item = (PortKind, &ListenerSecurity)> {
+        [(PortKind::Http, &self.http)]
+            .into_iter()
+            .chain(self.optional_ports.iter().map(|port| (port.kind, &port.security)))
     }
 
     /// Returns whether the only listener is named PLAINTEXT and has neither TLS nor SASL.

@@ -67,13 +67,26 @@ pub struct HttpAdmission {
     broker: Arc<BrokerServices>,
     /// Checks the passwords of SCRAM users, and audits and delays all failures.
     users: Authenticator,
+    /// What the audit log calls a password and a token.
+    mechanisms: [&'static str; 2],
 }
 
 impl HttpAdmission {
     /// Creates the rules. `http` has the delay of a failed login.
     pub fn new(ways: Vec<Requirements>, http: &LoginConfig, broker: Arc<BrokerServices>, random: Random) -> Self {
         let config = LoginConfig { failure_delay: http.failure_delay, ..LoginConfig::default() };
-        Self { ways, users: Authenticator::new(config, broker.clone(), random), broker }
+        Self {
+            ways,
+            users: Authenticator::new(config, broker.clone(), random),
+            broker,
+            mechanisms: ["HTTP Basic", "HTTP Bearer"],
+        }
+    }
+
+    /// Makes the audit log name MQTT instead of HTTP.
+    #[must_use]
+    pub fn for_mqtt(self) -> Self {
+        Self { mechanisms: ["MQTT password", "MQTT token"], ..self }
     }
 
     /// Checks the certificate of a connection, if it has one, against each truststore and its mapping rules.
@@ -155,7 +168,7 @@ impl HttpAdmission {
                 .await
                 .and_then(|login| as_user.map(|certified| until_expiry(login, certified)).ok_or(NOT_ADMITTED)),
         };
-        self.audited(result, Some(user), address, "HTTP Basic").await
+        self.audited(result, Some(user), address, self.mechanisms[0]).await
     }
 
     /// Checks an HTTP bearer token.
@@ -175,7 +188,7 @@ impl HttpAdmission {
             let certified = certified.filter(|_| way.needs_certificate);
             result = verifier.verify(token, &self.broker.clock).await.map(|login| until_expiry(login, certified));
         }
-        self.audited(result, None, address, "HTTP Bearer").await
+        self.audited(result, None, address, self.mechanisms[1]).await
     }
 
     async fn audited(

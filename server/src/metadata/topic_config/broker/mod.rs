@@ -5,6 +5,7 @@
 
 mod cluster;
 mod coordinators;
+mod devices;
 mod harmless;
 mod lists;
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use super::{
     cluster::{CLUSTER, LINK, MIRROR},
     coordinators::{GROUPS, QUEUES, TRANSACTIONS},
+    devices::MQTT,
     harmless::HARMLESS,
     network::{HTTP, NETWORK},
     security::{ACLS, PLACEHOLDERS, SASL, TLS},
@@ -15,6 +16,7 @@ use super::{
 pub(super) const SECTIONS: &[(&str, &[BrokerSetting])] = &[
     ("network", NETWORK),
     ("http", HTTP),
+    ("mqtt", MQTT),
     ("tls", TLS),
     ("sasl", SASL),
     ("acls", ACLS),

@@ -1,0 +1,83 @@
+//! What a gateway needs from the broker in its process.
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use futures_util::future::BoxFuture;
+use tidemark_client::{ClientConfig, Traffic};
+use tokio::{sync::watch, task::JoinHandle};
+use uuid::Uuid;
+
+/// A caller as ACLs and quotas see it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Actor {
+    /// The principal, such as `User:alice`.
+    pub principal: Arc<str>,
+    /// The caller's address.
+    pub address: IpAddr,
+}
+
+impl Actor {
+    /// Returns the principal without its type.
+    pub fn user(&self) -> &str {
+        self.principal.split_once(':').map_or(&self.principal, |(_, name)| name)
+    }
+}
+
+/// An operation on a resource.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Permission<'a> {
+    /// Read on a topic.
+    Read(&'a str),
+    /// Write on a topic.
+    Write(&'a str),
+    /// Alter on a topic.
+    Alter(&'a str),
+    /// Read on a group.
+    ReadGroup(&'a str),
+    /// Alter on the cluster.
+    AlterCluster,
+}
+
+/// A topic in the broker's metadata.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TopicView {
+    /// The id.
+    pub id: Uuid,
+    /// The number of partitions.
+    pub partitions: i32,
+}
+
+/// Adds a number to a counter or a gauge.
+pub type Metric = Box<dyn Fn(i64) + Send + Sync>;
+
+/// The broker in this process. No method waits.
+pub trait LocalBroker: Send + Sync {
+    /// Returns the settings of a client that acts for a caller, or else for the broker.
+    fn client_config(&self, actor: Option<&Actor>) -> ClientConfig;
+    /// Starts a task. A panic ends the process if the task is vital, and otherwise only the task.
+    fn spawn(&self, is_vital: bool, task: BoxFuture<'static, ()>) -> JoinHandle<()>;
+    /// Registers a counter if the name ends in `_total`, and otherwise a gauge.
+    fn metric(&self, name: &'static str, help: &'static str) -> Metric;
+    /// Returns the broker's id.
+    fn id(&self) -> i32;
+    /// Whether no other broker can join before this one restarts.
+    fn is_alone(&self) -> bool;
+    /// Whether a broker is registered and not fenced.
+    fn is_up(&self, broker: i32) -> bool;
+    /// Returns the number of brokers, including voters that have not registered yet.
+    fn cluster_size(&self) -> usize;
+    /// Whether the cluster's feature level allows the records of MQTT and of devices.
+    fn is_upgraded(&self) -> bool;
+    /// Subscribes to the changes of the metadata.
+    fn changes(&self) -> watch::Receiver<i64>;
+    /// Looks up a topic.
+    fn topic(&self, name: &str) -> Option<TopicView>;
+    /// Lists the topics whose names have a prefix.
+    fn topics_under(&self, prefix: &str) -> Vec<(String, TopicView)>;
+    /// Checks a permission.
+    fn may(&self, actor: &Actor, permission: Permission<'_>) -> bool;
+    /// Checks a permission, and writes a denial to the audit log.
+    fn authorize(&self, actor: &Actor, permission: Permission<'_>) -> bool;
+    /// Charges bytes to a caller's quota, and returns how long the caller must pause.
+    fn charge(&self, actor: &Actor, client_id: &str, traffic: Traffic, bytes: usize) -> Duration;
+}

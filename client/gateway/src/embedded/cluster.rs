@@ -1,0 +1,218 @@
+//! The one client that all callers share, and the creation of topics at their first use.
+
+use std::{
+    collections::BTreeMap,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use futures_util::{FutureExt, future::BoxFuture};
+use tidemark_client::{
+    Client, ClientError, Delivery, IdempotentWriter, KafkaError, ProduceError, Producer, ProducerConfig,
+    ProducerRecord, RecordPosition, StampedRecord, admin::NewTopic, error::Subject,
+};
+use tidemark_record::dedup::{Gaps, Verdict};
+use tidemark_system::Mutex;
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore, watch},
+    task::JoinHandle,
+    time::timeout,
+};
+
+use super::{Actor, LocalBroker, TopicView};
+
+/// An operation fails after this time, which is enough for an election.
+const PATIENCE: Duration = Duration::from_secs(15);
+/// The share of the producer's buffer that one topic may hold, so that a topic without a leader stops no other.
+const TOPIC_BYTES_MAX: usize = 4 << 20;
+/// Above this number, the shares of idle topics are forgotten.
+const SHARES_MAX: usize = 4096;
+/// The size limit of a record in a topic that holds state.
+const RECORD_BYTES_MAX: usize = 17 << 20;
+const REPLICAS: usize = 3;
+
+/// The cluster as a gateway inside one of its brokers uses it.
+pub struct LocalCluster {
+    /// The broker.
+    pub broker: Arc<dyn LocalBroker>,
+    /// A client to which neither ACLs nor quotas apply.
+    pub client: Client,
+    idempotent: IdempotentWriter,
+    stopped: watch::Receiver<bool>,
+    producer: Producer,
+    shares: Mutex<BTreeMap<String, Arc<Semaphore>>>,
+    /// Many callers usually miss the same topic at once.
+    creating: crate::pending::Pending<Result<(), ClientError>>,
+}
+
+/// A queued record. It resolves with the commit, and holds a part of its topic's share until it is dropped.
+pub struct PendingWrite {
+    delivery: Delivery,
+    _share: Option<OwnedSemaphorePermit>,
+}
+
+impl Future for PendingWrite {
+    type Output = Result<RecordPosition, ProduceError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        self.delivery.poll_unpin(context)
+    }
+}
+
+impl LocalCluster {
+    /// Connects to the broker. The tasks of [`Self::spawn`] end when `stopped` turns true or loses its sender.
+    ///
+    /// # Errors
+    /// The broker is stopping.
+    pub fn connect(
+        broker: Arc<dyn LocalBroker>,
+        stopped: watch::Receiver<bool>,
+    ) -> BoxFuture<'static, Result<Arc<Self>, ClientError>> {
+        Box::pin(async move {
+            let mut config = broker.client_config(None);
+            config.retry.timeout = PATIENCE;
+            let client = Client::connect_once(config).await?;
+            let producing = ProducerConfig {
+                delivery_timeout: PATIENCE,
+                request_bytes_max: RECORD_BYTES_MAX,
+                ..Default::default()
+            };
+            Ok(Arc::new(Self {
+                idempotent: IdempotentWriter::new(client.clone(), PATIENCE),
+                producer: Producer::new(client.clone(), producing).isolate_invalid_records(),
+                shares: Mutex::default(),
+                creating: Default::default(),
+                broker,
+                client,
+                stopped,
+            }))
+        })
+    }
+
+    /// Returns the milliseconds since 1970.
+    pub fn now_ms(&self) -> i64 {
+        self.client.environment().now_ms()
+    }
+
+    /// Runs a task until the broker stops.
+    pub fn spawn(&self, task: BoxFuture<'static, ()>) -> JoinHandle<()> {
+        let mut stopped = self.stopped.clone();
+        let stopped = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
+        self.broker.spawn(true, futures_util::future::select(stopped.boxed(), task).map(drop).boxed())
+    }
+
+    /// Queues a record. The caller must drop its earlier writes as they resolve, or this may wait for them.
+    ///
+    /// # Errors
+    /// Nothing was queued.
+    pub fn queue(&self, record: ProducerRecord) -> BoxFuture<'_, Result<PendingWrite, ProduceError>> {
+        Box::pin(async move {
+            let parts = record.headers.iter().map(|header| &header.value).chain([&record.key, &record.value]);
+            let bytes: usize = parts.map(|part| 16 + part.as_ref().map_or(0, |part| part.len())).sum();
+            let share = self.share_of(&record.topic).acquire_many_owned(bytes.min(TOPIC_BYTES_MAX) as u32);
+            let share = timeout(PATIENCE, share).await.map_err(|_| timed_out(&record.topic))?;
+            Ok(PendingWrite { _share: share.ok(), delivery: self.producer.queue(record).await? })
+        })
+    }
+
+    /// Commits those of the records that the partition does not have, as one batch.
+    ///
+    /// # Errors
+    /// The result is unknown, and the call can be repeated.
+    pub fn append_stamped<'a>(
+        &'a self,
+        topic: &'a str,
+        partition: i32,
+        records: &'a [StampedRecord],
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, ClientError>> {
+        self.idempotent.append(topic, partition, records, Gaps::Allow).boxed()
+    }
+
+    fn share_of(&self, topic: &str) -> Arc<Semaphore> {
+        let mut shares = self.shares.lock();
+        if let Some(share) = shares.get(topic) {
+            return share.clone();
+        } else if shares.len() >= SHARES_MAX {
+            shares.retain(|_, share| Arc::strong_count(share) > 1);
+        }
+        shares.entry(topic.to_owned()).or_insert(Arc::new(Semaphore::new(TOPIC_BYTES_MAX))).clone()
+    }
+
+    /// Waits for the records that are queued now, but not longer than `wait_max`.
+    pub fn flush(&self, wait_max: Duration) -> BoxFuture<'_, ()> {
+        timeout(wait_max, self.producer.flush()).map(drop).boxed()
+    }
+
+    /// Lets the broker create a topic as it would for a producer of this caller.
+    ///
+    /// # Errors
+    /// The caller may not create it, or `auto.create.topics.enable` is off.
+    pub fn create_for<'a>(&'a self, actor: &'a Actor, topic: &'a str) -> BoxFuture<'a, Result<TopicView, ClientError>> {
+        let create = async move {
+            let client = Client::connect_once(self.broker.client_config(Some(actor))).await?;
+            IdempotentWriter::new(client, PATIENCE).partition_count(topic, false).await.map(drop)
+        };
+        self.create_with(topic, &actor.principal, create.boxed())
+    }
+
+    /// Creates a topic for the gateway's own state unless it exists. It has up to three replicas.
+    ///
+    /// # Errors
+    /// The controller has refused or cannot be reached.
+    pub fn create_own<'a>(
+        &'a self,
+        name: &'a str,
+        settings: &'a [(&str, &str)],
+    ) -> BoxFuture<'a, Result<TopicView, ClientError>> {
+        let create = async move {
+            let replicas = self.broker.cluster_size().clamp(1, REPLICAS);
+            let topic = NewTopic::new(name).partitions(1).replication_factor(replicas as i16);
+            let topic = topic.config("max.message.bytes", RECORD_BYTES_MAX.to_string());
+            let fixed = [
+                ("segment.bytes", "18874368"),
+                ("write.caching", "false"),
+                ("message.timestamp.type", "LogAppendTime"),
+            ];
+            let topic = fixed.iter().chain(settings).fold(topic, |topic, (key, value)| topic.config(*key, *value));
+            match self.client.admin().create_topics(&[topic], false).await?.pop() {
+                Some((_, Err(error)))
+                    if error.kafka_error().is_none_or(|error| error.code != KafkaError::TOPIC_ALREADY_EXISTS) =>
+                {
+                    Err(error)
+                }
+                _ => Ok(()),
+            }
+        };
+        self.create_with(name, "", create.boxed())
+    }
+
+    fn create_with<'a>(
+        &'a self,
+        topic: &'a str,
+        creator: &'a str,
+        create: BoxFuture<'a, Result<(), ClientError>>,
+    ) -> BoxFuture<'a, Result<TopicView, ClientError>> {
+        Box::pin(async move {
+            if self.broker.topic(topic).is_none() {
+                self.creating.join(format!("{topic} {creator}").as_bytes(), create).await?;
+                let _ = timeout(PATIENCE, self.until_exists(topic)).await;
+            }
+            self.broker.topic(topic).ok_or_else(|| timed_out(topic))
+        })
+    }
+
+    /// Resolves when the broker knows a topic.
+    pub async fn until_exists(&self, topic: &str) {
+        let mut changes = self.broker.changes();
+        while self.broker.topic(topic).is_none() && changes.changed().await.is_ok() {}
+    }
+}
+
+fn timed_out(topic: &str) -> ClientError {
+    ClientError::Kafka {
+        subject: Subject::Topic(topic.to_owned()),
+        error: KafkaError::new(KafkaError::REQUEST_TIMED_OUT),
+    }
+}

@@ -1,0 +1,139 @@
+//! The parts that all connections share, and what happens to a session after its connection: wills and expiry.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::{
+    FutureExt,
+    future::{BoxFuture, join_all},
+};
+use tidemark_client::KafkaError;
+use tidemark_gateway::embedded::Actor;
+use tokio::time::sleep;
+
+use crate::{
+    delivery::{Hub, SharedSubscriptions, Subscription},
+    identity::Identity,
+    publisher::Publisher,
+    refusal::{Reason, Result},
+    retained::Retained,
+    services::Services,
+    session::{Claim, Session, SessionStore},
+};
+
+/// The search for due sessions looks at all of them, so it runs no more often than this.
+const SEARCH_PAUSE: Duration = Duration::from_millis(250);
+/// The wall clock may jump during a longer wait.
+const WAIT_MAX_MS: i64 = 60_000;
+const CLOSED_AT_ONCE: usize = 128;
+
+pub(crate) struct Broker {
+    pub services: Arc<Services>,
+    pub hub: Arc<Hub>,
+    pub shared: SharedSubscriptions,
+    pub retained: Retained,
+    pub sessions: Arc<SessionStore>,
+}
+
+impl Broker {
+    pub fn start(services: Arc<Services>) -> Arc<Self> {
+        let broker = Arc::new(Self {
+            hub: Hub::start(services.clone()),
+            shared: SharedSubscriptions::new(services.clone()),
+            retained: Retained::start(services.clone()),
+            sessions: SessionStore::start(services.clone()),
+            services,
+        });
+        broker.services.cluster.spawn(broker.clone().close_due_sessions().boxed());
+        broker
+    }
+
+    pub fn publisher<'a>(&'a self, identity: &'a Identity) -> Publisher<'a> {
+        Publisher { identity, retained: &self.retained }
+    }
+
+    /// Publishes and removes the will, with the permissions that its client has now. Only a temporary failure is an error.
+    pub fn publish_will<'a>(&'a self, claim: &'a Claim, session: &'a mut Session) -> BoxFuture<'a, Result> {
+        Box::pin(async move {
+            let (Some(will), (principal, client_id)) = (session.will.take(), claim.names()) else { return Ok(()) };
+            let identity = Identity::new(
+                self.services.clone(),
+                Actor { principal: principal.into(), address: will.address },
+                client_id.to_owned(),
+            );
+            let written: Result<_> =
+                async { Ok(self.publisher(&identity).queue(will.message.content).await?.await?) }.await;
+            match written {
+                Ok(_) => (self.services.metrics.published)(1),
+                Err(refusal) if refusal.reason == Reason::Unavailable => return Err(refusal),
+                Err(refusal) => {
+                    (self.services.metrics.refused)(1);
+                    self.services.warn(format_args!("the will of {identity} is dropped: {refusal}"));
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Publishes the will if it is due, and stores or ends the session. After a failure, the session is due again.
+    pub fn close(&self, mut claim: Claim, mut session: Session) -> BoxFuture<'_, Result> {
+        Box::pin(async move {
+            let now_ms = self.services.cluster.now_ms();
+            session.lifetime.closed_ms.get_or_insert(now_ms);
+            if session.will.is_some() && session.lifetime.due_ms(now_ms) <= now_ms {
+                // This fails if the client is on another broker by now, and that broker has dealt with the will.
+                claim.save(&session).await?;
+                self.publish_will(&claim, &mut session).await?;
+            }
+            if !session.lifetime.has_expired(now_ms) {
+                return claim.release(Some(&session)).await;
+            }
+            claim.release(None).await?;
+            self.delete_unused_groups(&session.subscriptions).await
+        })
+    }
+
+    /// A shared subscription ends with its last session, together with the messages that it has not delivered.
+    pub fn delete_unused_groups<'a>(&'a self, ended: &'a [Subscription]) -> BoxFuture<'a, Result> {
+        Box::pin(async move {
+            for one in ended {
+                if one.is_shared()
+                    && self.sessions.table.refresh().await.map(|()| !self.sessions.has_subscriber(&one.filter))?
+                    && let Some((_, Err(error))) =
+                        self.services.cluster.client.admin().delete_groups(&[&one.filter]).await.pop()
+                    && error.kafka_error().is_none_or(|error| error.code != KafkaError::GROUP_ID_NOT_FOUND)
+                {
+                    self.services.warn(format_args!("the group of a shared subscription remains: {error}"));
+                }
+            }
+            Ok(())
+        })
+    }
+
+    async fn close_due_sessions(self: Arc<Self>) {
+        let (cluster, mut metadata) = (&self.services.cluster, self.services.cluster.broker.changes());
+        loop {
+            let (due, next_ms) = self.sessions.due(cluster.now_ms());
+            for keys in due.chunks(CLOSED_AT_ONCE) {
+                let closing: Vec<_> = keys.iter().map(|key| self.close_due(key.clone()).boxed()).collect();
+                if let Some(refusal) = join_all(closing).await.into_iter().find_map(Result::err) {
+                    self.services.warn(format_args!("a will or the end of an MQTT session is delayed: {refusal}"));
+                }
+            }
+            sleep(SEARCH_PAUSE).await;
+            let wait_ms =
+                if due.is_empty() { next_ms.saturating_sub(cluster.now_ms()).clamp(0, WAIT_MAX_MS) } else { 0 };
+            tokio::select! {
+                biased;
+                () = self.sessions.changed() => {}
+                Ok(()) = metadata.changed() => {}
+                () = sleep(Duration::from_millis(wait_ms as u64)) => {}
+            }
+        }
+    }
+
+    async fn close_due(&self, key: Arc<str>) -> Result {
+        let Some(claim) = self.sessions.claim_due(key).await? else { return Ok(()) };
+        let session = claim.stored().unwrap_or_default();
+        self.close(claim, session).await
+    }
+}

@@ -1,0 +1,26 @@
+//! The settings.
+
+use crate::rules::Rules;
+
+/// The values of `tidemark.mqtt.*`.
+#[derive(Debug, Clone)]
+pub struct MqttConfig {
+    /// Map MQTT's topics to those of the log.
+    pub rules: Rules,
+    /// The number of open connections.
+    pub connections_max: usize,
+    /// It replaces a longer keep alive, and one of 0.
+    pub keep_alive_max_s: u16,
+    /// The messages of one client that may be unfinished.
+    pub receive_max: u16,
+    /// The size of a packet from a client.
+    pub packet_bytes_max: u32,
+    /// The topic aliases of a connection in each direction.
+    pub aliases_max: u16,
+    /// How long a persistent session of MQTT 3.1.1 outlives its connection.
+    pub session_expiry_s: u32,
+    /// The size of all stored sessions.
+    pub sessions_bytes_max: usize,
+    /// The size of all retained messages.
+    pub retained_bytes_max: usize,
+}

@@ -1,0 +1,159 @@
+//! The messages that a client publishes. They are acknowledged in order, each after its commit.
+
+use std::{
+    collections::VecDeque,
+    future::poll_fn,
+    pin::pin,
+    task::{Context, Poll, ready},
+};
+
+use futures_util::FutureExt;
+use tidemark_client::Traffic;
+use tidemark_gateway::embedded::PendingWrite;
+use tokio::time::Instant;
+
+use super::Connection;
+use crate::{
+    packet::{Ack, Publish},
+    refusal::{Reason, Result},
+};
+
+/// With this many uncommitted bytes, the broker stops reading from the client.
+const BYTES_MAX: usize = 512 << 10;
+/// The size of the names of all topic aliases.
+const ALIAS_BYTES_MAX: usize = 128 << 10;
+
+#[derive(Default)]
+pub(super) struct Inbound {
+    uncommitted: VecDeque<Uncommitted>,
+    bytes: usize,
+    /// The name of each alias from 1 on, or an empty one.
+    aliases: Vec<String>,
+    /// The client has exceeded its quota.
+    pub paused_until: Option<Instant>,
+}
+
+struct Uncommitted {
+    id: u16,
+    qos: u8,
+    bytes: usize,
+    write: PendingWrite,
+}
+
+impl Inbound {
+    fn resolve_alias(&mut self, publish: &mut Publish, aliases_max: u16) -> Result {
+        let Some(alias) = publish.alias else { return Ok(()) };
+        Reason::InvalidTopicAlias
+            .unless((1..=aliases_max).contains(&alias), "the topic alias is 0 or above the broker's maximum")?;
+        self.aliases.resize(self.aliases.len().max(alias.into()), String::new());
+        let known = &mut self.aliases[usize::from(alias) - 1];
+        if publish.name.is_empty() {
+            publish.name.clone_from(known);
+            return Reason::ProtocolError.unless(!known.is_empty(), "the topic alias has not been set");
+        }
+        *known = publish.name.clone();
+        Reason::QuotaExceeded.unless(
+            self.aliases.iter().map(String::len).sum::<usize>() <= ALIAS_BYTES_MAX,
+            "the names of the topic aliases exceed 128 KiB",
+        )
+    }
+}
+
+impl Connection<'_> {
+    pub(super) fn has_room_for_publishes(&self) -> bool {
+        let Inbound { uncommitted, bytes, paused_until, .. } = &self.inbound;
+        uncommitted.len() < self.broker.services.config.receive_max.into()
+            && *bytes < BYTES_MAX
+            && paused_until.is_none()
+    }
+
+    pub(super) async fn publish(&mut self, mut publish: Publish) -> Result {
+        let (config, subscriber, Publish { id, qos, .. }) =
+            (&self.broker.services.config, self.subscriber.clone(), &publish);
+        let (id, qos, publisher) = (*id, *qos, self.broker.publisher(&subscriber.identity));
+        self.inbound.resolve_alias(&mut publish, config.aliases_max)?;
+        let bytes =
+            publish.name.len() + publish.properties.len() + publish.payload.len() + subscriber.identity.client_id.len();
+        self.inbound.paused_until = subscriber.identity.charge(Traffic::Produce, bytes);
+        if qos == 2 && (self.is_persistent() || self.session.unreleased.contains(&id)) {
+            poll_fn(|context| self.poll_commits(context)).await?;
+        }
+        if qos == 2 && self.session.unreleased.contains(&id) {
+            self.socket.out.ack(Ack::Received, id, None);
+            return Ok(());
+        }
+        let is_within =
+            qos == 0 || !self.socket.out.is_v5() || self.session.unreleased.len() < config.receive_max.into();
+        Reason::ReceiveMaximumExceeded
+            .unless(is_within, "the client has more unfinished messages than Receive Maximum allows")?;
+        if qos == 2 && self.is_persistent() {
+            // If the broker fails before the session is stored, the client repeats its messages in the same order. They
+            // get the same tickets then, so the log recognises them.
+            let written = publisher.write_once(publish, &self.session.ticket.to_be_bytes()).boxed().await;
+            if written.is_ok() {
+                self.session.unreleased.insert(id);
+                (self.session.ticket, self.must_save) = (self.session.ticket.wrapping_add(1), true);
+            }
+            return self.answer(id, qos, written);
+        }
+        let mut queuing = pin!(publisher.queue(publish));
+        let queued = poll_fn(|context| match queuing.as_mut().poll(context) {
+            Poll::Ready(queued) => Poll::Ready(Result::Ok(queued)),
+            Poll::Pending => {
+                let _ = self.poll_commits(context)?;
+                Poll::Pending
+            }
+        });
+        match queued.await? {
+            Ok(write) => {
+                self.session.unreleased.extend((qos == 2).then_some(id));
+                self.inbound.uncommitted.push_back(Uncommitted { id, qos, bytes, write });
+                self.inbound.bytes += bytes;
+                Ok(())
+            }
+            Err(refusal) => {
+                poll_fn(|context| self.poll_commits(context)).await?;
+                self.answer(id, qos, Err(refusal))
+            }
+        }
+    }
+
+    /// Answers the messages that are committed, and resolves when none is left.
+    pub(super) fn poll_commits(&mut self, context: &mut Context<'_>) -> Poll<Result> {
+        while let Some(Uncommitted { id, qos, bytes, write }) = self.inbound.uncommitted.front_mut() {
+            let (id, qos, written) = (*id, *qos, ready!(write.poll_unpin(context)));
+            self.inbound.bytes -= *bytes;
+            self.inbound.uncommitted.pop_front();
+            self.answer(id, qos, written.map(drop).map_err(Into::into))?;
+        }
+        self.inbound.uncommitted.shrink_to(4);
+        Poll::Ready(Ok(()))
+    }
+
+    /// A failure ends the connection if the client cannot be told otherwise, or if it should send the message again.
+    fn answer(&mut self, id: u16, qos: u8, result: Result) -> Result {
+        let services = &self.broker.services;
+        (if result.is_ok() { &services.metrics.published } else { &services.metrics.refused })(1);
+        if let Err(refusal) = &result {
+            if qos == 2 {
+                self.session.unreleased.remove(&id);
+            }
+            if qos == 0 || !self.socket.out.is_v5() || refusal.reason == Reason::Unavailable {
+                return result;
+            }
+            services.warn(format_args!("a message of {} is refused: {refusal}", self.subscriber.identity));
+        }
+        if qos > 0 {
+            self.socket.out.ack(if qos == 1 { Ack::Acknowledged } else { Ack::Received }, id, result.as_ref().err());
+        }
+        Ok(())
+    }
+
+    /// Handles PUBREL. The client may use the id for another message after PUBCOMP.
+    pub(super) fn release(&mut self, id: u16) {
+        let is_known = self.session.unreleased.remove(&id);
+        self.must_save |= is_known && self.is_persistent();
+        let known = Reason::PacketIdNotFound.unless(is_known, "the message was released before");
+        self.socket.out.ack(Ack::Completed, id, known.err().as_ref());
+    }
+}

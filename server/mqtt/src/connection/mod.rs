@@ -1,0 +1,11 @@
+//! One client's connection. `open` handles CONNECT, and `run` is the loop that follows. It passes packets to `inbound`,
+//! `outbound` and `subscribe`.
+
+mod inbound;
+mod open;
+mod outbound;
+mod run;
+mod subscribe;
+
+pub(crate) use open::log_in;
+pub(crate) use run::Connection;

@@ -1,0 +1,274 @@
+//! The messages that a client receives: packet ids, the window, repeats and topic aliases.
+
+use std::{collections::VecDeque, time::Duration};
+
+use tidemark_client::{FetchLimits, Fetched, KafkaError, ReadError, Traffic};
+use tokio::time::Instant;
+
+use super::Connection;
+use crate::{
+    broker::Broker,
+    delivery::{Delivery, Entry, Lease, Source, Terms},
+    identity::Identity,
+    message::Message,
+    packet::{
+        Ack, Connect, Outgoing,
+        property::{self, Value},
+    },
+    refusal::{Reason, Result},
+    session::{Flight, Session},
+};
+
+/// The messages in flight to a client of MQTT 3.1.1, which cannot name a limit.
+const WINDOW: usize = 32;
+const WINDOW_MAX: usize = 256;
+/// The messages in flight are all read again after a reconnect, so their size has a limit, too.
+const WINDOW_BYTES_MAX: usize = 1 << 20;
+/// The messages and the bytes that are encoded before the input gets its turn.
+const STEPS_PER_TURN: usize = 256;
+const TURN_BYTES: usize = 32 << 10;
+/// A longer name gets no alias.
+const ALIASED_BYTES_MAX: usize = 256;
+
+#[derive(Default)]
+pub(super) struct Outbound {
+    pub window: usize,
+    in_flight: VecDeque<InFlight>,
+    in_flight_bytes: usize,
+    /// What the last connection had in flight. A flight without a message continues with PUBREL.
+    repeats: VecDeque<(Flight, Option<Message>)>,
+    last_id: u16,
+    /// The name of each alias from 1 on.
+    aliases: Vec<String>,
+    aliases_max: usize,
+    /// The bytes of messages in the socket's output.
+    pub unsent_bytes: usize,
+    pub may_have_more: bool,
+    /// The client has exceeded its quota.
+    pub paused_until: Option<Instant>,
+}
+
+struct InFlight {
+    flight: Flight,
+    bytes: usize,
+    lease: Option<Lease>,
+}
+
+impl Outbound {
+    pub fn new(connect: &Connect, is_v5: bool, aliases_max: u16) -> Self {
+        let window = if is_v5 { WINDOW_MAX.min(connect.receive_max.into()) } else { WINDOW };
+        Self {
+            window,
+            aliases_max: aliases_max.min(connect.aliases_max).into(),
+            may_have_more: true,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the flights that belong to the session. Those of shared subscriptions go to other members instead.
+    pub fn flights(&self) -> Vec<Flight> {
+        let own = self.in_flight.iter().filter(|one| one.lease.is_none()).map(|one| &one.flight);
+        own.chain(self.repeats.iter().map(|(flight, _)| flight)).cloned().collect()
+    }
+
+    /// Reads the messages that the last connection had in flight.
+    pub async fn restore(&mut self, broker: &Broker, identity: &Identity, session: &Session) -> Result {
+        let (services, mut fetched) = (&broker.services, None::<Fetched>);
+        if !session.subscriptions.is_empty() || !session.flights.is_empty() {
+            broker.retained.table.refresh().await?;
+        }
+        for flight in &session.flights {
+            let entry = match &flight.source {
+                None => None,
+                Some(Source::Retained(name)) => {
+                    broker.retained.get(name).and_then(|message| Entry::of_retained(&services.config.rules, message))
+                }
+                Some(Source::Log { topic, partition, offset, timestamp_ms }) => {
+                    fetched.take_if(|last| {
+                        (&last.topic, last.partition) != (topic, *partition)
+                            || !(last.offset..last.next_offset).contains(offset)
+                    });
+                    if fetched.is_none() {
+                        fetched = fetch(broker, topic, *partition, *offset).await?;
+                    }
+                    let record = fetched
+                        .as_ref()
+                        .and_then(|fetched| fetched.records().flatten().find(|record| record.offset == *offset));
+                    let record = record.filter(|record| record.timestamp_ms == *timestamp_ms);
+                    (services.metrics.missed)(record.is_none().into());
+                    record.and_then(|record| Entry::of_record(&services.config.rules, topic, &record))
+                }
+            };
+            let message = entry.filter(|entry| identity.may_receive(&entry.target)).map(|entry| entry.message);
+            self.repeats.push_back((flight.clone(), message));
+            self.last_id = flight.id;
+        }
+        Ok(())
+    }
+
+    fn next_id(&mut self) -> u16 {
+        loop {
+            self.last_id = self.last_id.checked_add(1).unwrap_or(1);
+            if self.in_flight.iter().all(|one| one.flight.id != self.last_id) {
+                return self.last_id;
+            }
+        }
+    }
+
+    fn push(&mut self, flight: Flight, bytes: usize, lease: Option<Lease>) {
+        self.in_flight_bytes += bytes;
+        self.in_flight.push_back(InFlight { flight, bytes, lease });
+    }
+}
+
+/// Returns `None` if the log no longer has the offset.
+async fn fetch(broker: &Broker, topic: &str, partition: i32, offset: i64) -> Result<Option<Fetched>> {
+    let limits = FetchLimits { bytes_max: 16 << 10, wait_max: Duration::ZERO, ..FetchLimits::default() };
+    match broker.services.cluster.client.fetch_once(topic, partition, offset, &limits).await {
+        Err(ReadError::Client(error))
+            if error.kafka_error().is_none_or(|error| error.code != KafkaError::UNKNOWN_TOPIC_OR_PARTITION) =>
+        {
+            Err(error.into())
+        }
+        fetched => Ok(fetched.ok()),
+    }
+}
+
+impl Connection<'_> {
+    pub(super) fn may_send(&self) -> bool {
+        let Outbound { may_have_more, in_flight, window, in_flight_bytes, unsent_bytes, paused_until, .. } =
+            &self.outbound;
+        let has_window = in_flight.len() < *window && *in_flight_bytes < WINDOW_BYTES_MAX;
+        *may_have_more && has_window && *unsent_bytes < TURN_BYTES && paused_until.is_none() && !self.socket.is_broken
+    }
+
+    pub(super) fn send_messages(&mut self) {
+        let (before, mut sent) = (self.outbound.unsent_bytes, 0);
+        for _ in 0..STEPS_PER_TURN {
+            if !self.may_send() {
+                break;
+            } else if let Some((flight, message)) = self.outbound.repeats.pop_front() {
+                self.repeat(flight, message.as_ref());
+            } else if let Some(step) = self.subscriber.step(&self.broker.retained) {
+                sent += i64::from(step.is_some_and(|delivery| self.deliver(delivery)));
+            } else {
+                self.outbound.may_have_more = false;
+                self.outbound.repeats.shrink_to_fit();
+                self.broker.hub.refill(&self.subscriber);
+            }
+        }
+        if let bytes @ 1.. = self.outbound.unsent_bytes - before {
+            (self.broker.services.metrics.delivered)(sent);
+            self.outbound.paused_until = self.subscriber.identity.charge(Traffic::Fetch, bytes);
+        }
+    }
+
+    fn repeat(&mut self, flight: Flight, message: Option<&Message>) {
+        match message {
+            Some(message) if self.encode(message, &flight.terms, flight.id, true) => {
+                self.outbound.push(flight, message.wire_size(), None)
+            }
+            // The client may hold the id even if the message is gone.
+            _ if flight.terms.qos == 2 => {
+                self.socket.out.ack(Ack::Released, flight.id, None);
+                self.outbound.push(Flight { source: None, ..flight }, 0, None);
+            }
+            _ => {}
+        }
+    }
+
+    fn deliver(&mut self, delivery: Delivery) -> bool {
+        let (message, qos) = (&delivery.entry.message, delivery.terms.qos);
+        let id = if qos > 0 { self.outbound.next_id() } else { 0 };
+        let is_sent = self.encode(message, &delivery.terms, id, false);
+        if is_sent && qos > 0 {
+            let flight = Flight { id, source: Some(delivery.source()), terms: delivery.terms };
+            self.outbound.push(flight, message.wire_size(), delivery.lease);
+            self.must_save |= qos == 2 && self.is_persistent();
+            self.save_soon();
+        } else if let Some(lease) = delivery.lease {
+            lease.finish();
+        }
+        is_sent
+    }
+
+    /// Returns false if the message has expired or is too large for the client. It counts as delivered then.
+    fn encode(&mut self, message: &Message, terms: &Terms, id: u16, is_repeat: bool) -> bool {
+        let (services, content, Outbound { aliases, aliases_max, unsent_bytes, .. }) =
+            (&self.broker.services, &message.content, &mut self.outbound);
+        let (mut own, out) = (Vec::new(), &mut self.socket.out);
+        let seconds_left = message.seconds_left(|| services.cluster.now_ms());
+        let known = aliases.iter().position(|name| *name == content.name);
+        let alias = known
+            .or((aliases.len() < *aliases_max && content.name.len() <= ALIASED_BYTES_MAX).then_some(aliases.len()));
+        seconds_left
+            .into_iter()
+            .for_each(|seconds| property::put(&mut own, property::MESSAGE_EXPIRY, Value::Number(seconds)));
+        alias
+            .into_iter()
+            .for_each(|place| property::put(&mut own, property::TOPIC_ALIAS, Value::Number(place as u32 + 1)));
+        terms
+            .subscription_ids
+            .iter()
+            .for_each(|id| property::put(&mut own, property::SUBSCRIPTION_ID, Value::Number(*id)));
+        let (name, before) = (if known.is_some() { "" } else { &content.name }, out.bytes.len());
+        let outgoing = Outgoing {
+            name,
+            id,
+            qos: terms.qos,
+            retain: terms.retain,
+            is_repeat,
+            properties: [&content.properties, &own],
+            payload: &content.payload,
+        };
+        if (seconds_left == Some(0) && !is_repeat) || !out.publish(&outgoing) {
+            (services.metrics.dropped)(1);
+            return false;
+        } else if alias != known {
+            aliases.push(content.name.clone());
+        }
+        *unsent_bytes += out.bytes.len() - before;
+        true
+    }
+
+    /// Handles PUBACK, PUBREC and PUBCOMP.
+    pub(super) fn acknowledge(&mut self, kind: Ack, id: u16, has_failed: bool) -> Result {
+        let (continues, outbound) = (kind == Ack::Received && !has_failed, &mut self.outbound);
+        // A client may answer what it got over its last connection before that is repeated.
+        if let Some((flight, _)) = outbound
+            .repeats
+            .iter()
+            .position(|(flight, _)| flight.id == id)
+            .and_then(|place| outbound.repeats.remove(place))
+        {
+            outbound.push(flight, 0, None);
+        }
+        let Some(place) = outbound.in_flight.iter().position(|one| one.flight.id == id) else {
+            if continues {
+                self.socket.out.ack(
+                    Ack::Released,
+                    id,
+                    Some(&Reason::PacketIdNotFound.because("no message has this id")),
+                );
+            }
+            return Ok(());
+        };
+        let flight = &mut outbound.in_flight[place].flight;
+        let fits = (kind == Ack::Acknowledged) == (flight.terms.qos == 1)
+            && (kind != Ack::Completed || flight.source.is_none());
+        Reason::ProtocolError.unless(fits, "the acknowledgement does not fit the QoS or the state of its message")?;
+        if continues {
+            flight.source = None;
+            self.must_save |= self.is_persistent();
+            self.socket.out.ack(Ack::Released, id, None);
+        } else if let Some(InFlight { bytes, lease, .. }) = outbound.in_flight.remove(place) {
+            outbound.in_flight_bytes -= bytes;
+            if outbound.in_flight.is_empty() && !outbound.may_have_more {
+                outbound.in_flight.shrink_to(4);
+            }
+            lease.into_iter().for_each(Lease::finish);
+            self.save_soon();
+        }
+        Ok(())
+    }
+}

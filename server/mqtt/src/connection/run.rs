@@ -1,0 +1,231 @@
+//! The loop of a connection, its timers, and its end.
+
+use std::{
+    future::poll_fn,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use futures_util::{FutureExt, future::BoxFuture};
+use tokio::{
+    task::coop::consume_budget,
+    time::{Instant, Sleep},
+};
+
+use super::{inbound::Inbound, outbound::Outbound};
+use crate::{
+    broker::Broker,
+    delivery::Subscriber,
+    packet::{Ack, Packet},
+    refusal::{Reason, Result},
+    session::{Claim, Session, TAKEN_OVER_ELSEWHERE},
+    signal::{OWNER_CHANGED, STOPPING, TAKEN_OVER, WORK},
+    socket::Socket,
+};
+
+/// The packets that are handled before the output gets its turn.
+const PACKETS_PER_TURN: usize = 64;
+/// A client that leaves more responses unread is not read either.
+const RESPONSE_BYTES_MAX: usize = 16 << 10;
+/// How long the delivery of a QoS 1 message may be unrecorded. It is repeated if the broker fails meanwhile.
+const SAVE_AFTER: Duration = Duration::from_secs(5);
+/// The same for positions that have only passed the messages of others.
+const IDLE_SAVE_AFTER: Duration = Duration::from_secs(300);
+
+pub(crate) struct Connection<'a> {
+    pub(super) broker: &'a Broker,
+    pub(super) socket: &'a mut Socket,
+    pub(super) claim: Claim,
+    pub(super) subscriber: Arc<Subscriber>,
+    /// Its subscriptions and positions are in the hub, and its flights are in `outbound`.
+    pub(super) session: Session,
+    pub(super) inbound: Inbound,
+    pub(super) outbound: Outbound,
+    /// The output must not be sent before the session is stored.
+    pub(super) must_save: bool,
+    pub(super) save_at: Option<Instant>,
+    pub(super) heard_at: Instant,
+    pub(super) silence_max: Duration,
+    pub(super) login_ends_at: Option<Instant>,
+    /// It is moved only to earlier times, so most packets do not touch it.
+    pub(super) timer: Pin<Box<Sleep>>,
+}
+
+impl<'a> Connection<'a> {
+    pub(super) fn is_persistent(&self) -> bool {
+        self.session.lifetime.expiry_s > 0
+    }
+
+    pub(super) fn save_soon(&mut self) {
+        if self.is_persistent() {
+            let soon = Instant::now() + SAVE_AFTER;
+            self.save_at = Some(self.save_at.map_or(soon, |planned| planned.min(soon)));
+        }
+    }
+
+    fn snapshot(&self) -> Session {
+        let (subscriptions, positions) = self.broker.hub.snapshot(&self.subscriber);
+        Session { subscriptions, positions, flights: self.outbound.flights(), ..self.session.clone() }
+    }
+
+    pub(super) fn save(&mut self) -> BoxFuture<'_, Result> {
+        Box::pin(async move {
+            let (session, began) = (self.snapshot(), Instant::now());
+            self.claim.save(&session).await?;
+            (self.must_save, self.save_at) = (false, None);
+            self.heard_at += began.elapsed();
+            Ok(())
+        })
+    }
+
+    /// Returns when the client has left. The futures of single packets are boxed, so that an idle task is small.
+    pub async fn run(&mut self) -> Result {
+        loop {
+            for _ in 0..PACKETS_PER_TURN {
+                if !self.may_read() {
+                    break;
+                }
+                let handling = match self.socket.next_packet()? {
+                    None => break,
+                    Some(Packet::Disconnect { keeps_will, session_expiry_s }) => {
+                        return self.disconnect(keeps_will, session_expiry_s);
+                    }
+                    Some(packet) => self.handle(packet)?,
+                };
+                if let Some(handling) = { handling } {
+                    handling.await?;
+                }
+                self.heard_at = Instant::now();
+            }
+            self.send_messages();
+            if self.must_save {
+                self.save().await?;
+            }
+            if !poll_fn(|context| self.poll_progress(context)).await? {
+                return Ok(());
+            }
+            consume_budget().await;
+        }
+    }
+
+    fn handle(&mut self, packet: Packet) -> Result<Option<BoxFuture<'_, Result>>> {
+        match packet {
+            Packet::Publish(publish) => return Ok(Some(self.publish(publish).boxed())),
+            Packet::Subscribe { id, subscription_id, filters } => {
+                return Ok(Some(self.subscribe(id, subscription_id, filters).boxed()));
+            }
+            Packet::Unsubscribe { id, filters } => return Ok(Some(self.unsubscribe(id, filters).boxed())),
+            Packet::Ack { kind: Ack::Released, id, .. } => self.release(id),
+            Packet::Ack { kind, id, has_failed } => self.acknowledge(kind, id, has_failed)?,
+            Packet::Ping => self.socket.out.ping_response(),
+            Packet::Connect(_) | Packet::Disconnect { .. } => {
+                return Err(Reason::ProtocolError.because("the client has sent CONNECT twice"));
+            }
+        }
+        Ok(None)
+    }
+
+    fn disconnect(&mut self, keeps_will: bool, expiry_s: Option<u32>) -> Result {
+        let expiry_s = expiry_s.unwrap_or(self.session.lifetime.expiry_s);
+        Reason::ProtocolError
+            .unless(self.is_persistent() || expiry_s == 0, "DISCONNECT cannot extend a session whose expiry was 0")?;
+        self.session.lifetime.expiry_s = expiry_s;
+        self.session.will.take_if(|_| !keeps_will);
+        Ok(())
+    }
+
+    fn may_read(&self) -> bool {
+        self.has_room_for_publishes() && self.socket.out.bytes.len() < self.outbound.unsent_bytes + RESPONSE_BYTES_MAX
+    }
+
+    /// Sends the output, and resolves when the loop has something to do. Returns false at the end of the stream.
+    fn poll_progress(&mut self, context: &mut Context<'_>) -> Poll<Result<bool>> {
+        let flags = self.claim.signal.take(context);
+        Reason::ShuttingDown.unless(flags & STOPPING == 0, "the broker is stopping")?;
+        Reason::TakenOver.unless(flags & TAKEN_OVER == 0, "another connection has the same client id")?;
+        if flags & OWNER_CHANGED != 0 && self.claim.is_lost() {
+            return Poll::Ready(Err(TAKEN_OVER_ELSEWHERE));
+        }
+        self.outbound.may_have_more |= flags & WORK != 0;
+        if !self.has_room_for_publishes() {
+            // The client is not silent while the broker does not listen.
+            self.heard_at = Instant::now();
+        }
+        let _ = self.poll_commits(context)?;
+        if self.socket.poll_flush(context).is_ready() {
+            self.outbound.unsent_bytes = 0;
+        }
+        let mut has_input = self.may_read() && self.socket.complete_len()?.is_some();
+        if !has_input
+            && self.may_read()
+            && let Poll::Ready(is_open) = self.socket.poll_read(context)
+        {
+            if !is_open {
+                return Poll::Ready(Ok(false));
+            }
+            (has_input, self.heard_at) = (true, Instant::now());
+        }
+        if self.poll_timer(context)?.is_ready() || has_input || self.may_send() {
+            Poll::Ready(Ok(true))
+        } else {
+            Poll::Pending
+        }
+    }
+
+    fn poll_timer(&mut self, context: &mut Context<'_>) -> Poll<Result> {
+        if self.is_persistent() && self.save_at.is_none() {
+            self.save_at = Some(Instant::now() + IDLE_SAVE_AFTER);
+        }
+        let others = [self.save_at, self.login_ends_at, self.inbound.paused_until, self.outbound.paused_until];
+        let silent_at = self.heard_at + self.silence_max;
+        let next = others.into_iter().flatten().fold(silent_at, Instant::min);
+        if next < self.timer.deadline() {
+            self.timer.as_mut().reset(next);
+        }
+        std::task::ready!(self.timer.as_mut().poll(context));
+        let now = Instant::now();
+        self.timer.as_mut().reset(silent_at);
+        Reason::KeepAliveTimeout.unless(now < silent_at, "the client was silent for 1.5 times its keep alive")?;
+        Reason::MaximumConnectTime
+            .unless(self.login_ends_at.is_none_or(|end| now < end), "the token or the certificate has expired")?;
+        self.inbound.paused_until.take_if(|end| *end <= now);
+        self.outbound.paused_until.take_if(|end| *end <= now);
+        self.must_save |= self.save_at.take_if(|at| *at <= now).is_some() && !self.claim.is_stored(&self.snapshot());
+        Poll::Ready(Ok(()))
+    }
+
+    /// Stores or ends the session, and queues the last packets.
+    pub fn close(mut self: Box<Self>, result: Result) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            // The will and the messages of the client's next connection must come after these.
+            let mut result = result;
+            while let Err(refusal) = poll_fn(|context| self.poll_commits(context)).await {
+                result = result.and(Err(refusal));
+            }
+            let session = self.snapshot();
+            let Self { broker, socket, claim, subscriber, outbound, must_save, .. } = *self;
+            drop(outbound);
+            for one in &session.subscriptions {
+                broker.shared.leave(&subscriber, &one.filter).await;
+            }
+            broker.hub.unsubscribe(&subscriber, None);
+            let (services, identity) = (&broker.services, &subscriber.identity);
+            if let Err(refusal) = broker.close(claim, session).await {
+                // The output would confirm what is not stored.
+                socket.is_broken |= must_save;
+                if refusal.reason != Reason::TakenOver {
+                    services.warn(format_args!("the session of {identity} keeps its earlier state: {refusal}"));
+                }
+            }
+            if let Err(refusal) = result {
+                socket.out.disconnect(&refusal);
+                if refusal.reason != Reason::ShuttingDown {
+                    (services.metrics.closed)(1);
+                    services.warn(format_args!("{identity} is disconnected: {refusal}"));
+                }
+            }
+        })
+    }
+}

@@ -1,0 +1,111 @@
+//! Handles SUBSCRIBE and UNSUBSCRIBE.
+
+use std::future::poll_fn;
+
+use tidemark_gateway::embedded::Permission;
+
+use super::Connection;
+use crate::{
+    delivery::Subscription,
+    name,
+    packet::Options,
+    refusal::{Reason, Result},
+};
+
+/// A session is written as a whole, and each of its messages is compared with all its filters.
+const SUBSCRIPTIONS_MAX: usize = 5000;
+const FILTERS_BYTES_MAX: usize = 512 << 10;
+/// Each shared subscription is a group with tasks of its own.
+const SHARED_MAX: usize = 100;
+
+impl Connection<'_> {
+    pub(super) async fn subscribe(&mut self, packet_id: u16, id: u32, filters: Vec<(String, Options)>) -> Result {
+        poll_fn(|context| self.poll_commits(context)).await?;
+        let (broker, mut added, mut results) = (self.broker, Vec::<Subscription>::new(), Vec::new());
+        for (filter, options) in filters {
+            // After a failure, a message of a shared subscription goes to another member, which QoS 2 does not allow.
+            let options = options.with_qos_up_to(if name::shared_filter(&filter).is_some() { 1 } else { 2 });
+            let since_ms = broker.services.cluster.now_ms();
+            let wanted = Subscription { filter, options, id, since_ms, starts: Vec::new(), retained_cursor: None };
+            let mut admitted = self.admit(&wanted, &added);
+            if admitted.is_ok() && wanted.is_shared() {
+                admitted = broker.shared.open(&self.subscriber, &wanted.filter).await;
+            }
+            match &admitted {
+                Ok(()) => self.replace_or_add(wanted, &mut added),
+                // Few clients subscribe again after a refusal, but they do after a reconnect.
+                Err(refusal) if refusal.reason == Reason::Unavailable => return admitted,
+                Err(refusal) => broker.services.warn(format_args!(
+                    "{} cannot subscribe to {:.200}: {refusal}",
+                    self.subscriber.identity, wanted.filter
+                )),
+            }
+            results.push(admitted.map(|()| options.qos()));
+        }
+        let ends = broker.hub.ends(&added).await?;
+        broker.hub.subscribe(&self.subscriber, added, &ends);
+        let shared: Vec<_> =
+            self.subscriber.outbox.lock().subscriptions.iter().filter(|one| one.is_shared()).cloned().collect();
+        shared.iter().for_each(|one| broker.shared.join(&self.subscriber, one, self.outbound.window));
+        broker.retained.table.refresh().await?;
+        // The stored sessions also show whether a shared subscription still has a member.
+        self.must_save |= self.is_persistent() || !shared.is_empty();
+        self.socket.out.subscribed(packet_id, &results);
+        self.outbound.may_have_more = true;
+        self.send_messages();
+        Ok(())
+    }
+
+    fn admit(&self, wanted: &Subscription, added: &[Subscription]) -> Result {
+        let (identity, filter) = (&self.subscriber.identity, &wanted.filter);
+        name::check_filter_size(filter)?;
+        identity.authorize_filter(name::shared_filter(filter).unwrap_or(filter), wanted.is_shared())?;
+        if wanted.is_shared()
+            && !self.broker.services.cluster.broker.authorize(&identity.actor, Permission::ReadGroup(filter))
+        {
+            return Err(
+                Reason::NotAuthorized.with(format!("{} needs Read on the group {filter}", identity.actor.principal))
+            );
+        }
+        let outbox = self.subscriber.outbox.lock();
+        if outbox.subscriptions.iter().any(|one| one.filter == *filter) {
+            return Ok(());
+        } else if self.is_persistent() || wanted.is_shared() {
+            self.broker.check_session_space()?;
+        }
+        let all = || outbox.subscriptions.iter().chain(added).chain([wanted]);
+        let fits =
+            all().count() <= SUBSCRIPTIONS_MAX && all().map(|one| one.filter.len()).sum::<usize>() <= FILTERS_BYTES_MAX;
+        let fits = fits && (!wanted.is_shared() || all().filter(|one| one.is_shared()).count() <= SHARED_MAX);
+        Reason::QuotaExceeded
+            .unless(fits, "a session can have 5,000 subscriptions of 512 KiB together, and 100 shared ones")
+    }
+
+    /// A subscription that exists keeps its start, so that no message is lost in between.
+    fn replace_or_add(&self, wanted: Subscription, added: &mut Vec<Subscription>) {
+        let cursor = |is_new| (wanted.options.wants_retained(is_new) && !wanted.is_shared()).then(String::new);
+        let mut outbox = self.subscriber.outbox.lock();
+        match outbox.subscriptions.iter_mut().chain(&mut *added).find(|one| one.filter == wanted.filter) {
+            Some(known) => {
+                (known.options, known.id) = (wanted.options, wanted.id);
+                known.retained_cursor = cursor(false).or(known.retained_cursor.take());
+            }
+            None => added.push(Subscription { retained_cursor: cursor(true), ..wanted }),
+        }
+    }
+
+    pub(super) async fn unsubscribe(&mut self, packet_id: u16, filters: Vec<String>) -> Result {
+        poll_fn(|context| self.poll_commits(context)).await?;
+        for filter in &filters {
+            self.broker.shared.leave(&self.subscriber, filter).await;
+        }
+        let removed = self.broker.hub.unsubscribe(&self.subscriber, Some(&filters));
+        if removed.iter().any(|one| self.is_persistent() || one.is_shared()) {
+            self.save().await?;
+            self.broker.delete_unused_groups(&removed).await?;
+        }
+        let existed: Vec<_> = filters.iter().map(|filter| removed.iter().any(|one| one.filter == *filter)).collect();
+        self.socket.out.unsubscribed(packet_id, &existed);
+        Ok(())
+    }
+}

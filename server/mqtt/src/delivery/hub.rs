@@ -1,0 +1,206 @@
+//! The subscriptions of all sessions on this broker, and the partitions that are read for them.
+//!
+//! A session that keeps up has no position of its own. It is where the feed is, so a record costs nothing for the
+//! sessions that it does not match.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use futures_util::{FutureExt, future::BoxFuture};
+use tidemark_client::{Position, Record, admin::OffsetSpec};
+use tidemark_gateway::MemoryBudget;
+use tidemark_system::Mutex;
+use tokio::sync::{Notify, Semaphore};
+
+use super::{
+    Entry, PartitionId, Subscriber, Subscription,
+    index::Index,
+    outbox::{OwnPosition, Queued},
+};
+use crate::{refusal::Result, rules, services::Services};
+
+/// The memory for the messages in all outboxes.
+const QUEUES_BYTES: usize = 128 << 20;
+const BACKLOG_READS_MAX: usize = 8;
+/// How long a new subscription waits for earlier publishes, some of which may be stuck.
+const FLUSH_WAIT: Duration = Duration::from_millis(500);
+
+pub(crate) struct Hub {
+    pub(super) services: Arc<Services>,
+    pub(super) state: Mutex<State>,
+    /// The patterns or the feeds have changed.
+    pub(super) changed: Notify,
+    pub(super) memory: MemoryBudget,
+    pub(super) backlog_reads: Semaphore,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    pub filters: Index<Subscriber>,
+    /// The same subscriptions by the patterns of their topics.
+    pub patterns: Index<Subscriber>,
+    pub feeds: Feeds,
+    /// A feed was added or removed since the reader was given their positions.
+    pub is_reader_stale: bool,
+    pub offers: u64,
+}
+
+/// The topic's name and a position for each partition.
+pub(crate) type Feeds = BTreeMap<PartitionId, (String, Position)>;
+
+pub(super) fn beginning((topic_id, _): PartitionId) -> Position {
+    Position { topic_id: Some(topic_id), offset: 0, leader_epoch: None }
+}
+
+impl Hub {
+    pub fn start(services: Arc<Services>) -> Arc<Self> {
+        let (memory, backlog_reads) = (MemoryBudget::new(QUEUES_BYTES).exempting(0), Semaphore::new(BACKLOG_READS_MAX));
+        let hub = Arc::new(Self { services, state: Mutex::default(), changed: Notify::new(), memory, backlog_reads });
+        hub.services.cluster.spawn(hub.clone().feed().boxed());
+        hub
+    }
+
+    fn patterns(&self, subscriptions: &[Subscription]) -> Vec<String> {
+        let mut patterns = Vec::new();
+        for subscription in subscriptions.iter().filter(|one| !one.is_shared()) {
+            for target in self.services.config.rules.targets(&subscription.filter) {
+                if !patterns.contains(&target.topic) {
+                    patterns.push(target.topic);
+                }
+            }
+        }
+        patterns
+    }
+
+    /// Adds the partitions that a pattern stands for, each at its beginning.
+    pub(super) fn find_partitions(&self, pattern: &str, found: &mut Feeds) {
+        for (topic, view) in self.services.topics(pattern) {
+            for partition in (0..view.partitions).map(|index| (view.id, index)) {
+                found.insert(partition, (topic.clone(), beginning(partition)));
+            }
+        }
+    }
+
+    /// Returns the ends of the partitions that the subscriptions read, after the publishes that this broker has accepted.
+    pub fn ends<'a>(&'a self, subscriptions: &'a [Subscription]) -> BoxFuture<'a, Result<Feeds>> {
+        Box::pin(async move {
+            let (cluster, mut ends) = (&self.services.cluster, Feeds::new());
+            cluster.flush(FLUSH_WAIT).await;
+            self.patterns(subscriptions).iter().for_each(|pattern| self.find_partitions(pattern, &mut ends));
+            let asked: Vec<_> =
+                ends.iter().map(|((_, index), (topic, _))| (topic.as_str(), *index, OffsetSpec::Latest)).collect();
+            let listed = cluster.client.admin().list_offsets(&asked).await;
+            for ((_, position), (.., listed)) in ends.values_mut().zip(listed) {
+                position.offset = listed?.offset.unwrap_or(0);
+            }
+            Ok(ends)
+        })
+    }
+
+    fn register(&self, state: &mut State, subscriber: &Arc<Subscriber>, subscriptions: &[Subscription], ends: &Feeds) {
+        for (partition, (topic, end)) in ends {
+            if !state.feeds.contains_key(partition) {
+                // Earlier subscribers read a new partition from its beginning, also if the feed has not noticed it yet.
+                let is_awaited = state.patterns.filters().any(|pattern| rules::includes(pattern, topic));
+                state.feeds.insert(*partition, (topic.clone(), if is_awaited { beginning(*partition) } else { *end }));
+                state.is_reader_stale = true;
+            }
+        }
+        let known = self.patterns(&subscriber.outbox.lock().subscriptions);
+        for pattern in self.patterns(subscriptions).iter().filter(|pattern| !known.contains(pattern)) {
+            state.patterns.insert(pattern, subscriber.clone());
+        }
+        for one in subscriptions.iter().filter(|one| !one.is_shared()) {
+            state.filters.insert(&one.filter, subscriber.clone());
+        }
+        self.changed.notify_one();
+    }
+
+    /// Adds subscriptions that begin at `ends`.
+    pub fn subscribe(&self, subscriber: &Arc<Subscriber>, subscriptions: Vec<Subscription>, ends: &Feeds) {
+        let mut state = self.state.lock();
+        self.register(&mut state, subscriber, &subscriptions, ends);
+        let (mut outbox, mut starts) = (subscriber.outbox.lock(), Vec::new());
+        for (partition, (_, end)) in ends {
+            let of_feed = state.feeds[partition].1;
+            let start = end.offset.max(of_feed.offset);
+            starts.extend((outbox.position(*partition, of_feed).offset < start).then_some((*partition, start)));
+        }
+        outbox.subscriptions.reserve_exact(subscriptions.len());
+        outbox
+            .subscriptions
+            .extend(subscriptions.into_iter().map(|one| Subscription { starts: starts.clone(), ..one }));
+    }
+
+    /// Continues a stored session. A partition without a stored position has appeared in the meantime.
+    pub fn resume(
+        &self,
+        subscriber: &Arc<Subscriber>,
+        subscriptions: Vec<Subscription>,
+        stored: &[(PartitionId, Position)],
+        ends: &Feeds,
+    ) {
+        let (mut state, patterns) = (self.state.lock(), self.patterns(&subscriptions));
+        self.register(&mut state, subscriber, &subscriptions, ends);
+        let mut outbox = subscriber.outbox.lock();
+        outbox.subscriptions = subscriptions;
+        for (partition, of_feed) in state.feeds_of(&patterns) {
+            let position = stored.iter().find(|(own, _)| *own == partition).map_or(beginning(partition), |own| own.1);
+            let connected_at = ends.get(&partition).map_or(0, |(_, end)| end.offset);
+            if position != of_feed {
+                // A fetch also shows whether the log still has the position.
+                outbox.own_positions.push(OwnPosition { partition, position, is_behind: true, connected_at });
+            }
+        }
+    }
+
+    /// Removes and returns the subscriptions with these filters, or all.
+    pub fn unsubscribe(&self, subscriber: &Subscriber, filters: Option<&[String]>) -> Vec<Subscription> {
+        let (mut state, mut outbox) = (self.state.lock(), subscriber.outbox.lock());
+        let is_named = |one: &mut Subscription| filters.is_none_or(|filters| filters.contains(&one.filter));
+        let removed: Vec<_> = outbox.subscriptions.extract_if(.., is_named).collect();
+        removed.iter().for_each(|one| state.filters.remove(&one.filter, subscriber));
+        let kept = self.patterns(&outbox.subscriptions);
+        for pattern in self.patterns(&removed).iter().filter(|pattern| !kept.contains(pattern)) {
+            state.patterns.remove(pattern, subscriber);
+            self.changed.notify_one();
+        }
+        let read = state.feeds_of(&kept);
+        outbox.own_positions.retain(|own| read.iter().any(|(partition, _)| *partition == own.partition));
+        outbox.leased.clear();
+        removed
+    }
+
+    /// Returns what [`Self::resume`] needs. No position passes a message that has not been sent.
+    pub fn snapshot(&self, subscriber: &Subscriber) -> (Vec<Subscription>, Vec<(PartitionId, Position)>) {
+        let (state, mut outbox) = (self.state.lock(), subscriber.outbox.lock());
+        let mut positions = state.feeds_of(&self.patterns(&outbox.subscriptions));
+        positions.iter_mut().for_each(|(partition, position)| *position = outbox.position(*partition, *position));
+        for one in &mut outbox.subscriptions {
+            one.starts.retain(|(own, start)| {
+                positions.iter().any(|(partition, position)| partition == own && position.offset < *start)
+            });
+        }
+        (outbox.subscriptions.clone(), positions)
+    }
+
+    pub(super) fn queued(
+        &self,
+        topic: &str,
+        partition: PartitionId,
+        position: Position,
+        record: &Record,
+    ) -> Option<Arc<Queued>> {
+        let mut entry = Entry::of_record(&self.services.config.rules, topic, record)?;
+        // Without memory, each outbox still takes a few messages, so that no subscriber can stop the others.
+        let _ = entry.memory.resize(&self.memory, entry.message.size());
+        Some(Arc::new(Queued { entry: Arc::new(entry), partition, position }))
+    }
+}
+
+impl State {
+    fn feeds_of(&self, patterns: &[String]) -> Vec<(PartitionId, Position)> {
+        let own =
+            self.feeds.iter().filter(|(_, (topic, _))| patterns.iter().any(|pattern| rules::includes(pattern, topic)));
+        own.map(|(partition, (_, position))| (*partition, *position)).collect()
+    }
+}

@@ -1,0 +1,19 @@
+//! Brings records to subscribers.
+//!
+//! `feed` reads each subscribed partition once, and `hub` offers each record to the outboxes that `index` finds. A
+//! session whose `outbox` is full, or that returns after a pause, reads its `backlog` alone until it has caught up.
+//! `shared` serves shared subscriptions from share groups, with one `worker` for each topic.
+
+mod backlog;
+mod entry;
+mod feed;
+mod hub;
+mod index;
+mod outbox;
+mod shared;
+mod worker;
+
+pub(crate) use entry::{Delivery, Entry, Lease, PartitionId, Source, Terms};
+pub(crate) use hub::Hub;
+pub(crate) use outbox::{Subscriber, Subscription};
+pub(crate) use shared::SharedSubscriptions;

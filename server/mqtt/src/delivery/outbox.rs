@@ -1,0 +1,191 @@
+//! The subscriptions of one connected session, and the messages that wait for it.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use tidemark_client::Position;
+use tidemark_system::Mutex;
+
+use super::{Delivery, Entry, PartitionId, Terms};
+use crate::{
+    identity::Identity,
+    message::Message,
+    name,
+    packet::Options,
+    retained::Retained,
+    signal::{Signal, WORK},
+};
+
+/// Beyond this size, further messages stay in the log.
+const QUEUE_BYTES_MAX: usize = 2 << 20;
+/// The same while the queues of all sessions have used half of their memory.
+const SCARCE_QUEUE_BYTES_MAX: usize = 16 << 10;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Subscription {
+    /// As the client wrote it, including `$share/NAME/`.
+    pub filter: String,
+    pub options: Options,
+    /// It is 0 if the client gave none.
+    pub id: u32,
+    pub since_ms: i64,
+    /// The offsets at which the subscription began, until the session has passed them.
+    pub starts: Vec<(PartitionId, i64)>,
+    /// The last name that was looked at, while retained messages are being sent.
+    pub retained_cursor: Option<String>,
+}
+
+impl Subscription {
+    pub fn is_shared(&self) -> bool {
+        name::shared_filter(&self.filter).is_some()
+    }
+
+    /// Adds what this subscription asks for. Overlapping subscriptions give one copy of a message.
+    pub(super) fn extend(&self, mut terms: Terms, message: &Message) -> Terms {
+        terms.qos = terms.qos.max(self.options.qos().min(message.content.qos));
+        terms.retain |= message.content.retain && self.options.retain_as_published();
+        terms.subscription_ids.extend((self.id > 0).then_some(self.id));
+        terms
+    }
+}
+
+/// An entry with its place in the log.
+#[derive(Clone)]
+pub(super) struct Queued {
+    pub entry: Arc<Entry>,
+    pub partition: PartitionId,
+    pub position: Position,
+}
+
+/// The position of a session in a partition in which it is not at the position of the feed.
+pub(super) struct OwnPosition {
+    pub partition: PartitionId,
+    pub position: Position,
+    /// The session reads its backlog. Otherwise it waits for the feed to arrive here.
+    pub is_behind: bool,
+    /// The session was not connected below this offset, so it gets nothing at QoS 0 from there.
+    pub connected_at: i64,
+}
+
+pub(crate) struct Subscriber {
+    pub identity: Identity,
+    pub signal: Arc<Signal>,
+    /// Whoever also needs the lock of the hub takes that first.
+    pub outbox: Mutex<Outbox>,
+}
+
+#[derive(Default)]
+pub(crate) struct Outbox {
+    pub subscriptions: Vec<Subscription>,
+    pub(super) queue: VecDeque<Arc<Queued>>,
+    bytes: usize,
+    pub(super) own_positions: Vec<OwnPosition>,
+    /// A task is reading the backlog.
+    pub(super) is_reading: bool,
+    pub(super) leased: VecDeque<Delivery>,
+    /// The number of the last record that the feed has offered. It offers one for each matching filter.
+    last_offer: u64,
+}
+
+impl Outbox {
+    pub(super) fn own_position(&mut self, partition: PartitionId) -> Option<&mut OwnPosition> {
+        self.own_positions.iter_mut().find(|own| own.partition == partition)
+    }
+
+    /// Returns the position before the first record that the session has not sent yet.
+    pub(super) fn position(&mut self, partition: PartitionId, of_feed: Position) -> Position {
+        let queued = self.queue.iter().find(|queued| queued.partition == partition).map(|queued| queued.position);
+        let own = self.own_position(partition).filter(|own| own.is_behind || own.position.offset > of_feed.offset);
+        queued.or(own.map(|own| own.position)).unwrap_or(of_feed)
+    }
+
+    /// The log has lost its records from `position` on, and will use their offsets again.
+    pub(super) fn truncate(&mut self, partition: PartitionId, position: Position) {
+        let starts = self.subscriptions.iter_mut().flat_map(|subscription| &mut subscription.starts);
+        starts.filter(|(own, _)| *own == partition).for_each(|(_, start)| *start = position.offset.min(*start));
+        if let Some(own) = self.own_position(partition).filter(|own| own.position.offset > position.offset) {
+            own.position = position;
+        }
+    }
+
+    /// Returns false if the queue is full.
+    pub(super) fn push(&mut self, queued: &Arc<Queued>, is_scarce: bool) -> bool {
+        let has_room = self.bytes < if is_scarce { SCARCE_QUEUE_BYTES_MAX } else { QUEUE_BYTES_MAX };
+        if has_room {
+            self.bytes += queued.entry.message.size();
+            self.queue.push_back(queued.clone());
+        }
+        has_room
+    }
+
+    /// Returns `None` if the message is not for this session.
+    pub(super) fn terms(&self, identity: &Identity, Queued { entry, partition, position }: &Queued) -> Option<Terms> {
+        let message = &entry.message;
+        let applies = |one: &&Subscription| {
+            name::matches(&one.filter, &message.content.name)
+                && !(one.is_shared() || (one.options.no_local() && message.sender == identity.sender))
+                && one.starts.iter().all(|(own, start)| own != partition || *start <= position.offset)
+        };
+        let terms = self
+            .subscriptions
+            .iter()
+            .filter(applies)
+            .fold(None, |terms: Option<Terms>, one| Some(one.extend(terms.unwrap_or_default(), message)));
+        terms.filter(|_| identity.may_receive(&entry.target))
+    }
+}
+
+impl Subscriber {
+    pub(super) fn offer(&self, number: u64, queued: &Arc<Queued>, is_scarce: bool) {
+        let (mut outbox, Queued { partition, position, .. }) = (self.outbox.lock(), &**queued);
+        if std::mem::replace(&mut outbox.last_offer, number) == number {
+            return;
+        } else if let Some(own) = outbox.own_position(*partition) {
+            if own.is_behind || position.offset < own.position.offset {
+                return;
+            }
+            outbox.own_positions.retain(|own| own.partition != *partition);
+        }
+        // A connection takes all that it can, so only the first message needs to wake it.
+        let was_empty = outbox.queue.is_empty();
+        if !outbox.push(queued, is_scarce) {
+            outbox.own_positions.push(OwnPosition {
+                partition: *partition,
+                position: *position,
+                is_behind: true,
+                connected_at: 0,
+            });
+        }
+        drop(outbox);
+        if was_empty {
+            self.signal.raise(WORK);
+        }
+    }
+
+    /// Takes one step towards the next message. Returns `None` if nothing waits.
+    pub fn step(&self, retained: &Retained) -> Option<Option<Delivery>> {
+        let (mut outbox, identity) = (self.outbox.lock(), &self.identity);
+        if let Some(one) = outbox.subscriptions.iter_mut().find(|one| one.retained_cursor.is_some()) {
+            let message = retained.step(&one.filter, &mut one.retained_cursor);
+            let message = message.filter(|message| !one.options.no_local() || message.sender != identity.sender);
+            let entry = message.and_then(|message| Entry::of_retained(&identity.services.config.rules, message));
+            return Some(entry.filter(|entry| identity.may_receive(&entry.target)).map(|entry| {
+                let terms = one.extend(Terms { retain: true, ..Terms::default() }, &entry.message);
+                Delivery { entry: Arc::new(entry), terms, place: None, lease: None }
+            }));
+        } else if let Some(leased) = outbox.leased.pop_front() {
+            return Some(Some(leased));
+        }
+        let Some(queued) = outbox.queue.pop_front() else {
+            outbox.queue.shrink_to(4);
+            return None;
+        };
+        outbox.bytes -= queued.entry.message.size();
+        let place = Some((queued.partition.1, queued.position.offset));
+        Some(outbox.terms(identity, &queued).map(|terms| Delivery {
+            entry: queued.entry.clone(),
+            terms,
+            place,
+            lease: None,
+        }))
+    }
+}

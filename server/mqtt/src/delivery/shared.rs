@@ -1,0 +1,101 @@
+//! Shared subscriptions. Each is the share group whose id is the whole `$share/NAME/FILTER`.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use futures_util::{FutureExt, future::BoxFuture};
+use tidemark_client::{admin::OffsetSpec, queue::Queue};
+use tidemark_system::Mutex;
+use tokio::{sync::watch, task::JoinHandle};
+
+use super::{
+    Subscriber, Subscription,
+    worker::{Member, Worker},
+};
+use crate::{name, refusal::Result, services::Services};
+
+pub(crate) struct SharedSubscriptions {
+    services: Arc<Services>,
+    groups: Mutex<BTreeMap<String, Group>>,
+}
+
+/// The members on this broker. The task ends when the sender is dropped.
+struct Group {
+    members: watch::Sender<Vec<Member>>,
+    task: JoinHandle<()>,
+}
+
+fn topics(services: &Services, group: &str) -> Vec<String> {
+    let targets = services.config.rules.targets(name::shared_filter(group).unwrap_or_default());
+    targets.iter().flat_map(|target| services.topics(&target.topic)).map(|(topic, _)| topic).collect()
+}
+
+impl SharedSubscriptions {
+    pub fn new(services: Arc<Services>) -> Self {
+        Self { services, groups: Mutex::default() }
+    }
+
+    /// Creates the group at the ends of its topics, unless it exists.
+    pub fn open<'a>(&'a self, subscriber: &'a Subscriber, group: &'a str) -> BoxFuture<'a, Result> {
+        Box::pin(async move {
+            for topic in topics(&self.services, group) {
+                if subscriber.identity.may_read(&topic, None) {
+                    Queue::new(self.services.cluster.client.clone(), group, &topic)
+                        .open(Some(OffsetSpec::Latest))
+                        .await?;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Adds a member or changes its options. `window` is the number of messages that it may have in flight.
+    pub fn join(&self, subscriber: &Arc<Subscriber>, subscription: &Subscription, window: usize) {
+        let mut groups = self.groups.lock();
+        let group = groups.entry(subscription.filter.clone()).or_insert_with(|| {
+            let (members, followed) = watch::channel(Vec::new());
+            Group {
+                members,
+                task: self.services.cluster.spawn(serve(self.services.clone(), subscription.clone(), followed).boxed()),
+            }
+        });
+        group.members.send_modify(|members| {
+            members.retain(|member| !Arc::ptr_eq(&member.subscriber, subscriber));
+            members.push(Member { subscriber: subscriber.clone(), subscription: subscription.clone(), window });
+        });
+    }
+
+    /// After the last member, this waits until the broker has settled its records and no longer uses the group.
+    pub async fn leave(&self, subscriber: &Arc<Subscriber>, filter: &str) {
+        let task = {
+            let mut groups = self.groups.lock();
+            let Some(Group { members, .. }) = groups.get(filter) else { return };
+            members.send_modify(|members| members.retain(|member| !Arc::ptr_eq(&member.subscriber, subscriber)));
+            let is_empty = members.borrow().is_empty();
+            is_empty.then(|| groups.remove(filter)).flatten().map(|group| group.task)
+        };
+        if let Some(task) = task {
+            let _ = task.await;
+        }
+    }
+}
+
+/// Runs a worker for each topic of a group.
+async fn serve(services: Arc<Services>, first: Subscription, mut members: watch::Receiver<Vec<Member>>) {
+    let (mut workers, mut metadata) = (Vec::<(String, JoinHandle<()>)>::new(), services.cluster.broker.changes());
+    loop {
+        for topic in topics(&services, &first.filter) {
+            if workers.iter().all(|(known, _)| *known != topic) {
+                let worker = Worker::new(services.clone(), &first, &topic, members.clone());
+                workers.push((topic, services.cluster.spawn(worker.run().boxed())));
+            }
+        }
+        tokio::select! {
+            biased;
+            changed = members.changed() => if changed.is_err() { break },
+            Ok(()) = metadata.changed() => {}
+        }
+    }
+    for (_, worker) in workers {
+        let _ = worker.await;
+    }
+}

@@ -1,0 +1,39 @@
+//! Feeds arbitrary bytes to the parsers. The fuzzer checks that they never panic.
+
+use bytes::Bytes;
+use tidemark_client::Record;
+
+use crate::{
+    message::{self, Message},
+    packet::{self, Packet, Publish, Version},
+    retained,
+    rules::Target,
+    session::Session,
+};
+
+/// Reads the packets of a connection.
+///
+/// # Panics
+/// A message has changed on its way through a record.
+pub fn packets(bytes: &[u8]) {
+    let (mut rest, mut version) = (Bytes::copy_from_slice(bytes), Version::default());
+    while let Ok(Some(len)) = packet::packet_len(&rest)
+        && let Ok(packet) = packet::decode(&rest.split_to(len.min(rest.len())), &mut version)
+    {
+        if let Packet::Publish(content) = packet
+            && !content.name.is_empty()
+        {
+            let sent = Message { content: Publish { id: 0, alias: None, ..content }, ..Message::default() };
+            let written = sent.clone().into_record(Target { topic: String::new(), key: None, owner: None });
+            let record =
+                Record { offset: 0, timestamp_ms: 0, key: written.key, value: written.value, headers: written.headers };
+            assert!(message::name_of(&record).map(|name| Message::of_record(name, &record)) == Some(sent));
+        }
+    }
+}
+
+/// Reads a stored session and a retained message.
+pub fn rows(bytes: &[u8]) {
+    let row = Bytes::copy_from_slice(bytes);
+    let _ = (Session::decode(&row).map(|session| session.encode(0)), retained::decode(&row));
+}

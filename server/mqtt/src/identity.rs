@@ -1,0 +1,111 @@
+//! A client that has logged in, and what the rules and the ACLs let it do.
+
+use std::{fmt, sync::Arc};
+
+use tidemark_client::Traffic;
+use tidemark_gateway::{
+    ANONYMOUS,
+    embedded::{Actor, Permission, TopicView},
+};
+use tokio::time::Instant;
+
+use crate::{
+    message::Sender,
+    refusal::{Reason, Result},
+    rules::{self, Target},
+    services::Services,
+};
+
+pub(crate) struct Identity {
+    pub services: Arc<Services>,
+    pub actor: Actor,
+    pub client_id: String,
+    pub sender: Sender,
+}
+
+impl Services {
+    /// Returns the topics that a pattern of [`Target::topic`] stands for now.
+    pub fn topics(&self, pattern: &str) -> Vec<(String, TopicView)> {
+        let mut topics = match pattern.split_once('*') {
+            Some((prefix, _)) => self.cluster.broker.topics_under(prefix),
+            None => Vec::from_iter(self.cluster.broker.topic(pattern).map(|view| (pattern.to_owned(), view))),
+        };
+        topics.retain(|(name, _)| rules::includes(pattern, name));
+        topics
+    }
+}
+
+impl Identity {
+    pub fn new(services: Arc<Services>, actor: Actor, client_id: String) -> Self {
+        let user = if *actor.principal == *ANONYMOUS { "" } else { actor.user() };
+        Self {
+            sender: Sender { client_id: client_id.clone().into(), user: user.to_owned().into() },
+            services,
+            actor,
+            client_id,
+        }
+    }
+
+    /// Whether a level that a rule calls `{user}` is open to this client.
+    fn may_enter(&self, topic: &str, owner: Option<&str>) -> bool {
+        owner.is_none_or(|owner| {
+            (owner == self.actor.user() && owner != "+")
+                || self.services.cluster.broker.may(&self.actor, Permission::Alter(topic))
+        })
+    }
+
+    pub fn may_read(&self, topic: &str, owner: Option<&str>) -> bool {
+        self.services.cluster.broker.may(&self.actor, Permission::Read(topic)) && self.may_enter(topic, owner)
+    }
+
+    pub fn may_receive(&self, target: &Target) -> bool {
+        self.may_read(&target.topic, target.owner.as_deref())
+    }
+
+    /// Returns where a message of this client belongs.
+    pub fn authorize_publish(&self, name: &str) -> Result<Target> {
+        let target = self.services.config.rules.target(name)?;
+        if !self.services.cluster.broker.authorize(&self.actor, Permission::Write(&target.topic)) {
+            return Err(Reason::NotAuthorized
+                .with(format!("{} needs Write on the Kafka topic {}", self.actor.principal, target.topic)));
+        }
+        Reason::NotAuthorized
+            .unless(self.may_enter(&target.topic, target.owner.as_deref()), "the topic belongs to another user")?;
+        Ok(target)
+    }
+
+    /// Refuses a filter that can match nothing which this client may read. A member of a shared subscription takes
+    /// messages away from the others, so it must be allowed to read those of every user that the filter includes.
+    pub fn authorize_filter(&self, filter: &str, is_shared: bool) -> Result {
+        let targets = self.services.config.rules.targets(filter);
+        let is_readable = |Target { topic, owner, .. }: &Target| {
+            let owner = owner.as_deref().filter(|owner| is_shared || *owner != "+");
+            // An ACL on a prefix also covers the pattern itself, which stands for the topics that do not exist yet.
+            self.may_read(topic, owner)
+                || self.services.topics(topic).iter().any(|(name, _)| self.may_read(name, owner))
+        };
+        match targets.first() {
+            _ if targets.iter().any(is_readable) => Ok(()),
+            None => Err(Reason::NotAuthorized.because("a rule of the broker denies this filter")),
+            Some(Target { topic, .. }) => {
+                Err(match self.services.cluster.broker.authorize(&self.actor, Permission::Read(topic)) {
+                    true => Reason::NotAuthorized.because("the filter names the topics of another user"),
+                    false => Reason::NotAuthorized
+                        .with(format!("{} needs Read on the Kafka topic {topic}", self.actor.principal)),
+                })
+            }
+        }
+    }
+
+    /// Charges bytes to the client's quota, and returns the end of the pause if it must make one.
+    pub fn charge(&self, traffic: Traffic, bytes: usize) -> Option<Instant> {
+        let pause = self.services.cluster.broker.charge(&self.actor, &self.client_id, traffic, bytes);
+        (!pause.is_zero()).then(|| Instant::now() + pause)
+    }
+}
+
+impl fmt::Display for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "MQTT client {:?} ({} at {})", self.client_id, self.actor.principal, self.actor.address)
+    }
+}

@@ -1,0 +1,93 @@
+//! MQTT's reason codes, and the one error type of this crate.
+
+use std::{borrow::Cow, fmt};
+
+use tidemark_client::{ClientError, KafkaError, ProduceError, ReadError};
+
+/// A reason code of MQTT 5 that reports a failure.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum Reason {
+    Unspecified = 0x80,
+    Malformed = 0x81,
+    ProtocolError = 0x82,
+    ImplementationSpecific = 0x83,
+    UnsupportedVersion = 0x84,
+    InvalidClientId = 0x85,
+    BadLogin = 0x86,
+    NotAuthorized = 0x87,
+    Unavailable = 0x88,
+    Busy = 0x89,
+    ShuttingDown = 0x8B,
+    BadAuthenticationMethod = 0x8C,
+    KeepAliveTimeout = 0x8D,
+    TakenOver = 0x8E,
+    InvalidFilter = 0x8F,
+    InvalidTopicName = 0x90,
+    PacketIdNotFound = 0x92,
+    ReceiveMaximumExceeded = 0x93,
+    InvalidTopicAlias = 0x94,
+    PacketTooLarge = 0x95,
+    QuotaExceeded = 0x97,
+    InvalidPayloadFormat = 0x99,
+    MaximumConnectTime = 0xA0,
+}
+
+/// Why a packet or a connection is refused. Clients of MQTT 5 get the text as the reason string.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    pub reason: Reason,
+    pub text: Cow<'static, str>,
+}
+
+pub(crate) type Result<T = ()> = std::result::Result<T, Refusal>;
+
+impl Reason {
+    pub const fn because(self, text: &'static str) -> Refusal {
+        Refusal { reason: self, text: Cow::Borrowed(text) }
+    }
+
+    pub fn with(self, text: String) -> Refusal {
+        Refusal { reason: self, text: text.into() }
+    }
+
+    /// Refuses unless a condition holds.
+    pub fn unless(self, holds: bool, text: &'static str) -> Result {
+        if holds { Ok(()) } else { Err(self.because(text)) }
+    }
+}
+
+impl Refusal {
+    fn of_cluster(error: &dyn fmt::Display, cause: Option<&KafkaError>, is_temporary: bool) -> Self {
+        let reason = match cause.map(|cause| cause.code) {
+            Some(KafkaError::TOPIC_AUTHORIZATION_FAILED) => Reason::NotAuthorized,
+            _ if is_temporary => Reason::Unavailable,
+            _ => Reason::ImplementationSpecific,
+        };
+        reason.with(error.to_string())
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} (0x{:02X})", self.text, self.reason as u8)
+    }
+}
+
+impl From<ClientError> for Refusal {
+    fn from(error: ClientError) -> Self {
+        Self::of_cluster(&error, error.kafka_error(), error.retryable())
+    }
+}
+
+impl From<ProduceError> for Refusal {
+    fn from(error: ProduceError) -> Self {
+        Self::of_cluster(&error, error.kafka_error(), error.retryable() || error.maybe_written())
+    }
+}
+
+impl From<ReadError> for Refusal {
+    fn from(error: ReadError) -> Self {
+        Self::of_cluster(&error, None, true)
+    }
+}

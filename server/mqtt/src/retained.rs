@@ -1,0 +1,102 @@
+//! The retained messages. Every broker holds all of them, by name.
+
+use std::{ops::Bound, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use tidemark_client::{ProducerRecord, Rows};
+use tidemark_gateway::embedded::StateTable;
+use tidemark_record::{FieldReader, fields::FieldWriter};
+use tidemark_system::Mutex;
+use tokio::time::Instant;
+
+use crate::{
+    message::Message,
+    name,
+    refusal::{Reason, Result},
+    services::Services,
+};
+
+const TOPIC: &str = "__tidemark_mqtt_retained";
+const VERSION: u8 = 0;
+/// The rows that one step looks at or removes.
+const STEP_ROWS: usize = 1000;
+/// After a search for expired messages has found none, the next waits this long.
+const PURGE_PAUSE: Duration = Duration::from_secs(1);
+
+pub(crate) struct Retained {
+    services: Arc<Services>,
+    pub table: StateTable,
+    next_purge: Mutex<Instant>,
+}
+
+pub(crate) fn decode(row: &Bytes) -> Option<Message> {
+    Message::read(&mut FieldReader::new(row.strip_prefix(&[VERSION])?), row)
+}
+
+impl Retained {
+    pub fn start(services: Arc<Services>) -> Self {
+        let size = services.cluster.broker.metric("tidemark_mqtt_retained_bytes", "the size of all retained messages");
+        let table = StateTable::start(services.cluster.clone(), TOPIC, size, Box::new(|_, _, _| {}));
+        Self { services, table, next_purge: Mutex::new(Instant::now()) }
+    }
+
+    pub fn get(&self, name: &str) -> Option<Message> {
+        decode(self.table.rows().get(name)?)
+    }
+
+    /// Looks for the next match behind the name in `cursor`, and moves the cursor, which becomes `None` at the end.
+    pub fn step(&self, filter: &str, cursor: &mut Option<String>) -> Option<Message> {
+        let (last, prefix, rows) = (cursor.take()?, name::fixed_prefix(filter), self.table.rows());
+        let from = if last.is_empty() { Bound::Included(prefix) } else { Bound::Excluded(&*last) };
+        let candidates =
+            rows.range::<str, _>((from, Bound::Unbounded)).take_while(|(name, _)| name.starts_with(prefix));
+        let (_, (name, row)) =
+            candidates.enumerate().find(|(count, (name, _))| *count == STEP_ROWS || name::matches(filter, name))?;
+        *cursor = Some(name.clone());
+        decode(row).filter(|_| name::matches(filter, name))
+    }
+
+    /// Commits a message as the retained one of its name. An empty payload deletes that.
+    pub async fn store(&self, message: &Message) -> Result {
+        let (name, mut row) = (&message.content.name, FieldWriter::default());
+        row.byte(VERSION);
+        message.write(&mut row);
+        let value = (!message.content.payload.is_empty()).then(|| Bytes::from(row.finish()));
+        let fits = || {
+            let growth =
+                value.as_ref().map_or(0, Bytes::len).saturating_sub(self.table.rows().get(name).map_or(0, Bytes::len));
+            growth == 0 || self.table.bytes() + growth <= self.services.config.retained_bytes_max
+        };
+        self.table.create().await?;
+        if !fits() {
+            self.remove_expired().await?;
+            Reason::QuotaExceeded
+                .unless(fits(), "the retained messages have reached tidemark.mqtt.retained.bytes.max; delete some")?;
+        }
+        let record = ProducerRecord { value, ..ProducerRecord::new(TOPIC).partition(0).key(name.clone()) };
+        self.services.cluster.queue(record).await?.await?;
+        Ok(())
+    }
+
+    async fn remove_expired(&self) -> Result {
+        let now_ms = self.services.cluster.now_ms();
+        let has_expired = |row: &Bytes| decode(row).is_some_and(|message| message.seconds_left(|| now_ms) == Some(0));
+        let mut expired = |rows: &Rows| {
+            let mut next_purge = self.next_purge.lock();
+            if *next_purge > Instant::now() {
+                return Vec::new();
+            }
+            let found: Vec<_> = rows
+                .iter()
+                .filter(|(_, row)| has_expired(row))
+                .take(STEP_ROWS)
+                .map(|(name, _)| (name.clone(), None))
+                .collect();
+            if found.is_empty() {
+                *next_purge = Instant::now() + PURGE_PAUSE;
+            }
+            found
+        };
+        Ok(self.table.update(&mut expired).await?)
+    }
+}

@@ -1,0 +1,325 @@
+//! Gives each session one writer in the whole cluster.
+//!
+//! A session has a row for its state, and one for its owner while it is connected. The records of both carry numbered
+//! stamps with one id. A broker claims the session by writing the owner's row with a higher epoch, after which the
+//! partition's leader refuses the records of all earlier owners. The state that the broker reads next is therefore final.
+
+use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use tidemark_client::{ProducerRecord, Rows, StampedRecord};
+use tidemark_gateway::embedded::StateTable;
+use tidemark_record::{
+    FieldReader,
+    dedup::{Sequence, Stamp, Verdict},
+};
+use tidemark_system::Mutex;
+use tokio::{
+    sync::{self, Notify, OwnedMutexGuard},
+    time::{sleep, timeout},
+};
+
+use super::{Lifetime, Session, state::VERSION};
+use crate::{
+    publisher::digest,
+    refusal::{Reason, Refusal, Result},
+    services::Services,
+    signal::{OWNER_CHANGED, Signal, TAKEN_OVER},
+};
+
+const TOPIC: &str = "__tidemark_mqtt_sessions";
+const OWNER: &str = "o/";
+const STATE: &str = "s/";
+/// A client that has just left another broker gives it this time to store the last positions.
+const HANDOVER_WAIT: Duration = Duration::from_millis(300);
+const CLAIM_ATTEMPTS: u32 = 50;
+
+pub(crate) const TAKEN_OVER_ELSEWHERE: Refusal = Reason::TakenOver.because("another broker has taken over the session");
+const CONTENDED: Refusal = Reason::Unavailable.because("another write of this session has not finished");
+
+pub(crate) struct SessionStore {
+    services: Arc<Services>,
+    pub table: StateTable,
+    local: Arc<Local>,
+}
+
+/// The signal of a session's newest connection, and the lock that its connections hold one after another.
+type Slot = (Arc<Signal>, Arc<sync::Mutex<()>>);
+
+#[derive(Default)]
+struct Local {
+    slots: Mutex<BTreeMap<Arc<str>, Slot>>,
+    owners_changed: Notify,
+}
+
+/// The exclusive use of a session on this broker, and with an epoch also in the cluster.
+pub(crate) struct Claim {
+    store: Arc<SessionStore>,
+    /// The principal, a line break, and the client id.
+    key: Arc<str>,
+    pub signal: Arc<Signal>,
+    epoch: Option<i64>,
+    next_number: i64,
+    _turn: OwnedMutexGuard<()>,
+}
+
+/// Returns the epoch and the broker.
+fn decode_owner(row: &Bytes) -> Option<(i64, i32)> {
+    let mut fields = FieldReader::new(row.strip_prefix(&[VERSION])?);
+    fields.long().zip(fields.int())
+}
+
+fn owner(rows: &Rows, key: &str) -> Option<(i64, i32)> {
+    rows.get(&[OWNER, key].concat()).and_then(decode_owner)
+}
+
+fn lifetime(row: &Bytes) -> Option<Lifetime> {
+    Lifetime::read(&mut FieldReader::new(row))
+}
+
+impl SessionStore {
+    pub fn start(services: Arc<Services>) -> Arc<Self> {
+        let size = services.cluster.broker.metric("tidemark_mqtt_sessions_bytes", "the size of all stored sessions");
+        let local = Arc::<Local>::default();
+        let observer = local.clone();
+        let table = StateTable::start(
+            services.cluster.clone(),
+            TOPIC,
+            size,
+            Box::new(move |key, old, _| {
+                match key.strip_prefix(OWNER) {
+                    Some(key) => {
+                        observer.slots.lock().get(key).into_iter().for_each(|(signal, _)| signal.raise(OWNER_CHANGED))
+                    }
+                    None if old.is_some() && observer.slots.lock().contains_key(key.trim_start_matches(STATE)) => {
+                        return;
+                    }
+                    None => {}
+                }
+                observer.owners_changed.notify_one();
+            }),
+        );
+        Arc::new(Self { services, table, local })
+    }
+
+    /// Returns false if this broker has no session in use.
+    pub fn signal_all(&self, flag: u8) -> bool {
+        let slots = self.local.slots.lock();
+        slots.values().for_each(|(signal, _)| signal.raise(flag));
+        !slots.is_empty()
+    }
+
+    /// Resolves when the result of [`Self::due`] may have changed.
+    pub async fn changed(&self) {
+        self.local.owners_changed.notified().await;
+    }
+
+    /// Ends a connection to this broker that has the session, and waits for it.
+    pub async fn enter(self: &Arc<Self>, principal: &str, client_id: &str) -> Claim {
+        let (key, signal): (Arc<str>, Arc<Signal>) = (format!("{principal}\n{client_id}").into(), Arc::default());
+        let lock = {
+            let mut slots = self.local.slots.lock();
+            let slot = slots.entry(key.clone()).or_default();
+            std::mem::replace(&mut slot.0, signal.clone()).raise(TAKEN_OVER);
+            slot.1.clone()
+        };
+        Claim { _turn: lock.lock_owned().await, store: self.clone(), key, signal, epoch: None, next_number: 0 }
+    }
+
+    /// Returns when a session without a connection on this broker needs attention.
+    fn due_ms(&self, rows: &Rows, key: &str, now_ms: i64) -> i64 {
+        let broker = &self.services.cluster.broker;
+        match owner(rows, key) {
+            Some((_, owner)) if owner == broker.id() || !broker.is_up(owner) => now_ms,
+            Some(_) => i64::MAX,
+            None => rows.get(&[STATE, key].concat()).and_then(lifetime).map_or(i64::MAX, |own| own.due_ms(now_ms)),
+        }
+    }
+
+    /// Returns the sessions whose owner is gone, whose will is due or that have expired, and when the next will be.
+    pub fn due(&self, now_ms: i64) -> (Vec<Arc<str>>, i64) {
+        let (rows, mut due, mut next_ms) = (self.table.rows(), Vec::new(), i64::MAX);
+        for (key, row) in &*rows {
+            let closed =
+                || lifetime(row).filter(|own| own.closed_ms.is_some()).map_or(i64::MAX, |own| own.due_ms(now_ms));
+            let (key, due_ms) =
+                key.strip_prefix(OWNER).map_or_else(|| (key.trim_start_matches(STATE), closed()), |key| (key, now_ms));
+            if due_ms > now_ms {
+                next_ms = next_ms.min(due_ms);
+            } else if !self.local.slots.lock().contains_key(key) && self.due_ms(&rows, key, now_ms) <= now_ms {
+                due.push(key.into());
+            }
+        }
+        (due, next_ms)
+    }
+
+    /// Claims a session that is due, unless anybody else has claimed it since it was read.
+    pub async fn claim_due(self: &Arc<Self>, key: Arc<str>) -> Result<Option<Claim>> {
+        let mut claim = {
+            let mut slots = self.local.slots.lock();
+            let (signal, lock) = Slot::default();
+            let (false, Ok(turn)) = (slots.contains_key(&key), lock.clone().try_lock_owned()) else { return Ok(None) };
+            slots.insert(key.clone(), (signal.clone(), lock));
+            Claim { store: self.clone(), key, signal, epoch: None, next_number: 0, _turn: turn }
+        };
+        self.table.refresh().await?;
+        let now_ms = self.services.cluster.now_ms();
+        // The epoch is read first. If the session changes in between, the claim fails.
+        let epoch = claim.last_epoch();
+        let Some(epoch) = epoch.filter(|_| self.due_ms(&self.table.rows(), &claim.key, now_ms) <= now_ms) else {
+            return Ok(None);
+        };
+        claim.write_owner(epoch.saturating_add(1)).await?;
+        Ok(claim.epoch.map(|_| claim))
+    }
+
+    /// Whether any stored session has this shared subscription.
+    pub fn has_subscriber(&self, filter: &str) -> bool {
+        let rows = self.table.rows();
+        let states = rows.range::<str, _>((Bound::Included(STATE), Bound::Unbounded)).map(|(_, row)| row);
+        let mut sharing =
+            states.filter(|row| lifetime(row).is_some_and(|own| own.has_shared)).filter_map(Session::decode);
+        sharing.any(|session| session.subscriptions.iter().any(|one| one.filter == filter))
+    }
+}
+
+impl Claim {
+    /// Returns the principal and the client id.
+    pub fn names(&self) -> (&str, &str) {
+        self.key.rsplit_once('\n').unwrap_or_default()
+    }
+
+    fn row(&self) -> Option<Bytes> {
+        self.store.table.rows().get(&[STATE, &self.key].concat()).cloned()
+    }
+
+    pub fn stored(&self) -> Option<Session> {
+        Session::decode(&self.row()?)
+    }
+
+    pub fn is_stored(&self, session: &Session) -> bool {
+        self.row() == self.epoch.map(|epoch| session.encode(epoch))
+    }
+
+    fn owner(&self) -> Option<(i64, i32)> {
+        owner(&self.store.table.rows(), &self.key)
+    }
+
+    fn last_epoch(&self) -> Option<i64> {
+        self.owner().map(|(epoch, _)| epoch).max(self.row().as_ref().and_then(lifetime).map(|own| own.epoch))
+    }
+
+    pub fn is_lost(&self) -> bool {
+        self.epoch.is_some() && self.epoch != self.owner().map(|(epoch, _)| epoch)
+    }
+
+    /// Takes the session from any other broker. A single broker writes nothing until there is something to store.
+    pub async fn acquire(&mut self) -> Result {
+        let (store, broker) = (&self.store, &self.store.services.cluster.broker);
+        store.table.refresh().await?;
+        if broker.is_alone() && self.last_epoch().is_none() {
+            return Ok(());
+        } else if self.row().is_some()
+            && self.owner().is_some_and(|(_, owner)| owner != broker.id() && broker.is_up(owner))
+        {
+            let mut rows = store.table.subscribe();
+            let _ =
+                timeout(HANDOVER_WAIT, async { while self.owner().is_some() && rows.changed().await.is_ok() {} }).await;
+        }
+        self.raise_epoch().await.map(drop)
+    }
+
+    fn raise_epoch(&mut self) -> BoxFuture<'_, Result<i64>> {
+        Box::pin(async move {
+            self.store.table.create().await?;
+            // The leader also remembers the epochs of deleted sessions, and the time is usually above them.
+            let mut epoch = self.last_epoch().unwrap_or(0).saturating_add(1).max(self.store.services.cluster.now_ms());
+            for attempt in 0..CLAIM_ATTEMPTS {
+                match self.write_owner(epoch).await? {
+                    _ if self.epoch.is_some() => {
+                        return if self.is_lost() { Err(TAKEN_OVER_ELSEWHERE) } else { Ok(epoch) };
+                    }
+                    Verdict::StaleEpoch(higher) => epoch = higher.saturating_add(1),
+                    Verdict::InProgress => sleep(Duration::from_millis(attempt.into())).await,
+                    _ => epoch = epoch.saturating_add(1),
+                }
+            }
+            Err(CONTENDED)
+        })
+    }
+
+    /// Of two brokers that choose the same epoch, the second gets a mismatch.
+    async fn write_owner(&mut self, epoch: i64) -> Result<Verdict> {
+        let row =
+            [&[VERSION][..], &epoch.to_be_bytes(), &self.store.services.cluster.broker.id().to_be_bytes()].concat();
+        self.next_number = 0;
+        let verdict = self.append(epoch, vec![(OWNER, Some(row.into()))]).await?;
+        if matches!(verdict, Verdict::Written(_) | Verdict::Duplicate(Some(_))) {
+            self.epoch = Some(epoch);
+            self.store.table.refresh().await?;
+        }
+        Ok(verdict)
+    }
+
+    async fn append(&mut self, epoch: i64, rows: Vec<(&str, Option<Bytes>)>) -> Result<Verdict> {
+        let (cluster, id, mut records) = (&self.store.services.cluster, digest(&[self.key.as_bytes()]), Vec::new());
+        for (kind, value) in rows {
+            let sequence = Some(Sequence { epoch, number: self.next_number, resume_at: 0 });
+            let stamp = Stamp {
+                id,
+                fingerprint: cluster.client.environment().random().u64() as u32,
+                sent_ms: cluster.now_ms(),
+                sequence,
+            };
+            records.push(StampedRecord {
+                record: ProducerRecord { value, ..ProducerRecord::default().key([kind, &self.key].concat()) },
+                stamp,
+            });
+            self.next_number += 1;
+        }
+        Ok(cluster.append_stamped(TOPIC, 0, &records).await?.first().copied().unwrap_or(Verdict::Aborted))
+    }
+
+    fn write<'a>(&'a mut self, session: Option<&'a Session>, releases: bool) -> BoxFuture<'a, Result> {
+        Box::pin(async move {
+            let epoch = match (self.epoch, session) {
+                (Some(epoch), _) => epoch,
+                (None, Some(_)) => self.raise_epoch().await?,
+                (None, None) => return Ok(()),
+            };
+            if self.is_lost() {
+                return Err(TAKEN_OVER_ELSEWHERE);
+            }
+            let mut rows = vec![(STATE, session.map(|session| session.encode(epoch)))];
+            rows.extend(releases.then_some((OWNER, None)));
+            match self.append(epoch, rows).await? {
+                Verdict::Written(_) | Verdict::Duplicate(_) => Ok(()),
+                Verdict::StaleEpoch(_) => Err(TAKEN_OVER_ELSEWHERE),
+                _ => Err(CONTENDED),
+            }
+        })
+    }
+
+    pub fn save<'a>(&'a mut self, session: &'a Session) -> BoxFuture<'a, Result> {
+        self.write(Some(session), false)
+    }
+
+    /// Stores or deletes the session, and gives it up.
+    pub async fn release(mut self, session: Option<&Session>) -> Result {
+        self.write(session, true).await
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        let mut slots = self.store.local.slots.lock();
+        if slots.get(&self.key).is_some_and(|(signal, _)| Arc::ptr_eq(signal, &self.signal)) {
+            slots.remove(&self.key);
+        }
+        // The owner's row remains if the last write has failed.
+        if self.next_number > 0 {
+            self.store.local.owners_changed.notify_one();
+        }
+    }
+}

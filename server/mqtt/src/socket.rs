@@ -1,0 +1,137 @@
+//! A client's stream as packets. An idle socket has no buffers.
+
+use std::{
+    future::poll_fn,
+    mem::MaybeUninit,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use bytes::BytesMut;
+use tidemark_gateway::{ByteStream, Reservation};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    time::timeout,
+};
+
+use crate::{
+    packet::{self, Encoder, Packet},
+    refusal::{Reason, Result},
+    services::Services,
+};
+
+const READ_BYTES: usize = 16 << 10;
+/// How long a client has to read its last packets and to close its side.
+const LINGER: Duration = Duration::from_secs(1);
+
+pub(crate) struct Socket {
+    stream: Box<dyn ByteStream>,
+    services: Arc<Services>,
+    input: BytesMut,
+    reservation: Reservation,
+    pub out: Encoder,
+    /// The part of the output that the stream has taken.
+    written: usize,
+    /// A write has failed. The client may have sent more before it left, so reading goes on.
+    pub is_broken: bool,
+}
+
+impl Socket {
+    pub fn new(stream: Box<dyn ByteStream>, services: Arc<Services>) -> Self {
+        let (input, reservation, out) = Default::default();
+        Self { stream, services, input, reservation, out, written: 0, is_broken: false }
+    }
+
+    /// Returns the length of the next packet if all of it has arrived. Memory is taken only for bytes that have.
+    pub fn complete_len(&mut self) -> Result<Option<usize>> {
+        let Some(len) = packet::packet_len(&self.input)? else { return Ok(None) };
+        let len_max = self.services.config.packet_bytes_max;
+        if len > len_max as usize {
+            return Err(Reason::PacketTooLarge
+                .with(format!("the packet has {len} bytes, and tidemark.mqtt.packet.bytes.max is {len_max}")));
+        }
+        let is_complete = len <= self.input.len();
+        let reserved =
+            self.reservation.resize(&self.services.large_packets, if is_complete { 0 } else { self.input.len() });
+        Reason::Busy.unless(reserved.is_ok(), "too many large packets are arriving at once; try again")?;
+        Ok(is_complete.then_some(len))
+    }
+
+    /// Returns the next packet after CONNECT if all of it has arrived.
+    pub fn next_packet(&mut self) -> Result<Option<Packet>> {
+        let Some(len) = self.complete_len()? else { return Ok(None) };
+        packet::decode(&self.take(len), &mut { self.out.version }).map(Some)
+    }
+
+    fn take(&mut self, len: usize) -> bytes::Bytes {
+        if len == self.input.len() { std::mem::take(&mut self.input) } else { self.input.split_to(len) }.freeze()
+    }
+
+    /// Reads CONNECT, and adapts the output to it. Returns `None` if the client leaves first.
+    pub async fn read_connect(&mut self) -> Result<Option<Box<packet::Connect>>> {
+        while poll_fn(|context| self.poll_read(context)).await {
+            match self.input[0] {
+                0x10 => {}
+                0x16 => return Err(Reason::Malformed.because("the client uses TLS, but this port does not")),
+                b'G' => {
+                    return Err(
+                        Reason::Malformed.because("the client uses HTTP or WebSocket, but this port has plain MQTT")
+                    );
+                }
+                _ => return Err(Reason::ProtocolError.because("the first packet is not CONNECT")),
+            }
+            let len = self
+                .complete_len()
+                .inspect_err(|_| _ = packet::decode(&self.input.split().freeze(), &mut self.out.version))?;
+            if let Some(len) = len
+                && let Packet::Connect(connect) = packet::decode(&self.take(len), &mut self.out.version)?
+            {
+                (self.out.packet_bytes_max, self.out.wants_reasons) =
+                    (Some(connect.packet_bytes_max), connect.wants_reasons);
+                return Ok(Some(connect));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reads some bytes. Returns false at the end of the stream.
+    #[inline(never)]
+    pub fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<bool> {
+        let mut space = [MaybeUninit::uninit(); READ_BYTES];
+        let mut space = ReadBuf::uninit(&mut space);
+        let is_read = ready!(Pin::new(&mut self.stream).poll_read(context, &mut space)).is_ok();
+        self.input.extend_from_slice(space.filled());
+        Poll::Ready(is_read && !space.filled().is_empty())
+    }
+
+    /// Sends the output, or discards it if the stream is broken.
+    pub fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        while !self.out.bytes.is_empty() && !self.is_broken {
+            let (stream, rest) = (Pin::new(&mut self.stream), &self.out.bytes[self.written..]);
+            if rest.is_empty() {
+                self.is_broken = ready!(stream.poll_flush(context)).is_err();
+                break;
+            }
+            match ready!(stream.poll_write(context, rest)) {
+                Ok(len @ 1..) => self.written += len,
+                _ => self.is_broken = true,
+            }
+        }
+        (self.out.bytes, self.written) = (Vec::new(), 0);
+        Poll::Ready(())
+    }
+
+    /// Sends the last packets. Closing with unread input would reset the connection, and the client would lose them.
+    pub async fn close(mut self) {
+        let _ = timeout(LINGER, async {
+            poll_fn(|context| self.poll_flush(context)).await;
+            let _ = poll_fn(|context| Pin::new(&mut self.stream).poll_shutdown(context)).await;
+            while poll_fn(|context| self.poll_read(context)).await {
+                self.input.clear();
+            }
+        })
+        .await;
+    }
+}

@@ -1,0 +1,47 @@
+//! The settings of MQTT and of devices.
+
+use super::setting::{BrokerSetting, setting};
+use crate::metadata::topic_config::{
+    ConfigKind::{Int, Long, String},
+    Constraint::{Min, Range},
+};
+
+#[rustfmt::skip]
+pub(super) const MQTT: &[BrokerSetting] = &[
+    setting("tidemark.mqtt.listeners", String, Some(""),
+        "The addresses on which the broker accepts MQTT clients, separated by commas. `mqtts://` or `mqtt://` before \
+         one chooses the protocol. Without either, the rule of the HTTP port applies.")
+        .flag("--mqtt HOST:PORT"),
+    setting("tidemark.mqtt.map", String, Some(""),
+        "The rules that map MQTT topics to topics and keys, separated by commas. All brokers need the same rules.")
+        .flag("--mqtt-map RULE"),
+    setting("tidemark.mqtt.login.required", String, Some("auto"),
+        "Whether an MQTT client without credentials is refused: `true`, `false` or `auto`. With `auto`, it is unless \
+         a Kafka listener would admit it without a login and a certificate."),
+    setting("tidemark.mqtt.connections.max", Long, None,
+        "The number of open MQTT connections.")
+        .valid(Range(1, 10_000_000)).shown("three quarters of the limit of open files, at most one for each 32 KiB of memory"),
+    setting("tidemark.mqtt.keep.alive.max.seconds", Int, Some("65535"),
+        "It replaces a longer keep alive, and one of 0. Only clients of MQTT 5 can be told so.")
+        .valid(Range(1, 65_535)),
+    setting("tidemark.mqtt.receive.maximum", Int, Some("1024"),
+        "The number of messages from one client that may be unfinished.")
+        .valid(Range(1, 65_535)),
+    setting("tidemark.mqtt.packet.bytes.max", Int, Some("1048576"),
+        "The size of a packet from a client. For larger messages, raise `message.max.bytes`, too.")
+        .valid(Range(128, 16_777_216)),
+    setting("tidemark.mqtt.topic.aliases.max", Int, Some("16"),
+        "The number of topic aliases of a connection in each direction.")
+        .valid(Range(0, 1024)),
+    setting("tidemark.mqtt.session.expiry.seconds", Long, Some("2592000"),
+        "How long a persistent session of MQTT 3.1.1 outlives its connection. 4294967295 means for ever.")
+        .valid(Range(1, 4_294_967_295)),
+    setting("tidemark.mqtt.sessions.bytes.max", Long, Some("134217728"),
+        "The size of all stored sessions, which every broker holds in memory. At the limit, new sessions that must \
+         be stored and their new subscriptions are refused.")
+        .valid(Min(0)),
+    setting("tidemark.mqtt.retained.bytes.max", Long, Some("67108864"),
+        "The size of all retained messages, which every broker holds in memory. At the limit, a retained message is \
+         refused unless it replaces one that is as large.")
+        .valid(Min(0)),
+];

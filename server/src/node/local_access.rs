@@ -1,0 +1,54 @@
+//! Logins, ACLs and quotas for a gateway in this process whose callers have no Kafka client of their own.
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use super::Node;
+use crate::{
+    api::BrokerServices,
+    auth::Principal,
+    config::OptionalPort,
+    metadata::{Operation, ResourceType},
+    net::HttpAdmission,
+    os::random::Random,
+    quota::{ClientQuotas, QuotaKind},
+};
+
+/// Applies the broker's ACLs and quotas.
+#[derive(Debug)]
+pub struct LocalAccess(Arc<BrokerServices>);
+
+impl Node {
+    /// Returns the ACLs and the quotas.
+    pub fn local_access(&self) -> LocalAccess {
+        LocalAccess(self.broker.clone())
+    }
+
+    /// Returns the rules by which MQTT clients are admitted to a port.
+    pub fn mqtt_admission(&self, port: &OptionalPort, random: Random) -> HttpAdmission {
+        HttpAdmission::new(port.ways_in.clone(), &port.security.logins, self.broker.clone(), random).for_mqtt()
+    }
+}
+
+impl LocalAccess {
+    /// Checks a permission.
+    pub fn may(
+        &self,
+        principal: &str,
+        address: IpAddr,
+        (operation, resource, name): (Operation, ResourceType, &str),
+    ) -> bool {
+        self.0.config.authorizer.as_ref().is_none_or(|authorizer| {
+            let image = self.0.controller.image();
+            Principal::parse(principal).is_some_and(|principal| {
+                authorizer.permissions(image.acls(), &principal, address).allows(operation, resource, name)
+            })
+        })
+    }
+
+    /// Charges bytes to `producer_byte_rate` or to `consumer_byte_rate`, and returns the throttle time.
+    pub fn charge(&self, user: &str, client_id: &str, is_write: bool, bytes: usize) -> Duration {
+        let quotas = ClientQuotas::find(&self.0.controller.image(), user, client_id);
+        let quota = quotas.get(if is_write { QuotaKind::Produce } else { QuotaKind::Fetch });
+        Duration::from_millis(quota.map_or(0, |quota| self.0.config.quota_usage.charge(quota, bytes as f64)) as u64)
+    }
+}
