@@ -8,6 +8,7 @@ use crate::{
     cluster::ClusterCommand,
     completion::Completion,
     consume::Consume,
+    device::{DeviceCommand, TenantCommand},
     edge::EdgeCommand,
     export::ExportCommand,
     failure::Failure,
@@ -61,6 +62,12 @@ enum Command {
     /// Sets the retries of work queues, describes them, and redrives their dead letters
     #[command(subcommand)]
     Queue(QueueCommand),
+    /// Adds, lists, changes and deletes the tenants that own devices
+    #[command(subcommand)]
+    Tenant(TenantCommand),
+    /// Registers devices, lists them with their last contact, and sends them commands
+    #[command(subcommand)]
+    Device(DeviceCommand),
     /// Lists, describes and aborts transactions
     #[command(subcommand)]
     Txn(TxnCommand),
@@ -106,6 +113,8 @@ impl Cli {
             Command::Route(route) => route.run(),
             Command::Group(group) => group.run(),
             Command::Queue(queue) => queue.run(),
+            Command::Tenant(tenant) => tenant.run(),
+            Command::Device(device) => device.run(),
             Command::Txn(txn) => txn.run(),
             Command::Cluster(cluster) => cluster.run(),
             Command::Edge(edge) => edge.run(),

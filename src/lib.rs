@@ -14,6 +14,7 @@ mod command;
 mod completion;
 mod connect;
 mod consume;
+mod device;
 mod edge;
 mod export;
 mod failure;

@@ -1,28 +1,32 @@
 //! The order in which the parts start and stop.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, sync::Arc};
 
 use futures_util::{
     FutureExt,
     future::{BoxFuture, join, join3},
 };
-use tidemark_bridge_http::{BridgeConfig, MetricsPage};
+use tidemark_bridge_http::{BridgeConfig, DeviceRoutes, Host, MetricsPage};
+use tidemark_devices::DeviceService;
 use tidemark_server::{
-    config::Config,
+    api::DeviceRequest,
+    config::{Config, PortKind},
     node::{Node, RunError, StartError},
     os::{disk, network::Listener},
     transport::Dependencies,
 };
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use super::{
     Machine, Settings,
     bound::{self, BoundPorts},
     connector::LocalClients,
+    devices,
     http::{self, StartingPort},
     http_host,
     link::EmbeddedLink,
     link_host::LinkHost,
+    local_broker::ThisBroker,
     mirror::{self, EmbeddedMirror},
     mqtt::EmbeddedMqtt,
     routes,
@@ -40,7 +44,8 @@ pub struct Assembly {
     login_required: Option<bool>,
     mirror: Option<EmbeddedMirror>,
     optional_ports: Vec<(&'static str, SocketAddr)>,
-    /// Resolves when the edge link and MQTT have stopped.
+    devices: (Arc<DeviceService>, mpsc::UnboundedReceiver<Box<DeviceRequest>>),
+    /// Resolves when the edge link and the optional ports have stopped.
     link: BoxFuture<'static, ()>,
     edges: Option<SocketAddr>,
     metrics_page: MetricsPage,
@@ -64,9 +69,11 @@ pub async fn assemble(
     bridge.spool_directory = Some(config.storage.dir.clone());
     settings.report(&config);
     let mirror = EmbeddedMirror::resolve(config.mirror.as_ref(), &machine)?;
-    let BoundPorts { kafka, http, raft } = bound::bind(&config, &*machine.network)?;
+    let BoundPorts { kafka, http, raft, mut optional } = bound::bind(&config, &*machine.network)?;
+    let optional_ports = optional.iter().map(|(port, _)| (port.kind.name(), port.address)).collect();
+    let device_http: Vec<_> = optional.extract_if(.., |(port, _)| port.kind == PortKind::DeviceHttp).collect();
     let link = EmbeddedLink::resolve(&settings, &config, &machine)?;
-    let mqtt = EmbeddedMqtt::resolve(&settings, &config, &machine)?;
+    let (mqtt, of_devices) = (EmbeddedMqtt::resolve(&settings, optional)?, settings.interpret(devices::config)?);
     let (listeners, kafka): (Vec<_>, Vec<_>) = kafka.into_iter().unzip();
     let disk = machine.disk.clone().map_or_else(|| disk::for_broker(&config.storage.dir), Ok).map_err(Failure::new)?;
     let (registry, (http, http_address)) = (Node::new_registry(), http.unzip());
@@ -79,6 +86,8 @@ pub async fn assemble(
         _ = stopped.wait_for(|stop| *stop) => return Ok(None),
     };
     let clients = LocalClients { brokers: node.local_connector(), environment: machine.environment() };
+    let this = ThisBroker::new(&node, &config, clients.clone(), machine.clock.clone(), link.running.clone());
+    let devices = (DeviceService::new(Arc::new(this), of_devices), node.device_requests());
     let host = LinkHost { broker: node.local_link(), clients: clients.clone(), machine };
     if let Err(failure) = link.check_role(&settings, host.has_joined()) {
         return node.run(async {}.boxed()).await.map_err(ended).and(Err(failure));
@@ -87,9 +96,17 @@ pub async fn assemble(
     let metrics_page = mirror::metrics_page(mirror.as_ref(), move || of_broker() + &of_link());
     let edges = link.port.as_ref().map(|(_, address)| *address);
     let mut link = link.start(host, stopped.clone()).await?;
-    let optional_ports = mqtt.as_ref().map(EmbeddedMqtt::addresses).unwrap_or_default();
+    for (port, listener) in device_http {
+        let port = (bound::listen(&port, listener)?, Host { tls: devices::tls(&port), ..Host::default() });
+        let routes = DeviceRoutes { service: devices.0.clone(), is_exclusive: true };
+        let served =
+            http::run(Some(port), routes, clients.clone(), bridge.clone(), metrics_page.clone(), stopped.clone());
+        link = join(link, served.boxed()).map(drop).boxed();
+    }
     if let Some(mqtt) = mqtt {
-        link = join(link, mqtt.start(&node, &config, &clients, stopped.clone()).await?).map(drop).boxed();
+        link = join(link, mqtt.start(&node, &config, &clients, devices.0.clone(), stopped.clone()).await?)
+            .map(drop)
+            .boxed();
     }
     let http = match http {
         Some(starting) => starting.close().await.zip(http_address),
@@ -107,6 +124,7 @@ pub async fn assemble(
         link,
         edges,
         optional_ports,
+        devices,
         metrics_page,
         stopped,
     }))
@@ -128,7 +146,7 @@ impl Assembly {
         self.edges
     }
 
-    /// Returns the ports for MQTT, each with the name of its kind.
+    /// Returns the ports for MQTT and devices, each with the name of its kind.
     pub fn optional_ports(&self) -> &[(&'static str, SocketAddr)] {
         &self.optional_ports
     }
@@ -147,8 +165,11 @@ impl Assembly {
         let host = http_host::host(&node, &config, clients.clone(), login_required);
         let http = http.map(|(listener, _)| (listener, host));
         let routes = routes::run(node.local_routes(), &clients, stopped.clone());
-        let served = join3(http::run(http, &clients, bridge, metrics_page, stopped), routes, link);
-        node.run(served.map(drop).boxed()).await.map_err(ended)
+        let (service, requests) = self.devices;
+        let shared = DeviceRoutes { service: service.clone(), is_exclusive: false };
+        let served =
+            join3(http::run(http, shared, clients.clone(), bridge, metrics_page, stopped).boxed(), routes, link);
+        node.run(devices::run(&service, requests, served.map(drop).boxed()).boxed()).await.map_err(ended)
     }
 }
 

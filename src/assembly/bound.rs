@@ -6,7 +6,7 @@ use std::{
 };
 
 use tidemark_server::{
-    config::{Config, ListenerConfig},
+    config::{Config, ListenerConfig, OptionalPort, PortKind},
     os::network::Listener,
 };
 
@@ -20,6 +20,8 @@ pub(super) struct BoundPorts {
     pub kafka: Vec<(Listener, SocketAddr)>,
     pub http: Option<(Listener, SocketAddr)>,
     pub raft: Option<Listener>,
+    /// The ports for MQTT and devices, with their bound addresses. They refuse connections until [`listen`] is called.
+    pub optional: Vec<(OptionalPort, Listener)>,
 }
 
 /// Binds all configured ports.
@@ -34,7 +36,28 @@ pub(super) fn bind(config: &Config, network: &dyn Network) -> Result<BoundPorts,
     let raft = config.cluster.as_ref().map(|cluster| cluster.raft_listener);
     let raft = raft.map(|address| open(bind, address, "other brokers", "--raft")).transpose()?;
     let http = http.transpose()?;
-    Ok(BoundPorts { kafka, http, raft: raft.map(|(listener, _)| listener) })
+    let mut optional = Vec::new();
+    for port in &config.security.optional_ports {
+        let (listener, address) = open_optional(reserve, port)?;
+        optional.push((OptionalPort { address, ..port.clone() }, listener));
+    }
+    Ok(BoundPorts { kafka, http, optional, raft: raft.map(|(listener, _)| listener) })
+}
+
+fn open_optional(
+    how: impl FnOnce(SocketAddr) -> io::Result<Listener>,
+    port: &OptionalPort,
+) -> Result<(Listener, SocketAddr), Failure> {
+    open(
+        how,
+        port.address,
+        if port.kind == PortKind::Mqtt { "MQTT" } else { "devices" },
+        &format!("--{}", port.kind.name()),
+    )
+}
+
+pub(super) fn listen(port: &OptionalPort, reserved: Listener) -> Result<Listener, Failure> {
+    Ok(open_optional(|_| reserved.listen(), port)?.0)
 }
 
 pub(crate) fn open(

@@ -91,7 +91,7 @@ pub(super) fn login_required(settings: &Settings<'_>, key: &str) -> Result<Optio
     }
 }
 
-fn invalid(settings: &Settings<'_>, key: &str, cause: &str) -> ConfigError {
+pub(super) fn invalid(settings: &Settings<'_>, key: &str, cause: &str) -> ConfigError {
     ConfigError::Value { key: key.to_owned(), why: format!("{key}={}: {cause}", settings.text(key)) }
 }
 
@@ -129,7 +129,7 @@ mod tests {
             own.map(|own| (own.name.to_owned(), own.default.unwrap_or(computed(own.name)).to_owned())).collect();
         let settings = Settings::check(&properties).unwrap();
         assert_eq!(config(&settings, 100 << 20), Ok(BridgeConfig::default()));
-        assert_eq!(login_required(&settings), Ok(None));
+        assert_eq!(login_required(&settings, "tidemark.http.login.required"), Ok(None));
         assert_eq!(properties.keys().find(|key| !settings.was_read(key)), None);
         let computed = resolve(&[]).unwrap();
         assert_eq!(computed, BridgeConfig { connections_max: computed.connections_max, ..BridgeConfig::default() });

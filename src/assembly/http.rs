@@ -6,7 +6,9 @@ use std::{
     time::Duration,
 };
 
-use tidemark_bridge_http::{BridgeConfig, Host, MetricsPage, Port, serve_on, serve_while_starting};
+use tidemark_bridge_http::{
+    BridgeConfig, DeviceRoutes, Host, MetricsPage, Port, serve_while_starting, serve_with_devices,
+};
 use tidemark_client::{Client, ClientConfig};
 use tidemark_server::{
     auth::Principal,
@@ -62,7 +64,8 @@ impl StartingPort {
 /// Serves HTTP until `stopped` turns true. Without a listener it only waits.
 pub(super) async fn run(
     listener: Option<(Listener, Host)>,
-    clients: &LocalClients,
+    devices: DeviceRoutes,
+    clients: LocalClients,
     bridge: BridgeConfig,
     metrics_page: MetricsPage,
     mut stopped: watch::Receiver<bool>,
@@ -74,10 +77,11 @@ pub(super) async fn run(
         Some((Listener::InProcess(streams), host)) => (Port::InProcess(streams), host),
         Some((Listener::Reserved(_), _)) | None => return shutdown.await,
     };
-    let config = client_config(clients, Principal::anonymous(), Ipv4Addr::LOCALHOST.into());
+    let config = client_config(&clients, Principal::anonymous(), Ipv4Addr::LOCALHOST.into());
     let served = async {
         let client = Client::connect(config).await.map_err(|error| error.to_string())?;
-        serve_on(host, port, client, bridge, metrics_page, shutdown).await.map_err(|error| error.to_string())
+        serve_with_devices((host, Some(devices)), port, client, bridge, metrics_page, Box::pin(shutdown)).await;
+        Ok::<_, String>(())
     };
     if let Err(error) = served.await {
         tracing::error!(error, "the HTTP bridge is not running");

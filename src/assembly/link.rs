@@ -28,7 +28,7 @@ pub(super) struct EmbeddedLink {
     /// The port for edges, which refuses connections until the broker is ready.
     pub port: Option<(Listener, SocketAddr)>,
     imports: Vec<ServicePort>,
-    running: Arc<OnceLock<Arc<Link>>>,
+    pub running: Arc<OnceLock<Arc<Link>>>,
 }
 
 impl EmbeddedLink {

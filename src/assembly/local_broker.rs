@@ -1,16 +1,22 @@
 //! The broker as MQTT and the devices see it.
 
-use std::{net::Ipv4Addr, time::Duration};
+use std::{
+    net::{IpAddr, Ipv4Addr},
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use futures_util::future::BoxFuture;
-use tidemark_client::{ClientConfig, Traffic};
+use tidemark_client::{ClientConfig, Traffic, wire::Secret};
 use tidemark_gateway::embedded::{Actor, LocalBroker, Metric, Permission, TopicView};
+use tidemark_link::Link;
 use tidemark_server::{
     auth::{Principal, audit},
     config::Config,
-    metadata::{CLUSTER_NAME, Format, Operation, ResourceType, Topic},
+    metadata::{CLUSTER_NAME, Format, Image, Operation, ResourceType, Topic},
     metrics::Registry,
     node::{LocalAccess, LocalLink, Node},
+    os::{clock::Clock, thread},
     tasks::{self, TaskKind},
 };
 use tokio::{sync::watch, task::JoinHandle};
@@ -24,23 +30,36 @@ pub(super) struct ThisBroker {
     access: LocalAccess,
     clients: LocalClients,
     registry: Registry,
+    has_acls: bool,
+    clock: Clock,
+    link: Arc<OnceLock<Arc<Link>>>,
 }
 
 impl ThisBroker {
-    pub fn new(node: &Node, config: &Config, clients: LocalClients) -> Self {
+    pub fn new(
+        node: &Node,
+        config: &Config,
+        clients: LocalClients,
+        clock: Clock,
+        link: Arc<OnceLock<Arc<Link>>>,
+    ) -> Self {
         Self {
             id: config.storage.node_id,
             voters: config.cluster.as_ref().map_or(0, |cluster| cluster.voters.len()),
             metadata: node.local_link(),
             access: node.local_access(),
             registry: node.registry().clone(),
+            has_acls: config.api.authorizer.is_some(),
             clients,
+            clock,
+            link,
         }
     }
-}
 
-fn view(topic: &Topic) -> TopicView {
-    TopicView { id: topic.id, partitions: topic.partitions.len() as i32 }
+    fn view(&self, image: &Image, topic: &Topic) -> TopicView {
+        let is_led_here = topic.partition(0).and_then(|first| image.leader_of(first)) == Some(self.id);
+        TopicView { id: topic.id, partitions: topic.partitions.len() as i32, is_led_here }
+    }
 }
 
 fn principal(actor: &Actor) -> Principal {
@@ -103,11 +122,13 @@ impl LocalBroker for ThisBroker {
     }
 
     fn topic(&self, name: &str) -> Option<TopicView> {
-        self.metadata.image().topic(name).map(|topic| view(topic))
+        let image = self.metadata.image();
+        image.topic(name).map(|topic| self.view(&image, topic))
     }
 
     fn topics_under(&self, prefix: &str) -> Vec<(String, TopicView)> {
-        self.metadata.image().topics_under(prefix).map(|topic| (topic.name.clone(), view(topic))).collect()
+        let image = self.metadata.image();
+        image.topics_under(prefix).map(|topic| (topic.name.clone(), self.view(&image, topic))).collect()
     }
 
     fn may(&self, actor: &Actor, permission: Permission<'_>) -> bool {
@@ -120,6 +141,39 @@ impl LocalBroker for ThisBroker {
             audit::denied(&principal(actor), actor.address, operation, resource, name);
         }
         is_allowed
+    }
+
+    fn has_acls(&self) -> bool {
+        self.has_acls
+    }
+
+    fn audit(&self, actor: &Actor, event: &'static str, subject: &str) {
+        audit::changed(&principal(actor), actor.address, event, &subject);
+    }
+
+    fn audit_login(&self, user: &str, address: IpAddr, mechanism: &str, reason: &str) {
+        audit::login_failed(Some(user).filter(|user| !user.is_empty()), address, mechanism, &reason);
+    }
+
+    fn compute(&self, work: Box<dyn FnOnce() + Send>) {
+        drop(thread::spawn("password", work));
+    }
+
+    fn secret(&self) -> Option<Secret> {
+        self.metadata.image().login_secret().cloned()
+    }
+
+    fn is_clock_behind(&self) -> bool {
+        self.clock.read().is_behind()
+    }
+
+    fn has_edge(&self, name: &str) -> bool {
+        self.metadata.image().namespace(name).is_some_and(|namespace| !namespace.is_of_tenant)
+    }
+
+    fn ask_core(&self) -> BoxFuture<'static, Option<(i64, Secret)>> {
+        let link = self.link.get().cloned();
+        Box::pin(async { link?.ask_core().await.ok().map(|(now_ms, secret)| (now_ms, secret.into())) })
     }
 
     fn charge(&self, actor: &Actor, client_id: &str, traffic: Traffic, bytes: usize) -> Duration {

@@ -3,13 +3,14 @@
 //!
 //! `bound` opens the ports. `bridge` reads the bridge's settings, `http` connects it to the broker, and `http_host`
 //! gives it TLS and logins. `mirror` runs the mirror, and `connector` makes the clients of both. `link` runs the edge
-//! link, and `link_host` gives it the broker. `mqtt` runs the MQTT broker on `local_broker`.
+//! link, and `link_host` gives it the broker. `devices` and `mqtt` run on `local_broker`.
 
 #[allow(clippy::module_inception)]
 mod assembly;
 pub(crate) mod bound;
 mod bridge;
 mod connector;
+mod devices;
 pub(crate) mod http;
 pub(crate) mod http_host;
 pub(crate) mod link;

@@ -1,19 +1,20 @@
-//! Reads the settings of MQTT, opens its ports, and runs it.
+//! Reads the settings of MQTT, and runs it.
 
-use std::{io, net::SocketAddr, sync::Arc};
+use std::{io, sync::Arc};
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
-use tidemark_gateway::{ByteStream, Logins, Tls, embedded::LocalCluster};
+use tidemark_devices::DeviceService;
+use tidemark_gateway::{ByteStream, Logins, Tls, Unverified};
 use tidemark_mqtt::{Incoming, MqttConfig, Rules};
 use tidemark_server::{
-    config::{self, Config, ConfigError, OptionalPort, mqtt_connections_max},
+    config::{self, Config, ConfigError, OptionalPort, PortKind, mqtt_connections_max},
     node::Node,
     os::network::{Listener, Stream},
     tasks::{self, TaskKind},
 };
 use tokio::sync::watch;
 
-use super::{Machine, Settings, bound, bridge, connector::LocalClients, http_host, local_broker::ThisBroker};
+use super::{Settings, bound, bridge, connector::LocalClients, devices, http_host};
 use crate::{failure::Failure, socket};
 
 const MAP: &str = "tidemark.mqtt.map";
@@ -43,15 +44,9 @@ fn read(settings: &config::Settings<'_>) -> Result<MqttConfig, ConfigError> {
 }
 
 impl EmbeddedMqtt {
-    pub fn resolve(settings: &Settings, broker: &Config, machine: &Machine) -> Result<Option<Self>, Failure> {
-        let mut ports = Vec::new();
-        for port in &broker.security.optional_ports {
-            let (listener, address) =
-                bound::open(|address| machine.network.reserve(address), port.address, "MQTT", "--mqtt")?;
-            ports.push((OptionalPort { address, ..port.clone() }, listener));
-        }
+    pub fn resolve(settings: &Settings, ports: Vec<(OptionalPort, Listener)>) -> Result<Option<Self>, Failure> {
         match settings.get(MAP).filter(|rules| !rules.is_empty()) {
-            Some(_) if ports.is_empty() => Err(settings
+            Some(_) if ports.iter().all(|(port, _)| port.kind != PortKind::Mqtt) => Err(settings
                 .refused(MAP, &"--mqtt-map is set, but the broker has no port for MQTT")
                 .next("add --mqtt 127.0.0.1:1883")),
             None if ports.is_empty() => Ok(None),
@@ -65,37 +60,35 @@ impl EmbeddedMqtt {
         }
     }
 
-    pub fn addresses(&self) -> Vec<(&'static str, SocketAddr)> {
-        self.ports.iter().map(|(port, _)| (port.kind.name(), port.address)).collect()
-    }
-
     /// The result resolves when the connections have stored their sessions after `stopped`.
     pub async fn start(
         self,
         node: &Node,
         broker: &Config,
         clients: &LocalClients,
+        devices: Arc<DeviceService>,
         mut stopped: watch::Receiver<bool>,
     ) -> Result<BoxFuture<'static, ()>, Failure> {
         let mut all = stream::empty().boxed();
         for (port, listener) in self.ports {
-            let admission = Arc::new(node.mqtt_admission(&port, clients.environment.random().clone()));
-            let (tls, logins) = http_host::admission(
-                admission,
-                (port.security.tls, &port.ways_in),
-                broker,
-                clients.clone(),
-                self.login_required,
-            );
-            let (listener, _) = bound::open(|_| listener.listen(), port.address, "MQTT", "--mqtt")?;
+            let listener = bound::listen(&port, listener)?;
+            let (tls, logins) = if port.kind == PortKind::Mqtt {
+                let admission = Arc::new(node.mqtt_admission(&port, clients.environment.random().clone()));
+                http_host::admission(
+                    admission,
+                    (port.security.tls, &port.ways_in),
+                    broker,
+                    clients.clone(),
+                    self.login_required,
+                )
+            } else {
+                (devices::tls(&port), Arc::new(Unverified::default()) as _)
+            };
             all = stream::select(all, incoming(listener, tls, logins)).boxed();
         }
-        let (running, ended) = watch::channel(false);
-        let cluster = LocalCluster::connect(Arc::new(ThisBroker::new(node, broker, clients.clone())), ended).await?;
+        let cluster = devices.cluster().await.map_err(Failure::new)?;
         let all = all.take_until(async move { drop(stopped.wait_for(|stopped| *stopped).await) }).boxed();
-        Ok(tasks::spawn(TaskKind::Listener, tidemark_mqtt::serve(cluster, self.config, all))
-            .map(|_| drop(running))
-            .boxed())
+        Ok(tasks::spawn(TaskKind::Listener, tidemark_mqtt::serve(cluster, devices, self.config, all)).map(drop).boxed())
     }
 }
 

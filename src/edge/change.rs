@@ -55,16 +55,8 @@ struct LimitOptions {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
     /// The most that its topics may take on one broker of the core; a new edge gets 100GB
-    #[arg(long, value_name = "SIZE", value_parser = size)]
+    #[arg(long, value_name = "SIZE", value_parser = quota::parse_size)]
     disk: Option<i64>,
-}
-
-fn size(text: &str) -> Result<i64, &'static str> {
-    quota::parse_bytes(text)
-        .ok()
-        .filter(|_| !text.contains('/'))
-        .map(|bytes| bytes as i64)
-        .ok_or("write a size such as 500MB, 20GiB or 1TB")
 }
 
 impl LimitOptions {

@@ -46,6 +46,14 @@ pub(super) fn format(key: &str, value: f64) -> String {
     }
 }
 
+pub(crate) fn parse_size(text: &str) -> Result<i64, &'static str> {
+    parse_bytes(text)
+        .ok()
+        .filter(|_| !text.contains('/'))
+        .map(|bytes| bytes as i64)
+        .ok_or("write a size such as 500MB, 20GiB or 1TB")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

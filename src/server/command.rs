@@ -56,6 +56,12 @@ pub(crate) struct Server {
     /// Map MQTT topics to a topic and a key, as in 'plant/{site}/{machine}/# plant-{site} {machine}'; may be repeated
     #[arg(long, value_name = "RULE")]
     pub mqtt_map: Vec<String>,
+    /// Where registered devices connect with MQTT; may be repeated
+    #[arg(long, value_name = "HOST:PORT")]
+    pub device_mqtt: Vec<String>,
+    /// An HTTP port with only the routes for registered devices, which --http also has; may be repeated
+    #[arg(long, value_name = "HOST:PORT")]
+    pub device_http: Vec<String>,
     /// The data directory [default: tidemark-data]
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,

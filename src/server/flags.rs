@@ -35,6 +35,8 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
         ("tidemark.import", &server.import),
         ("tidemark.mqtt.listeners", &server.mqtt),
         ("tidemark.mqtt.map", &server.mqtt_map),
+        ("tidemark.devices.mqtt.listeners", &server.device_mqtt),
+        ("tidemark.devices.http.listeners", &server.device_http),
     ] {
         flag(key, (!entries.is_empty()).then(|| entries.join(",")));
     }

@@ -75,7 +75,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
         &[
             "lib main",
             "command",
-            "edge produce server",
+            "device edge produce server",
             "clock",
             "acl assembly cluster quota",
             "cert consume export group mirror partition queue route topic txn user",
@@ -89,7 +89,16 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
     (
         "bridge-http/src",
         include_str!("../../bridge-http/src/lib.rs"),
-        &["lib", "server", "console durable queues rest streams", "upload", "bridge", "records", "config", "http"],
+        &[
+            "lib",
+            "server",
+            "console devices durable queues rest streams",
+            "upload",
+            "bridge",
+            "records",
+            "config",
+            "http",
+        ],
     ),
     (
         "mirror/src",
@@ -118,6 +127,41 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "message proxy tls token",
             "key mux rows",
             "error host tasks",
+        ],
+    ),
+    (
+        "server/mqtt/src",
+        include_str!("../../server/mqtt/src/lib.rs"),
+        &[
+            "lib",
+            "fuzz port",
+            "connection hono",
+            "broker login",
+            "session",
+            "delivery publisher",
+            "retained",
+            "identity socket",
+            "services",
+            "config message",
+            "packet rules",
+            "name timer",
+            "refusal signal",
+        ],
+    ),
+    (
+        "server/devices/src",
+        include_str!("../../server/devices/src/lib.rs"),
+        &[
+            "lib",
+            "service",
+            "login management uplink",
+            "devices",
+            "commands",
+            "activity",
+            "password registry",
+            "config schema",
+            "names",
+            "error listeners",
         ],
     ),
     (
@@ -168,8 +212,21 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ("client/table", &["tidemark-client", "tidemark-query"]),
     ("client/gateway", &["tidemark-client", "tidemark-record", "tidemark-system"]),
     (
+        "server/devices",
+        &[
+            "tidemark-gateway",
+            "tidemark-query",
+            "tidemark-client",
+            "tidemark-tls",
+            "tidemark-record",
+            "tidemark-system",
+        ],
+    ),
+    ("server/mqtt", &["tidemark-devices", "tidemark-gateway", "tidemark-client", "tidemark-record", "tidemark-system"]),
+    (
         "bridge-http",
         &[
+            "tidemark-devices",
             "tidemark-gateway",
             "tidemark-query",
             "tidemark-table",
@@ -192,6 +249,7 @@ pub const CONFINED: &[(&str, &[&str])] = &[
     ("rustls", &["server/src/os/network/", "client/", "mirror/link/", "src/cert/", "tests/", "benches/"]),
     ("x509_parser", &["server/src/auth/", "client/", "src/cert/", "tests/"]),
     ("parquet", &["client/table/", "tests/"]),
+    ("bcrypt", &["server/devices/src/password.rs"]),
     ("axum", &["bridge-http/"]),
     ("httparse", &["bridge-http/src/http/guard/"]),
 ];

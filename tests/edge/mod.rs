@@ -6,7 +6,7 @@ mod enrolment;
 mod keys;
 mod middlebox;
 mod services;
-mod sites;
+pub mod sites;
 mod table;
 mod topics;
 mod ways;

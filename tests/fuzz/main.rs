@@ -14,6 +14,7 @@
 )]
 
 mod link;
+mod mqtt;
 mod mutation;
 mod tables;
 mod targets;

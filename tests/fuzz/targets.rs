@@ -25,7 +25,7 @@ use tidemark_server::{
     transport::fuzz_peer_bytes,
 };
 
-use crate::{link, tables};
+use crate::{link, mqtt, tables};
 
 /// A function to fuzz.
 pub struct Target {
@@ -46,6 +46,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "query", feed: tables::query, good: tables::queries },
     Target { name: "csv", feed: tables::csv, good: tables::csv_files },
     Target { name: "avro", feed: tables::avro, good: tables::avro_data },
+    Target { name: "mqtt-packets", feed: tidemark_mqtt::fuzz::packets, good: mqtt::connections },
+    Target { name: "mqtt-rows", feed: tidemark_mqtt::fuzz::rows, good: mqtt::rows },
     Target { name: "link-hello", feed: tidemark_link::fuzz::hello, good: link::hellos },
     Target { name: "link-header", feed: tidemark_link::fuzz::stream_header, good: link::stream_headers },
     Target { name: "link-frames", feed: tidemark_link::fuzz::frames, good: link::frames },

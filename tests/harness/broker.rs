@@ -203,6 +203,14 @@ pub struct Broker {
 }
 
 impl Broker {
+    /// Returns the address of an optional port, such as `mqtt`.
+    pub fn port(&self, name: &str) -> SocketAddr {
+        self.printed()
+            .split_whitespace()
+            .find_map(|word| word.strip_prefix(name)?.strip_prefix('=')?.parse().ok())
+            .expect(name)
+    }
+
     /// Where Kafka clients connect.
     pub fn kafka(&self) -> SocketAddr {
         self.kafka

@@ -19,6 +19,7 @@ pub mod documented;
 pub mod files;
 pub mod http;
 pub mod http_retries;
+pub mod mqtt;
 mod ports;
 pub mod process;
 pub mod requests;

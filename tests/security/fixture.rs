@@ -61,7 +61,10 @@ impl Workspace {
         let output = with_input(self.command(line), input);
         self.transcript.lock().extend([output.out.as_str(), &output.err]);
         let words: Vec<_> = line.split_whitespace().collect();
-        if ["cert", "user", "acl", "quota"].contains(&words[0]) && words.contains(&"--json") && !output.out.is_empty() {
+        if ["cert", "user", "acl", "quota", "tenant", "device"].contains(&words[0])
+            && words.contains(&"--json")
+            && !output.out.is_empty()
+        {
             harness::documented::hold(Path::new(BINARY), &words[..2], &output.out);
         }
         output
@@ -121,7 +124,11 @@ impl SecureBroker {
     }
 
     pub fn https(&self) -> SocketAddr {
-        self.banner["http"].as_str().unwrap().parse().unwrap()
+        self.port("http")
+    }
+
+    pub fn port(&self, name: &str) -> SocketAddr {
+        self.banner[name].as_str().unwrap().parse().unwrap()
     }
 
     pub fn run(&self, line: &str) -> CommandOutput {

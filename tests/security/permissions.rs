@@ -7,6 +7,7 @@ use tidemark_client::wire::{
     append::*,
     broker::DescribeBrokerRequest,
     copy_history::DescribeCopyHistoryRequest,
+    devices::ManageDevicesRequest,
     edge::{AlterNamespaceRequest, OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
     mirror::*,
     queue::{
@@ -69,6 +70,10 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
             .needs(READ, TOPIC)
             .needs(WRITE, COPY),
         case::<DescribeRoutesRequest>(|_, _| {}),
+        case::<ManageDevicesRequest>(|request, _| {
+            (request.method, request.resource) = ("GET".into(), "tenants".into())
+        })
+        .needs(ALTER, CLUSTER),
         case::<AlterNamespaceRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<OpenStreamRequest>(|request, _| request.purpose = TO_DESCRIBE).needs(DESCRIBE, CLUSTER),
         case::<OpenStreamRequest>(|request, _| request.purpose = TO_ALTER).needs(ALTER, CLUSTER),

@@ -20,6 +20,15 @@ pub(crate) struct Bridge {
     shared: Arc<Shared>,
 }
 
+/// The registry of devices in the bridge's process.
+#[derive(Clone)]
+pub struct DeviceRoutes {
+    /// The registry.
+    pub service: Arc<tidemark_devices::DeviceService>,
+    /// Whether the port has only the routes that devices use.
+    pub is_exclusive: bool,
+}
+
 /// The state of all principals. Data from the cluster must not be served from here, because that would bypass ACLs.
 pub(crate) struct Shared {
     pub(crate) config: BridgeConfig,
@@ -31,6 +40,7 @@ pub(crate) struct Shared {
     pub(crate) partition_counts: PartitionCounts,
     pub(crate) counters: Counters,
     pub(crate) host: Host,
+    pub(crate) devices: Option<DeviceRoutes>,
     pub(crate) sessions: Sessions,
     /// What each API keeps between requests.
     pub(crate) states: States,
@@ -44,6 +54,7 @@ impl Bridge {
         client: Client,
         config: BridgeConfig,
         host: Host,
+        devices: Option<DeviceRoutes>,
         metrics_page: MetricsPage,
         stopping: watch::Receiver<bool>,
     ) -> Self {
@@ -63,6 +74,7 @@ impl Bridge {
             config,
             counters: Counters::default(),
             host,
+            devices,
             sessions: Sessions::new(client, producing),
             states: States::default(),
             metrics_page,

@@ -12,3 +12,4 @@ pub(crate) mod route;
 pub(crate) mod spool;
 
 pub(crate) use bridge::Bridge;
+pub use bridge::DeviceRoutes;

@@ -74,7 +74,8 @@ impl BodyLimits {
         }
     }
 
-    async fn collect(&self, body: Body) -> Result<RequestBody, Problem> {
+    /// Reads a body to its end, as it was sent.
+    pub(crate) async fn collect(&self, body: Body) -> Result<RequestBody, Problem> {
         if body.size_hint().lower() > self.bytes_max as u64 {
             return Err(too_large(self.bytes_max));
         }

@@ -76,7 +76,7 @@ fn is_confidential(source: &Source, head: &Parts) -> bool {
     scheme.map_or(source.address.is_loopback(), |scheme| scheme.eq_ignore_ascii_case("https"))
 }
 
-fn parse(value: &HeaderValue) -> Option<Credential> {
+pub(crate) fn parse(value: &HeaderValue) -> Option<Credential> {
     let (scheme, secret) = value.to_str().ok()?.trim().split_once(' ')?;
     let secret = secret.trim_start();
     if scheme.eq_ignore_ascii_case("bearer") {

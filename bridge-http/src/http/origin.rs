@@ -112,7 +112,7 @@ impl RequestOrigin {
     pub(crate) fn permit(&self, response: &mut HeaderMap) {
         if let Self::Allowed(origin) = self {
             response.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
-            response.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("*"));
+            response.entry(ACCESS_CONTROL_EXPOSE_HEADERS).or_insert(HeaderValue::from_static("*"));
             response.append(VARY, HeaderValue::from_static("origin"));
         }
     }

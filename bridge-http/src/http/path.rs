@@ -41,6 +41,9 @@ pub(crate) fn validate(path: &str) -> Result<(), Problem> {
 pub(crate) fn normalized(path: &str) -> Option<String> {
     let trimmed =
         path.strip_suffix('/').filter(|path| path.starts_with("/v1/streams/") || path.starts_with("/topics/"));
+    // Hono's examples have such a slash. Deleting `/v1/devices/TENANT/` may be a mistake, so that path stays unknown.
+    let trimmed =
+        trimmed.or(path.strip_suffix('/').filter(|path| ["/telemetry", "/event", "/v1/tenants"].contains(path)));
     let has_colon = path.contains("%3A") || path.contains("%3a");
     (trimmed.is_some() || has_colon).then(|| trimmed.unwrap_or(path).replace("%3A", ":").replace("%3a", ":"))
 }

@@ -10,7 +10,7 @@ use axum::{
 use super::{health, openapi};
 use crate::{
     bridge::{Bridge, admission::admit, route::Route},
-    console, durable,
+    console, devices, durable,
     http::error::{Kind, Problem},
     queues, rest, streams,
 };
@@ -30,6 +30,8 @@ pub(crate) fn table() -> Vec<Route> {
         streams::group_offsets::routes(),
         queues::receive::routes(),
         queues::settle::routes(),
+        devices::adapter::routes(),
+        devices::management::routes(),
         durable::routes(),
         rest::routes(),
         console::routes(),
@@ -40,7 +42,10 @@ pub(crate) fn table() -> Vec<Route> {
 /// Builds the router. The server validates each path before it calls the router.
 pub(crate) fn router(bridge: Bridge) -> Router {
     let mut router = Router::new();
-    for Route { method, path, handler, is_public, render_problem, .. } in table() {
+    let is_exclusive = bridge.devices.as_ref().is_some_and(|devices| devices.is_exclusive);
+    for Route { method, path, handler, is_public, render_problem, .. } in
+        if is_exclusive { devices::adapter::routes() } else { table() }
+    {
         // Only methods that HTTP does not define lack a filter.
         let Ok(filter) = MethodFilter::try_from(method) else { continue };
         let serve = move |State(bridge), request: Request| async move {

@@ -12,6 +12,7 @@ use std::{
 };
 
 use axum::{Router, body::Body, response::IntoResponse};
+use futures_util::future::BoxFuture;
 use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use tidemark_client::Client;
@@ -30,6 +31,7 @@ use super::{
 };
 use crate::{
     BridgeConfig, MetricsPage,
+    bridge::DeviceRoutes,
     bridge::{
         Bridge,
         metrics::{GaugeGuard, add},
@@ -90,17 +92,48 @@ pub async fn serve_in(
 /// The same as [`serve`].
 pub async fn serve_on(
     host: Host,
-    mut listener: Port,
+    listener: Port,
     client: Client,
     config: BridgeConfig,
     metrics_page: MetricsPage,
     shutdown: impl Future<Output = ()>,
 ) -> io::Result<()> {
+    // The server is compiled once, and not for each type of `shutdown`.
+    let (stop, mut stopped) = watch::channel(false);
+    let stopped = Box::pin(async move { drop(stopped.changed().await) });
+    let stop = async move {
+        shutdown.await;
+        drop(stop);
+    };
+    futures_util::future::join(stop, serve_with_devices((host, None), listener, client, config, metrics_page, stopped))
+        .await;
+    Ok(())
+}
+
+/// Like [`serve_on`], for a bridge inside a broker, which can also serve devices.
+pub fn serve_with_devices(
+    host: (Host, Option<DeviceRoutes>),
+    listener: Port,
+    client: Client,
+    config: BridgeConfig,
+    metrics_page: MetricsPage,
+    shutdown: BoxFuture<'static, ()>,
+) -> BoxFuture<'static, ()> {
+    Box::pin(accept_all(host, listener, client, config, metrics_page, shutdown))
+}
+
+async fn accept_all(
+    (host, devices): (Host, Option<DeviceRoutes>),
+    mut listener: Port,
+    client: Client,
+    config: BridgeConfig,
+    metrics_page: MetricsPage,
+    mut shutdown: BoxFuture<'static, ()>,
+) {
     let (stop, stopping) = watch::channel(false);
-    let bridge = Bridge::new(client, config.with_earlier_names(), host, metrics_page, stopping);
+    let bridge = Bridge::new(client, config.with_earlier_names(), host, devices, metrics_page, stopping);
     let routes = router::router(bridge.clone());
     let (mut connections, mut occupancy) = (JoinSet::new(), Occupancy::default());
-    let mut shutdown = std::pin::pin!(shutdown);
     let mut session_expiry = std::pin::pin!(bridge.sessions.expire());
     loop {
         let accepted = tokio::select! {
@@ -141,7 +174,6 @@ pub async fn serve_on(
     // If no coordinator responds, the instances leave their groups by the session timeout.
     let instances = bridge.states.get::<Instances>();
     let _ = tokio::join!(timeout(bridge.config.shutdown_timeout, instances.close()), bridge.sessions.close());
-    Ok(())
 }
 
 async fn accept_peer(bridge: &Bridge) -> Option<AcceptedConnection> {

@@ -74,6 +74,34 @@ pub trait Logins: Send + Sync {
     fn checks_credentials(&self) -> bool;
     /// Checks the credential of one request. `None` means that the request may use the gateway's own client.
     fn log_in(&self, credential: Credential, address: IpAddr) -> BoxFuture<'_, Result<Option<Caller>, LoginFailure>>;
+
+    /// Returns what the client of a port for devices has presented in its handshake.
+    fn unverified(&self) -> Option<&Unverified> {
+        None
+    }
+}
+
+/// A certificate whose key the client has, and which nobody has vouched for yet. It admits none of the broker's users.
+#[derive(Debug, Default)]
+pub struct Unverified {
+    /// The certificates in DER, with the client's own first. There may be none.
+    pub chain: Vec<Vec<u8>>,
+    /// The host name that the client has asked for.
+    pub server_name: Option<String>,
+}
+
+impl Logins for Unverified {
+    fn checks_credentials(&self) -> bool {
+        true
+    }
+
+    fn log_in(&self, _: Credential, _: IpAddr) -> BoxFuture<'_, Result<Option<Caller>, LoginFailure>> {
+        Box::pin(async { Err(LoginFailure::Rejected) })
+    }
+
+    fn unverified(&self) -> Option<&Unverified> {
+        Some(self)
+    }
 }
 
 /// The proof of identity in a request. It does not implement `Debug`, because it contains secrets.

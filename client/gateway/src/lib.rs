@@ -23,7 +23,7 @@ mod sessions;
 pub use attempts::{Attempt, Attempts, PartitionCounts};
 pub use host::{
     AcceptedConnection, ByteStream, Caller, ConnectionWithLogins, Credential, Host, Identity, LoginFailure, Logins,
-    Peers, Tls,
+    Peers, Tls, Unverified,
 };
 pub use memory_budget::{MemoryBudget, OutOfMemory, Reservation};
 pub use passthrough::PassthroughLogins;

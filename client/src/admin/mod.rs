@@ -8,6 +8,7 @@ mod acls;
 mod admin;
 mod cluster;
 mod configs;
+mod devices;
 mod digests;
 mod edges;
 mod epochs;

@@ -3,8 +3,9 @@
 //! `store` reads a file, and `format` recognizes its content: `pem`, `pkcs12` or DER, with `encryption` for all three.
 //! `identity` pairs a key with its chain, and `trust` holds the trusted certificates. `verifier` decides about a peer,
 //! `diagnosis` and `defects` put a refusal into words, and `handshake` hands those words to the caller. Callers read
-//! the settings and open the connections.
+//! the settings and open the connections. `anchor` and `token_key` verify what a registry of devices holds.
 
+mod anchor;
 mod certificate;
 mod defects;
 mod diagnosis;
@@ -12,21 +13,26 @@ mod encryption;
 mod format;
 mod handshake;
 mod identity;
+mod name;
 mod pem;
 mod pkcs12;
 mod private_key;
 mod snapshot;
 mod store;
+mod token_key;
 mod trust;
 mod trusted;
 mod verifier;
 
+pub use anchor::{Summary, leads_to};
 pub use certificate::Role;
 pub use defects::{defects, validity_problem};
 pub use handshake::{Refusal, explained};
 pub use identity::Identity;
+pub use name::distinguished_name;
 pub use snapshot::{Keystore, Snapshot};
 pub use store::{Content, Password, Store, StoreError};
+pub use token_key::TokenKey;
 pub use trust::Trust;
 pub use verifier::Verifier;
 

@@ -31,12 +31,20 @@ pub struct Verifier {
     pub checks_host: bool,
     /// Whether a client must present a certificate. The default is true.
     pub requires_client: bool,
+    /// Whether a client only has to prove that it has its key, because the caller verifies the chain later.
+    pub defers_client: bool,
 }
 
 impl Verifier {
     /// Uses the signature algorithms of the provider.
     pub fn new(trust: Trust, provider: &CryptoProvider) -> Self {
-        Self { trust, algorithms: provider.signature_verification_algorithms, checks_host: true, requires_client: true }
+        Self {
+            trust,
+            algorithms: provider.signature_verification_algorithms,
+            checks_host: true,
+            requires_client: true,
+            defers_client: false,
+        }
     }
 
     /// Verifies a chain, but neither its host name nor that the peer has its key.
@@ -83,7 +91,8 @@ impl Verifier {
         signature: &DigitallySignedStruct,
         is_tls13: bool,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let verified = match (self.trusted_as_itself(own).filter(|own| !own.is_version_3()), is_tls13) {
+        let parsed = if self.defers_client { Certificate::parse(own) } else { self.trusted_as_itself(own) };
+        let verified = match (parsed.filter(|own| !own.is_version_3()), is_tls13) {
             (None, true) => verify_tls13_signature(message, own, signature, &self.algorithms),
             (None, false) => verify_tls12_signature(message, own, signature, &self.algorithms),
             (Some(own), _) => trusted::verify_signature(message, &own, signature, &self.algorithms, is_tls13),
@@ -153,7 +162,9 @@ impl ClientCertVerifier for Verifier {
         issuers: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.verify_chain(own, issuers, Role::Client, now).map_err(Refusal::report)?;
+        if !self.defers_client {
+            self.verify_chain(own, issuers, Role::Client, now).map_err(Refusal::report)?;
+        }
         Ok(ClientCertVerified::assertion())
     }
 

@@ -2,7 +2,7 @@
 //! [`crate::mirror`].
 //!
 //! ```text
-//! AlterNamespace  gives a prefix of topic names to an edge, with limits, or takes it back (controller)
+//! AlterNamespace  gives a prefix of topic names to an edge or a tenant, with limits, or takes it back (controller)
 //! OpenStream      turns the connection into a byte stream to the link service of the broker
 //! ```
 
@@ -29,6 +29,8 @@ pub const CLAIM: i8 = 1;
 pub const ADOPT: i8 = 2;
 /// Takes the prefix back. Its topics stay.
 pub const RELEASE: i8 = 3;
+/// Added to one of the last three if the owner is a tenant. Neither kind of owner can change a namespace of the other.
+pub const OF_TENANT: i8 = 4;
 
 /// The stream asks about edges. It needs Describe on the cluster.
 pub const TO_DESCRIBE: i8 = 0;

@@ -8,6 +8,8 @@ use tidemark_client::wire::{
 };
 use tidemark_mirror::MirrorConfig;
 
+use tidemark_client::wire::devices::CORE_REGISTRY_TOPIC;
+
 use crate::{
     error::{Result, printable, refused},
     host::host_port,
@@ -113,5 +115,7 @@ pub(crate) fn name_at_edge<'a>(edge: &str, topic: &'a str) -> Option<&'a str> {
         true => topic,
         false => topic.strip_prefix(DOWN_PREFIX)?.strip_prefix(edge)?.strip_prefix('.')?,
     };
-    Some(name).filter(|name| !name.starts_with("__") && prefix_of_state_topic(name).is_none())
+    Some(name).filter(|name| {
+        (!name.starts_with("__") || *name == CORE_REGISTRY_TOPIC) && prefix_of_state_topic(name).is_none()
+    })
 }

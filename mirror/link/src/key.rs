@@ -5,9 +5,7 @@ use std::sync::Arc;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use rcgen::{CertificateParams, DnType, KeyPair, PKCS_ECDSA_P256_SHA256};
 use ring::{
-    aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey},
     digest::SHA256,
-    hkdf::{HKDF_SHA256, Salt},
     rand::{SecureRandom, SystemRandom},
 };
 use rustls::{pki_types::PrivateKeyDer, sign::CertifiedKey};
@@ -39,31 +37,15 @@ pub(crate) fn random_bytes<const N: usize>() -> Result<[u8; N]> {
 }
 
 /// Encrypts under a key that is derived from the cluster's secret, so that reading a topic is not enough to get a key.
-pub(crate) struct Sealer(LessSafeKey);
+pub(crate) struct Sealer(pub Secret);
 
 impl Sealer {
-    pub fn new(secret: &Secret) -> Result<Self> {
-        let extracted = Salt::new(HKDF_SHA256, b"tidemark sealed keys").extract(secret.expose().as_bytes());
-        let key = extracted.expand(&[], &CHACHA20_POLY1305).map_err(temporary)?;
-        Ok(Self(LessSafeKey::new(UnboundKey::from(key))))
-    }
-
     pub fn seal(&self, secret: &[u8]) -> Result<String> {
-        let (nonce, mut sealed) = (random_bytes::<NONCE_LEN>()?, secret.to_vec());
-        self.0
-            .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut sealed)
-            .map_err(temporary)?;
-        Ok(to_text(&[&nonce[..], &sealed].concat()))
+        self.0.seal(secret).ok_or_else(|| temporary("the operating system provides no random numbers"))
     }
 
     pub fn open(&self, sealed: &str) -> Result<Vec<u8>> {
-        let mut bytes = from_text(sealed).unwrap_or_default();
-        let opened = bytes.split_first_chunk_mut().and_then(|(nonce, rest)| {
-            self.0.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), rest).ok()
-        });
-        opened
-            .map(|secret| secret.to_vec())
-            .ok_or_else(|| refused("a stored key of the link was sealed by another cluster"))
+        self.0.open(sealed).ok_or_else(|| refused("a stored key of the link was sealed by another cluster"))
     }
 }
 
@@ -102,7 +84,7 @@ mod tests {
 
     #[test]
     fn only_the_cluster_that_sealed_a_key_opens_it() {
-        let [own, other] = ["one", "two"].map(|secret| Sealer::new(&secret.into()).unwrap());
+        let [own, other] = ["one", "two"].map(|secret| Sealer(secret.into()));
         let key = StoredKey::generate(&own).unwrap();
         assert_eq!(digest(&key.open(&own).unwrap().cert[0]), key.pin);
         assert!(key.open(&other).is_err() && own.open("").is_err());

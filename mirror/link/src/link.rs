@@ -74,6 +74,14 @@ impl Link {
         }
     }
 
+    /// Asks the core for its time in milliseconds, and for the secret under which it seals keys for this edge.
+    ///
+    /// # Errors
+    /// The link is down.
+    pub fn ask_core(self: Arc<Self>) -> BoxFuture<'static, Result<(i64, String)>> {
+        Box::pin(async move { self.edge.time_and_secret().await })
+    }
+
     /// Returns the metrics as Prometheus text.
     pub fn metrics(&self) -> String {
         let of_core = self.core.as_ref().map(|core| core.overview(None)).unwrap_or_default();
@@ -151,6 +159,7 @@ impl Link {
     async fn serve_peer(&self, request: Request) -> Result<Opened> {
         match request {
             Request::Upward(request) => return self.edge.open(&Request::Service(request)).await,
+            Request::TimeAndSecret => return self.edge.open(&request).await,
             Request::Describe(_) => return Ok(Opened::with(encode(&self.edge.uplink()))),
             Request::Service(request) => return self.core().await?.open_here(request).await,
             Request::Probe(name, clone) => self.core().await?.probe_here(&name, clone).await?,

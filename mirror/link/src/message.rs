@@ -136,6 +136,8 @@ pub(crate) enum Request {
     Probe(String, Option<String>),
     /// A broker makes another one apply the latest changes.
     Refresh,
+    /// An edge wants the core's time and the secret under which the core seals for it. Its brokers pass this on.
+    TimeAndSecret,
     /// An operator asks about one edge, or about all.
     Describe(Option<String>),
     Change(Change),

@@ -49,7 +49,7 @@ impl Site {
     }
 
     pub fn sealer(&self) -> Result<Sealer> {
-        Sealer::new(&self.host.secret().ok_or_else(|| temporary("the broker does not have the cluster's secret yet"))?)
+        self.host.secret().map(Sealer).ok_or_else(|| temporary("the broker does not have the cluster's secret yet"))
     }
 
     /// Runs work until it ends or the broker stops.

@@ -180,7 +180,7 @@ mod tests {
 
     #[tokio::test]
     async fn each_side_needs_the_key_and_not_only_the_certificate() {
-        let sealer = Sealer::new(&"secret".into()).unwrap();
+        let sealer = Sealer("secret".into());
         let [core, edge, other] = [(); 3].map(|()| StoredKey::generate(&sealer).unwrap().open(&sealer).unwrap());
         let copy_of = |real: &CertifiedKey| Arc::new(CertifiedKey::new(real.cert.clone(), other.key.clone()));
         let pin = digest(&core.cert[0]);

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::{
     delivery::{Hub, SharedSubscriptions, Subscription},
-    identity::Identity,
+    identity::{Identity, scope_of},
     publisher::Publisher,
     refusal::{Reason, Result},
     retained::Retained,
@@ -87,19 +87,31 @@ impl Broker {
             if !session.lifetime.has_expired(now_ms) {
                 return claim.release(Some(&session)).await;
             }
+            let scope = scope_of(claim.names().0).to_owned();
             claim.release(None).await?;
-            self.delete_unused_groups(&session.subscriptions).await
+            self.delete_unused_groups(&scope, &session.subscriptions).await
         })
     }
 
     /// A shared subscription ends with its last session, together with the messages that it has not delivered.
-    pub fn delete_unused_groups<'a>(&'a self, ended: &'a [Subscription]) -> BoxFuture<'a, Result> {
+    pub fn delete_unused_groups<'a>(&'a self, scope: &'a str, ended: &'a [Subscription]) -> BoxFuture<'a, Result> {
         Box::pin(async move {
             for one in ended {
                 if one.is_shared()
-                    && self.sessions.table.refresh().await.map(|()| !self.sessions.has_subscriber(&one.filter))?
-                    && let Some((_, Err(error))) =
-                        self.services.cluster.client.admin().delete_groups(&[&one.filter]).await.pop()
+                    && self
+                        .sessions
+                        .table
+                        .refresh()
+                        .await
+                        .map(|()| !self.sessions.has_subscriber(scope, &one.filter))?
+                    && let Some((_, Err(error))) = self
+                        .services
+                        .cluster
+                        .client
+                        .admin()
+                        .delete_groups(&[&[scope, &one.filter].concat()])
+                        .await
+                        .pop()
                     && error.kafka_error().is_none_or(|error| error.code != KafkaError::GROUP_ID_NOT_FOUND)
                 {
                     self.services.warn(format_args!("the group of a shared subscription remains: {error}"));

@@ -3,16 +3,17 @@
 use std::{fmt, sync::Arc};
 
 use tidemark_client::Traffic;
+use tidemark_devices::Tenant;
 use tidemark_gateway::{
     ANONYMOUS,
-    embedded::{Actor, Permission, TopicView},
+    embedded::{Actor, Permission, StateTable, TopicView},
 };
 use tokio::time::Instant;
 
 use crate::{
     message::Sender,
     refusal::{Reason, Result},
-    rules::{self, Target},
+    rules::{self, Rules, Target},
     services::Services,
 };
 
@@ -21,6 +22,25 @@ pub(crate) struct Identity {
     pub actor: Actor,
     pub client_id: String,
     pub sender: Sender,
+    confinement: Option<Box<Confinement>>,
+}
+
+/// Takes the place of the rules and the ACLs for a registered device.
+struct Confinement {
+    topic: String,
+    rules: Rules,
+    /// Whose quota applies.
+    payer: Actor,
+}
+
+/// The principal of a registered device is this, its tenant's scope, and its id.
+pub(crate) const DEVICE: &str = "Device:";
+/// One tenant may fill this part of the space for sessions and for retained messages.
+const TENANT_SHARE: usize = 8;
+
+/// Returns the part of a device's principal that its tenant's other devices also have, and nothing for a user.
+pub(crate) fn scope_of(principal: &str) -> &str {
+    principal.rfind('/').filter(|_| principal.starts_with(DEVICE)).map_or("", |slash| &principal[..=slash])
 }
 
 impl Services {
@@ -38,12 +58,40 @@ impl Services {
 impl Identity {
     pub fn new(services: Arc<Services>, actor: Actor, client_id: String) -> Self {
         let user = if *actor.principal == *ANONYMOUS { "" } else { actor.user() };
+        let tenant = actor.principal.strip_prefix(DEVICE).and_then(|rest| rest.split('/').next());
+        let user = if tenant.is_some() { user.rsplit('/').next().unwrap_or_default() } else { user };
+        let confine = |id| {
+            let (topic, payer) =
+                (Tenant::mqtt_topic(id), Actor { principal: Tenant::principal(id).into(), address: actor.address });
+            Box::new(Confinement { rules: Rules::all_to(topic.clone()), topic, payer })
+        };
         Self {
+            confinement: tenant.map(confine),
             sender: Sender { client_id: client_id.clone().into(), user: user.to_owned().into() },
             services,
             actor,
             client_id,
         }
+    }
+
+    pub fn scope(&self) -> &str {
+        scope_of(&self.actor.principal)
+    }
+
+    pub fn rules(&self) -> &Rules {
+        self.confinement.as_ref().map_or(&self.services.config.rules, |own| &own.rules)
+    }
+
+    /// Whether a table has room for `more` bytes of this client. `prefix` and the scope begin the keys of its tenant.
+    pub fn has_space(&self, table: &StateTable, prefix: &str, bytes_max: usize, more: usize) -> bool {
+        let has_share =
+            || table.is_below(&[prefix, self.scope()].concat(), (bytes_max / TENANT_SHARE).saturating_sub(more));
+        table.is_below("", bytes_max.saturating_sub(more)) && (self.confinement.is_none() || has_share())
+    }
+
+    /// Whether a message is in this client's world at all. This is quicker than a check of the ACLs.
+    pub fn can_reach(&self, target: &Target) -> bool {
+        self.confinement.as_ref().map_or(!target.is_confined, |own| own.topic == target.topic)
     }
 
     /// Whether a level that a rule calls `{user}` is open to this client.
@@ -55,17 +103,28 @@ impl Identity {
     }
 
     pub fn may_read(&self, topic: &str, owner: Option<&str>) -> bool {
-        self.services.cluster.broker.may(&self.actor, Permission::Read(topic)) && self.may_enter(topic, owner)
+        match &self.confinement {
+            Some(own) => own.topic == topic,
+            None => {
+                self.services.cluster.broker.may(&self.actor, Permission::Read(topic)) && self.may_enter(topic, owner)
+            }
+        }
+    }
+
+    pub fn may_share(&self, filter: &str) -> bool {
+        self.confinement.is_some() || self.services.cluster.broker.authorize(&self.actor, Permission::ReadGroup(filter))
     }
 
     pub fn may_receive(&self, target: &Target) -> bool {
-        self.may_read(&target.topic, target.owner.as_deref())
+        self.can_reach(target) && self.may_read(&target.topic, target.owner.as_deref())
     }
 
     /// Returns where a message of this client belongs.
     pub fn authorize_publish(&self, name: &str) -> Result<Target> {
-        let target = self.services.config.rules.target(name)?;
-        if !self.services.cluster.broker.authorize(&self.actor, Permission::Write(&target.topic)) {
+        let target = self.rules().target(name)?;
+        if self.confinement.is_none()
+            && !self.services.cluster.broker.authorize(&self.actor, Permission::Write(&target.topic))
+        {
             return Err(Reason::NotAuthorized
                 .with(format!("{} needs Write on the Kafka topic {}", self.actor.principal, target.topic)));
         }
@@ -77,7 +136,7 @@ impl Identity {
     /// Refuses a filter that can match nothing which this client may read. A member of a shared subscription takes
     /// messages away from the others, so it must be allowed to read those of every user that the filter includes.
     pub fn authorize_filter(&self, filter: &str, is_shared: bool) -> Result {
-        let targets = self.services.config.rules.targets(filter);
+        let targets = self.rules().targets(filter);
         let is_readable = |Target { topic, owner, .. }: &Target| {
             let owner = owner.as_deref().filter(|owner| is_shared || *owner != "+");
             // An ACL on a prefix also covers the pattern itself, which stands for the topics that do not exist yet.
@@ -99,7 +158,8 @@ impl Identity {
 
     /// Charges bytes to the client's quota, and returns the end of the pause if it must make one.
     pub fn charge(&self, traffic: Traffic, bytes: usize) -> Option<Instant> {
-        let pause = self.services.cluster.broker.charge(&self.actor, &self.client_id, traffic, bytes);
+        let payer = self.confinement.as_ref().map_or(&self.actor, |own| &own.payer);
+        let pause = self.services.cluster.broker.charge(payer, &self.client_id, traffic, bytes);
         (!pause.is_zero()).then(|| Instant::now() + pause)
     }
 }

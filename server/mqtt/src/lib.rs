@@ -4,7 +4,8 @@
 //! | module | content |
 //! | --- | --- |
 //! | `port` | accepts connections |
-//! | `connection` | one task for each client |
+//! | `connection`, `hono` | one task for each client: that of an ordinary broker, or that of Hono's adapter |
+//! | `login` | the logins of users and of devices |
 //! | `broker` | what the connections share, and the end of a session |
 //! | `session` | stored sessions and their owners |
 //! | `delivery` | reads the log for subscribers |
@@ -17,7 +18,9 @@ mod config;
 mod connection;
 mod delivery;
 pub mod fuzz;
+mod hono;
 mod identity;
+mod login;
 mod message;
 mod name;
 mod packet;
@@ -30,6 +33,7 @@ mod services;
 mod session;
 mod signal;
 mod socket;
+mod timer;
 
 pub use config::MqttConfig;
 pub use port::{Handshake, Incoming, serve};

@@ -3,6 +3,7 @@
 use std::{io, net::IpAddr, sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
+use tidemark_devices::DeviceService;
 use tidemark_gateway::{ByteStream, Logins, embedded::LocalCluster};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
@@ -12,7 +13,9 @@ use tokio::{
 use crate::{
     broker::Broker,
     config::MqttConfig,
-    connection::{Connection, log_in},
+    connection::Connection,
+    hono::DeviceConnection,
+    login::{log_in_device, log_in_user},
     refusal::{Reason, Refusal, Result},
     services::Services,
     signal::STOPPING,
@@ -27,13 +30,19 @@ const SURPLUS_MAX: usize = 32;
 /// How long the connections may take to store their sessions when the broker stops.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 
-/// Completes TLS if the port has it, and returns the stream with the logins that are possible on it.
+/// Completes TLS if the port has it, and returns the stream with the logins that are possible on it. Those of a port
+/// for devices are [`tidemark_gateway::Unverified`].
 pub type Handshake = BoxFuture<'static, io::Result<(Box<dyn ByteStream>, Arc<dyn Logins>)>>;
 /// The new connections of all ports.
 pub type Incoming = BoxStream<'static, (IpAddr, Handshake)>;
 
 /// Serves MQTT until `incoming` ends.
-pub fn serve(cluster: Arc<LocalCluster>, config: MqttConfig, mut incoming: Incoming) -> BoxFuture<'static, ()> {
+pub fn serve(
+    cluster: Arc<LocalCluster>,
+    devices: Arc<DeviceService>,
+    config: MqttConfig,
+    mut incoming: Incoming,
+) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let [places, surplus] = [config.connections_max, SURPLUS_MAX].map(|count| Arc::new(Semaphore::new(count)));
         let broker = Broker::start(Arc::new(Services::new(cluster.clone(), config)));
@@ -44,6 +53,7 @@ pub fn serve(cluster: Arc<LocalCluster>, config: MqttConfig, mut incoming: Incom
                 Ok(_place) => {
                     let visit = Visit {
                         broker: broker.clone(),
+                        devices: devices.clone(),
                         address,
                         has_place,
                         deadline: Instant::now() + CONNECT_WITHIN,
@@ -66,6 +76,7 @@ pub fn serve(cluster: Arc<LocalCluster>, config: MqttConfig, mut incoming: Incom
 /// A connection from its acceptance to its end.
 struct Visit {
     broker: Arc<Broker>,
+    devices: Arc<DeviceService>,
     address: IpAddr,
     has_place: bool,
     deadline: Instant,
@@ -82,12 +93,11 @@ impl Visit {
         };
         let mut socket = Socket::new(stream, self.broker.services.clone());
         let refusal = match self.open(&mut socket, logins).boxed().await {
-            Ok(Some(mut connection)) => {
-                let result = connection.run().await;
-                connection.close(result).await;
+            Ok(running) => {
+                running.await;
                 None
             }
-            other => other.err(),
+            Err(refusal) => Some(refusal),
         };
         if let Some(refusal) = refusal {
             socket.out.refuse_connection(&refusal);
@@ -96,21 +106,34 @@ impl Visit {
         socket.close().boxed().await;
     }
 
-    async fn open<'a>(
-        &'a self,
-        socket: &'a mut Socket,
-        logins: Arc<dyn Logins>,
-    ) -> Result<Option<Box<Connection<'a>>>> {
+    /// Queues CONNACK, and returns the rest of the connection's work.
+    async fn open<'a>(&'a self, socket: &'a mut Socket, logins: Arc<dyn Logins>) -> Result<BoxFuture<'a, ()>> {
         let Some(connect) = timeout_at(self.deadline, socket.read_connect()).await.unwrap_or(Err(LATE))? else {
-            return Ok(None);
+            return Ok(async {}.boxed());
         };
         Reason::Busy.unless(self.has_place, "the broker has reached tidemark.mqtt.connections.max")?;
         Reason::Unavailable.unless(
             self.broker.services.cluster.broker.is_upgraded(),
             "MQTT needs a higher feature level; run `tidemark cluster upgrade`",
         )?;
-        let login = log_in(&*logins, &connect, self.address).await?;
-        Connection::open(&self.broker, socket, connect, login).boxed().await.map(Some)
+        let mut login = match logins.unverified() {
+            Some(handshake) => log_in_device(&self.devices, handshake, &connect, self.address).await?,
+            None => log_in_user(&*logins, &connect, self.address).await?,
+        };
+        if let Some(device) =
+            login.device.take_if(|device| device.client.login().is_none_or(|(tenant, _)| !tenant.has_plain_mqtt()))
+        {
+            return Ok(DeviceConnection::open(&self.broker, socket, connect, login.actor, *device)
+                .boxed()
+                .await?
+                .serve()
+                .boxed());
+        }
+        let mut connection = Connection::open(&self.broker, socket, connect, login).boxed().await?;
+        Ok(Box::pin(async move {
+            let result = connection.run().await;
+            connection.close(result).await;
+        }))
     }
 
     fn report(&self, cause: &dyn std::fmt::Display) {

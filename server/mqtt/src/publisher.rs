@@ -1,8 +1,7 @@
 //! Writes the messages of clients to the log.
 
-use ring::digest::{Context, SHA256};
 use tidemark_client::{IdempotentWriter, KafkaError, ProducerRecord, StampedRecord};
-use tidemark_gateway::embedded::PendingWrite;
+use tidemark_gateway::embedded::{PendingWrite, digest};
 use tidemark_record::dedup::{Stamp, Verdict};
 
 use crate::{
@@ -13,13 +12,6 @@ use crate::{
     retained::Retained,
     rules::Target,
 };
-
-/// Returns the id of a stamp.
-pub(crate) fn digest(parts: &[&[u8]]) -> u128 {
-    let mut digest = Context::new(&SHA256);
-    parts.iter().for_each(|part| digest.update(part));
-    digest.finish().as_ref().first_chunk().map_or(0, |first| u128::from_be_bytes(*first))
-}
 
 pub(crate) struct Publisher<'a> {
     pub identity: &'a Identity,
@@ -41,8 +33,15 @@ impl Publisher<'_> {
     async fn prepare(&self, content: Publish) -> Result<ProducerRecord> {
         let (target, cluster) = (self.check(&content)?, &self.identity.services.cluster);
         let topic = &target.topic;
+        let create = || {
+            if self.identity.scope().is_empty() {
+                cluster.create_for(&self.identity.actor, topic)
+            } else {
+                cluster.create(topic, None, &[])
+            }
+        };
         if cluster.broker.topic(topic).is_none()
-            && let Err(error) = cluster.create_for(&self.identity.actor, topic).await
+            && let Err(error) = create().await
         {
             let reason = match error.kafka_error().map(|error| error.code) {
                 Some(KafkaError::TOPIC_AUTHORIZATION_FAILED) => Reason::NotAuthorized,
@@ -53,7 +52,7 @@ impl Publisher<'_> {
         }
         let message = Message { content, sender: self.identity.sender.clone(), published_ms: cluster.now_ms() };
         if message.content.retain {
-            Box::pin(self.retained.store(&message)).await?;
+            Box::pin(self.retained.store(self.identity, &message)).await?;
         }
         Ok(message.into_record(target))
     }

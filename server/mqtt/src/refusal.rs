@@ -3,6 +3,7 @@
 use std::{borrow::Cow, fmt};
 
 use tidemark_client::{ClientError, KafkaError, ProduceError, ReadError};
+use tidemark_devices::{Cause, DeviceError};
 
 /// A reason code of MQTT 5 that reports a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +31,7 @@ pub(crate) enum Reason {
     PacketTooLarge = 0x95,
     QuotaExceeded = 0x97,
     InvalidPayloadFormat = 0x99,
+    QosNotSupported = 0x9B,
     MaximumConnectTime = 0xA0,
 }
 
@@ -89,5 +91,17 @@ impl From<ProduceError> for Refusal {
 impl From<ReadError> for Refusal {
     fn from(error: ReadError) -> Self {
         Self::of_cluster(&error, None, true)
+    }
+}
+
+impl From<DeviceError> for Refusal {
+    fn from(error: DeviceError) -> Self {
+        let reason = match error.cause {
+            Cause::Unauthorized | Cause::Forbidden => Reason::NotAuthorized,
+            Cause::Limited => Reason::QuotaExceeded,
+            Cause::Unavailable | Cause::DiskFull => Reason::Unavailable,
+            _ => Reason::Unspecified,
+        };
+        reason.with(error.text)
     }
 }

@@ -3,13 +3,14 @@
 use std::{ops::Bound, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tidemark_client::{ProducerRecord, Rows};
+use tidemark_client::Rows;
 use tidemark_gateway::embedded::StateTable;
 use tidemark_record::{FieldReader, fields::FieldWriter};
 use tidemark_system::Mutex;
 use tokio::time::Instant;
 
 use crate::{
+    identity::Identity,
     message::Message,
     name,
     refusal::{Reason, Result},
@@ -18,6 +19,8 @@ use crate::{
 
 const TOPIC: &str = "__tidemark_mqtt_retained";
 const VERSION: u8 = 0;
+/// Begins the keys of tenants' devices. No name has a control character, so they sort before all others.
+const OF_TENANT: &str = "\t";
 /// The rows that one step looks at or removes.
 const STEP_ROWS: usize = 1000;
 /// After a search for expired messages has found none, the next waits this long.
@@ -27,6 +30,10 @@ pub(crate) struct Retained {
     services: Arc<Services>,
     pub table: StateTable,
     next_purge: Mutex<Instant>,
+}
+
+fn key(identity: &Identity, name: &str) -> String {
+    [if identity.scope().is_empty() { "" } else { OF_TENANT }, identity.scope(), name].concat()
 }
 
 pub(crate) fn decode(row: &Bytes) -> Option<Message> {
@@ -40,32 +47,38 @@ impl Retained {
         Self { services, table, next_purge: Mutex::new(Instant::now()) }
     }
 
-    pub fn get(&self, name: &str) -> Option<Message> {
-        decode(self.table.rows().get(name)?)
+    pub fn get(&self, identity: &Identity, name: &str) -> Option<Message> {
+        decode(self.table.rows().get(&key(identity, name))?)
     }
 
     /// Looks for the next match behind the name in `cursor`, and moves the cursor, which becomes `None` at the end.
-    pub fn step(&self, filter: &str, cursor: &mut Option<String>) -> Option<Message> {
-        let (last, prefix, rows) = (cursor.take()?, name::fixed_prefix(filter), self.table.rows());
-        let from = if last.is_empty() { Bound::Included(prefix) } else { Bound::Excluded(&*last) };
-        let candidates =
-            rows.range::<str, _>((from, Bound::Unbounded)).take_while(|(name, _)| name.starts_with(prefix));
+    pub fn step(&self, identity: &Identity, filter: &str, cursor: &mut Option<String>) -> Option<Message> {
+        let (last, prefix, scope, rows) =
+            (cursor.take()?, name::fixed_prefix(filter), key(identity, ""), self.table.rows());
+        let from = if last.is_empty() {
+            Bound::Included(key(identity, prefix.max(" ")))
+        } else {
+            Bound::Excluded(key(identity, &last))
+        };
+        let candidates = rows
+            .range((from, Bound::Unbounded))
+            .map_while(|(key, row)| Some((key.strip_prefix(&scope).filter(|name| name.starts_with(prefix))?, row)));
         let (_, (name, row)) =
             candidates.enumerate().find(|(count, (name, _))| *count == STEP_ROWS || name::matches(filter, name))?;
-        *cursor = Some(name.clone());
+        *cursor = Some(name.to_owned());
         decode(row).filter(|_| name::matches(filter, name))
     }
 
     /// Commits a message as the retained one of its name. An empty payload deletes that.
-    pub async fn store(&self, message: &Message) -> Result {
-        let (name, mut row) = (&message.content.name, FieldWriter::default());
+    pub async fn store(&self, identity: &Identity, message: &Message) -> Result {
+        let (name, mut row) = (&key(identity, &message.content.name), FieldWriter::default());
         row.byte(VERSION);
         message.write(&mut row);
         let value = (!message.content.payload.is_empty()).then(|| Bytes::from(row.finish()));
         let fits = || {
             let growth =
                 value.as_ref().map_or(0, Bytes::len).saturating_sub(self.table.rows().get(name).map_or(0, Bytes::len));
-            growth == 0 || self.table.bytes() + growth <= self.services.config.retained_bytes_max
+            growth == 0 || identity.has_space(&self.table, OF_TENANT, self.services.config.retained_bytes_max, growth)
         };
         self.table.create().await?;
         if !fits() {
@@ -73,8 +86,7 @@ impl Retained {
             Reason::QuotaExceeded
                 .unless(fits(), "the retained messages have reached tidemark.mqtt.retained.bytes.max; delete some")?;
         }
-        let record = ProducerRecord { value, ..ProducerRecord::new(TOPIC).partition(0).key(name.clone()) };
-        self.services.cluster.queue(record).await?.await?;
+        self.table.put(name.clone(), value).await?.await?;
         Ok(())
     }
 

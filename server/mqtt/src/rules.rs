@@ -26,7 +26,7 @@ struct Rule {
 }
 
 /// Where the messages with a name are, or where those that match a filter can be.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Target {
     /// For a filter, `*` stands for any text.
     pub topic: String,
@@ -34,6 +34,8 @@ pub(crate) struct Target {
     pub key: Option<String>,
     /// The level that the rule calls `{user}`. It is `+` where a filter has a wildcard.
     pub owner: Option<String>,
+    /// No rule leads here, so only the devices of the topic's tenant may read it.
+    pub is_confined: bool,
 }
 
 impl Rules {
@@ -53,8 +55,12 @@ impl Rules {
             }
             rules.push(rule);
         }
-        rules.push(Rule { levels: vec!["#".to_owned()], topic: DEFAULT_TOPIC.to_owned(), key: None });
+        rules.extend(Self::all_to(DEFAULT_TOPIC.to_owned()).0);
         Ok(Self(rules))
+    }
+
+    pub(crate) fn all_to(topic: String) -> Self {
+        Self(vec![Rule { levels: vec!["#".to_owned()], topic, key: None }])
     }
 
     pub(crate) fn target(&self, name: &str) -> Result<Target> {
@@ -140,6 +146,7 @@ impl Rule {
             topic: fill(&self.topic),
             key: self.key.as_deref().map(fill),
             owner: level(USER, "+").map(str::to_owned),
+            is_confined: false,
         }
     }
 }

@@ -17,11 +17,13 @@ use tokio::{
 };
 
 use crate::{
-    packet::{self, Encoder, Packet},
+    packet::{self, Encoder, Packet, Publish},
     refusal::{Reason, Result},
     services::Services,
 };
 
+/// The size of the names of all topic aliases.
+const ALIAS_BYTES_MAX: usize = 128 << 10;
 const READ_BYTES: usize = 16 << 10;
 /// How long a client has to read its last packets and to close its side.
 const LINGER: Duration = Duration::from_secs(1);
@@ -31,6 +33,9 @@ pub(crate) struct Socket {
     services: Arc<Services>,
     input: BytesMut,
     reservation: Reservation,
+    pub packet_bytes_max: u32,
+    /// The name of each alias from 1 on, or an empty one.
+    aliases: Vec<String>,
     pub out: Encoder,
     /// The part of the output that the stream has taken.
     written: usize,
@@ -41,16 +46,25 @@ pub(crate) struct Socket {
 impl Socket {
     pub fn new(stream: Box<dyn ByteStream>, services: Arc<Services>) -> Self {
         let (input, reservation, out) = Default::default();
-        Self { stream, services, input, reservation, out, written: 0, is_broken: false }
+        Self {
+            packet_bytes_max: services.config.packet_bytes_max,
+            aliases: Vec::new(),
+            stream,
+            services,
+            input,
+            reservation,
+            out,
+            written: 0,
+            is_broken: false,
+        }
     }
 
     /// Returns the length of the next packet if all of it has arrived. Memory is taken only for bytes that have.
     pub fn complete_len(&mut self) -> Result<Option<usize>> {
         let Some(len) = packet::packet_len(&self.input)? else { return Ok(None) };
-        let len_max = self.services.config.packet_bytes_max;
+        let len_max = self.packet_bytes_max;
         if len > len_max as usize {
-            return Err(Reason::PacketTooLarge
-                .with(format!("the packet has {len} bytes, and tidemark.mqtt.packet.bytes.max is {len_max}")));
+            return Err(Reason::PacketTooLarge.with(format!("the packet has {len} bytes, and the limit is {len_max}")));
         }
         let is_complete = len <= self.input.len();
         let reserved =
@@ -62,7 +76,32 @@ impl Socket {
     /// Returns the next packet after CONNECT if all of it has arrived.
     pub fn next_packet(&mut self) -> Result<Option<Packet>> {
         let Some(len) = self.complete_len()? else { return Ok(None) };
-        packet::decode(&self.take(len), &mut { self.out.version }).map(Some)
+        let mut packet = packet::decode(&self.take(len), &mut { self.out.version })?;
+        match &mut packet {
+            Packet::Publish(publish) => self.resolve_alias(publish)?,
+            Packet::Connect(_) => return Err(Reason::ProtocolError.because("the client has sent CONNECT twice")),
+            _ => {}
+        }
+        Ok(Some(packet))
+    }
+
+    fn resolve_alias(&mut self, publish: &mut Publish) -> Result {
+        let Some(alias) = publish.alias else { return Ok(()) };
+        Reason::InvalidTopicAlias.unless(
+            (1..=self.services.config.aliases_max).contains(&alias),
+            "the topic alias is 0 or above the broker's maximum",
+        )?;
+        self.aliases.resize(self.aliases.len().max(alias.into()), String::new());
+        let known = &mut self.aliases[usize::from(alias) - 1];
+        if publish.name.is_empty() {
+            publish.name.clone_from(known);
+            return Reason::ProtocolError.unless(!known.is_empty(), "the topic alias has not been set");
+        }
+        *known = publish.name.clone();
+        Reason::QuotaExceeded.unless(
+            self.aliases.iter().map(String::len).sum::<usize>() <= ALIAS_BYTES_MAX,
+            "the names of the topic aliases exceed 128 KiB",
+        )
     }
 
     fn take(&mut self, len: usize) -> bytes::Bytes {
@@ -121,6 +160,17 @@ impl Socket {
         }
         (self.out.bytes, self.written) = (Vec::new(), 0);
         Poll::Ready(())
+    }
+
+    /// Queues DISCONNECT and logs it, if the broker has ended the connection.
+    pub fn report_end(&mut self, client: &dyn std::fmt::Display, result: Result) {
+        if let Err(refusal) = result {
+            self.out.disconnect(&refusal);
+            if refusal.reason != Reason::ShuttingDown {
+                (self.services.metrics.closed)(1);
+                self.services.warn(format_args!("{client} is disconnected: {refusal}"));
+            }
+        }
     }
 
     /// Sends the last packets. Closing with unread input would reset the connection, and the client would lose them.

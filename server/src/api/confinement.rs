@@ -80,7 +80,8 @@ impl RequestContext {
         let mirror = image.topic(name).and_then(|topic| topic.mirror.as_ref());
         match (role, resource, operation) {
             (LinkRole::Edge, ResourceType::Topic, _) => {
-                image.namespace(self.connection.principal.name()).is_some() && self.edge_may(operation, name, mirror)
+                image.namespace(self.connection.principal.name()).is_some_and(|own| !own.is_of_tenant)
+                    && self.edge_may(operation, name, mirror)
             }
             (LinkRole::Edge, ..) => false,
             (_, ResourceType::Topic, _) if !is_shown_to_core(name) => false,
@@ -160,10 +161,14 @@ impl RequestContext {
         Ok(())
     }
 
-    /// Checks that an edge has not used up its disk quota on this broker. One request can pass the quota.
+    /// Checks that an edge or a tenant has not used up its disk quota on this broker. One request can pass the quota.
     pub(super) fn check_disk_quota(&self, image: &Image, topic: &Topic) -> Result<(), String> {
-        let Some((prefix, namespace)) = image.namespace_of(&topic.name) else { return Ok(()) };
-        let is_state = |topic: &Topic| prefix_of_state_topic(&topic.name).is_some();
+        let Some((prefix, namespace)) =
+            image.namespace_of(&topic.name).filter(|(_, own)| own.is_of_tenant || self.is_of_edge())
+        else {
+            return Ok(());
+        };
+        let is_state = |topic: &Topic| !namespace.is_of_tenant && prefix_of_state_topic(&topic.name).is_some();
         let size = |topic: &Topic| -> u64 {
             let replicas =
                 (0..topic.partitions.len() as i32).filter_map(|index| self.broker.partitions.get(topic.id, index));
@@ -177,8 +182,10 @@ impl RequestContext {
                 topic.name
             )),
             false if used >= namespace.bytes_max as u64 => Err(format!(
-                "edge {name} has used up its disk quota of {} bytes in the core; `tidemark edge set {name} --disk SIZE` raises it",
-                namespace.bytes_max
+                "{owner} {name} has used up its disk quota of {} bytes{}; `tidemark {owner} set {name} --disk SIZE` raises it",
+                namespace.bytes_max,
+                if namespace.is_of_tenant { "" } else { " in the core" },
+                owner = namespace.owner()
             )),
             _ => Ok(()),
         }

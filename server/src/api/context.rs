@@ -49,6 +49,8 @@ pub struct BrokerServices {
     pub routes: super::RunningRoutes,
     /// Takes the streams of OpenStream, once this broker is a core or an edge.
     pub link: OnceLock<mpsc::Sender<super::LinkRequest>>,
+    /// Takes the requests for the registry of devices.
+    pub devices: OnceLock<mpsc::UnboundedSender<Box<super::DeviceRequest>>>,
     /// The counters of the handlers.
     pub metrics: HandlerMetrics,
     /// The wall clock.

@@ -135,6 +135,7 @@ fn broker_over(
         forward: None,
         routes: Default::default(),
         link: Default::default(),
+        devices: Default::default(),
         fetch_sessions,
         metrics: HandlerMetrics::new(&Registry::new()),
         clock,

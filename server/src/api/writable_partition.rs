@@ -46,6 +46,9 @@ pub(super) fn find(context: &RequestContext, name: &str, index: i32) -> Result<A
     if is_internal(name) || image.is_route_state(name) {
         return Err(ResponseError::InvalidTopicException.into());
     }
+    if let Some(Err(why)) = topic.map(|topic| context.check_disk_quota(&image, topic)) {
+        return Err(Rejection { error_message: Some(why), ..ResponseError::PolicyViolation.into() });
+    }
     match topic.and_then(|topic| topic.mirror.as_ref()).filter(|mirror| mirror.is_read_only()) {
         Some(mirror) => {
             Err(Rejection { error_message: Some(mirror.refusal(name)), ..ResponseError::PolicyViolation.into() })

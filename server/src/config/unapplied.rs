@@ -6,6 +6,7 @@ use tidemark_properties::is_name;
 use tidemark_wire::broker::{BrokerProblem, kind};
 
 use super::{
+    PortKind,
     address::{host_port, plain_host_port},
     config::Config,
     error::ConfigError,
@@ -89,7 +90,8 @@ impl Unapplied {
 fn names_own_listener(key: &str, settings: &Settings<'_>, config: &Config) -> bool {
     let clients = config.security.listeners.iter().map(|listener| listener.name.as_str());
     let controllers = settings.text("controller.listener.names").split(',').map(str::trim);
-    let mut names = clients.chain(controllers).chain(["http", "mqtt", "raft", "controller"]);
+    let mut names =
+        clients.chain(controllers).chain(["http", "mqtt", "device-mqtt", "device-http", "raft", "controller"]);
     split_listener_prefix(key).0.is_none_or(|name| names.any(|own| own.to_lowercase() == name))
 }
 
@@ -104,10 +106,12 @@ fn wrong_case(key: &str, settings: &Settings<'_>) -> Option<ConfigError> {
 
 /// Returns whether a module takes the value from the settings while it runs, or the program does so for the bridge.
 fn is_read_later(setting: &BrokerSetting, config: &Config) -> bool {
+    let has = |kind| config.security.optional_ports.iter().any(|port| port.kind == kind);
     setting.topic_key.is_some()
         || setting.name.ends_with(".throttled.rate")
-        || (setting.name.starts_with("tidemark.http.") && config.http_listener.is_some())
-        || (setting.name.starts_with("tidemark.mqtt.") && !config.security.optional_ports.is_empty())
+        || (setting.name.starts_with("tidemark.http.") && (config.http_listener.is_some() || has(PortKind::DeviceHttp)))
+        || (setting.name.starts_with("tidemark.mqtt.") && (has(PortKind::Mqtt) || has(PortKind::DeviceMqtt)))
+        || setting.name.starts_with("tidemark.devices.")
 }
 
 fn is_unsafe(setting: &BrokerSetting, value: &str, settings: &Settings<'_>, config: &Config) -> bool {

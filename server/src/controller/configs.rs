@@ -6,7 +6,7 @@ use super::{
     broker_configs,
     controller::Controller,
     error::ControllerError::{self, InvalidConfig, InvalidRequest},
-    namespaces::check_hold,
+    namespaces::check_settings,
     warnings,
 };
 use crate::metadata::{
@@ -282,7 +282,7 @@ impl Controller {
             }
             Resource::Topic(name) => {
                 check_together(&after).map_err(InvalidConfig)?;
-                check_hold(&self.image.load(), name, &after)?;
+                check_settings(&self.image.load(), name, &after)?;
             }
             Resource::Owner(ConfigOwner::Group(_)) => {
                 check_group_together(&after, &self.config.broker_defaults).map_err(InvalidConfig)?;

@@ -43,13 +43,19 @@ impl Controller {
             return Err(InvalidRequest(rule.to_owned()));
         } else if RESERVED_NAMESPACES.contains(&name) {
             return Err(InvalidRequest(format!("The name {name} is reserved for Tidemark. Choose another one.")));
+        } else if let Some(other) = current.filter(|current| current.is_of_tenant != wanted.is_of_tenant) {
+            return Err(PolicyViolation(format!(
+                "The prefix {prefix} belongs to the {} {name}. Choose another name.",
+                other.owner()
+            )));
         } else if let Some(topic) = image.topics_under(&prefix).next().filter(|_| current.is_none() && !adopts) {
             return Err(PolicyViolation(format!(
-                "The prefix {prefix} is in use by topic {}. Choose another name, or add --adopt to give these topics to the edge.",
-                topic.name
+                "The prefix {prefix} is in use by topic {}. Choose another name, or add --adopt to give these topics to the {}.",
+                topic.name,
+                wanted.owner()
             )));
         }
-        let mut namespace = current.unwrap_or_default();
+        let mut namespace = Namespace { is_of_tenant: wanted.is_of_tenant, ..current.unwrap_or_default() };
         if wanted.partitions_max > 0 {
             namespace.partitions_max = wanted.partitions_max;
         }
@@ -63,10 +69,13 @@ impl Controller {
     ///
     /// # Errors
     /// The change cannot be committed.
-    pub async fn release_namespace(&self, name: &str) -> Result<(), ControllerError> {
+    pub async fn release_namespace(&self, name: &str, is_of_tenant: bool) -> Result<(), ControllerError> {
         let _guard = self.lock_changes().await?;
         let removal = |_| MetadataRecord::Namespace { name: name.to_owned(), namespace: None };
-        self.commit(self.image.load().namespace(name).map(removal).as_slice()).await
+        self.commit(
+            self.image.load().namespace(name).filter(|own| own.is_of_tenant == is_of_tenant).map(removal).as_slice(),
+        )
+        .await
     }
 
     /// Returns the replication factor of a topic whose creator names none. Nobody chooses one for the topics of the
@@ -84,15 +93,16 @@ impl Controller {
 
 /// Checks that the namespace of a topic, if it has one, may have `more` additional partitions.
 pub(super) fn check_namespace(image: &Image, topic: &str, more: usize) -> Result<(), ControllerError> {
-    let Some((prefix, Namespace { partitions_max, .. })) = image.namespace_of(topic) else { return Ok(()) };
-    let counts = |name: &str| prefix_of_state_topic(name) != Some(prefix);
+    let Some((prefix, namespace @ Namespace { partitions_max, .. })) = image.namespace_of(topic) else { return Ok(()) };
+    let counts = |name: &str| namespace.is_of_tenant || prefix_of_state_topic(name) != Some(prefix);
     let counted = image.topics_under(prefix).filter(|topic| counts(&topic.name));
     let total = more + counted.map(|topic| topic.partitions.len()).sum::<usize>();
     if counts(topic) && total > partitions_max as usize {
-        let name = prefix.trim_end_matches('.');
+        let (name, owner) = (prefix.trim_end_matches('.'), namespace.owner());
+        let place = if namespace.is_of_tenant { "" } else { " in the core" };
         return Err(PolicyViolation(format!(
-            "edge {name} would have {total} partitions in the core, and its limit is {partitions_max}; \
-             `tidemark edge set {name} --partitions N` raises it"
+            "{owner} {name} would have {total} partitions{place}, and its limit is {partitions_max}; \
+             `tidemark {owner} set {name} --partitions N` raises it"
         )));
     }
     Ok(())
@@ -108,12 +118,19 @@ pub(super) fn check_deletion(image: &Image, topic: &str) -> Result<(), Controlle
     Ok(())
 }
 
-/// Refuses a hold on a topic for all edges. A hold follows one mirror, and no edge may release what another lacks.
-pub(super) fn check_hold(
+/// Refuses the settings that do not fit the prefix of a topic. A topic for all edges cannot have a hold, because a hold
+/// follows one mirror, and no edge may release what another lacks.
+pub(super) fn check_settings(
     image: &Image,
     topic: &str,
     configs: &BTreeMap<String, String>,
 ) -> Result<(), ControllerError> {
+    let is_volatile = configs.get("tidemark.storage").is_some_and(|kind| kind.trim().eq_ignore_ascii_case("volatile"));
+    let rolls_quickly = configs.get("segment.ms").is_some_and(|ms| ms.trim().parse().is_ok_and(|ms: i64| ms < 60_000));
+    if (is_volatile || rolls_quickly) && image.namespace_of(topic).is_some_and(|(_, own)| own.is_of_tenant) {
+        let why = "A tenant's topic cannot be volatile or have a segment.ms below a minute, because no quota covers memory and files.";
+        return Err(PolicyViolation(why.into()));
+    }
     let holds = configs.get("tidemark.hold.until.mirrored").is_some_and(|on| on.trim().eq_ignore_ascii_case("true"));
     if holds && topic.starts_with(DOWN_TO_ALL_PREFIX) && image.topic(CORE_TOPIC).is_some() {
         return Err(ControllerError::InvalidConfig(

@@ -11,7 +11,7 @@ use super::{
     error::ControllerError::{
         self, InvalidAssignment, InvalidPartitions, InvalidReplicationFactor, InvalidRequest, InvalidTopic,
     },
-    namespaces::{check_deletion, check_hold, check_namespace},
+    namespaces::{check_deletion, check_namespace, check_settings},
     placement::{Placer, check_assignment, check_available, manual},
     warnings,
 };
@@ -148,7 +148,7 @@ impl Controller {
             self.check_files(image, assignments.iter().flatten().copied())?;
         }
         let configs = check_topic_configs(&topic.configs)?;
-        check_hold(image, name, &configs)?;
+        check_settings(image, name, &configs)?;
         let topic_id = self.random.uuid();
         let mut records = vec![MetadataRecord::CreateTopic { topic_id, name: name.clone() }];
         let replication_factor = assignments.first().map_or(0, |replicas| replicas.len() as i16);

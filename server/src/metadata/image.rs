@@ -315,7 +315,7 @@ impl Image {
 
     /// Whether any edge has a namespace.
     pub fn has_namespaces(&self) -> bool {
-        !self.namespaces.is_empty()
+        self.namespaces.values().any(|namespace| !namespace.is_of_tenant)
     }
 
     /// Finds a namespace by its name, which has no dot.

@@ -2,9 +2,11 @@
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
+use tokio::sync::mpsc;
+
 use super::Node;
 use crate::{
-    api::BrokerServices,
+    api::{BrokerServices, DeviceRequest},
     auth::Principal,
     config::OptionalPort,
     metadata::{Operation, ResourceType},
@@ -21,6 +23,13 @@ impl Node {
     /// Returns the ACLs and the quotas.
     pub fn local_access(&self) -> LocalAccess {
         LocalAccess(self.broker.clone())
+    }
+
+    /// Begins to accept ManageDevices. Later calls return a closed receiver.
+    pub fn device_requests(&self) -> mpsc::UnboundedReceiver<Box<DeviceRequest>> {
+        let (sender, requests) = mpsc::unbounded_channel();
+        self.broker.devices.get_or_init(|| sender);
+        requests
     }
 
     /// Returns the rules by which MQTT clients are admitted to a port.

@@ -115,8 +115,7 @@ impl Node {
             Follower::new(storage.clone(), partitions.clone(), groups.clone(), transactions.clone(), links.clone());
         let follower = Arc::new(follower);
         let log = Box::new(PartitionLog { partition: metadata_log, clock: clock.clone(), node_id });
-        let handle = ImageHandle::new(image, applied);
-        let advertised = advertised_endpoints(config, &listeners);
+        let (handle, advertised) = (ImageHandle::new(image, applied), advertised_endpoints(config, &listeners));
         let config_of_controller = controller_config(config, &advertised);
         let controller = Controller::new(config_of_controller, handle, random.clone(), log, Box::new(follower.clone()));
         let controller = Arc::new(match links.clone() {
@@ -137,6 +136,7 @@ impl Node {
             metrics: HandlerMetrics::new(&registry),
             routes: Default::default(),
             link: Default::default(),
+            devices: Default::default(),
             fetch_sessions: FetchSessions::new(random.clone()),
             clock,
             config: config.api.clone(),

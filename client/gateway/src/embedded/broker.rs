@@ -3,7 +3,7 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
-use tidemark_client::{ClientConfig, Traffic};
+use tidemark_client::{ClientConfig, Traffic, wire::Secret};
 use tokio::{sync::watch, task::JoinHandle};
 use uuid::Uuid;
 
@@ -45,12 +45,14 @@ pub struct TopicView {
     pub id: Uuid,
     /// The number of partitions.
     pub partitions: i32,
+    /// Whether this broker leads the first partition. Work that one broker must do goes by this.
+    pub is_led_here: bool,
 }
 
 /// Adds a number to a counter or a gauge.
 pub type Metric = Box<dyn Fn(i64) + Send + Sync>;
 
-/// The broker in this process. No method waits.
+/// The broker in this process. No method blocks.
 pub trait LocalBroker: Send + Sync {
     /// Returns the settings of a client that acts for a caller, or else for the broker.
     fn client_config(&self, actor: Option<&Actor>) -> ClientConfig;
@@ -74,10 +76,26 @@ pub trait LocalBroker: Send + Sync {
     fn topic(&self, name: &str) -> Option<TopicView>;
     /// Lists the topics whose names have a prefix.
     fn topics_under(&self, prefix: &str) -> Vec<(String, TopicView)>;
+    /// Whether the broker has an authorizer. Without one, everybody has every permission.
+    fn has_acls(&self) -> bool;
     /// Checks a permission.
     fn may(&self, actor: &Actor, permission: Permission<'_>) -> bool;
     /// Checks a permission, and writes a denial to the audit log.
     fn authorize(&self, actor: &Actor, permission: Permission<'_>) -> bool;
+    /// Writes a change to the audit log.
+    fn audit(&self, actor: &Actor, event: &'static str, subject: &str);
+    /// Writes a failed login to the audit log.
+    fn audit_login(&self, user: &str, address: IpAddr, mechanism: &str, reason: &str);
+    /// Runs a computation on a thread of its own, or drops it if no thread can be started.
+    fn compute(&self, work: Box<dyn FnOnce() + Send>);
+    /// Returns the secret under which the cluster seals keys, once it has one.
+    fn secret(&self) -> Option<Secret>;
+    /// Whether the machine's clock is known to be behind. The broker then counts on from its last run.
+    fn is_clock_behind(&self) -> bool;
+    /// Whether an edge with this name was invited.
+    fn has_edge(&self, name: &str) -> bool;
+    /// Asks the core of this edge for its time, and for the secret under which it seals keys for the edge.
+    fn ask_core(&self) -> BoxFuture<'static, Option<(i64, Secret)>>;
     /// Charges bytes to a caller's quota, and returns how long the caller must pause.
     fn charge(&self, actor: &Actor, client_id: &str, traffic: Traffic, bytes: usize) -> Duration;
 }

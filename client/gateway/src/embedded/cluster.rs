@@ -157,25 +157,38 @@ impl LocalCluster {
         self.create_with(topic, &actor.principal, create.boxed())
     }
 
-    /// Creates a topic for the gateway's own state unless it exists. It has up to three replicas.
+    /// Creates a compacted topic for the gateway's own state unless it exists.
+    ///
+    /// # Errors
+    /// As [`Self::create`].
+    pub fn create_table<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<TopicView, ClientError>> {
+        const SETTINGS: &[(&str, &str)] = &[
+            ("cleanup.policy", "compact"),
+            ("max.message.bytes", "17825792"),
+            ("segment.bytes", "18874368"),
+            ("write.caching", "false"),
+            ("message.timestamp.type", "LogAppendTime"),
+        ];
+        self.create(name, Some(1), SETTINGS)
+    }
+
+    /// Creates a topic with up to three replicas unless it exists.
     ///
     /// # Errors
     /// The controller has refused or cannot be reached.
-    pub fn create_own<'a>(
+    pub fn create<'a>(
         &'a self,
         name: &'a str,
+        partitions: Option<i32>,
         settings: &'a [(&str, &str)],
     ) -> BoxFuture<'a, Result<TopicView, ClientError>> {
+        if let Some(topic) = self.broker.topic(name) {
+            return std::future::ready(Ok(topic)).boxed();
+        }
         let create = async move {
             let replicas = self.broker.cluster_size().clamp(1, REPLICAS);
-            let topic = NewTopic::new(name).partitions(1).replication_factor(replicas as i16);
-            let topic = topic.config("max.message.bytes", RECORD_BYTES_MAX.to_string());
-            let fixed = [
-                ("segment.bytes", "18874368"),
-                ("write.caching", "false"),
-                ("message.timestamp.type", "LogAppendTime"),
-            ];
-            let topic = fixed.iter().chain(settings).fold(topic, |topic, (key, value)| topic.config(*key, *value));
+            let topic = NewTopic { partitions, ..NewTopic::new(name).replication_factor(replicas as i16) };
+            let topic = settings.iter().fold(topic, |topic, (key, value)| topic.config(*key, *value));
             match self.client.admin().create_topics(&[topic], false).await?.pop() {
                 Some((_, Err(error)))
                     if error.kafka_error().is_none_or(|error| error.code != KafkaError::TOPIC_ALREADY_EXISTS) =>
@@ -215,4 +228,11 @@ fn timed_out(topic: &str) -> ClientError {
         subject: Subject::Topic(topic.to_owned()),
         error: KafkaError::new(KafkaError::REQUEST_TIMED_OUT),
     }
+}
+
+/// Returns 128 bits of SHA-256, as the id of a stamp has them.
+pub fn digest(parts: &[&[u8]]) -> u128 {
+    let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
+    parts.iter().for_each(|part| digest.update(part));
+    digest.finish().as_ref().first_chunk().map_or(0, |first| u128::from_be_bytes(*first))
 }

@@ -6,5 +6,5 @@ mod cluster;
 mod table;
 
 pub use broker::{Actor, LocalBroker, Metric, Permission, TopicView};
-pub use cluster::{LocalCluster, PendingWrite};
-pub use table::StateTable;
+pub use cluster::{LocalCluster, PendingWrite, digest};
+pub use table::{StateTable, rows_under};

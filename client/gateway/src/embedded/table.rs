@@ -9,9 +9,9 @@ use std::{
 };
 
 use futures_util::{FutureExt, future::BoxFuture};
-use tidemark_client::{ClientError, CompactedTable, ReadError, RowObserver};
+use tidemark_client::{ClientError, CompactedTable, ProduceError, ProducerRecord, ReadError, RowObserver, Rows};
 
-use super::{LocalCluster, Metric};
+use super::{LocalCluster, Metric, PendingWrite};
 
 /// The memory that a row takes besides its key and its value.
 const ROW_BYTES: usize = 100;
@@ -24,8 +24,14 @@ pub struct StateTable {
     bytes: Arc<AtomicI64>,
 }
 
+/// Returns the rows whose keys have a prefix, with the rest of each key.
+pub fn rows_under<'a>(rows: &'a Rows, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a bytes::Bytes)> {
+    let later = rows.range::<str, _>((std::ops::Bound::Included(prefix), std::ops::Bound::Unbounded));
+    later.map_while(move |(key, row)| Some((key.strip_prefix(prefix)?, row)))
+}
+
 impl StateTable {
-    /// Starts a task that follows the topic as soon as it exists. `size` is a gauge for [`Self::bytes`].
+    /// Starts a task that follows the topic as soon as it exists. `size` is a gauge for the memory of the rows.
     pub fn start(cluster: Arc<LocalCluster>, topic: &'static str, size: Metric, observer: RowObserver) -> Self {
         let bytes = Arc::new(AtomicI64::new(0));
         let counted = bytes.clone();
@@ -46,8 +52,28 @@ impl StateTable {
     }
 
     /// Returns the approximate memory that the rows take.
-    pub fn bytes(&self) -> usize {
+    fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed) as usize
+    }
+
+    /// Whether the rows with a prefix take less memory than a limit.
+    pub fn is_below(&self, prefix: &str, bytes_max: usize) -> bool {
+        let size = |(key, row): (&str, &bytes::Bytes)| ROW_BYTES + key.len() + row.len();
+        self.bytes() < bytes_max
+            || (!prefix.is_empty() && rows_under(&self.rows(), prefix).map(size).sum::<usize>() < bytes_max)
+    }
+
+    /// Whether this broker leads the topic.
+    pub fn is_led_here(&self) -> bool {
+        self.cluster.broker.topic(self.topic).is_some_and(|topic| topic.is_led_here)
+    }
+
+    /// Queues a row without a condition. `None` deletes it.
+    ///
+    /// # Errors
+    /// Nothing was queued.
+    pub fn put(&self, key: String, value: Option<bytes::Bytes>) -> BoxFuture<'_, Result<PendingWrite, ProduceError>> {
+        self.cluster.queue(ProducerRecord { value, ..ProducerRecord::new(self.topic).partition(0).key(key) })
     }
 
     /// Creates the topic unless it exists.
@@ -55,7 +81,7 @@ impl StateTable {
     /// # Errors
     /// The controller has refused or cannot be reached.
     pub async fn create(&self) -> Result<(), ClientError> {
-        self.cluster.create_own(self.topic, &[("cleanup.policy", "compact")]).await.map(drop)
+        self.cluster.create_table(self.topic).await.map(drop)
     }
 
     /// Reads everything that was committed before the call. A missing topic has nothing to read.

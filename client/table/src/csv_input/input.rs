@@ -302,7 +302,8 @@ fn find_columns(
         names.iter().position(|name| name == wanted.trim()).or_else(similar)
     };
     let Some(list) = list else { return Ok(Vec::new()) };
-    let found = find(list).map(|column| vec![column]).or_else(|| list.split(',').map(find).collect());
+    let all = || (list == "*" && option == "text_columns").then(|| (0..names.len()).collect());
+    let found = find(list).map(|column| vec![column]).or_else(all).or_else(|| list.split(',').map(find).collect());
     found.ok_or_else(|| {
         options.unclear(
             format!("the file has no column {list:.60?}"),

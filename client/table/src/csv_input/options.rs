@@ -34,7 +34,7 @@ impl CsvOptions {
         ("header_line", "The number of the line with the names of the columns"),
         ("data_line", "The number of the first line with data, for a file with units below its header"),
         ("columns", "The names of the columns, with commas between them, for a file without a header"),
-        ("text_columns", "The columns that stay text, with commas between them"),
+        ("text_columns", "The columns that stay text, with commas between them, or * for all"),
         ("key_column", "The column with the key of each record"),
         ("time_column", "The column with the timestamp of each record, or two such as date,time"),
         ("time_format", "The spelling of times, such as %d/%m/%Y %H:%M"),

@@ -222,6 +222,10 @@ impl Core {
                 let connecting = self.site.host.connect_broker(&address, caller, Vec::new());
                 within(LOCAL_STEP_MAX, "the broker", Box::pin(async { Ok(Opened::of(connecting.await?)) })).await
             }
+            Ok(Request::TimeAndSecret) => self
+                .site
+                .sealer()
+                .map(|sealer| Opened::with(encode(&(self.site.now_ms(), sealer.0.for_edge(name).expose())))),
             Ok(Request::Service(request)) => {
                 match self.open_service(ServiceRequest { caller: Some(caller.clone()), ..request }, Some(name)).await {
                     Ok((opened, service)) => {

@@ -120,6 +120,14 @@ impl Edge {
         }
     }
 
+    pub async fn time_and_secret(&self) -> Result<(i64, String)> {
+        let mut opened = match self.other_holder() {
+            Some(holder) => self.site.ask_peer(holder, &Request::TimeAndSecret).await?,
+            None => self.open(&Request::TimeAndSecret).await?,
+        };
+        receive(&mut opened.wire, BYTES_MAX).await
+    }
+
     pub(super) fn health(&self) -> Health {
         let (brokers, of_mirrors) =
             (self.site.host.cluster().brokers, self.mirrors.lock().as_ref().map(Mirrors::health));

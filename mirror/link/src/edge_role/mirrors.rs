@@ -3,6 +3,7 @@
 use std::{fmt, io, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
+use tidemark_client::wire::devices::REGISTRY_TOPIC;
 use tidemark_client::{
     ClientConfig, Connector,
     wire::edge::{CORE_TOPIC, DOWN_PREFIX},
@@ -53,7 +54,7 @@ impl TopicRule for Direction {
         let came_down = source.is_some_and(|(cluster, name)| cluster == self.core_id && name.starts_with(DOWN_PREFIX));
         let goes_down = topic.starts_with(DOWN_PREFIX) && host.topic(CORE_TOPIC).is_some();
         let is_selected = config.mirror.as_ref().is_none_or(|mirror| mirror.selection.contains(topic));
-        is_selected && !topic.starts_with("__") && !came_down && !goes_down
+        topic == REGISTRY_TOPIC || (is_selected && !topic.starts_with("__") && !came_down && !goes_down)
     }
 
     fn copy_of(&self, topic: &str) -> String {

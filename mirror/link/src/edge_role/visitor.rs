@@ -25,7 +25,7 @@ pub struct Visitor {
 impl Visitor {
     /// Joins over a connection to the port for edges, as an edge that needs this version of the protocol.
     pub async fn join(wire: Wire, token: &Token, version_min: u32) -> Result<Self> {
-        let sealer = Sealer::new(&token.secret)?;
+        let sealer = Sealer(token.secret.clone());
         let wire = tls::connect(wire, CORE, &token.core_pin, StoredKey::generate(&sealer)?.open(&sealer)?).await?;
         let (name, secret) = (token.name.clone(), Some(token.secret.expose().to_owned()));
         let wire = ask(wire, encode(&Hello { version_min, name, secret, timeout_ms: TIMEOUT_MS, ..Hello::default() }))

@@ -20,15 +20,11 @@ use crate::{
 
 /// With this many uncommitted bytes, the broker stops reading from the client.
 const BYTES_MAX: usize = 512 << 10;
-/// The size of the names of all topic aliases.
-const ALIAS_BYTES_MAX: usize = 128 << 10;
 
 #[derive(Default)]
 pub(super) struct Inbound {
     uncommitted: VecDeque<Uncommitted>,
     bytes: usize,
-    /// The name of each alias from 1 on, or an empty one.
-    aliases: Vec<String>,
     /// The client has exceeded its quota.
     pub paused_until: Option<Instant>,
 }
@@ -40,25 +36,6 @@ struct Uncommitted {
     write: PendingWrite,
 }
 
-impl Inbound {
-    fn resolve_alias(&mut self, publish: &mut Publish, aliases_max: u16) -> Result {
-        let Some(alias) = publish.alias else { return Ok(()) };
-        Reason::InvalidTopicAlias
-            .unless((1..=aliases_max).contains(&alias), "the topic alias is 0 or above the broker's maximum")?;
-        self.aliases.resize(self.aliases.len().max(alias.into()), String::new());
-        let known = &mut self.aliases[usize::from(alias) - 1];
-        if publish.name.is_empty() {
-            publish.name.clone_from(known);
-            return Reason::ProtocolError.unless(!known.is_empty(), "the topic alias has not been set");
-        }
-        *known = publish.name.clone();
-        Reason::QuotaExceeded.unless(
-            self.aliases.iter().map(String::len).sum::<usize>() <= ALIAS_BYTES_MAX,
-            "the names of the topic aliases exceed 128 KiB",
-        )
-    }
-}
-
 impl Connection<'_> {
     pub(super) fn has_room_for_publishes(&self) -> bool {
         let Inbound { uncommitted, bytes, paused_until, .. } = &self.inbound;
@@ -67,11 +44,10 @@ impl Connection<'_> {
             && paused_until.is_none()
     }
 
-    pub(super) async fn publish(&mut self, mut publish: Publish) -> Result {
+    pub(super) async fn publish(&mut self, publish: Publish) -> Result {
         let (config, subscriber, Publish { id, qos, .. }) =
             (&self.broker.services.config, self.subscriber.clone(), &publish);
         let (id, qos, publisher) = (*id, *qos, self.broker.publisher(&subscriber.identity));
-        self.inbound.resolve_alias(&mut publish, config.aliases_max)?;
         let bytes =
             publish.name.len() + publish.properties.len() + publish.payload.len() + subscriber.identity.client_id.len();
         self.inbound.paused_until = subscriber.identity.charge(Traffic::Produce, bytes);
@@ -86,7 +62,12 @@ impl Connection<'_> {
             qos == 0 || !self.socket.out.is_v5() || self.session.unreleased.len() < config.receive_max.into();
         Reason::ReceiveMaximumExceeded
             .unless(is_within, "the client has more unfinished messages than Receive Maximum allows")?;
-        if qos == 2 && self.is_persistent() {
+        if let Some(Err(error)) =
+            self.device.as_ref().map(|own| own.devices.count_message(&own.client, publish.payload.len()))
+        {
+            poll_fn(|context| self.poll_commits(context)).await?;
+            return self.answer(id, qos, Err(error.into()));
+        } else if qos == 2 && self.is_persistent() {
             // If the broker fails before the session is stored, the client repeats its messages in the same order. They
             // get the same tickets then, so the log recognises them.
             let written = publisher.write_once(publish, &self.session.ticket.to_be_bytes()).boxed().await;

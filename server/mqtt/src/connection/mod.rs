@@ -1,4 +1,4 @@
-//! One client's connection. `open` handles CONNECT, and `run` is the loop that follows. It passes packets to `inbound`,
+//! One client's connection. `open` takes its session, and `run` is the loop that follows. It passes packets to `inbound`,
 //! `outbound` and `subscribe`.
 
 mod inbound;
@@ -7,5 +7,4 @@ mod outbound;
 mod run;
 mod subscribe;
 
-pub(crate) use open::log_in;
 pub(crate) use run::Connection;

@@ -80,9 +80,10 @@ impl Outbound {
         for flight in &session.flights {
             let entry = match &flight.source {
                 None => None,
-                Some(Source::Retained(name)) => {
-                    broker.retained.get(name).and_then(|message| Entry::of_retained(&services.config.rules, message))
-                }
+                Some(Source::Retained(name)) => broker
+                    .retained
+                    .get(identity, name)
+                    .and_then(|message| Entry::of_retained(identity.rules(), message)),
                 Some(Source::Log { topic, partition, offset, timestamp_ms }) => {
                     fetched.take_if(|last| {
                         (&last.topic, last.partition) != (topic, *partition)
@@ -96,7 +97,7 @@ impl Outbound {
                         .and_then(|fetched| fetched.records().flatten().find(|record| record.offset == *offset));
                     let record = record.filter(|record| record.timestamp_ms == *timestamp_ms);
                     (services.metrics.missed)(record.is_none().into());
-                    record.and_then(|record| Entry::of_record(&services.config.rules, topic, &record))
+                    record.and_then(|record| Entry::of_record(identity.rules(), topic, &record))
                 }
             };
             let message = entry.filter(|entry| identity.may_receive(&entry.target)).map(|entry| entry.message);

@@ -2,27 +2,24 @@
 
 use std::{
     future::poll_fn,
-    pin::Pin,
     sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
 
 use futures_util::{FutureExt, future::BoxFuture};
-use tokio::{
-    task::coop::consume_budget,
-    time::{Instant, Sleep},
-};
+use tokio::{task::coop::consume_budget, time::Instant};
 
 use super::{inbound::Inbound, outbound::Outbound};
 use crate::{
     broker::Broker,
     delivery::Subscriber,
+    login::DeviceLogin,
     packet::{Ack, Packet},
     refusal::{Reason, Result},
-    session::{Claim, Session, TAKEN_OVER_ELSEWHERE},
-    signal::{OWNER_CHANGED, STOPPING, TAKEN_OVER, WORK},
+    session::{Claim, Session},
     socket::Socket,
+    timer::Timer,
 };
 
 /// The packets that are handled before the output gets its turn.
@@ -38,6 +35,7 @@ pub(crate) struct Connection<'a> {
     pub(super) broker: &'a Broker,
     pub(super) socket: &'a mut Socket,
     pub(super) claim: Claim,
+    pub(super) device: Option<Box<DeviceLogin>>,
     pub(super) subscriber: Arc<Subscriber>,
     /// Its subscriptions and positions are in the hub, and its flights are in `outbound`.
     pub(super) session: Session,
@@ -49,8 +47,7 @@ pub(crate) struct Connection<'a> {
     pub(super) heard_at: Instant,
     pub(super) silence_max: Duration,
     pub(super) login_ends_at: Option<Instant>,
-    /// It is moved only to earlier times, so most packets do not touch it.
-    pub(super) timer: Pin<Box<Sleep>>,
+    pub(super) timer: Timer,
 }
 
 impl<'a> Connection<'a> {
@@ -119,10 +116,11 @@ impl<'a> Connection<'a> {
             Packet::Unsubscribe { id, filters } => return Ok(Some(self.unsubscribe(id, filters).boxed())),
             Packet::Ack { kind: Ack::Released, id, .. } => self.release(id),
             Packet::Ack { kind, id, has_failed } => self.acknowledge(kind, id, has_failed)?,
-            Packet::Ping => self.socket.out.ping_response(),
-            Packet::Connect(_) | Packet::Disconnect { .. } => {
-                return Err(Reason::ProtocolError.because("the client has sent CONNECT twice"));
+            Packet::Ping => {
+                self.socket.out.ping_response();
+                self.device.iter().for_each(|device| device.note_contact());
             }
+            Packet::Connect(_) | Packet::Disconnect { .. } => {}
         }
         Ok(None)
     }
@@ -142,13 +140,11 @@ impl<'a> Connection<'a> {
 
     /// Sends the output, and resolves when the loop has something to do. Returns false at the end of the stream.
     fn poll_progress(&mut self, context: &mut Context<'_>) -> Poll<Result<bool>> {
-        let flags = self.claim.signal.take(context);
-        Reason::ShuttingDown.unless(flags & STOPPING == 0, "the broker is stopping")?;
-        Reason::TakenOver.unless(flags & TAKEN_OVER == 0, "another connection has the same client id")?;
-        if flags & OWNER_CHANGED != 0 && self.claim.is_lost() {
-            return Poll::Ready(Err(TAKEN_OVER_ELSEWHERE));
-        }
-        self.outbound.may_have_more |= flags & WORK != 0;
+        self.outbound.may_have_more |= self.claim.poll_signal(context)?;
+        self.device
+            .iter_mut()
+            .try_for_each(|device| device.poll_allowed(context))
+            .inspect_err(|_| self.session.will = None)?;
         if !self.has_room_for_publishes() {
             // The client is not silent while the broker does not listen.
             self.heard_at = Instant::now();
@@ -181,13 +177,7 @@ impl<'a> Connection<'a> {
         let others = [self.save_at, self.login_ends_at, self.inbound.paused_until, self.outbound.paused_until];
         let silent_at = self.heard_at + self.silence_max;
         let next = others.into_iter().flatten().fold(silent_at, Instant::min);
-        if next < self.timer.deadline() {
-            self.timer.as_mut().reset(next);
-        }
-        std::task::ready!(self.timer.as_mut().poll(context));
-        let now = Instant::now();
-        self.timer.as_mut().reset(silent_at);
-        Reason::KeepAliveTimeout.unless(now < silent_at, "the client was silent for 1.5 times its keep alive")?;
+        let Some(now) = self.timer.poll_until(context, next, silent_at)? else { return Poll::Pending };
         Reason::MaximumConnectTime
             .unless(self.login_ends_at.is_none_or(|end| now < end), "the token or the certificate has expired")?;
         self.inbound.paused_until.take_if(|end| *end <= now);
@@ -219,13 +209,7 @@ impl<'a> Connection<'a> {
                     services.warn(format_args!("the session of {identity} keeps its earlier state: {refusal}"));
                 }
             }
-            if let Err(refusal) = result {
-                socket.out.disconnect(&refusal);
-                if refusal.reason != Reason::ShuttingDown {
-                    (services.metrics.closed)(1);
-                    services.warn(format_args!("{identity} is disconnected: {refusal}"));
-                }
-            }
+            socket.report_end(identity, result);
         })
     }
 }

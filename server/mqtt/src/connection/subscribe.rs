@@ -2,8 +2,6 @@
 
 use std::future::poll_fn;
 
-use tidemark_gateway::embedded::Permission;
-
 use super::Connection;
 use crate::{
     delivery::Subscription,
@@ -42,7 +40,7 @@ impl Connection<'_> {
             }
             results.push(admitted.map(|()| options.qos()));
         }
-        let ends = broker.hub.ends(&added).await?;
+        let ends = broker.hub.ends(&self.subscriber.identity, &added).await?;
         broker.hub.subscribe(&self.subscriber, added, &ends);
         let shared: Vec<_> =
             self.subscriber.outbox.lock().subscriptions.iter().filter(|one| one.is_shared()).cloned().collect();
@@ -60,9 +58,7 @@ impl Connection<'_> {
         let (identity, filter) = (&self.subscriber.identity, &wanted.filter);
         name::check_filter_size(filter)?;
         identity.authorize_filter(name::shared_filter(filter).unwrap_or(filter), wanted.is_shared())?;
-        if wanted.is_shared()
-            && !self.broker.services.cluster.broker.authorize(&identity.actor, Permission::ReadGroup(filter))
-        {
+        if wanted.is_shared() && !identity.may_share(filter) {
             return Err(
                 Reason::NotAuthorized.with(format!("{} needs Read on the group {filter}", identity.actor.principal))
             );
@@ -71,7 +67,7 @@ impl Connection<'_> {
         if outbox.subscriptions.iter().any(|one| one.filter == *filter) {
             return Ok(());
         } else if self.is_persistent() || wanted.is_shared() {
-            self.broker.check_session_space()?;
+            self.broker.sessions.check_space(identity)?;
         }
         let all = || outbox.subscriptions.iter().chain(added).chain([wanted]);
         let fits =
@@ -102,7 +98,7 @@ impl Connection<'_> {
         let removed = self.broker.hub.unsubscribe(&self.subscriber, Some(&filters));
         if removed.iter().any(|one| self.is_persistent() || one.is_shared()) {
             self.save().await?;
-            self.broker.delete_unused_groups(&removed).await?;
+            self.broker.delete_unused_groups(self.subscriber.identity.scope(), &removed).await?;
         }
         let existed: Vec<_> = filters.iter().map(|filter| removed.iter().any(|one| one.filter == *filter)).collect();
         self.socket.out.unsubscribed(packet_id, &existed);

@@ -31,7 +31,9 @@ impl Entry {
     /// names of another.
     pub fn of_record(rules: &Rules, topic: &str, record: &Record) -> Option<Self> {
         let name = message::name_of(record)?;
-        let target = rules.target(name).ok().filter(|target| target.topic == topic)?;
+        let target = rules.target(name).ok().filter(|target| target.topic == topic);
+        let target =
+            target.unwrap_or_else(|| Target { topic: topic.to_owned(), is_confined: true, ..Target::default() });
         Some(Self { message: Message::of_record(name, record), target, memory: Reservation::default() })
     }
 }

@@ -16,7 +16,7 @@ use super::{
     index::Index,
     outbox::{OwnPosition, Queued},
 };
-use crate::{refusal::Result, rules, services::Services};
+use crate::{identity::Identity, refusal::Result, rules, services::Services};
 
 /// The memory for the messages in all outboxes.
 const QUEUES_BYTES: usize = 128 << 20;
@@ -59,18 +59,6 @@ impl Hub {
         hub
     }
 
-    fn patterns(&self, subscriptions: &[Subscription]) -> Vec<String> {
-        let mut patterns = Vec::new();
-        for subscription in subscriptions.iter().filter(|one| !one.is_shared()) {
-            for target in self.services.config.rules.targets(&subscription.filter) {
-                if !patterns.contains(&target.topic) {
-                    patterns.push(target.topic);
-                }
-            }
-        }
-        patterns
-    }
-
     /// Adds the partitions that a pattern stands for, each at its beginning.
     pub(super) fn find_partitions(&self, pattern: &str, found: &mut Feeds) {
         for (topic, view) in self.services.topics(pattern) {
@@ -81,11 +69,18 @@ impl Hub {
     }
 
     /// Returns the ends of the partitions that the subscriptions read, after the publishes that this broker has accepted.
-    pub fn ends<'a>(&'a self, subscriptions: &'a [Subscription]) -> BoxFuture<'a, Result<Feeds>> {
+    pub fn ends<'a>(
+        &'a self,
+        identity: &'a Identity,
+        subscriptions: &'a [Subscription],
+    ) -> BoxFuture<'a, Result<Feeds>> {
         Box::pin(async move {
             let (cluster, mut ends) = (&self.services.cluster, Feeds::new());
+            if subscriptions.is_empty() {
+                return Ok(ends);
+            }
             cluster.flush(FLUSH_WAIT).await;
-            self.patterns(subscriptions).iter().for_each(|pattern| self.find_partitions(pattern, &mut ends));
+            identity.patterns(subscriptions).iter().for_each(|pattern| self.find_partitions(pattern, &mut ends));
             let asked: Vec<_> =
                 ends.iter().map(|((_, index), (topic, _))| (topic.as_str(), *index, OffsetSpec::Latest)).collect();
             let listed = cluster.client.admin().list_offsets(&asked).await;
@@ -105,14 +100,14 @@ impl Hub {
                 state.is_reader_stale = true;
             }
         }
-        let known = self.patterns(&subscriber.outbox.lock().subscriptions);
-        for pattern in self.patterns(subscriptions).iter().filter(|pattern| !known.contains(pattern)) {
+        let known = subscriber.identity.patterns(&subscriber.outbox.lock().subscriptions);
+        for pattern in subscriber.identity.patterns(subscriptions).iter().filter(|pattern| !known.contains(pattern)) {
             state.patterns.insert(pattern, subscriber.clone());
         }
         for one in subscriptions.iter().filter(|one| !one.is_shared()) {
             state.filters.insert(&one.filter, subscriber.clone());
+            self.changed.notify_one();
         }
-        self.changed.notify_one();
     }
 
     /// Adds subscriptions that begin at `ends`.
@@ -139,7 +134,7 @@ impl Hub {
         stored: &[(PartitionId, Position)],
         ends: &Feeds,
     ) {
-        let (mut state, patterns) = (self.state.lock(), self.patterns(&subscriptions));
+        let (mut state, patterns) = (self.state.lock(), subscriber.identity.patterns(&subscriptions));
         self.register(&mut state, subscriber, &subscriptions, ends);
         let mut outbox = subscriber.outbox.lock();
         outbox.subscriptions = subscriptions;
@@ -159,8 +154,8 @@ impl Hub {
         let is_named = |one: &mut Subscription| filters.is_none_or(|filters| filters.contains(&one.filter));
         let removed: Vec<_> = outbox.subscriptions.extract_if(.., is_named).collect();
         removed.iter().for_each(|one| state.filters.remove(&one.filter, subscriber));
-        let kept = self.patterns(&outbox.subscriptions);
-        for pattern in self.patterns(&removed).iter().filter(|pattern| !kept.contains(pattern)) {
+        let kept = subscriber.identity.patterns(&outbox.subscriptions);
+        for pattern in subscriber.identity.patterns(&removed).iter().filter(|pattern| !kept.contains(pattern)) {
             state.patterns.remove(pattern, subscriber);
             self.changed.notify_one();
         }
@@ -173,7 +168,7 @@ impl Hub {
     /// Returns what [`Self::resume`] needs. No position passes a message that has not been sent.
     pub fn snapshot(&self, subscriber: &Subscriber) -> (Vec<Subscription>, Vec<(PartitionId, Position)>) {
         let (state, mut outbox) = (self.state.lock(), subscriber.outbox.lock());
-        let mut positions = state.feeds_of(&self.patterns(&outbox.subscriptions));
+        let mut positions = state.feeds_of(&subscriber.identity.patterns(&outbox.subscriptions));
         positions.iter_mut().for_each(|(partition, position)| *position = outbox.position(*partition, *position));
         for one in &mut outbox.subscriptions {
             one.starts.retain(|(own, start)| {
@@ -202,5 +197,20 @@ impl State {
         let own =
             self.feeds.iter().filter(|(_, (topic, _))| patterns.iter().any(|pattern| rules::includes(pattern, topic)));
         own.map(|(partition, (_, position))| (*partition, *position)).collect()
+    }
+}
+
+impl Identity {
+    /// Returns the patterns of the topics that the feed must read for these subscriptions.
+    fn patterns(&self, subscriptions: &[Subscription]) -> Vec<String> {
+        let mut patterns = Vec::new();
+        for subscription in subscriptions.iter().filter(|one| !one.is_shared()) {
+            for target in self.rules().targets(&subscription.filter) {
+                if !patterns.contains(&target.topic) {
+                    patterns.push(target.topic);
+                }
+            }
+        }
+        patterns
     }
 }

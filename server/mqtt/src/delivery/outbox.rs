@@ -137,7 +137,8 @@ impl Outbox {
 impl Subscriber {
     pub(super) fn offer(&self, number: u64, queued: &Arc<Queued>, is_scarce: bool) {
         let (mut outbox, Queued { partition, position, .. }) = (self.outbox.lock(), &**queued);
-        if std::mem::replace(&mut outbox.last_offer, number) == number {
+        if std::mem::replace(&mut outbox.last_offer, number) == number || !self.identity.can_reach(&queued.entry.target)
+        {
             return;
         } else if let Some(own) = outbox.own_position(*partition) {
             if own.is_behind || position.offset < own.position.offset {
@@ -165,9 +166,9 @@ impl Subscriber {
     pub fn step(&self, retained: &Retained) -> Option<Option<Delivery>> {
         let (mut outbox, identity) = (self.outbox.lock(), &self.identity);
         if let Some(one) = outbox.subscriptions.iter_mut().find(|one| one.retained_cursor.is_some()) {
-            let message = retained.step(&one.filter, &mut one.retained_cursor);
+            let message = retained.step(identity, &one.filter, &mut one.retained_cursor);
             let message = message.filter(|message| !one.options.no_local() || message.sender != identity.sender);
-            let entry = message.and_then(|message| Entry::of_retained(&identity.services.config.rules, message));
+            let entry = message.and_then(|message| Entry::of_retained(identity.rules(), message));
             return Some(entry.filter(|entry| identity.may_receive(&entry.target)).map(|entry| {
                 let terms = one.extend(Terms { retain: true, ..Terms::default() }, &entry.message);
                 Delivery { entry: Arc::new(entry), terms, place: None, lease: None }

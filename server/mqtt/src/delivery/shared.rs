@@ -1,4 +1,5 @@
-//! Shared subscriptions. Each is the share group whose id is the whole `$share/NAME/FILTER`.
+//! Shared subscriptions. Each is the share group whose id is the whole `$share/NAME/FILTER`, after the scope of
+//! a device's tenant.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -11,7 +12,7 @@ use super::{
     Subscriber, Subscription,
     worker::{Member, Worker},
 };
-use crate::{name, refusal::Result, services::Services};
+use crate::{identity::Identity, name, refusal::Result, services::Services};
 
 pub(crate) struct SharedSubscriptions {
     services: Arc<Services>,
@@ -24,9 +25,9 @@ struct Group {
     task: JoinHandle<()>,
 }
 
-fn topics(services: &Services, group: &str) -> Vec<String> {
-    let targets = services.config.rules.targets(name::shared_filter(group).unwrap_or_default());
-    targets.iter().flat_map(|target| services.topics(&target.topic)).map(|(topic, _)| topic).collect()
+fn topics(identity: &Identity, filter: &str) -> Vec<String> {
+    let targets = identity.rules().targets(name::shared_filter(filter).unwrap_or_default());
+    targets.iter().flat_map(|target| identity.services.topics(&target.topic)).map(|(topic, _)| topic).collect()
 }
 
 impl SharedSubscriptions {
@@ -35,9 +36,10 @@ impl SharedSubscriptions {
     }
 
     /// Creates the group at the ends of its topics, unless it exists.
-    pub fn open<'a>(&'a self, subscriber: &'a Subscriber, group: &'a str) -> BoxFuture<'a, Result> {
+    pub fn open<'a>(&'a self, subscriber: &'a Subscriber, filter: &'a str) -> BoxFuture<'a, Result> {
         Box::pin(async move {
-            for topic in topics(&self.services, group) {
+            let group = &[subscriber.identity.scope(), filter].concat();
+            for topic in topics(&subscriber.identity, filter) {
                 if subscriber.identity.may_read(&topic, None) {
                     Queue::new(self.services.cluster.client.clone(), group, &topic)
                         .open(Some(OffsetSpec::Latest))
@@ -51,11 +53,11 @@ impl SharedSubscriptions {
     /// Adds a member or changes its options. `window` is the number of messages that it may have in flight.
     pub fn join(&self, subscriber: &Arc<Subscriber>, subscription: &Subscription, window: usize) {
         let mut groups = self.groups.lock();
-        let group = groups.entry(subscription.filter.clone()).or_insert_with(|| {
+        let group = groups.entry([subscriber.identity.scope(), &subscription.filter].concat()).or_insert_with(|| {
             let (members, followed) = watch::channel(Vec::new());
             Group {
                 members,
-                task: self.services.cluster.spawn(serve(self.services.clone(), subscription.clone(), followed).boxed()),
+                task: self.services.cluster.spawn(serve(subscriber.clone(), subscription.clone(), followed).boxed()),
             }
         });
         group.members.send_modify(|members| {
@@ -66,6 +68,7 @@ impl SharedSubscriptions {
 
     /// After the last member, this waits until the broker has settled its records and no longer uses the group.
     pub async fn leave(&self, subscriber: &Arc<Subscriber>, filter: &str) {
+        let filter = &[subscriber.identity.scope(), filter].concat();
         let task = {
             let mut groups = self.groups.lock();
             let Some(Group { members, .. }) = groups.get(filter) else { return };
@@ -80,12 +83,13 @@ impl SharedSubscriptions {
 }
 
 /// Runs a worker for each topic of a group.
-async fn serve(services: Arc<Services>, first: Subscription, mut members: watch::Receiver<Vec<Member>>) {
+async fn serve(founder: Arc<Subscriber>, first: Subscription, mut members: watch::Receiver<Vec<Member>>) {
+    let (identity, services) = (&founder.identity, &founder.identity.services);
     let (mut workers, mut metadata) = (Vec::<(String, JoinHandle<()>)>::new(), services.cluster.broker.changes());
     loop {
-        for topic in topics(&services, &first.filter) {
+        for topic in topics(identity, &first.filter) {
             if workers.iter().all(|(known, _)| *known != topic) {
-                let worker = Worker::new(services.clone(), &first, &topic, members.clone());
+                let worker = Worker::new(identity, &first, &topic, members.clone());
                 workers.push((topic, services.cluster.spawn(worker.run().boxed())));
             }
         }

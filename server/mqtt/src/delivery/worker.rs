@@ -11,7 +11,6 @@ use tidemark_client::{
     admin::OffsetSpec,
     queue::{Acknowledgement, Queue, Receipt, ReceiveOptions},
 };
-use tidemark_gateway::embedded::Permission;
 use tokio::{
     sync::{mpsc, watch},
     task::JoinHandle,
@@ -19,7 +18,13 @@ use tokio::{
 };
 
 use super::{Delivery, Entry, Lease, Subscriber, Subscription, Terms};
-use crate::{name, rules, services::Services, signal::WORK};
+use crate::{
+    identity::Identity,
+    name,
+    rules::{self, Rules},
+    services::Services,
+    signal::WORK,
+};
 
 /// The records of a broker that has failed reach other members after this time.
 const LOCK: Duration = Duration::from_secs(30);
@@ -45,6 +50,7 @@ impl Member {
 pub(super) struct Worker {
     services: Arc<Services>,
     queue: Queue,
+    rules: Rules,
     filter: String,
     topic: String,
     /// The `{user}` levels that a member must be allowed to read.
@@ -66,17 +72,14 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    pub fn new(
-        services: Arc<Services>,
-        first: &Subscription,
-        topic: &str,
-        members: watch::Receiver<Vec<Member>>,
-    ) -> Self {
+    pub fn new(identity: &Identity, first: &Subscription, topic: &str, members: watch::Receiver<Vec<Member>>) -> Self {
         let filter = name::shared_filter(&first.filter).unwrap_or_default().to_owned();
-        let targets = services.config.rules.targets(&filter).into_iter();
+        let services = identity.services.clone();
+        let targets = identity.rules().targets(&filter).into_iter();
         let (held, leases, leases_by_member, finished, returned) = Default::default();
         Self {
-            queue: Queue::new(services.cluster.client.clone(), &first.filter, topic),
+            queue: Queue::new(services.cluster.client.clone(), &[identity.scope(), &first.filter].concat(), topic),
+            rules: identity.rules().clone(),
             owners: targets.filter(|target| rules::includes(&target.topic, topic)).map(|target| target.owner).collect(),
             topic: topic.to_owned(),
             from: Some(OffsetSpec::Timestamp(first.since_ms)),
@@ -133,9 +136,8 @@ impl Worker {
 
     fn room(&self, member: &Member) -> usize {
         let identity = &member.subscriber.identity;
-        let is_allowed =
-            self.services.cluster.broker.may(&identity.actor, Permission::ReadGroup(&member.subscription.filter))
-                && self.owners.iter().all(|owner| identity.may_read(&self.topic, owner.as_deref()));
+        let is_allowed = identity.may_share(&member.subscription.filter)
+            && self.owners.iter().all(|owner| identity.may_read(&self.topic, owner.as_deref()));
         let used = self.leases_by_member.get(&member.key()).copied().unwrap_or(0);
         if is_allowed { member.window.min(LEASES_PER_MEMBER).saturating_sub(used) } else { 0 }
     }
@@ -148,8 +150,11 @@ impl Worker {
         match received {
             Ok(records) if !records.is_empty() => {
                 for (receipt, acquired) in records {
-                    match Entry::of_record(&self.services.config.rules, &self.topic, &acquired.record) {
-                        Some(entry) if name::matches(&self.filter, &entry.message.content.name) => {
+                    match Entry::of_record(&self.rules, &self.topic, &acquired.record) {
+                        Some(entry)
+                            if !entry.target.is_confined
+                                && name::matches(&self.filter, &entry.message.content.name) =>
+                        {
                             self.held.push_back((receipt, entry))
                         }
                         _ => self.finished.push(receipt),

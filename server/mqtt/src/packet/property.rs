@@ -25,8 +25,11 @@ pub(crate) const REASON_STRING: u8 = 0x1F;
 pub(crate) const RECEIVE_MAXIMUM: u8 = 0x21;
 pub(crate) const TOPIC_ALIAS_MAXIMUM: u8 = 0x22;
 pub(crate) const TOPIC_ALIAS: u8 = 0x23;
+pub(crate) const MAXIMUM_QOS: u8 = 0x24;
 pub(crate) const USER_PROPERTY: u8 = 0x26;
 pub(crate) const MAXIMUM_PACKET_SIZE: u8 = 0x27;
+pub(crate) const SUBSCRIPTION_IDS_AVAILABLE: u8 = 0x29;
+pub(crate) const SHARED_SUBSCRIPTIONS_AVAILABLE: u8 = 0x2A;
 
 /// Each property of a message becomes a header, which takes far more memory than its five bytes in a packet.
 const COUNT_MAX: usize = 1000;

@@ -4,4 +4,4 @@ mod state;
 mod store;
 
 pub(crate) use state::{Flight, Lifetime, Session, Will};
-pub(crate) use store::{Claim, SessionStore, TAKEN_OVER_ELSEWHERE};
+pub(crate) use store::{Claim, SessionStore};

@@ -4,12 +4,12 @@
 //! stamps with one id. A broker claims the session by writing the owner's row with a higher epoch, after which the
 //! partition's leader refuses the records of all earlier owners. The state that the broker reads next is therefore final.
 
-use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tidemark_client::{ProducerRecord, Rows, StampedRecord};
-use tidemark_gateway::embedded::StateTable;
+use tidemark_gateway::embedded::{StateTable, digest, rows_under};
 use tidemark_record::{
     FieldReader,
     dedup::{Sequence, Stamp, Verdict},
@@ -22,10 +22,10 @@ use tokio::{
 
 use super::{Lifetime, Session, state::VERSION};
 use crate::{
-    publisher::digest,
+    identity::Identity,
     refusal::{Reason, Refusal, Result},
     services::Services,
-    signal::{OWNER_CHANGED, Signal, TAKEN_OVER},
+    signal::{OWNER_CHANGED, STOPPING, Signal, TAKEN_OVER, WORK},
 };
 
 const TOPIC: &str = "__tidemark_mqtt_sessions";
@@ -35,7 +35,7 @@ const STATE: &str = "s/";
 const HANDOVER_WAIT: Duration = Duration::from_millis(300);
 const CLAIM_ATTEMPTS: u32 = 50;
 
-pub(crate) const TAKEN_OVER_ELSEWHERE: Refusal = Reason::TakenOver.because("another broker has taken over the session");
+const TAKEN_OVER_ELSEWHERE: Refusal = Reason::TakenOver.because("another broker has taken over the session");
 const CONTENDED: Refusal = Reason::Unavailable.because("another write of this session has not finished");
 
 pub(crate) struct SessionStore {
@@ -174,10 +174,15 @@ impl SessionStore {
         Ok(claim.epoch.map(|_| claim))
     }
 
+    pub fn check_space(&self, identity: &Identity) -> Result {
+        let has_space = identity.has_space(&self.table, STATE, self.services.config.sessions_bytes_max, 0);
+        Reason::QuotaExceeded.unless(has_space, "the stored sessions have reached tidemark.mqtt.sessions.bytes.max")
+    }
+
     /// Whether any stored session has this shared subscription.
-    pub fn has_subscriber(&self, filter: &str) -> bool {
-        let rows = self.table.rows();
-        let states = rows.range::<str, _>((Bound::Included(STATE), Bound::Unbounded)).map(|(_, row)| row);
+    pub fn has_subscriber(&self, scope: &str, filter: &str) -> bool {
+        let (rows, prefix) = (self.table.rows(), [STATE, if scope.is_empty() { "User:" } else { scope }].concat());
+        let states = rows_under(&rows, &prefix).map(|(_, row)| row);
         let mut sharing =
             states.filter(|row| lifetime(row).is_some_and(|own| own.has_shared)).filter_map(Session::decode);
         sharing.any(|session| session.subscriptions.iter().any(|one| one.filter == filter))
@@ -208,6 +213,14 @@ impl Claim {
 
     fn last_epoch(&self) -> Option<i64> {
         self.owner().map(|(epoch, _)| epoch).max(self.row().as_ref().and_then(lifetime).map(|own| own.epoch))
+    }
+
+    /// Returns whether there may be something to send, or why the connection must end.
+    pub fn poll_signal(&self, context: &std::task::Context<'_>) -> Result<bool> {
+        let flags = self.signal.take(context);
+        Reason::ShuttingDown.unless(flags & STOPPING == 0, "the broker is stopping")?;
+        Reason::TakenOver.unless(flags & TAKEN_OVER == 0, "another connection has the same client id")?;
+        if flags & OWNER_CHANGED != 0 && self.is_lost() { Err(TAKEN_OVER_ELSEWHERE) } else { Ok(flags & WORK != 0) }
     }
 
     pub fn is_lost(&self) -> bool {

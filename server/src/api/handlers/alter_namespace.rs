@@ -1,8 +1,8 @@
-//! AlterNamespace, an API of Tidemark's own: gives a prefix of topic names to an edge. The controller handles it.
+//! AlterNamespace, an API of Tidemark's own: gives a prefix of topic names to an edge or a tenant, in the controller.
 
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
-    edge::{ADOPT, AlterNamespaceRequest, AlterNamespaceResponse, CLAIM, PREPARE, RELEASE},
+    edge::{ADOPT, AlterNamespaceRequest, AlterNamespaceResponse, CLAIM, OF_TENANT, PREPARE, RELEASE},
     shape::Shape,
 };
 
@@ -28,12 +28,15 @@ async fn alter(context: &RequestContext, request: AlterNamespaceRequest) -> Resu
     let AlterNamespaceRequest { action, name, partitions_max, bytes_max } = request;
     context.authorize_cluster(Operation::Alter)?;
     let controller = &context.broker.controller;
+    let (action, is_of_tenant) = (action & !OF_TENANT, action & OF_TENANT != 0);
     match action {
         PREPARE => controller.prepare_link().await?,
         CLAIM | ADOPT => {
-            controller.claim_namespace(&name, Namespace { partitions_max, bytes_max }, action == ADOPT).await?
+            controller
+                .claim_namespace(&name, Namespace { partitions_max, bytes_max, is_of_tenant }, action == ADOPT)
+                .await?
         }
-        RELEASE => controller.release_namespace(&name).await?,
+        RELEASE => controller.release_namespace(&name, is_of_tenant).await?,
         _ => {
             let why = "This broker does not support the action; upgrade it.";
             return Err(ResourceError::new(ResponseError::InvalidRequest, why));

@@ -78,6 +78,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
                     &tidemark_wire::retries::VERSIONS,
                     &tidemark_wire::route::VERSIONS,
                     &tidemark_wire::edge::VERSIONS,
+                    &tidemark_wire::devices::VERSIONS,
                     &tidemark_wire::queue::VERSIONS,
                 ]
                 .concat(),

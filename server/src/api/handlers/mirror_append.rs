@@ -160,7 +160,7 @@ fn check_epoch(context: &RequestContext, image: &Image, requested: &MirrorAppend
     if requested.mirror_epoch < mirror.epoch || !is_writable || (context.is_of_edge() && !is_open_to_edge) {
         return Err((ResponseError::ProducerFenced, format!("topic {name} was taken over, stopped or promoted")));
     }
-    if context.is_of_edge() && !only_asks {
+    if !only_asks {
         context.check_disk_quota(image, topic).map_err(|why| (ResponseError::KafkaStorageError, why))?;
     }
     Ok(())

@@ -61,6 +61,7 @@ pub(super) mod list_groups;
 pub(super) mod list_offsets;
 pub(super) mod list_partition_reassignments;
 pub(super) mod list_transactions;
+pub(super) mod manage_devices;
 pub(super) mod metadata;
 pub(super) mod mirror_append;
 pub(super) mod offset_commit;

@@ -403,7 +403,7 @@ impl Work<'_> {
             return Err(ResponseError::InvalidTopicException.into());
         }
         check_writable(topic)?;
-        if let Some(topic) = topic.filter(|_| self.context.is_of_edge()) {
+        if let Some(topic) = topic.filter(|topic| topic.name.contains('.')) {
             let full = |why| Failure { message: Some(why), ..ResponseError::PolicyViolation.into() };
             self.context.check_disk_quota(&self.context.broker.controller.image(), topic).map_err(full)?;
         }

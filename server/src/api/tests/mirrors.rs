@@ -129,6 +129,7 @@ async fn mirror_apis_are_advertised_only_on_request() {
             &tidemark_wire::retries::VERSIONS,
             &tidemark_wire::route::VERSIONS,
             &tidemark_wire::edge::VERSIONS,
+            &tidemark_wire::devices::VERSIONS,
             &tidemark_wire::queue::VERSIONS
         ]
         .concat()

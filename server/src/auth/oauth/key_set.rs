@@ -1,8 +1,8 @@
 //! A JSON Web Key Set (RFC 7517), and signature verification with its keys.
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
-use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 use serde_json::Value;
+use tidemark_tls::TokenKey;
 
 /// Limits the work for a token without a key id, which is checked against every key.
 const KEYS_MAX: usize = 100;
@@ -18,14 +18,7 @@ struct Key {
     id: Option<String>,
     /// The only algorithm that the provider uses with this key, if it names one.
     algorithm: Option<String>,
-    public: PublicKey,
-}
-
-#[derive(Debug, Clone)]
-enum PublicKey {
-    Rsa(RsaPublicKeyComponents<Vec<u8>>),
-    /// A point on a curve, with the name of the one algorithm that fits the curve.
-    Curve(&'static str, UnparsedPublicKey<Vec<u8>>),
+    public: TokenKey,
 }
 
 impl KeySet {
@@ -64,42 +57,20 @@ impl Key {
             return None;
         }
         let bytes = |name: &str| BASE64_URL_SAFE_NO_PAD.decode(json[name].as_str()?.trim_end_matches('=')).ok();
-        // Some providers add a sign byte to integers, which ring rejects.
-        let integer = |name| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect());
-        let point = || Some([vec![UNCOMPRESSED], bytes("x")?, bytes("y")?].concat());
-        let curve = |name, algorithm: &'static dyn VerificationAlgorithm, point| {
-            PublicKey::Curve(name, UnparsedPublicKey::new(algorithm, point))
-        };
         let public = match (json["kty"].as_str()?, json["crv"].as_str()) {
-            ("RSA", _) => PublicKey::Rsa(RsaPublicKeyComponents { n: integer("n")?, e: integer("e")? }),
-            ("EC", Some("P-256")) => curve("ES256", &signature::ECDSA_P256_SHA256_FIXED, point()?),
-            ("EC", Some("P-384")) => curve("ES384", &signature::ECDSA_P384_SHA384_FIXED, point()?),
-            ("OKP", Some("Ed25519")) => curve("EdDSA", &signature::ED25519, bytes("x")?),
+            ("RSA", _) => TokenKey::rsa(&bytes("n")?, &bytes("e")?),
+            ("EC", Some(curve @ ("P-256" | "P-384"))) => {
+                TokenKey::on_curve(curve, [vec![UNCOMPRESSED], bytes("x")?, bytes("y")?].concat())?
+            }
+            ("OKP", Some(curve @ "Ed25519")) => TokenKey::on_curve(curve, bytes("x")?)?,
             _ => return None,
         };
         let text = |name: &str| json[name].as_str().map(str::to_owned);
         Some(Self { id: text("kid"), algorithm: text("alg"), public })
     }
 
-    /// The token's header can only choose among the algorithms that fit the key, so `none` and HMAC never verify.
     fn verifies(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
-        if self.algorithm.as_ref().is_some_and(|only| only != algorithm) {
-            return false;
-        }
-        match &self.public {
-            PublicKey::Curve(name, key) => *name == algorithm && key.verify(message, signature).is_ok(),
-            PublicKey::Rsa(key) => {
-                let parameters = match algorithm {
-                    "RS256" => &signature::RSA_PKCS1_2048_8192_SHA256,
-                    "RS384" => &signature::RSA_PKCS1_2048_8192_SHA384,
-                    "RS512" => &signature::RSA_PKCS1_2048_8192_SHA512,
-                    "PS256" => &signature::RSA_PSS_2048_8192_SHA256,
-                    "PS384" => &signature::RSA_PSS_2048_8192_SHA384,
-                    "PS512" => &signature::RSA_PSS_2048_8192_SHA512,
-                    _ => return false,
-                };
-                key.verify(parameters, message, signature).is_ok()
-            }
-        }
+        self.algorithm.as_ref().is_none_or(|only| only == algorithm)
+            && self.public.verifies(algorithm, message, signature)
     }
 }

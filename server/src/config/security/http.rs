@@ -1,4 +1,4 @@
-//! Reads the address of the HTTP port and its `listener.name.http.*` settings. The ports for MQTT follow the same rules.
+//! Reads the address of the HTTP port and its `listener.name.http.*` settings. The optional ports follow the same rules.
 
 use std::net::SocketAddr;
 
@@ -18,6 +18,10 @@ pub enum PortKind {
     Http,
     /// MQTT for the broker's users.
     Mqtt,
+    /// MQTT for registered devices.
+    DeviceMqtt,
+    /// HTTP for registered devices.
+    DeviceHttp,
 }
 
 impl PortKind {
@@ -31,6 +35,8 @@ impl PortKind {
         match self {
             Self::Http => ("http", KEY, "http"),
             Self::Mqtt => ("mqtt", "tidemark.mqtt.listeners", "mqtt"),
+            Self::DeviceMqtt => ("device-mqtt", "tidemark.devices.mqtt.listeners", "mqtt"),
+            Self::DeviceHttp => ("device-http", "tidemark.devices.http.listeners", "http"),
         }
     }
 }
@@ -54,15 +60,12 @@ pub(super) fn optional_ports(
     allow_plaintext: bool,
 ) -> Result<Vec<OptionalPort>, ConfigError> {
     let mut ports = Vec::new();
-    for kind in [PortKind::Mqtt] {
+    for kind in [PortKind::Mqtt, PortKind::DeviceMqtt, PortKind::DeviceHttp] {
         for text in settings.list(kind.words().1) {
             let (address, security) = port(settings, kind, text, listeners, allow_plaintext)?;
-            ports.push(OptionalPort {
-                ways_in: ways_in(settings, kind, listeners, &security)?,
-                kind,
-                address,
-                security,
-            });
+            let ways_in =
+                if kind == PortKind::Mqtt { ways_in(settings, kind, listeners, &security)? } else { Vec::new() };
+            ports.push(OptionalPort { ways_in, kind, address, security });
         }
     }
     Ok(ports)
@@ -103,6 +106,16 @@ fn port(
         _ => (inherits_tls || stores::has_keystore(&scope.prefixed_only()), text),
     };
     let address = settings.address(key, address.trim_end_matches('/'), has_tls || allow_plaintext)?;
+    if matches!(kind, PortKind::DeviceMqtt | PortKind::DeviceHttp) {
+        tls::refuse_client_auth(&scope)?;
+        return Ok((
+            address,
+            ListenerSecurity {
+                tls: has_tls.then(|| tls::device_acceptor(&scope)).transpose()?,
+                ..ListenerSecurity::default()
+            },
+        ));
+    }
     let asking = listeners.iter().filter(|listener| requirements(listener).tls.is_some());
     let asking: Vec<_> = asking.map(|listener| Scope::new(settings, &listener.name)).collect();
     let tls = has_tls.then(|| tls::http_acceptor(&scope, &asking)).transpose()?;

@@ -25,7 +25,7 @@ pub struct SecurityConfig {
     pub http: ListenerSecurity,
     /// The ways in which an HTTP caller can be admitted.
     pub http_ways_in: Vec<Requirements>,
-    /// The ports for MQTT.
+    /// The ports for MQTT and for devices.
     pub optional_ports: Vec<OptionalPort>,
     /// The TLS settings between brokers.
     pub peers: Option<PeerTls>,

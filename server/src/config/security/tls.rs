@@ -44,6 +44,20 @@ pub(super) fn http_acceptor(scope: &Scope<'_>, asking: &[Scope<'_>]) -> Result<T
     })
 }
 
+/// Builds the acceptor of a port for devices, whose CAs are in the registry.
+pub(super) fn device_acceptor(scope: &Scope<'_>) -> Result<TlsAcceptor, ConfigError> {
+    Ok(TlsAcceptor {
+        context: context((scope, scope), ClientAuth::Unverified, versions(scope)?)?,
+        rules: mapping_rules(None)?,
+    })
+}
+
+/// Refuses a setting that an operator would trust to protect a port for devices.
+pub(super) fn refuse_client_auth(scope: &Scope<'_>) -> Result<(), ConfigError> {
+    let entry = scope.prefixed_only().get("ssl.client.auth");
+    entry.map_or(Ok(()), |entry| Err(entry.error("the registry decides how each device logs in; remove the setting")))
+}
+
 fn mapping_rules(scope: Option<&Scope<'_>>) -> Result<Arc<MappingRules>, ConfigError> {
     let rules = scope.and_then(|scope| scope.get(MAPPING_RULES));
     let rules = rules.unwrap_or_else(|| Entry { key: MAPPING_RULES.into(), value: "DEFAULT" });
@@ -58,7 +72,8 @@ pub(super) fn context(
 ) -> Result<Arc<TlsContext>, ConfigError> {
     scope.reject_plugin("ssl.engine.factory.class")?;
     let keystore = keystore(scope)?;
-    let truststore = (client_auth != ClientAuth::None).then(|| truststore(trusted)).transpose()?;
+    let truststore =
+        matches!(client_auth, ClientAuth::Requested | ClientAuth::Required).then(|| truststore(trusted)).transpose()?;
     let cipher_suites = cipher_suites(scope, &versions)?;
     Ok(Arc::new(TlsContext::load(TlsSettings { keystore, truststore, client_auth, versions, cipher_suites })?))
 }

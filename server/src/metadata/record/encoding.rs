@@ -127,8 +127,7 @@ impl MetadataRecord {
             Self::DeleteTopic { topic_id } => out.uuid(topic_id),
             Self::Namespace { name, namespace } => {
                 out.text(name);
-                out.flag(namespace.is_some());
-                namespace.iter().for_each(|namespace| namespace.write(&mut out));
+                Namespace::write(*namespace, &mut out);
             }
             Self::Route { name, route } => {
                 out.text(name);
@@ -319,10 +318,7 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
         }
         TOPIC_MIRROR => MetadataRecord::TopicMirror { topic_id: body.uuid()?, mirror: read_mirror(body)? },
         BROKER_CAPACITY => MetadataRecord::BrokerCapacity { broker_id: body.int()?, replicas_max: body.uint()? },
-        NAMESPACE => MetadataRecord::Namespace {
-            name: body.text()?,
-            namespace: if body.flag()? { Some(Namespace::read(body)?) } else { None },
-        },
+        NAMESPACE => MetadataRecord::Namespace { name: body.text()?, namespace: Namespace::read(body)? },
         ROUTE => MetadataRecord::Route {
             name: body.text()?,
             route: if body.flag()? { Some(Route::read(body)?.into()) } else { None },

@@ -95,7 +95,11 @@ fn of_mirrors() -> impl Strategy<Value = MetadataRecord> {
     let route = route.prop_map(|(name, id, condition, starts, has_password)| {
         Arc::new(Route { target: (name, id), condition, starts, has_password, ..Route::default() })
     });
-    let limits = any::<(i32, i64)>().prop_map(|(partitions_max, bytes_max)| Namespace { partitions_max, bytes_max });
+    let limits = any::<(i32, i64, bool)>().prop_map(|(partitions_max, bytes_max, is_of_tenant)| Namespace {
+        partitions_max,
+        bytes_max,
+        is_of_tenant,
+    });
     prop_oneof![
         (text(), proptest::option::of(limits))
             .prop_map(|(name, namespace)| MetadataRecord::Namespace { name, namespace }),

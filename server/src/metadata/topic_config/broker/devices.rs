@@ -45,3 +45,25 @@ pub(super) const MQTT: &[BrokerSetting] = &[
          refused unless it replaces one that is as large.")
         .valid(Min(0)),
 ];
+
+#[rustfmt::skip]
+pub(super) const DEVICES: &[BrokerSetting] = &[
+    setting("tidemark.devices.mqtt.listeners", String, Some(""),
+        "The addresses on which registered devices connect with MQTT, in the form of `tidemark.mqtt.listeners`.")
+        .flag("--device-mqtt HOST:PORT"),
+    setting("tidemark.devices.http.listeners", String, Some(""),
+        "The addresses of HTTP ports that have only the routes for devices. `https://` or `http://` may precede each.")
+        .flag("--device-http HOST:PORT"),
+    setting("tidemark.devices.topic.template", String, Some("hono.{kind}.{tenant}"),
+        "The names of the topics of a tenant. Without `.{tenant}` at the end, all tenants share their topics. All \
+         brokers of a core and its edges need the same value."),
+    setting("tidemark.devices.payload.bytes.max", Int, Some("2048"),
+        "The size of a device's message, unless its tenant has `ext.max-payload-size`.")
+        .valid(Range(1, 16_777_216)),
+    setting("tidemark.devices.registry.body.bytes.max", Int, Some("2048"),
+        "The size of a tenant, a device or a set of credentials in a request to the management API.")
+        .valid(Range(128, 65_536)),
+    setting("tidemark.devices.command.ack.timeout.ms", Int, Some("1000"),
+        "The time in which a device must send PUBACK for a command without a lifetime.")
+        .valid(Range(1, 8000)),
+];

@@ -27,13 +27,14 @@ impl Configuration {
         let resolver = Arc::new(SingleCertAndKey::from(identity.certified.clone()));
         let mut verifier = Verifier::new(stores.trust()?.unwrap_or_else(Trust::none), &provider);
         verifier.requires_client = settings.client_auth == ClientAuth::Required;
+        verifier.defers_client = settings.client_auth == ClientAuth::Unverified;
         let (verifier, versions) = (Arc::new(verifier), settings.protocol_versions());
         let server = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions)
             .map_err(|cause| keystore.error(cause))?;
         let mut server = match settings.client_auth {
             ClientAuth::None => server.with_no_client_auth(),
-            ClientAuth::Requested | ClientAuth::Required => server.with_client_cert_verifier(verifier.clone()),
+            _ => server.with_client_cert_verifier(verifier.clone()),
         }
         .with_cert_resolver(resolver.clone());
         let mut client = ClientConfig::builder_with_provider(provider)

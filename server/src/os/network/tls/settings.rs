@@ -17,6 +17,8 @@ pub enum ClientAuth {
     Requested,
     /// Every client must present a valid certificate.
     Required,
+    /// A client may present any certificate whose key it has. It proves nothing until somebody verifies the chain.
+    Unverified,
 }
 
 /// A version of the TLS protocol.

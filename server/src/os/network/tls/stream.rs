@@ -50,7 +50,16 @@ impl TlsStream {
         self.peer_chain().first().map(AsRef::as_ref)
     }
 
-    pub(super) fn peer_chain(&self) -> &[CertificateDer<'static>] {
+    /// Returns the host name that the client has asked for.
+    pub fn server_name(&self) -> Option<&str> {
+        match &self.0 {
+            tokio_rustls::TlsStream::Server(stream) => stream.get_ref().1.server_name(),
+            tokio_rustls::TlsStream::Client(_) => None,
+        }
+    }
+
+    /// Returns the certificates that the peer has presented.
+    pub fn peer_chain(&self) -> &[CertificateDer<'static>] {
         self.0.get_ref().1.peer_certificates().unwrap_or_default()
     }
 

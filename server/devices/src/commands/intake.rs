@@ -1,0 +1,187 @@
+//! Reads all partitions of all command topics. Clients hash keys differently, so a device's commands can be in any.
+
+use std::{sync::Arc, time::Duration};
+
+use tidemark_client::{BatchEvent, BatchReader, FetchLimits, Isolation, Position, ReadError};
+use tidemark_gateway::embedded::TopicView;
+use tokio::{sync::Notify, time::sleep};
+
+use super::{
+    Router, header,
+    progress::{CommandId, Progress},
+};
+use crate::{
+    config::{COMMAND, REMOTE_COMMAND},
+    registry::Registry,
+};
+
+/// A topic is not read further while its commands without a lifetime take this much memory.
+const TOPIC_BYTES_MAX: usize = 8 << 20;
+const PAUSE: Duration = Duration::from_millis(500);
+
+#[derive(PartialEq, Eq)]
+pub(super) struct Source {
+    pub topic: String,
+    view: TopicView,
+    /// It is `None` if tenants share the topic.
+    tenant: Option<String>,
+    pub is_from_core: bool,
+}
+
+impl Source {
+    fn partition(&self, index: i32) -> String {
+        format!("{}/{index}", self.view.id.simple())
+    }
+}
+
+impl Router {
+    pub(super) async fn take_in(self: Arc<Self>) {
+        let limits = FetchLimits {
+            bytes_max: 128 << 10,
+            wait_max: Duration::from_secs(20),
+            isolation: Isolation::ReadCommitted,
+            inflated_bytes_max: 4 << 20,
+            ..FetchLimits::default()
+        };
+        let (mut reader, mut metadata) =
+            (BatchReader::new(self.cluster.client.clone(), limits), self.cluster.broker.changes());
+        let (tenants, mut sources, mut is_stale) = (Arc::new(Notify::new()), Vec::new(), true);
+        let _listening = self.registry.changes.listen(Registry::ANY_TENANT.to_owned(), &tenants);
+        let mut paused = Vec::<(String, i32)>::new();
+        let is_full = |topic: &str, share| {
+            self.pending.lock().bytes.get(topic).is_some_and(|bytes| *bytes >= TOPIC_BYTES_MAX / share)
+        };
+        loop {
+            if std::mem::take(&mut is_stale)
+                && let Some(current) = Some(self.sources()).filter(|current| *current != sources)
+            {
+                while self.claims.refresh().await.is_err() {
+                    sleep(PAUSE).await;
+                }
+                sources = current;
+                self.seek(&mut reader, &sources);
+            }
+            tokio::select! {
+                biased;
+                () = tenants.notified() => is_stale = true,
+                Ok(()) = metadata.changed() => is_stale = true,
+                () = self.has_room.notified(), if !paused.is_empty() => {
+                    for (topic, partition) in paused.extract_if(.., |(topic, _)| !is_full(topic, 2)) {
+                        reader.set_paused(&topic, partition, false);
+                        reader.cancel();
+                    }
+                }
+                event = reader.next() => {
+                    let Some(source) = sources.iter().find(|source| source.topic == event.topic()) else { continue };
+                    if !self.take(&mut reader, source, &event) {
+                        sleep(PAUSE).await;
+                    } else if is_full(&source.topic, 1) {
+                        reader.set_paused(&source.topic, event.partition(), true);
+                        paused.push((source.topic.clone(), event.partition()));
+                    }
+                }
+            }
+        }
+    }
+
+    fn sources(&self) -> Vec<Source> {
+        let (topics, mut sources) = (&self.config.topics, Vec::<Source>::new());
+        for tenant in self.registry.tenants().iter().filter(|tenant| tenant.edge().is_none()) {
+            for (kind, is_from_core) in [(COMMAND, false), (REMOTE_COMMAND, true)] {
+                let (topic, tenant) = (topics.name(kind, &tenant.id), (!topics.is_shared).then(|| tenant.id.clone()));
+                let view = self.cluster.broker.topic(&topic).map(|view| TopicView { is_led_here: false, ..view });
+                sources.extend(view.map(|view| Source { topic, view, tenant, is_from_core }));
+            }
+            if topics.is_shared {
+                break;
+            }
+        }
+        sources
+    }
+
+    fn seek(&self, reader: &mut BatchReader, sources: &[Source]) {
+        reader.cancel();
+        reader.retain(|_, _| false);
+        for source in sources {
+            for index in 0..source.view.partitions {
+                let stored = Progress::stored(&self.claims.rows(), &source.partition(index));
+                let start = Progress {
+                    next_offset: stored.open.first().copied().unwrap_or(stored.next_offset),
+                    ..Progress::default()
+                };
+                let offset = self.pending.lock().partitions.entry(source.partition(index)).or_insert(start).next_offset;
+                reader.seek(
+                    &source.topic,
+                    index,
+                    Position { topic_id: Some(source.view.id), offset, leader_epoch: None },
+                );
+            }
+        }
+    }
+
+    /// Returns false if the partition cannot be read at the moment.
+    fn take(self: &Arc<Self>, reader: &mut BatchReader, source: &Source, event: &BatchEvent) -> bool {
+        let position = reader
+            .position(&source.topic, event.partition())
+            .filter(|position| position.topic_id == Some(source.view.id));
+        let (Some(mut position), partition, mut latest_ms) = (position, source.partition(event.partition()), 0) else {
+            return false;
+        };
+        match event {
+            BatchEvent::Batches(fetched) => {
+                for record in fetched.records() {
+                    match record {
+                        Ok(record) => {
+                            let id = CommandId {
+                                partition: partition.clone(),
+                                offset: record.offset,
+                                timestamp_ms: record.timestamp_ms,
+                            };
+                            latest_ms = latest_ms.max(record.timestamp_ms);
+                            let is_settled = id.is_settled(&self.claims.rows());
+                            match source
+                                .tenant
+                                .as_deref()
+                                .or(header(&record, "tenant_id"))
+                                .and_then(|id| self.registry.tenant(id))
+                            {
+                                _ if is_settled => {}
+                                Some(tenant) => self.dispatch(source, tenant, id, &record),
+                                None => {
+                                    (self.refused)(1);
+                                    tracing::info!(
+                                        topic = source.topic,
+                                        offset = id.offset,
+                                        "a command is skipped, because its header tenant_id names no tenant"
+                                    );
+                                }
+                            }
+                        }
+                        Err(error) => {
+                            tracing::warn!(%error, "the commands of a batch are skipped");
+                            let is_damaged =
+                                |base| matches!(error, ReadError::Damaged { offset, .. } if offset == base);
+                            if let Some(batch) =
+                                fetched.batches().iter().find(|batch| is_damaged(batch.header.base_offset))
+                            {
+                                position =
+                                    Position { offset: batch.header.next_offset(), leader_epoch: None, ..position };
+                                reader.seek(&source.topic, event.partition(), position);
+                            }
+                        }
+                    }
+                }
+            }
+            BatchEvent::Missed(missed) if missed.offsets.start > 0 => tracing::warn!("commands may be lost: {missed}"),
+            BatchEvent::Failed { error, .. } => {
+                tracing::warn!(%error, "commands cannot be read at the moment");
+                return false;
+            }
+            _ => {}
+        }
+        if let Some(progress) = self.pending.lock().partitions.get_mut(&partition) {
+            (progress.next_offset, progress.latest_ms) = (position.offset, progress.latest_ms.max(latest_ms));
+        }
+        true
+    }
+}

@@ -1,0 +1,134 @@
+//! What the intake and the couriers share, and the writes to the topic of claims.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures_util::{FutureExt, future::BoxFuture};
+use tidemark_client::{ProducerRecord, StampedRecord};
+use tidemark_gateway::embedded::{LocalCluster, Metric, StateTable};
+use tidemark_record::dedup::Verdict;
+use tidemark_system::Mutex;
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep},
+};
+
+use super::{
+    claim::stamp,
+    clock::Clock,
+    progress::{CommandId, PROGRESS, Progress},
+    waits::Waits,
+};
+use crate::{activity::Activity, config::DevicesConfig, error::Result, listeners::Listeners, registry::Registry};
+
+const TOPIC: &str = "__tidemark_claims";
+const PROGRESS_EVERY: Duration = Duration::from_secs(10);
+
+pub(crate) struct Router {
+    pub(super) cluster: Arc<LocalCluster>,
+    pub(super) config: DevicesConfig,
+    pub(super) registry: Arc<Registry>,
+    pub(super) activity: Arc<Activity>,
+    pub waits: Arc<Waits>,
+    pub(super) claims: StateTable,
+    /// By the key of a claim.
+    pub(super) steps: Arc<Listeners>,
+    pub(super) clock: Clock,
+    pub(super) pending: Mutex<Pending>,
+    /// A command has finished.
+    pub(super) has_room: Notify,
+    pub(super) waiting: Metric,
+    pub(super) delivered: Metric,
+    pub(super) refused: Metric,
+}
+
+/// The commands that this broker has read and that are not settled.
+#[derive(Default)]
+pub(super) struct Pending {
+    pub partitions: BTreeMap<String, Progress>,
+    /// By `TENANT/UID/DEVICE/`.
+    pub lines: BTreeMap<String, Line>,
+    /// The memory of the commands with a lifetime by tenant's scope, and that of the others by topic.
+    pub bytes: BTreeMap<String, usize>,
+}
+
+/// The commands of one device, which it gets one at a time.
+pub(super) struct Line {
+    /// The timestamp and the offset of each, and what wakes its courier. The oldest is first.
+    pub couriers: VecDeque<((i64, i64), Arc<Notify>)>,
+    /// Until then, the device counts as busy with an earlier command rather than absent.
+    pub busy_until: Instant,
+}
+
+impl Router {
+    pub fn start(registry: Arc<Registry>, activity: Arc<Activity>, config: DevicesConfig) -> Arc<Self> {
+        let (cluster, steps) = (registry.cluster.clone(), Arc::<Listeners>::default());
+        let (metric, observer) = (|name, help| cluster.broker.metric(name, help), steps.clone());
+        let size = metric("tidemark_devices_claims_bytes", "the size of the claims of commands");
+        let router = Arc::new(Self {
+            claims: StateTable::start(cluster.clone(), TOPIC, size, Box::new(move |key, _, _| observer.wake(key))),
+            waiting: metric("tidemark_devices_commands_waiting", "commands that are neither delivered nor refused"),
+            delivered: metric("tidemark_devices_commands_delivered_total", "commands that this broker has delivered"),
+            refused: metric("tidemark_devices_commands_refused_total", "commands that this broker has given up"),
+            clock: Clock::new(cluster.clone()),
+            waits: Arc::default(),
+            pending: Mutex::default(),
+            has_room: Notify::new(),
+            cluster,
+            config,
+            registry,
+            activity,
+            steps,
+        });
+        router.cluster.spawn(router.clone().take_in().boxed());
+        router.cluster.spawn(router.clone().keep_progress().boxed());
+        router
+    }
+
+    /// Writes one version of a row, and reads the topic to its end. Returns false if another broker was first.
+    pub(super) fn write(&self, key: String, number: u32, row: Vec<u8>) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            self.claims.create().await?;
+            let stamp =
+                stamp(&key, number, self.cluster.client.environment().random().u64() as u32, self.cluster.now_ms());
+            let records = [StampedRecord { record: ProducerRecord::default().key(key).value(row), stamp }];
+            let verdicts = self.cluster.append_stamped(TOPIC, 0, &records).await?;
+            self.claims.refresh().await?;
+            Ok(matches!(verdicts[..], [Verdict::Written(_) | Verdict::Duplicate(_)]))
+        })
+    }
+
+    async fn keep_progress(self: Arc<Self>) {
+        self.cluster.until_exists(TOPIC).await;
+        loop {
+            sleep(PROGRESS_EVERY).await;
+            if self.claims.is_led_here()
+                && let Err(error) = self.store_progress().await
+            {
+                tracing::warn!(%error, "the claims of finished commands cannot be removed at the moment");
+            }
+        }
+    }
+
+    async fn store_progress(&self) -> Result {
+        let partitions = self.pending.lock().partitions.clone();
+        for (partition, own) in partitions {
+            let stored = Progress::stored(&self.claims.rows(), &partition);
+            if let Some(next) = own.after(&stored) {
+                self.write([PROGRESS, &partition].concat(), next.number, next.encode()).await?;
+            }
+        }
+        let settled: Vec<_> = {
+            let rows = self.claims.rows();
+            rows.keys().filter(|key| CommandId::of_key(key).is_some_and(|id| id.is_settled(&rows))).cloned().collect()
+        };
+        for key in settled {
+            // A deletion that fails is repeated in the next round.
+            self.claims.put(key, None).await?;
+        }
+        Ok(())
+    }
+}

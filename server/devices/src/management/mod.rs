@@ -1,0 +1,13 @@
+//! Hono's management API, and sending a command. HTTP and the request ManageDevices both lead here.
+//!
+//! `call` checks the permission and finds the operation. `tenancy` gives a tenant its topics, ACLs and quotas.
+
+mod call;
+mod commands;
+mod credentials;
+mod devices;
+mod search;
+mod tenancy;
+mod tenants;
+
+pub(crate) use call::{handle, refusal};

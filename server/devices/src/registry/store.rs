@@ -1,0 +1,204 @@
+//! Reads and writes the rows. At an edge, those of the core take precedence over the edge's own.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use serde_json::Value;
+use tidemark_client::{
+    RowChanges, Rows,
+    wire::{
+        Secret,
+        devices::{CORE_REGISTRY_TOPIC, REGISTRY_TOPIC},
+        edge::{AlterNamespaceRequest, PREPARE},
+    },
+};
+use tidemark_gateway::embedded::{LocalCluster, StateTable, rows_under};
+use tidemark_system::Mutex;
+
+use super::{TENANT, Tenant};
+use crate::{
+    error::{Cause, Result},
+    listeners::Listeners,
+    schema::parse,
+};
+
+const VERSION: u8 = 0;
+
+pub(crate) struct Registry {
+    pub cluster: Arc<LocalCluster>,
+    pub(super) own: StateTable,
+    pub(super) of_core: StateTable,
+    /// By `TENANT/UID/DEVICE/`. A change of the tenant wakes the listeners of all its devices.
+    pub changes: Arc<Listeners>,
+    /// Every message needs its tenant, so these stay parsed until their rows change.
+    tenants: Arc<Mutex<BTreeMap<String, Arc<Tenant>>>>,
+    version: Arc<AtomicU64>,
+}
+
+/// The rows at one moment.
+#[derive(Clone, Copy)]
+pub(crate) struct View<'a> {
+    pub(super) registry: &'a Registry,
+    pub own: &'a Rows,
+    pub of_core: &'a Rows,
+}
+
+pub(crate) fn encode(mut row: Value) -> Option<Bytes> {
+    row["v"] = VERSION.into();
+    Some(Bytes::copy_from_slice(row.to_string().as_bytes()))
+}
+
+impl Registry {
+    pub fn start(cluster: Arc<LocalCluster>) -> Arc<Self> {
+        let (changes, tenants, version): (Arc<Listeners>, Arc<Mutex<BTreeMap<_, _>>>, Arc<AtomicU64>) =
+            Default::default();
+        let [own, of_core] = [REGISTRY_TOPIC, CORE_REGISTRY_TOPIC].map(|topic| {
+            let size = cluster.broker.metric("tidemark_devices_registry_bytes", "the size of the registry");
+            let (changes, tenants, version) = (changes.clone(), tenants.clone(), version.clone());
+            StateTable::start(
+                cluster.clone(),
+                topic,
+                size,
+                Box::new(move |key, _, _| {
+                    let (_, rest) = key.split_once('/').unwrap_or_default();
+                    version.fetch_add(1, Ordering::Relaxed);
+                    if key.starts_with(TENANT) {
+                        tenants.lock().remove(rest);
+                        changes.wake(Self::ANY_TENANT);
+                    }
+                    changes.wake(&[rest, "/"].concat());
+                }),
+            )
+        });
+        Arc::new(Self { cluster, own, of_core, changes, tenants, version })
+    }
+
+    /// The key of [`Self::changes`] for the changes of all tenants' own rows.
+    pub const ANY_TENANT: &str = "/tenants/";
+
+    /// Returns a number that grows with every change.
+    pub fn version(&self) -> u64 {
+        self.version.load(Ordering::Relaxed)
+    }
+
+    pub fn read<T>(&self, read: impl FnOnce(View<'_>) -> T) -> T {
+        read(View { registry: self, own: &self.own.rows(), of_core: &self.of_core.rows() })
+    }
+
+    pub fn tenant(&self, id: &str) -> Option<Arc<Tenant>> {
+        self.read(|view| view.tenant(id))
+    }
+
+    pub fn tenants(&self) -> Vec<Arc<Tenant>> {
+        self.read(|view| view.tenants())
+    }
+
+    /// Reads everything that was committed before the call.
+    pub fn refresh(&self) -> BoxFuture<'_, Result> {
+        Box::pin(async {
+            self.of_core.refresh().await?;
+            Ok(self.own.refresh().await?)
+        })
+    }
+
+    /// Commits what `decide` derives from the latest rows. It is called again if another writer is faster.
+    pub fn update<'a>(
+        &'a self,
+        decide: &'a mut (dyn FnMut(View<'_>) -> Result<RowChanges> + Send),
+    ) -> BoxFuture<'a, Result> {
+        Box::pin(async move {
+            // A refused request creates no topic.
+            if self.cluster.broker.topic(REGISTRY_TOPIC).is_none() {
+                self.read(&mut *decide)?;
+                self.own.create().await?;
+            }
+            let mut result = Ok(());
+            let mut changes = |own: &Rows| {
+                let decided = decide(View { registry: self, own, of_core: &self.of_core.rows() });
+                result = decided.as_ref().map(drop).map_err(Clone::clone);
+                decided.unwrap_or_default()
+            };
+            self.own.update(&mut changes).await?;
+            result
+        })
+    }
+
+    /// Returns a version, or the id of a secret.
+    pub fn random_id(&self) -> String {
+        format!("{:016x}", self.cluster.client.environment().random().u64())
+    }
+
+    /// Returns the id of a tenant or a device whose creator has named none.
+    pub fn new_uuid(&self) -> String {
+        self.cluster.client.environment().random().uuid().to_string()
+    }
+
+    /// Seals a key under the cluster's secret, which the first use creates.
+    pub fn seal<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            if self.cluster.broker.secret().is_none() {
+                self.alter_namespace(AlterNamespaceRequest { action: PREPARE, ..Default::default() }).await?;
+            }
+            let sealed = self.cluster.broker.secret().and_then(|secret: Secret| secret.seal(key));
+            sealed.ok_or_else(|| {
+                Cause::Unavailable.because("the broker does not have the cluster's secret yet; try again")
+            })
+        })
+    }
+
+    pub fn alter_namespace(&self, request: AlterNamespaceRequest) -> BoxFuture<'_, Result> {
+        Box::pin(async move {
+            self.cluster.client.admin().alter_namespace(&request).await.map_err(|error| {
+                let refusal = error.kafka_error().filter(|_| !error.retryable());
+                refusal.map(|refusal| Cause::Conflict.because(refusal.to_string())).unwrap_or_else(|| error.into())
+            })
+        })
+    }
+}
+
+impl<'a> View<'a> {
+    pub fn raw(&self, key: &str) -> Option<&'a Bytes> {
+        self.of_core.get(key).or_else(|| self.own.get(key))
+    }
+
+    pub fn row(&self, key: &str) -> Option<Value> {
+        parse(self.raw(key)?).filter(|row| row["v"] == VERSION)
+    }
+
+    pub fn spec(&self, key: &str) -> Option<Value> {
+        Some(self.row(key)?["spec"].take())
+    }
+
+    /// Returns the rest of each key with a prefix, and its row. Those of the core come first.
+    pub fn under(&self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a Bytes)> {
+        let is_visible = move |(rest, _): &(&str, _)| {
+            self.of_core.is_empty() || !self.of_core.contains_key(&[prefix, rest].concat())
+        };
+        rows_under(self.of_core, prefix).chain(rows_under(self.own, prefix).filter(is_visible))
+    }
+
+    pub fn tenant(&self, id: &str) -> Option<Arc<Tenant>> {
+        let mut parsed = self.registry.tenants.lock();
+        if !parsed.contains_key(id) {
+            let key = [TENANT, id].concat();
+            parsed.insert(id.to_owned(), Arc::new(Tenant::new(id, self.row(&key)?, self.of_core.contains_key(&key))));
+        }
+        parsed.get(id).cloned()
+    }
+
+    pub fn tenants(&self) -> Vec<Arc<Tenant>> {
+        self.under(TENANT).filter_map(|(id, _)| self.tenant(id)).collect()
+    }
+
+    /// Whether the text begins with the scope of a tenant that exists.
+    pub fn has_scope(&self, text: &str) -> bool {
+        self.tenant(text.split('/').next().unwrap_or_default()).is_some_and(|tenant| text.starts_with(&tenant.scope))
+    }
+}

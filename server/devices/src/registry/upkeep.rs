@@ -1,0 +1,203 @@
+//! The work of the registry's leader: it removes the rows of deleted tenants, and keeps a copy for each edge that has
+//! only that edge's tenants. The link carries the copy down.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use tidemark_client::{
+    CompactedTable, RowChanges, Rows,
+    wire::{Secret, devices::CORE_REGISTRY_TOPIC, edge::DOWN_PREFIX},
+};
+use tidemark_gateway::embedded::rows_under;
+use tokio::time::sleep;
+
+use super::{AUTH_ID, CREDENTIALS, DEVICE, Registry, SEALED_KEY, TENANT, Tenant, View, encode};
+use crate::{
+    config::TopicTemplate,
+    error::{Cause, Result},
+    schema::{items_mut, parse, remove, text},
+};
+
+const PAUSE: Duration = Duration::from_millis(200);
+/// A former leader may write an old copy once more, so the copies are also compared without a change.
+const INTERVAL: Duration = Duration::from_secs(60);
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// The rows in one batch.
+const ROWS_MAX: usize = 200;
+/// The row in which an edge keeps the secret that opens the core's sealed keys.
+const CORE_SECRET: &str = "k/core";
+
+impl Registry {
+    pub async fn keep_up(self: Arc<Self>, topics: TopicTemplate) {
+        let (mut own, mut of_core, mut metadata) =
+            (self.own.subscribe(), self.of_core.subscribe(), self.cluster.broker.changes());
+        let (mut copies, mut hidden) = (BTreeMap::new(), 0);
+        loop {
+            self.report_hidden(&mut hidden);
+            let done =
+                self.lead(&mut copies).await.and(self.create_topics(&topics).await).and(self.keep_core_secret().await);
+            let done = done.inspect_err(|error| tracing::warn!(%error, "the upkeep of the device registry is delayed"));
+            sleep(PAUSE).await;
+            tokio::select! {
+                biased;
+                _ = own.changed() => {}
+                _ = of_core.changed() => {}
+                _ = metadata.changed() => {}
+                () = sleep(if done.is_ok() { INTERVAL } else { RETRY_AFTER }) => {}
+            }
+        }
+    }
+
+    fn report_hidden(&self, reported: &mut usize) {
+        self.read(|view| {
+            let mut hidden =
+                view.of_core.keys().filter(|key| !key.starts_with(CREDENTIALS) && view.own.contains_key(*key));
+            let count = hidden.clone().count();
+            if std::mem::replace(reported, count) < count {
+                tracing::warn!(
+                    count,
+                    example = hidden.next_back(),
+                    "the core has registered ids that this edge also has, and the core's entries count"
+                );
+            }
+        });
+    }
+
+    async fn lead(&self, copies: &mut BTreeMap<String, CompactedTable>) -> Result {
+        if !self.own.is_led_here() {
+            copies.clear();
+            return Ok(());
+        }
+        self.refresh().await?;
+        let mut result = Ok(());
+        for (topic, _) in self.cluster.broker.topics_under(DOWN_PREFIX) {
+            let edge = topic[DOWN_PREFIX.len()..].split_once('.').filter(|(_, name)| *name == CORE_REGISTRY_TOPIC);
+            if let Some((edge, _)) = edge {
+                let copy = copies
+                    .entry(topic.clone())
+                    .or_insert_with(|| CompactedTable::new(self.cluster.client.clone(), &topic, 0));
+                result = result.and(self.copy(edge, copy).await);
+            }
+        }
+        for rows in self.read(orphans).chunks(ROWS_MAX) {
+            self.own.update(&mut |_| rows.to_vec()).await?;
+        }
+        result
+    }
+
+    async fn copy(&self, edge: &str, copy: &CompactedTable) -> Result {
+        let secret =
+            self.cluster.broker.secret().ok_or_else(|| Cause::Unavailable.because("the cluster has no secret yet"))?;
+        copy.catch_up().await?;
+        let changes = self.read(|view| difference(view, edge, &copy.rows(), &secret));
+        for rows in changes.chunks(ROWS_MAX) {
+            copy.update(&mut |_| rows.to_vec()).await?;
+        }
+        Ok(())
+    }
+
+    /// Creates the topics of the tenants that have come from the core.
+    async fn create_topics(&self, topics: &TopicTemplate) -> Result {
+        let mut result = Ok(());
+        for tenant in if self.of_core.is_led_here() { self.tenants() } else { Vec::new() } {
+            for (topic, settings) in topics.all_of(&tenant.id, tenant.has_plain_mqtt()) {
+                result = result.and(self.cluster.create(&topic, None, settings).await.map(drop));
+            }
+        }
+        Ok(result?)
+    }
+
+    /// Lets an edge open the core's sealed keys while its link is down.
+    async fn keep_core_secret(&self) -> Result {
+        let is_missing = |view: View<'_>| {
+            !view.own.contains_key(CORE_SECRET)
+                && rows_under(view.of_core, CREDENTIALS).any(|(_, row)| has_sealed_key(row))
+        };
+        if self.of_core.is_led_here()
+            && self.read(is_missing)
+            && let Some((_, secret)) = self.cluster.broker.ask_core().await
+        {
+            let sealed = Bytes::from(self.seal(secret.expose().as_bytes()).await?);
+            self.update(&mut |_| Ok(vec![(CORE_SECRET.to_owned(), Some(sealed.clone()))])).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns a deletion for each row whose tenant was deleted. An edge keeps what it has added to a tenant of its core,
+/// because the copy of that tenant may only be missing for a while.
+fn orphans(view: View<'_>) -> RowChanges {
+    let mut deletions = Vec::new();
+    for (scope, _) in rows_under(view.own, Tenant::DELETED) {
+        for kind in [AUTH_ID, CREDENTIALS, DEVICE, Tenant::DELETED] {
+            let prefix = [kind, scope].concat();
+            deletions.extend(rows_under(view.own, &prefix).map(|(rest, _)| ([&prefix, rest].concat(), None)));
+        }
+    }
+    deletions
+}
+
+fn has_sealed_key(row: &[u8]) -> bool {
+    str::from_utf8(row).is_ok_and(|row| row.contains(SEALED_KEY))
+}
+
+/// Returns the changes that make a copy current. Deletions come first.
+fn difference(view: View<'_>, edge: &str, copy: &Rows, secret: &Secret) -> RowChanges {
+    let is_wanted = |key: &str| {
+        let (_, rest) = key.split_once('/').unwrap_or_default();
+        let tenant =
+            view.tenant(rest.split('/').next().unwrap_or_default()).filter(|tenant| tenant.edge() == Some(edge));
+        view.own.contains_key(key) && tenant.is_some_and(|tenant| rest == tenant.id || rest.starts_with(&tenant.scope))
+    };
+    let mut changes: RowChanges =
+        copy.keys().rev().filter(|key| !is_wanted(key)).map(|key| (key.clone(), None)).collect();
+    for tenant in view.tenants().iter().filter(|tenant| tenant.edge() == Some(edge)) {
+        let (key, mut row) = ([TENANT, &tenant.id].concat(), tenant.row.clone());
+        // A user of the edge is not the core's user with the same name.
+        drop(["edge", "user"].map(|name| remove(&mut row, name)));
+        changes.extend(Some((key, encode(row))).filter(|(key, row)| copy.get(key) != row.as_ref()));
+        for prefix in [DEVICE, CREDENTIALS, AUTH_ID].map(|kind| tenant.key(kind, "")) {
+            for (rest, row) in rows_under(view.own, &prefix) {
+                let key = [&prefix, rest].concat();
+                match copy.get(&key) {
+                    Some(known) if known == row => {}
+                    known if key.starts_with(CREDENTIALS) && has_sealed_key(row) => {
+                        changes.extend(sealed_again(row, known, secret, edge).map(|row| (key, Some(row))))
+                    }
+                    _ => changes.push((key, Some(row.clone()))),
+                }
+            }
+        }
+    }
+    changes
+}
+
+/// Returns `None` if the edge has this version.
+fn sealed_again(row: &[u8], known: Option<&Bytes>, secret: &Secret, edge: &str) -> Option<Bytes> {
+    let mut row = parse(row)
+        .filter(|row| known.and_then(|known| parse(known)).is_none_or(|known| known["etag"] != row["etag"]))?;
+    for credential in items_mut(row.get_mut("spec")).iter_mut().filter(|one| one["type"] == "psk") {
+        for sealed in items_mut(credential.get_mut("secrets")).iter_mut().filter_map(|one| one.get_mut(SEALED_KEY)) {
+            *sealed = secret.open(text(sealed)).and_then(|key| secret.for_edge(edge).seal(&key)).into();
+        }
+    }
+    encode(row)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_its_own_edge_opens_a_copied_key() {
+        let secret = Secret::from("core");
+        let row =
+            serde_json::json!({"etag": "1", "spec": [{"type": "psk", "secrets": [{SEALED_KEY: secret.seal(b"key")}]}]});
+        let row = encode(row).unwrap();
+        let copy = sealed_again(&row, None, &secret, "one").unwrap();
+        let sealed = &parse(&copy).unwrap()["spec"][0]["secrets"][0][SEALED_KEY];
+        let opened = [&secret.for_edge("one"), &secret.for_edge("two"), &secret].map(|own| own.open(text(sealed)));
+        assert_eq!(opened, [Some(b"key".to_vec()), None, None]);
+        assert_eq!(sealed_again(&row, Some(&copy), &secret, "one"), None);
+    }
+}

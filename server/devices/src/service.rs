@@ -1,0 +1,133 @@
+//! Starts the client and the tasks at their first use, so that a broker without devices has neither.
+
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use futures_util::future::BoxFuture;
+use tidemark_client::wire::devices::{
+    CORE_REGISTRY_TOPIC, ManageDevicesRequest, ManageDevicesResponse, REGISTRY_TOPIC,
+};
+use tidemark_gateway::embedded::{Actor, LocalBroker, LocalCluster};
+use tokio::{
+    sync::{OnceCell, watch},
+    time::{sleep, timeout},
+};
+
+use crate::{
+    activity::Activity,
+    config::DevicesConfig,
+    devices::Devices,
+    error::{Cause, Result},
+    management,
+    registry::{Registry, WRONG_LOGIN},
+};
+
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+const START_WITHIN: Duration = Duration::from_secs(20);
+const STOP_WITHIN: Duration = Duration::from_secs(2);
+
+/// The entry of the adapters and of the management API.
+pub struct DeviceService {
+    broker: Arc<dyn LocalBroker>,
+    config: DevicesConfig,
+    stop: watch::Sender<bool>,
+    cluster: OnceCell<Arc<LocalCluster>>,
+    tables: OnceLock<(Arc<Registry>, Arc<Activity>)>,
+    devices: OnceLock<Result<Arc<Devices>>>,
+}
+
+impl DeviceService {
+    /// Starts nothing.
+    pub fn new(broker: Arc<dyn LocalBroker>, config: DevicesConfig) -> Arc<Self> {
+        let (stop, cluster, tables, devices) = Default::default();
+        Arc::new(Self { broker, config, stop, cluster, tables, devices })
+    }
+
+    /// Returns the client that MQTT shares with the devices.
+    ///
+    /// # Errors
+    /// The broker is stopping.
+    pub fn cluster(&self) -> BoxFuture<'_, Result<Arc<LocalCluster>>> {
+        Box::pin(async {
+            Ok(self
+                .cluster
+                .get_or_try_init(|| LocalCluster::connect(self.broker.clone(), self.stop.subscribe()))
+                .await?
+                .clone())
+        })
+    }
+
+    fn has_registry(&self) -> bool {
+        [REGISTRY_TOPIC, CORE_REGISTRY_TOPIC].iter().any(|topic| self.broker.topic(topic).is_some())
+    }
+
+    fn start(&self) -> BoxFuture<'_, Result<Arc<Devices>>> {
+        Box::pin(async {
+            if let Some(devices) = self.devices.get() {
+                return devices.clone();
+            }
+            Cause::Unavailable.unless(
+                self.broker.is_upgraded(),
+                "devices need a higher feature level; run `tidemark cluster upgrade`",
+            )?;
+            let cluster = self.cluster().await?;
+            let (registry, activity) = self.tables.get_or_init(|| {
+                let registry = Registry::start(cluster);
+                (registry.clone(), Activity::new(registry))
+            });
+            let read = timeout(START_WITHIN, async {
+                registry.refresh().await.and(activity.table.refresh().await.map_err(Into::into))
+            })
+            .await;
+            read.map_err(|_| Cause::Unavailable.because("the broker has not read the registry yet; try again"))??;
+            self.devices.get_or_init(|| Devices::start(registry.clone(), activity.clone(), self.config.clone())).clone()
+        })
+    }
+
+    /// Returns what an adapter needs.
+    ///
+    /// # Errors
+    /// No device can log in, because there is no registry or it cannot be read.
+    pub async fn devices(&self) -> Result<Arc<Devices>> {
+        if let Some(devices) = self.devices.get() {
+            return devices.clone();
+        }
+        Cause::Unauthorized.unless(self.has_registry(), WRONG_LOGIN)?;
+        self.start().await
+    }
+
+    /// Handles a call of the management API.
+    pub fn manage(&self, actor: Actor, request: ManageDevicesRequest) -> BoxFuture<'_, ManageDevicesResponse> {
+        Box::pin(async move {
+            match self.start().await {
+                Ok(devices) => management::handle(&devices, &actor, &request).await,
+                Err(error) => management::refusal(&error),
+            }
+        })
+    }
+
+    /// Starts the tasks as soon as the cluster has a registry, because commands and edges need them without any caller.
+    pub fn start_when_needed(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            let mut changes = self.broker.changes();
+            while !(self.has_registry() && self.broker.is_upgraded()) && changes.changed().await.is_ok() {}
+            while let Err(error) = self.start().await {
+                tracing::warn!(%error, "devices cannot be served yet");
+                sleep(RETRY_AFTER).await;
+            }
+        })
+    }
+
+    /// Stores the last contacts and the usages, and ends the tasks.
+    pub fn stop(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if let Some(Ok(devices)) = self.devices.get() {
+                devices.cluster.flush(STOP_WITHIN).await;
+                let _ = timeout(STOP_WITHIN, devices.activity.store(None, true, false)).await;
+            }
+            self.stop.send_replace(true);
+        })
+    }
+}

@@ -1,0 +1,145 @@
+//! The parts of CONNECT that both kinds of ports have: the credential, and the limits of the connection.
+
+use std::{
+    net::IpAddr,
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+use futures_util::{FutureExt, future::BoxFuture};
+use tidemark_devices::{Adapter, Cause, Client, DeviceError, DeviceService, Devices, LoginAttempt, OpenConnection};
+use tidemark_gateway::{ANONYMOUS, Credential, LoginFailure, Logins, Unverified, embedded::Actor};
+
+use crate::{
+    identity::DEVICE,
+    packet::{
+        Connect,
+        property::{self, Value},
+    },
+    refusal::{Reason, Refusal, Result},
+    services::Services,
+    socket::Socket,
+};
+
+const CLIENT_ID_BYTES_MAX: usize = 1024;
+
+pub(crate) struct Login {
+    pub actor: Actor,
+    /// When a user's credential expires.
+    pub expires_ms: Option<i64>,
+    pub device: Option<Box<DeviceLogin>>,
+}
+
+/// The client of a port for devices.
+pub(crate) struct DeviceLogin {
+    pub devices: Arc<Devices>,
+    pub client: Client,
+    /// It is `None` without a login. The future resolves when the registry no longer allows the connection.
+    held: Option<(OpenConnection, BoxFuture<'static, DeviceError>)>,
+}
+
+impl DeviceLogin {
+    /// The connection must end after an error.
+    pub fn poll_allowed(&mut self, context: &mut Context<'_>) -> Result {
+        match self.held.as_mut().map(|(_, refused)| refused.poll_unpin(context)) {
+            Some(Poll::Ready(error)) => Err(Reason::NotAuthorized.with(error.text)),
+            _ => Ok(()),
+        }
+    }
+
+    pub fn note_contact(&self) {
+        self.client
+            .login()
+            .into_iter()
+            .for_each(|(tenant, device)| self.devices.note_contact(&self.client, tenant, device));
+    }
+}
+
+fn credential(connect: &Connect) -> Credential {
+    let (user, password) = (
+        connect.user.clone().unwrap_or_default(),
+        String::from_utf8_lossy(connect.password.as_deref().unwrap_or_default()).into_owned(),
+    );
+    // A JWT begins with `{` in Base64, and its signature alone has 86 characters.
+    match password.starts_with('e') && password.len() > 100 && password.split('.').count() == 3 {
+        true => Credential::Token(password),
+        false if user.is_empty() && password.is_empty() => Credential::None,
+        false => Credential::Password { user, password },
+    }
+}
+
+pub(crate) async fn log_in_user(logins: &dyn Logins, connect: &Connect, address: IpAddr) -> Result<Login> {
+    let has_password =
+        logins.checks_credentials() && connect.password.as_ref().is_some_and(|password| !password.is_empty());
+    let (principal, expires_ms) =
+        match logins.log_in(if has_password { credential(connect) } else { Credential::None }, address).await {
+            Ok(caller) => caller
+                .map_or((ANONYMOUS.into(), None), |caller| (caller.identity.principal, caller.identity.expires_ms)),
+            Err(LoginFailure::Rejected) if has_password => {
+                return Err(Reason::BadLogin.because("the user name, the password or the token is wrong"));
+            }
+            Err(LoginFailure::Rejected) => return Err(Reason::NotAuthorized.because("the broker requires a login")),
+            Err(LoginFailure::Unavailable(error)) => return Err(error.into()),
+        };
+    Ok(Login { actor: Actor { principal, address }, expires_ms, device: None })
+}
+
+pub(crate) async fn log_in_device(
+    service: &DeviceService,
+    handshake: &Unverified,
+    connect: &Connect,
+    address: IpAddr,
+) -> Result<Login> {
+    let refusal = |error: DeviceError| match error.cause {
+        Cause::Invalid | Cause::Unauthorized | Cause::NotFound => Reason::BadLogin.with(error.text),
+        _ => Refusal::from(error),
+    };
+    let devices = service.devices().await.map_err(refusal)?;
+    let attempt = LoginAttempt {
+        adapter: Adapter::Mqtt,
+        address,
+        credential: credential(connect),
+        handshake: Some(handshake),
+        client_id: &connect.client_id,
+    };
+    let (client, mut principal, mut held) = (devices.log_in(attempt).await.map_err(refusal)?, DEVICE.to_owned(), None);
+    if client.login().is_some() || !devices.has_open_tenant(Adapter::Mqtt) {
+        let own = devices.authorize(&client, "", "", false).await.map_err(refusal)?;
+        principal = [DEVICE, &own.tenant.scope, &own.device].concat();
+        held = Some((
+            devices.open_connection(&own.tenant)?,
+            devices.until_refused(client.clone(), own.tenant, own.device),
+        ));
+    }
+    let device = Box::new(DeviceLogin { devices, client, held });
+    device.note_contact();
+    Ok(Login { actor: Actor { principal: principal.into(), address }, expires_ms: None, device: Some(device) })
+}
+
+/// Replaces the values that the broker decides, and returns the properties of CONNACK.
+pub(crate) fn negotiate(services: &Services, connect: &mut Connect, socket: &Socket) -> Result<Vec<u8>> {
+    let (config, is_v5, mut properties) = (&services.config, socket.out.is_v5(), Vec::new());
+    Reason::InvalidClientId
+        .unless(connect.client_id.len() <= CLIENT_ID_BYTES_MAX, "the client id has more than 1,024 bytes")?;
+    if connect.client_id.is_empty() {
+        Reason::InvalidClientId.unless(is_v5 || connect.clean_start, "a persistent session needs a client id")?;
+        connect.client_id = format!("auto-{}", services.cluster.client.environment().random().uuid());
+        property::put(&mut properties, property::ASSIGNED_CLIENT_ID, Value::Bytes(connect.client_id.as_bytes()));
+    }
+    if !is_v5 && !connect.clean_start {
+        connect.session_expiry_s = config.session_expiry_s;
+    }
+    let asked_s = connect.keep_alive_s;
+    connect.keep_alive_s = if asked_s == 0 { config.keep_alive_max_s } else { asked_s.min(config.keep_alive_max_s) };
+    for (id, value, implied) in [
+        (property::SERVER_KEEP_ALIVE, connect.keep_alive_s, asked_s),
+        (property::RECEIVE_MAXIMUM, config.receive_max, u16::MAX),
+        (property::TOPIC_ALIAS_MAXIMUM, config.aliases_max, 0),
+    ] {
+        if value != implied {
+            property::put(&mut properties, id, Value::Number(value.into()));
+        }
+    }
+    property::put(&mut properties, property::MAXIMUM_PACKET_SIZE, Value::Number(socket.packet_bytes_max));
+    Ok(properties)
+}

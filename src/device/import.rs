@@ -1,0 +1,210 @@
+//! `tidemark device import`.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::{self, IsTerminal, Read},
+    path::PathBuf,
+};
+
+use clap::Args;
+use serde_json::{Value, json};
+use tidemark_devices::{check_device_id, generate_password};
+use tidemark_table::{CsvInput, CsvOptions};
+
+use super::registry::{Access, Registry, cell, id};
+use crate::{
+    failure::Failure,
+    output,
+    progress::{self, Unit},
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  tidemark device import acme devices.csv > passwords.csv
+  tidemark device import acme devices.csv --skip-existing
+
+The first line names the columns: id, and any of password, auth-id, via, enabled and ext.NAME. A device without a \
+password gets one, which goes to stdout as CSV. The whole file is checked before the first device is added.
+
+With --json:
+  {\"tenant\":\"acme\",\"device\":\"pump-1\",\"user\":\"pump-1@acme\",\"password\":\"3f9c…\"}";
+const FILE_BYTES_MAX: u64 = 64 << 20;
+const ROW_BYTES_MAX: usize = 8 << 10;
+/// The devices in one request. The broker needs about 50 ms for each password in the file.
+const BATCH: usize = 50;
+
+/// Registers the devices of a CSV file
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Import {
+    /// The tenant's id
+    #[arg(value_parser = id)]
+    tenant: String,
+    /// The file, or - for stdin
+    file: PathBuf,
+    /// Leave the devices that exist as they are, instead of refusing the file
+    #[arg(long)]
+    skip_existing: bool,
+    /// The character between cells, if the file does not show it
+    #[arg(long, value_name = "CHAR")]
+    separator: Option<String>,
+    /// utf-8 or windows-1252
+    #[arg(long, value_name = "NAME")]
+    charset: Option<String>,
+    #[command(flatten)]
+    access: Access,
+}
+
+struct Row {
+    id: String,
+    auth_id: String,
+    generated: Option<String>,
+    entry: Value,
+}
+
+/// A user name cannot have a colon, which ids such as MAC addresses do.
+pub(super) fn auth_id(device: &str) -> String {
+    device.replace(':', "-")
+}
+
+pub(super) fn password_credential(auth_id: &str, secret: Value) -> Value {
+    let mut credential = json!({"type": "hashed-password", "auth-id": auth_id});
+    credential["secrets"] = vec![secret].into();
+    credential
+}
+
+impl Row {
+    fn read(cells: &[u8]) -> Result<Self, String> {
+        let (cells, mut device): (Value, _) = (serde_json::from_slice(cells).unwrap_or_default(), json!({}));
+        let (mut id, mut login, mut password) = (None, "", "");
+        for (column, exact) in
+            cells.as_object().into_iter().flatten().map(|(column, cell)| (column, cell.as_str().unwrap_or_default()))
+        {
+            let text = exact.trim();
+            match &*column.to_lowercase().replace([' ', '_'], "-") {
+                "id" | "device" | "device-id" if id.is_none() => id = Some(text),
+                "auth-id" => login = text,
+                "password" => password = if text.is_empty() { text } else { exact },
+                "via" | "enabled" if text.is_empty() => {}
+                "via" => device["via"] = text.split([' ', ',', ';']).filter(|id| !id.is_empty()).collect(),
+                "enabled" => {
+                    device["enabled"] = match &*text.to_lowercase() {
+                        "true" | "yes" | "1" => true.into(),
+                        "false" | "no" | "0" => false.into(),
+                        _ => return Err("enabled must be true or false".to_owned()),
+                    }
+                }
+                other if other.starts_with("ext.") && text.is_empty() => {}
+                other if other.starts_with("ext.") => device["ext"][&column["ext.".len()..]] = text.into(),
+                _ => {
+                    return Err(format!(
+                        "the column {column:.40?} is unknown; the first line names id, and any of password, auth-id, via, enabled and ext.NAME"
+                    ));
+                }
+            }
+        }
+        let id = id.ok_or("the file has no column id")?;
+        check_device_id(id).map_err(|error| error.text)?;
+        let auth_id = if login.is_empty() { auth_id(id) } else { login.to_owned() };
+        let (generated, secret) =
+            password.is_empty().then(generate_password).transpose().map_err(|error| error.text)?.unzip();
+        let credential = password_credential(&auth_id, secret.unwrap_or_else(|| json!({"pwd-plain": password})));
+        Ok(Self {
+            entry: json!({"id": id, "device": device, "credentials": [credential]}),
+            id: id.to_owned(),
+            auth_id,
+            generated,
+        })
+    }
+}
+
+impl Import {
+    fn read(&self) -> Result<Vec<Row>, String> {
+        #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
+        let file = std::fs::File::open(if self.file.as_os_str() == "-" { "/dev/stdin".as_ref() } else { &*self.file });
+        let (mut bytes, mut options) = (Vec::new(), CsvOptions::new(|name| format!("--{name}")));
+        if file.and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)).map_err(|cause| cause.to_string())?
+            as u64
+            == FILE_BYTES_MAX
+        {
+            return Err("the file has 64 MiB or more; split it".to_owned());
+        }
+        for (name, value) in [
+            ("text_columns", Some("*")),
+            ("separator", self.separator.as_deref()),
+            ("charset", self.charset.as_deref()),
+        ] {
+            value.map(|value| options.set(name, value)).transpose().map_err(|cause| cause.0)?;
+        }
+        let (mut input, mut rows, mut lines) = (CsvInput::new(options, ROW_BYTES_MAX), Vec::new(), BTreeMap::new());
+        input.push(&bytes);
+        input.finish();
+        while let Some((line, row)) = input.next_row().map_err(|cause| cause.0)? {
+            let row = row.and_then(|row| Row::read(&row.value)).map_err(|cause| format!("line {line}: {cause}"))?;
+            for name in [format!("id {}", row.id), format!("auth-id {}", row.auth_id)] {
+                if let Some(first) = lines.insert(name.clone(), line) {
+                    return Err(format!("line {line}: the {name} is also on line {first}"));
+                }
+            }
+            rows.push(row);
+        }
+        input.notes().iter().for_each(|note| output::note(note));
+        if rows.is_empty() {
+            Err("the file has no device below the line with the names of its columns".to_owned())
+        } else {
+            Ok(rows)
+        }
+    }
+
+    pub(super) fn run(self) -> Result<(), Failure> {
+        let mut rows = self.read().map_err(|cause| Failure::new(format!("{}: {cause}", self.file.display())))?;
+        let (registry, mut existing) = (self.access.connect()?, BTreeSet::new());
+        existing.extend(registry.list(Some(&self.tenant))?.iter().map(|device| cell(&device["id"])));
+        let skipped: Vec<_> = rows.extract_if(.., |row| existing.contains(&row.id)).collect();
+        if let Some(first) = skipped.first().filter(|_| !self.skip_existing) {
+            return Err(Failure::new(format!(
+                "the tenant already has {} of the devices, such as {}, so none was added",
+                skipped.len(),
+                first.id
+            ))
+            .next("add --skip-existing to add the others"));
+        }
+        let send = |rows: &[Row], check| {
+            registry.call(
+                "POST",
+                ["imports", &self.tenant, ""],
+                &[("check", check)],
+                &rows.iter().map(|row| row.entry.clone()).collect(),
+            )
+        };
+        rows.chunks(BATCH).try_for_each(|rows| send(rows, Some("true")).map(drop))?;
+        if !registry.json && rows.iter().any(|row| row.generated.is_some()) {
+            output::print_line("id,auth-id,password")?;
+        }
+        let bar = progress::bar(io::stderr().is_terminal(), Some(rows.len() as u64), Unit::Records);
+        for (done, batch) in rows.chunks(BATCH).enumerate() {
+            let stopped = format!(
+                "the first {} devices were added; --skip-existing continues, and `tidemark device password` replaces a password that was not printed",
+                done * BATCH
+            );
+            send(batch, None).map_err(|failure| failure.next(stopped))?;
+            bar.suspend(|| batch.iter().try_for_each(|row| self.print(&registry, row)))?;
+            bar.inc(batch.len() as u64);
+        }
+        bar.finish_and_clear();
+        output::note(&format!("{} devices added, and {} skipped because they exist", rows.len(), skipped.len()));
+        Ok(())
+    }
+
+    fn print(&self, registry: &Registry, Row { id, auth_id, generated, .. }: &Row) -> io::Result<()> {
+        let line = json!({"tenant": self.tenant, "device": id, "user": format!("{auth_id}@{}", self.tenant), "password": generated});
+        match generated {
+            None if !registry.json => Ok(()),
+            _ => output::result(
+                registry.json,
+                &line,
+                &format!("{id},{auth_id},{}", generated.as_deref().unwrap_or_default()),
+            ),
+        }
+    }
+}

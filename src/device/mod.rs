@@ -1,0 +1,10 @@
+//! `tidemark tenant` and `tidemark device`. `registry` calls the broker's management API for both.
+
+mod command;
+mod import;
+mod registry;
+mod send;
+mod tenant;
+
+pub(crate) use command::DeviceCommand;
+pub(crate) use tenant::TenantCommand;

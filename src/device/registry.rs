@@ -1,0 +1,143 @@
+//! Calls the management API over a Kafka connection. The calls block, because the commands do one thing at a time.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde_json::Value;
+use tidemark_client::{
+    Admin,
+    wire::devices::{ManageDevicesRequest, ManageDevicesResponse, Parameter},
+};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::{connect::Bootstrap, failure::Failure, output, runtime::block_on};
+
+pub(super) const RESPONSE_WAIT: Duration = Duration::from_secs(90);
+const PAGE_SIZE: usize = 5000;
+
+/// The options of every command.
+#[derive(Debug, Args)]
+pub(crate) struct Access {
+    /// Print JSON, one object per line
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+pub(super) struct Registry {
+    runtime: Runtime,
+    admin: Admin,
+    pub json: bool,
+}
+
+/// The resource, the tenant and the device.
+pub(super) type Path<'a> = [&'a str; 3];
+
+impl Access {
+    pub(super) fn connect(&self) -> Result<Registry, Failure> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let admin = block_on(&runtime, self.bootstrap.client())?.admin();
+        Ok(Registry { runtime, admin, json: self.json })
+    }
+}
+
+/// An empty id would stand for all, or for a generated one.
+pub(super) fn id(text: &str) -> Result<String, &'static str> {
+    if text.is_empty() { Err("the id is empty") } else { Ok(text.to_owned()) }
+}
+
+pub(super) fn body_of(response: &ManageDevicesResponse) -> Value {
+    serde_json::from_slice(&response.body).unwrap_or_default()
+}
+
+/// Formats a value for a table.
+pub(super) fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => "-".to_owned(),
+        Value::Bool(is_so) => if *is_so { "yes" } else { "no" }.to_owned(),
+        Value::String(text) => text.clone(),
+        Value::Array(all) => all.iter().map(cell).collect::<Vec<_>>().join(","),
+        other => other.to_string(),
+    }
+}
+
+pub(super) fn accepted(response: ManageDevicesResponse) -> Result<ManageDevicesResponse, Failure> {
+    if response.status < 300 { Ok(response) } else { Err(Failure::new(cell(&body_of(&response)["error"]))) }
+}
+
+impl Registry {
+    pub fn exchange(
+        &self,
+        method: &str,
+        path: Path<'_>,
+        parameters: &[(&str, Option<&str>)],
+        body: Vec<u8>,
+        wait: Duration,
+    ) -> Result<ManageDevicesResponse, Failure> {
+        let [resource, tenant, device] = path.map(str::to_owned);
+        let parameters = parameters.iter().filter_map(|(name, value)| Some(Parameter::new(name, (*value)?))).collect();
+        let request =
+            ManageDevicesRequest { method: method.to_owned(), resource, tenant, device, parameters, body: body.into() };
+        Ok(block_on(&self.runtime, self.admin.manage_devices(&request, wait))?)
+    }
+
+    pub fn call(
+        &self,
+        method: &str,
+        path: Path<'_>,
+        parameters: &[(&str, Option<&str>)],
+        body: &Value,
+    ) -> Result<ManageDevicesResponse, Failure> {
+        let parameters = [parameters, &[("content-type", Some("application/json"))]].concat();
+        accepted(self.exchange(method, path, &parameters, body.to_string().into(), RESPONSE_WAIT)?)
+    }
+
+    /// Replaces a thing with a changed copy, unless somebody else changes it meanwhile.
+    pub fn edit(
+        &self,
+        path: Path<'_>,
+        parameters: &[(&str, Option<&str>)],
+        edit: &mut dyn FnMut(&mut Value),
+    ) -> Result<(), Failure> {
+        let current = self.call("GET", path, &[], &Value::Null)?;
+        let (mut value, version) = (body_of(&current), [("if-match", Parameter::find(&current.headers, "etag"))]);
+        edit(&mut value);
+        self.call("PUT", path, &[parameters, &version].concat(), &value).map(drop)
+    }
+
+    /// Returns the devices of a tenant, or else the tenants.
+    pub fn list(&self, tenant: Option<&str>) -> Result<Vec<Value>, Failure> {
+        let (path, mut all) = (tenant.map_or(["tenants", "", ""], |tenant| ["devices", tenant, ""]), Vec::new());
+        loop {
+            let [size, page] = [PAGE_SIZE, all.len() / PAGE_SIZE].map(|number| number.to_string());
+            let parameters = [("details", Some("true")), ("pageSize", Some(&size)), ("pageOffset", Some(&page))];
+            let response = self.exchange("GET", path, &parameters, Vec::new(), RESPONSE_WAIT)?;
+            if response.status == 404 {
+                // An empty list and a missing tenant have the same status.
+                return tenant
+                    .map(|tenant| self.call("GET", ["tenants", tenant, ""], &[], &Value::Null))
+                    .transpose()
+                    .map(|_| all);
+            }
+            let before = all.len();
+            all.append(body_of(&accepted(response)?)["result"].as_array_mut().unwrap_or(&mut Vec::new()));
+            if all.len() < before + PAGE_SIZE {
+                return Ok(all);
+            }
+        }
+    }
+
+    /// Prints that something was added, changed or deleted.
+    pub fn report(&self, tenant: &str, device: Option<&str>, done: &str) -> Result<(), Failure> {
+        let mut line = Value::Null;
+        line["tenant"] = tenant.into();
+        device.into_iter().for_each(|device| line["device"] = device.into());
+        line[done] = true.into();
+        Ok(output::result(
+            self.json,
+            &line,
+            &device.map_or(format!("tenant {tenant} {done}"), |device| format!("device {device} {done}")),
+        )?)
+    }
+}

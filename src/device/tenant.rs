@@ -1,0 +1,183 @@
+//! The subcommands of `tidemark tenant`.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use serde_json::Value;
+
+use super::registry::{Access, cell, id};
+use crate::{failure::Failure, output, quota::parse_size, time, user::user_name};
+
+const ADD: &str = "\
+Examples:
+  tidemark tenant add acme
+  tidemark tenant add acme --user acme-app --quota 5MB
+  tidemark tenant add acme --edge plant-7
+
+With --user, that user manages the tenant's devices, uses its topics, and owns the topics and groups that begin with \
+`acme.`. Such a tenant gets 10MB a second, 100 partitions, 100GB, 10000 devices and 2000 connections by default.
+
+With --json:
+  {\"tenant\":\"acme\",\"added\":true}";
+const SET: &str = "\
+Examples:
+  tidemark tenant set acme --max-devices 50000
+  tidemark tenant set acme --enabled false
+
+Disabling a tenant ends the connections of its devices.
+
+With --json:
+  {\"tenant\":\"acme\",\"changed\":true}";
+const LIST: &str = "\
+Examples:
+  tidemark tenant list
+
+With --json:
+  {\"id\":\"acme\",\"enabled\":true,\"user\":\"acme-app\",\"edge\":null,\"from-core\":false,\"devices\":12}";
+const DELETE: &str = "\
+Examples:
+  tidemark tenant delete acme
+
+The tenant's devices, credentials and ACLs are deleted without a confirmation. Its topics stay.
+
+With --json:
+  {\"tenant\":\"acme\",\"deleted\":true}";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum TenantCommand {
+    /// Adds a tenant and creates its topics
+    #[command(after_help = ADD)]
+    Add {
+        #[command(flatten)]
+        change: Change,
+        /// The devices log in at this edge, also while its link is down
+        #[arg(long, value_name = "EDGE")]
+        edge: Option<String>,
+    },
+    /// Changes the limits and the settings of a tenant
+    #[command(after_help = SET)]
+    Set(Change),
+    /// Lists the tenants
+    #[command(after_help = LIST)]
+    List(Access),
+    /// Deletes a tenant with its devices
+    #[command(after_help = DELETE)]
+    Delete {
+        /// The tenant's id
+        #[arg(value_parser = id)]
+        tenant: String,
+        #[command(flatten)]
+        access: Access,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Change {
+    /// The tenant's id
+    #[arg(value_parser = id)]
+    tenant: String,
+    /// The user who manages the tenant's devices and owns its prefix
+    #[arg(long, value_name = "NAME", value_parser = user_name)]
+    user: Option<String>,
+    /// The bytes per second on each broker, for the devices and for the user
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    quota: Option<i64>,
+    /// The most partitions under the tenant's prefix
+    #[arg(long, value_name = "N")]
+    partitions: Option<i64>,
+    /// The most that these partitions may take on one broker
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    disk: Option<i64>,
+    /// Give the user the topics that already have the prefix
+    #[arg(long, requires = "user")]
+    adopt: bool,
+    /// The most devices, or -1 for no limit
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    max_devices: Option<i64>,
+    /// The most MQTT connections, or -1 for no limit
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    max_connections: Option<i64>,
+    /// The lifetime of commands that have none of their own, such as 2h
+    #[arg(long, value_name = "TIME", value_parser = time::span)]
+    command_ttl: Option<Duration>,
+    /// Whether the devices get an ordinary MQTT broker instead of Hono's topics
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    plain_mqtt: Option<bool>,
+    /// Whether the devices can log in
+    #[arg(long, value_name = "BOOL")]
+    enabled: Option<bool>,
+    #[command(flatten)]
+    access: Access,
+}
+
+impl TenantCommand {
+    pub(crate) fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::Add { change, edge } => change.run(true, edge.as_deref()),
+            Self::Set(change) => change.run(false, None),
+            Self::List(access) => {
+                let registry = access.connect()?;
+                let tenants = registry.list(None)?;
+                if tenants.is_empty() {
+                    output::note("There are no tenants. `tidemark tenant add NAME` adds one.");
+                }
+                let row = |one: Value| {
+                    (one.clone(), ["id", "enabled", "devices", "user", "edge"].map(|name| cell(&one[name])))
+                };
+                Ok(output::list(
+                    registry.json,
+                    ["TENANT", "ENABLED", "DEVICES", "USER", "EDGE"],
+                    tenants.into_iter().map(row),
+                )?)
+            }
+            Self::Delete { tenant, access } => {
+                let registry = access.connect()?;
+                registry.call("DELETE", ["tenants", &tenant, ""], &[], &Value::Null)?;
+                output::note(
+                    "The tenant's topics stay, and a new tenant with the same id would get them. `tidemark topic delete` removes them.",
+                );
+                registry.report(&tenant, None, "deleted")
+            }
+        }
+    }
+}
+
+impl Change {
+    fn apply(&self, spec: &mut Value) {
+        for (section, name, value) in [
+            ("registration-limits", "max-devices", Value::from(self.max_devices)),
+            ("resource-limits", "max-connections", self.max_connections.into()),
+            ("ext", "command-ttl", self.command_ttl.map(|time| time.as_millis().div_ceil(1000) as i64).into()),
+            ("ext", "plain-mqtt", self.plain_mqtt.into()),
+        ] {
+            if !value.is_null() {
+                spec[section][name] = value;
+            }
+        }
+        self.enabled.into_iter().for_each(|is_enabled| spec["enabled"] = is_enabled.into());
+    }
+
+    fn run(&self, is_new: bool, edge: Option<&str>) -> Result<(), Failure> {
+        let [quota, partitions, disk] =
+            [self.quota, self.partitions, self.disk].map(|number| number.map(|number| number.to_string()));
+        let parameters = [
+            ("user", self.user.as_deref()),
+            ("edge", edge),
+            ("quota", quota.as_deref()),
+            ("partitions", partitions.as_deref()),
+            ("disk", disk.as_deref()),
+            ("adopt", self.adopt.then_some("true")),
+        ];
+        let (registry, path, mut spec) = (self.access.connect()?, ["tenants", &self.tenant, ""], Value::Null);
+        self.apply(&mut spec);
+        if is_new {
+            spec["enabled"] = self.enabled.into();
+            registry.call("POST", path, &parameters, &spec)?;
+        } else if spec.is_null() && parameters.iter().all(|(_, value)| value.is_none()) {
+            return Err(Failure::new("no option says what to change").next("`tidemark tenant set --help` lists them"));
+        } else {
+            registry.edit(path, &parameters, &mut |spec| self.apply(spec))?;
+        }
+        registry.report(&self.tenant, None, if is_new { "added" } else { "changed" })
+    }
+}

@@ -1,0 +1,9 @@
+//! Tenants, devices and commands with real processes. `tests/compat/mqtt` has certificates and tokens.
+
+mod adapters;
+mod commands;
+mod edges;
+mod import;
+mod registry;
+pub mod setup;
+mod tenants;
