@@ -123,7 +123,7 @@ fn mqtt_and_devices_wait_for_the_upgrade_of_the_cluster() {
     let broker = options().at_level_0().start();
     assert_eq!(Connect::default().try_to(broker.port("mqtt")).unwrap_err(), Some(0x88));
     cli(&broker, "tenant add acme").fails_with("tidemark cluster upgrade");
-    cli(&broker, "cluster upgrade --yes").success();
+    cli(&broker, "cluster upgrade").success();
     resume(&broker, "a").publish("a", "1");
     cli(&broker, "tenant add acme").success();
 }

@@ -15,12 +15,8 @@ fn acls_and_user_levels_decide_about_each_message() {
         "tidemark.mqtt.listeners=mqtt://127.0.0.1:0\ntidemark.mqtt.login.required=true\ntidemark.mqtt.map=home/{user}/# homes,news/# news",
     );
     ["ann", "bob"].iter().for_each(|user| broker.add_user(user, PASSWORD));
-    for line in [
-        "topic create homes",
-        "topic create news",
-        "acl add --user ann --user bob --topic homes --operation read --operation write",
-        "acl add --user ann --topic news --operation write",
-    ] {
+    for line in ["topic create homes", "topic create news", "acl allow * read,write homes", "acl allow ann write news"]
+    {
         broker.run(line).success();
     }
     let (port, user) = (broker.port("mqtt"), |name| Connect { id: "same", ..Connect::user(name, PASSWORD) });
@@ -49,11 +45,11 @@ fn acls_and_user_levels_decide_about_each_message() {
     other.publish("home/bob/a", "own");
     bob.gets("own");
     assert_eq!(other.try_publish(&Message::new(QOS1, "news/a", "x")), None);
-    broker.run("acl add --user bob --topic news --operation read").success();
+    broker.run("acl allow bob read news").success();
     ann.publish("news/a", "allowed");
     bob.gets("allowed");
 
-    broker.run("quota set --user ann --produce 1kB").success();
+    broker.run("quota set ann --produce 1kB").success();
     ann.publish("news/a", &"x".repeat(100_000));
     ann.send(&[0xC0, 0]);
     assert!(!ann.has_input(Duration::from_millis(500)), "a client over its quota is not read");

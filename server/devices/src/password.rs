@@ -24,8 +24,9 @@ const COST: u32 = 10;
 const BCRYPT_BYTES_MAX: usize = 72;
 /// The checks that may wait in one queue.
 const QUEUE_MAX: usize = 32;
-/// The queue of those whose address or credential has failed recently. No tenant has this name.
-const SUSPECTS: &str = "";
+/// The queues of the credentials that have failed recently, and of other credentials from an address that has. Devices
+/// share addresses, so the two are apart. No tenant has these names.
+const SUSPECTS: [&str; 2] = ["/credentials", "/addresses"];
 const SUSPECTED_FOR: Duration = Duration::from_secs(60);
 /// The entries of each cache. Beyond that, a new one replaces an arbitrary old one.
 const ENTRIES_MAX: usize = 200_000;
@@ -140,7 +141,8 @@ impl Passwords {
     async fn compute(&self, queue: &str, work: Box<dyn FnOnce() -> Option<String> + Send>) -> Result<Option<String>> {
         const BUSY: &str = "too many passwords wait to be checked; try again";
         let queue = {
-            let (mut queues, width) = (self.queues.lock(), if queue == SUSPECTS { 1 } else { self.thread_count });
+            let (mut queues, width) =
+                (self.queues.lock(), if SUSPECTS.contains(&queue) { 1 } else { self.thread_count });
             queues.retain(|_, queue| Arc::strong_count(queue) > 1);
             queues.entry(queue.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(width))).clone()
         };
@@ -177,11 +179,11 @@ impl Passwords {
             return Ok(false);
         }
         let marks = [self.digest([hash, ""]), self.digest([tenant, &address.to_string()])];
-        let is_suspect =
-            marks.iter().any(|mark| self.failures.lock().get(mark).is_some_and(|at| at.elapsed() < SUSPECTED_FOR));
+        let suspicion =
+            marks.iter().position(|mark| self.failures.lock().get(mark).is_some_and(|at| at.elapsed() < SUSPECTED_FOR));
         let (stored, given) = (hash.to_owned(), password.to_owned());
         let work = Box::new(move || bcrypt::verify(given, &stored).ok()?.then_some(stored));
-        let is_correct = self.compute(if is_suspect { SUSPECTS } else { tenant }, work).await?.is_some();
+        let is_correct = self.compute(suspicion.map_or(tenant, |kind| SUSPECTS[kind]), work).await?.is_some();
         match is_correct {
             true => self.remember(hash, password),
             false => marks.into_iter().for_each(|mark| insert(&self.failures, mark, Instant::now())),

@@ -8,6 +8,8 @@ use std::{
 use serde_json::Value;
 use tidemark_system::{Mutex, MutexGuard};
 
+use super::devices::{COMMANDS, MQTT};
+
 /// Offsets of one partition.
 pub type Offsets = (i64, Range<i64>);
 
@@ -114,7 +116,8 @@ impl Entries {
         let is_reported = |(partition, own): &Offsets| {
             reported.iter().any(|(other, lost)| other == partition && lost.start < own.end && own.start < lost.end)
         };
-        for (id, way) in &self.noted {
+        let is_meant = |way: &str| if [MQTT, COMMANDS].contains(&reader) { way == reader } else { way != COMMANDS };
+        for (id, way) in self.noted.iter().filter(|(_, way)| is_meant(way)) {
             if !places.contains_key(id) && !self.deleted.get(id).is_some_and(is_reported) {
                 *counts.entry(*way).or_default() += 1;
             }

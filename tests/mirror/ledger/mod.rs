@@ -5,6 +5,7 @@
 //! condition occurs (default: once), and `LEDGER_SEED` sets their order.
 
 mod book;
+mod devices;
 mod queue;
 mod readers;
 mod request;

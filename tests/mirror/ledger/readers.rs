@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::{
     book::{Book, Received},
+    devices,
     queue::{self, QUEUE},
     request::{block, request},
     site::Door,
@@ -46,6 +47,7 @@ pub const WAYS_OUT: &[(&str, Open)] = &[
     (EXPORT, export),
     (ROUTE, route),
     (QUEUE, |_| Box::new(queue::worker())),
+    (devices::MQTT, |_| Box::new(devices::listener(devices::MQTT, devices::resume))),
 ];
 
 fn kafka(door: &Door, reader: &'static str, topic: &str) -> Read {

@@ -14,21 +14,29 @@ use rdkafka::{ClientConfig, config::RDKafkaLogLevel};
 use tempfile::TempDir;
 use tidemark_system::Mutex;
 
-use crate::{mirror::pair::cli, program::BINARY};
+use crate::{mirror::pair::cli, mqtt::setup::with_ports, program::BINARY};
 
 pub const EDGE: usize = 1;
 /// The core's place in the rig's network, and in the arrays of [`Site`].
 pub const CORE: usize = 0;
+const TOPICS: [&str; 2] = ["copy.t", "t"];
 
 /// Where clients find the topic on one broker.
 #[derive(Debug, Clone)]
 pub struct Door {
     pub kafka: SocketAddr,
     pub http: SocketAddr,
+    pub mqtt: SocketAddr,
+    pub devices: SocketAddr,
     pub topic: &'static str,
 }
 
 impl Door {
+    fn of(broker: &Broker, side: usize) -> Self {
+        let [http, mqtt, devices] = ["http", "mqtt", "device-mqtt"].map(|name| broker.port(name));
+        Self { kafka: broker.kafka(), http, mqtt, devices, topic: TOPICS[side] }
+    }
+
     /// Returns the settings of a librdkafka client that notices failures and new partitions quickly.
     pub fn config(&self) -> ClientConfig {
         let mut config = ClientConfig::new();
@@ -42,7 +50,7 @@ impl Door {
 pub struct Site {
     brokers: [Option<Broker>; 2],
     pub clocks: [WallClock; 2],
-    /// The doors of both brokers, whose HTTP ports change with each restart.
+    /// The doors of both brokers, whose HTTP and MQTT ports change with each restart.
     pub doors: Arc<[Mutex<Door>; 2]>,
     pub network: Network,
     _fronts: [ProxyAddress; 2],
@@ -58,9 +66,9 @@ impl Site {
         let clock_file = |side: usize| home.path().join(format!("clock-{side}"));
         let clocks = [CORE, EDGE].map(|side| WallClock::right(&clock_file(side)));
         let [core, edge] = [CORE, EDGE].map(|side| {
-            let options = BrokerOptions::new(BINARY).listen((Ipv4Addr::LOCALHOST, ports[side]).into()).http();
-            options
-                .environment("TIDEMARK_TEST_DISK", "cut")
+            let options = BrokerOptions::new(BINARY).listen((Ipv4Addr::LOCALHOST, ports[side]).into());
+            with_ports(options)
+                .set("tidemark.mqtt.map", &format!("ledger/# {}", TOPICS[side]))
                 .environment(WALL_CLOCK, clock_file(side))
                 .set("log.retention.check.interval.ms", "200")
                 .set("group.initial.rebalance.delay.ms", "0")
@@ -86,9 +94,7 @@ impl Site {
         };
         let edge = edge.start();
         cli(&edge, "topic create t -p 2").success();
-        let door =
-            |broker: &Broker, topic| Mutex::new(Door { kafka: broker.kafka(), http: broker.http().unwrap(), topic });
-        let doors = Arc::new([door(&core, "copy.t"), door(&edge, "t")]);
+        let doors = Arc::new([Door::of(&core, CORE), Door::of(&edge, EDGE)].map(Mutex::new));
         Self { brokers: [Some(core), Some(edge)], clocks, doors, network, _fronts: [front, edge_front], _home: home }
     }
 
@@ -106,6 +112,6 @@ impl Site {
         broker.kill();
         meanwhile(&self.clocks[side]);
         let broker = self.brokers[side].insert(broker.restart_in_place());
-        self.doors[side].lock().http = broker.http().unwrap();
+        *self.doors[side].lock() = Door::of(broker, side);
     }
 }

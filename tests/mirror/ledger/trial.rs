@@ -19,10 +19,11 @@ use harness::{
 
 use super::{
     book::Book,
+    devices::{self, COMMANDS, MQTT},
     queue::{self, QUEUE},
     readers::{self, KAFKA, ROUTE, WAYS_OUT},
     site::{CORE, Door, EDGE, Site},
-    writers::WAYS_IN,
+    writers::{WAYS_IN, Write},
 };
 use crate::mirror::pair::{await_equal, cli, json};
 
@@ -84,6 +85,8 @@ struct Trial {
     book: Arc<Book>,
     /// The broker that takes the writes.
     home: usize,
+    /// The broker that has registered the device, and takes its commands.
+    registrar: usize,
     writers: Crew,
     partitions: usize,
 }
@@ -91,7 +94,7 @@ struct Trial {
 impl Trial {
     fn start_writers(&mut self) {
         self.writers = Crew::default();
-        for &(way, pause_ms, write) in WAYS_IN {
+        for &(way, pause_ms, write) in WAYS_IN.iter().chain(&[(COMMANDS, 200, devices::command as Write)]) {
             let book = self.book.clone();
             let work = move |door: &Door| {
                 let ids = write(&book, door)?;
@@ -99,7 +102,7 @@ impl Trial {
                 thread::sleep(Duration::from_millis(pause_ms));
                 Some(())
             };
-            self.writers.add(&self.site, self.home, |_| work);
+            self.writers.add(&self.site, if way == COMMANDS { self.registrar } else { self.home }, |_| work);
         }
     }
 
@@ -164,7 +167,7 @@ impl Trial {
         self.writers.stop();
         let [from, to] = [EDGE, CORE].map(|side| self.site.door(side).kafka.to_string());
         let compared = await_equal(&from, &to, "t");
-        for reader in [KAFKA, ROUTE, QUEUE] {
+        for reader in [KAFKA, ROUTE, QUEUE, MQTT] {
             self.book.receive(reader, |own| own.add_losses(&compared["gaps"]));
         }
         cli(self.site.broker(CORE), &format!("mirror promote copy.t --from {from} --to {to}")).success();
@@ -204,6 +207,12 @@ fn run(joins: bool) {
     let variable = |name| std::env::var(name).map_or(1, |value| value.parse::<u64>().expect(name));
     let (rounds, seed) = (variable("LEDGER_ROUNDS"), variable("LEDGER_SEED"));
     let (site, book, mut readers) = (Site::start(joins), Arc::new(Book::default()), Crew::default());
+    let (registrar, tenant) = if joins { (CORE, "acme --edge copy") } else { (EDGE, "acme") };
+    cli(site.broker(registrar), &format!("tenant add {tenant}")).success();
+    let (password, own) = (cli(site.broker(registrar), "device add acme pump").success(), book.clone());
+    let mut device = devices::listener(COMMANDS, move |door| devices::log_in(door, password.trim()));
+    readers.add(&site, EDGE, |_| move |door: &Door| device(&own, door));
+    devices::resume(&site.door(CORE)).unwrap().subscribed("ledger/+", 1).disconnect();
     for &(_, open) in WAYS_OUT {
         let book = book.clone();
         readers.add(&site, CORE, move |door| {
@@ -211,7 +220,7 @@ fn run(joins: bool) {
             move |door: &Door| read(&book, door)
         });
     }
-    let mut trial = Trial { site, book: book.clone(), home: EDGE, writers: Crew::default(), partitions: 2 };
+    let mut trial = Trial { site, book: book.clone(), home: EDGE, registrar, writers: Crew::default(), partitions: 2 };
     trial.start_writers();
     trial.await_writes();
     let began = Instant::now();
@@ -221,7 +230,8 @@ fn run(joins: bool) {
     }
     trial.writers.stop();
 
-    let names = || WAYS_OUT.iter().map(|(name, _)| *name);
+    let names = || WAYS_OUT.iter().map(|(name, _)| *name).chain([COMMANDS]);
+    assert!(book.open().count(COMMANDS) > 0);
     let (ended, is_complete) = (Instant::now(), |name| book.open().unexplained(name).is_empty());
     while !names().all(is_complete) && ended.elapsed() < TIMEOUT * rounds as u32 {
         thread::sleep(Duration::from_millis(200));

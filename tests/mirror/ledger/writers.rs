@@ -10,10 +10,10 @@ use rdkafka::{
 use serde_json::{Value, json};
 use tidemark_system::Mutex;
 
-use super::{book::Book, request::request, site::Door};
+use super::{book::Book, devices, request::request, site::Door};
 use crate::mirror::clocks::DAY_MS;
 
-type Write = fn(&Book, &Door) -> Option<Vec<u64>>;
+pub type Write = fn(&Book, &Door) -> Option<Vec<u64>>;
 
 /// The name of each way, the pause between two writes in milliseconds, and its function.
 pub const WAYS_IN: &[(&str, u64, Write)] = &[
@@ -22,6 +22,7 @@ pub const WAYS_IN: &[(&str, u64, Write)] = &[
     ("single posts", 50, post),
     ("uploads", 1000, upload),
     ("REST", 100, rest),
+    (devices::MQTT, 100, devices::publish),
 ];
 
 const PATIENCE: Duration = Duration::from_secs(3);

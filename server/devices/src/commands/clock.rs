@@ -14,9 +14,17 @@ const TOLERANCE_MS: i64 = 5000;
 /// A cheap crystal loses less than one part in so many.
 const DRIFT: i64 = 5000;
 
+/// Which clock has stamped a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    Core,
+    Site,
+    /// This site's, before the broker started with a clock that was behind.
+    BeforeBoot,
+}
+
 pub(super) struct Clock {
     cluster: Arc<LocalCluster>,
-    started_ms: i64,
     reading: Mutex<Option<Reading>>,
     asked_at: tokio::sync::Mutex<Option<Instant>>,
 }
@@ -31,7 +39,7 @@ struct Reading {
 
 impl Clock {
     pub fn new(cluster: Arc<LocalCluster>) -> Self {
-        Self { started_ms: cluster.now_ms(), cluster, reading: Mutex::default(), asked_at: Default::default() }
+        Self { cluster, reading: Mutex::default(), asked_at: Default::default() }
     }
 
     /// A failure leaves the last reading in place.
@@ -47,9 +55,9 @@ impl Clock {
     }
 
     /// Returns `None` if the age is unknown.
-    pub fn age_ms(&self, timestamp_ms: i64, is_from_core: bool) -> Option<i64> {
+    pub fn age_ms(&self, timestamp_ms: i64, origin: Origin) -> Option<i64> {
         let wall_ms = self.cluster.now_ms();
-        let now_ms = if is_from_core {
+        let now_ms = if origin == Origin::Core {
             let reading = (*self.reading.lock())?;
             let elapsed_ms = reading.at.elapsed().as_millis() as i64;
             let elapsed_ms = elapsed_ms + elapsed_ms / DRIFT;
@@ -58,7 +66,7 @@ impl Clock {
                 .then(|| reading.core_ms.saturating_add(elapsed_ms))?
         } else {
             // Nobody knows how long a machine without a clock was off.
-            (timestamp_ms > self.started_ms || !self.cluster.broker.is_clock_behind()).then_some(wall_ms)?
+            (origin == Origin::Site || !self.cluster.broker.is_clock_behind()).then_some(wall_ms)?
         };
         Some(now_ms.saturating_sub(timestamp_ms))
     }

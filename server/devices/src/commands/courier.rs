@@ -12,7 +12,7 @@ use tokio::{
 use super::{
     Command, Offer, Router,
     claim::{LAPSE, Outcome, State, Step, Turn},
-    clock::{ASK_EVERY, Clock},
+    clock::{ASK_EVERY, Clock, Origin},
     intake::Source,
     progress::CommandId,
     router::Line,
@@ -48,7 +48,7 @@ struct Courier {
     tenant: Arc<Tenant>,
     id: CommandId,
     command: Arc<Command>,
-    is_from_core: bool,
+    origin: Origin,
     /// Why the command must be refused.
     failure: Option<DeviceError>,
     /// The key under which its memory is counted, and the bytes.
@@ -95,7 +95,11 @@ impl Router {
             is_in_line: false,
             router: self.clone(),
             command: Arc::new(command),
-            is_from_core: source.is_from_core,
+            origin: match pending.ends_at_boot.get(&id.partition) {
+                _ if source.is_from_core => Origin::Core,
+                Some(end) if id.offset < *end => Origin::BeforeBoot,
+                _ => Origin::Site,
+            },
             failure: validity.err(),
             memory: (account.clone(), bytes),
             wake: Arc::default(),
@@ -119,7 +123,7 @@ impl Courier {
         let router = self.router.clone();
         let _steps = router.steps.listen(self.id.key(), &self.wake);
         let _changes = router.registry.changes.listen(self.line(), &self.wake);
-        if self.is_from_core {
+        if self.origin == Origin::Core {
             router.clock.ask_core().boxed().await;
         }
         loop {
@@ -169,7 +173,7 @@ impl Courier {
 
     /// Returns how long the command may still be delivered, or `None` if its age is unknown.
     fn time_left(&self) -> Result<Option<Duration>> {
-        let Some(age_ms) = self.router.clock.age_ms(self.id.timestamp_ms, self.is_from_core) else { return Ok(None) };
+        let Some(age_ms) = self.router.clock.age_ms(self.id.timestamp_ms, self.origin) else { return Ok(None) };
         Cause::Unavailable.unless(
             !Clock::is_impossible(age_ms),
             "the command's timestamp is in the future, so its age is unknown; check the clocks",
@@ -212,7 +216,7 @@ impl Courier {
             (_, Ok(None)) => {
                 // It must not hold up the commands whose age is known.
                 self.leave_line();
-                return if self.is_from_core { Plan::AskCore } else { Plan::Sleep(ASK_EVERY) };
+                return if self.origin == Origin::Core { Plan::AskCore } else { Plan::Sleep(ASK_EVERY) };
             }
         };
         if self.join_line() {

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemark_client::{BatchEvent, BatchReader, FetchLimits, Isolation, Position, ReadError};
+use tidemark_client::{BatchEvent, BatchReader, FetchLimits, Isolation, Position, ReadError, admin::OffsetSpec};
 use tidemark_gateway::embedded::TopicView;
 use tokio::{sync::Notify, time::sleep};
 
@@ -51,6 +51,9 @@ impl Router {
         let is_full = |topic: &str, share| {
             self.pending.lock().bytes.get(topic).is_some_and(|bytes| *bytes >= TOPIC_BYTES_MAX / share)
         };
+        while self.cluster.broker.is_clock_behind() && self.note_ends().await.is_none() {
+            sleep(PAUSE).await;
+        }
         loop {
             if std::mem::take(&mut is_stale)
                 && let Some(current) = Some(self.sources()).filter(|current| *current != sources)
@@ -82,6 +85,17 @@ impl Router {
                 }
             }
         }
+    }
+
+    async fn note_ends(&self) -> Option<()> {
+        for source in self.sources().iter().filter(|source| !source.is_from_core).collect::<Vec<_>>() {
+            let all: Vec<_> =
+                (0..source.view.partitions).map(|index| (&*source.topic, index, OffsetSpec::Latest)).collect();
+            for (_, index, end) in self.cluster.client.admin().list_offsets(&all).await {
+                self.pending.lock().ends_at_boot.insert(source.partition(index), end.ok()?.offset?);
+            }
+        }
+        Some(())
     }
 
     fn sources(&self) -> Vec<Source> {

@@ -49,6 +49,8 @@ pub(crate) struct Router {
 #[derive(Default)]
 pub(super) struct Pending {
     pub partitions: BTreeMap<String, Progress>,
+    /// The ends of the partitions at the start, if the clock was behind then.
+    pub ends_at_boot: BTreeMap<String, i64>,
     /// By `TENANT/UID/DEVICE/`.
     pub lines: BTreeMap<String, Line>,
     /// The memory of the commands with a lifetime by tenant's scope, and that of the others by topic.

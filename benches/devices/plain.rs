@@ -1,0 +1,96 @@
+//! The same loads for Tidemark, which syncs each message, and for Mosquitto, which keeps nothing on the disk.
+
+use std::{
+    net::SocketAddr,
+    process::Command,
+    time::{Duration, Instant},
+};
+
+use futures_util::{TryStreamExt, stream::FuturesUnordered};
+use harness::{
+    Process, block_on, free_address,
+    mqtt::{Message, Mqtt, PUBACK, QOS1},
+    until,
+};
+
+use crate::{
+    broker,
+    rig::{Failure, Options, cpu_s, median, status_mb},
+    row,
+    wire::{asynchronous, client, exchange},
+};
+
+/// Gets the broker's address, its process and the duration.
+type Load = fn(SocketAddr, u32, Duration) -> Result<f64, Failure>;
+
+const LOADS: [(&str, Load); 4] = [
+    ("1,000 publishers at QoS 1, messages/s", publishers),
+    ("1,000 subscribers at QoS 0, CPU ms/message", |address, pid, time| subscribers(address, pid, time, 0)),
+    ("1,000 subscribers at QoS 1, CPU ms/message", |address, pid, time| subscribers(address, pid, time, 1)),
+    ("10,000 idle connections with a subscription, KiB each", idle),
+];
+
+pub fn run(options: &Options) -> Result<(), Failure> {
+    for (name, load) in LOADS.into_iter().filter(|(name, _)| options.wants(name)) {
+        let (mut own, mut theirs, time) = (Vec::new(), Vec::new(), Duration::from_secs(options.seconds));
+        for _ in 0..options.rounds {
+            let (home, mut tidemark) = broker(options)?;
+            client(tidemark.port("mqtt")).publish("first", "creates the topic");
+            own.push(load(tidemark.port("mqtt"), tidemark.id(), time)?);
+            tidemark.kill();
+            let (address, file, mut command) =
+                (free_address(), home.path().join("mosquitto.conf"), Command::new("mosquitto"));
+            std::fs::write(
+                &file,
+                format!(
+                    "listener {} 127.0.0.1\nallow_anonymous true\nlog_dest none\nset_tcp_nodelay true\n",
+                    address.port()
+                ),
+            )?;
+            command.arg("-c").arg(file);
+            let mosquitto = Process::start(command);
+            until("Mosquitto listens", || Mqtt::open(address).is_some());
+            theirs.push(load(address, mosquitto.id(), time)?);
+        }
+        row(name, median(&own), "Mosquitto", median(&theirs));
+    }
+    Ok(())
+}
+
+/// Each publisher has one message of 100 bytes in flight.
+fn publishers(address: SocketAddr, _: u32, time: Duration) -> Result<f64, Failure> {
+    let (clients, began): (Vec<_>, _) = ((0..1000).map(|_| client(address)).collect(), Instant::now());
+    let publish = async move |number: u32, client| {
+        let (mut stream, mut count) = (asynchronous(client)?, 0.0);
+        let message = Message::new(QOS1, &format!("plant/{number}/temp"), &"x".repeat(100)).encode(true);
+        while began.elapsed() < time {
+            exchange(&mut stream, &message, &[PUBACK]).await?;
+            count += 1.0;
+        }
+        Ok::<f64, Failure>(count)
+    };
+    let all: FuturesUnordered<_> = (0..).zip(clients).map(|(number, client)| publish(number, client)).collect();
+    let counts: Vec<_> = block_on(tokio::task::unconstrained(all.try_collect()))?;
+    Ok(counts.iter().sum::<f64>() / began.elapsed().as_secs_f64())
+}
+
+/// A message is published when all subscribers have the one before it, so no broker can combine writes.
+fn subscribers(address: SocketAddr, pid: u32, time: Duration, qos: u8) -> Result<f64, Failure> {
+    let (mut all, mut publisher): (Vec<_>, _) =
+        ((0..1000).map(|_| client(address).subscribed("news/#", qos)).collect(), client(address));
+    let (before, began, mut count) = (cpu_s(&[pid])?, Instant::now(), 0.0);
+    while began.elapsed() < time {
+        publisher.publish("news/a", &"x".repeat(100));
+        all.iter_mut().for_each(|subscriber| drop(subscriber.receive()));
+        count += 1.0;
+    }
+    Ok((cpu_s(&[pid])? - before) * 1000.0 / count)
+}
+
+fn idle(address: SocketAddr, pid: u32, _: Duration) -> Result<f64, Failure> {
+    let before = status_mb(&[pid], "RssAnon")?;
+    let all: Vec<_> = (0..10_000)
+        .map(|number| client(address).subscribed(&format!("plant/{number}/valve"), 1).into_stream())
+        .collect();
+    Ok((status_mb(&[pid], "RssAnon")? - before) * 1e6 / 1024.0 / all.len() as f64)
+}
