@@ -1,16 +1,23 @@
 //! The same loads for Tidemark, which syncs each message, and for Mosquitto, which keeps nothing on the disk.
 
 use std::{
-    net::SocketAddr,
+    io::{Read, Write},
+    net::{SocketAddr, TcpStream},
     process::Command,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use futures_util::{TryStreamExt, stream::FuturesUnordered};
 use harness::{
-    Process, block_on, free_address,
-    mqtt::{Message, Mqtt, PUBACK, QOS1},
+    BrokerOptions, Process, block_on, free_address,
+    mqtt::{Connect, Message, Mqtt, PUBACK, QOS1, QOS2, packet, text},
     until,
+};
+use rustls::{
+    ClientConfig, ClientConnection, RootCertStore, StreamOwned,
+    crypto::ring::default_provider,
+    pki_types::{CertificateDer, pem::PemObject},
 };
 
 use crate::{
@@ -54,6 +61,56 @@ pub fn run(options: &Options) -> Result<(), Failure> {
         }
         row(name, median(&own), "Mosquitto", median(&theirs));
     }
+    if options.wants("tls") {
+        idle_with_tls(options)?;
+    }
+    if options.wants("restart") {
+        first_at_qos_2(options)?;
+    }
+    Ok(())
+}
+
+fn idle_with_tls(options: &Options) -> Result<(), Failure> {
+    let (certs, mut roots) = (tempfile::tempdir()?, RootCertStore::empty());
+    Command::new(&options.program).args(["cert", "init", "--node", "127.0.0.1"]).arg(certs.path()).output()?;
+    roots.add(CertificateDer::from_pem_file(certs.path().join("ca.pem"))?)?;
+    let builder =
+        ClientConfig::builder_with_provider(default_provider().into()).with_safe_default_protocol_versions()?;
+    let config = Arc::new(builder.with_root_certificates(roots).with_no_client_auth());
+    let broker = BrokerOptions::new(&options.program)
+        .set("tidemark.mqtt.listeners", "mqtts://127.0.0.1:0")
+        .set("listener.name.mqtt.ssl.keystore.type", "PEM")
+        .set("listener.name.mqtt.ssl.keystore.location", &certs.path().join("127.0.0.1/server.pem").to_string_lossy())
+        .try_start()?;
+    let (address, before, mut all) = (broker.port("mqtt"), status_mb(&[broker.id()], "RssAnon")?, Vec::new());
+    for number in 0..5000 {
+        let socket = TcpStream::connect(address)?;
+        socket.set_nodelay(true)?;
+        let mut stream = StreamOwned::new(ClientConnection::new(config.clone(), address.ip().into())?, socket);
+        stream.write_all(&Connect { is_v3: true, keep_alive_s: 600, ..Connect::default() }.encode())?;
+        stream.write_all(&packet(0x82, &[&[0, 1], &text(&format!("plant/{number}/valve")), &[1]]))?;
+        // These are CONNACK and SUBACK.
+        stream.read_exact(&mut [0; 9])?;
+        all.push(stream.sock);
+    }
+    let each = (status_mb(&[broker.id()], "RssAnon")? - before) * 1e6 / 1024.0 / all.len() as f64;
+    row("5,000 idle connections with TLS, KiB each", each, "goal", 16.0);
+    Ok(())
+}
+
+/// A new leader reads the stamps of the partition's last day before it accepts such a message.
+fn first_at_qos_2(options: &Options) -> Result<(), Failure> {
+    let ((_home, mut tidemark), time) = (broker(options)?, Duration::from_secs(20));
+    let count = publishers(tidemark.port("mqtt"), 0, time)? * time.as_secs_f64();
+    tidemark.kill();
+    let tidemark = tidemark.restart();
+    let mut publisher = Connect::persistent("p").to(tidemark.port("mqtt"));
+    let [first, second] = [1, 2].map(|id| {
+        let began = Instant::now();
+        let answer = publisher.try_publish(&Message { id, ..Message::new(QOS2, "a", "") });
+        if answer == Some(0) { began.elapsed().as_secs_f64() * 1000.0 } else { f64::NAN }
+    });
+    row(&format!("the first message at QoS 2 after a restart with {count:.0} records, ms"), first, "the next", second);
     Ok(())
 }
 

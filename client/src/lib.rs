@@ -97,7 +97,7 @@ pub use kafka_error::KafkaError;
 pub use mirror_link::{MirrorAppendPartition, MirrorAppendedPartition, MirrorLink};
 pub use producer::{
     Acks, BatchOutcome, BatchProducer, Delivery, PartitionBatches, Producer, ProducerConfig, ProducerRecord,
-    RecordPosition,
+    RecordPosition, partition_by_key,
 };
 pub use queue::{ShareConsumer, ShareConsumerConfig};
 pub use reader::{

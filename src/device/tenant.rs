@@ -33,7 +33,9 @@ Examples:
   tidemark tenant list
 
 With --json:
-  {\"id\":\"acme\",\"enabled\":true,\"user\":\"acme-app\",\"edge\":null,\"from-core\":false,\"devices\":12}";
+  {\"id\":\"acme\",\"enabled\":true,\"user\":null,\"edge\":null,\"from-core\":false,\"devices\":12}
+  {\"id\":\"shop\",\"registration-limits\":{\"max-devices\":10000},\"resource-limits\":{\"max-connections\":2000},\
+\"enabled\":true,\"user\":\"shop-app\",\"edge\":null,\"from-core\":false,\"devices\":3}";
 const DELETE: &str = "\
 Examples:
   tidemark tenant delete acme

@@ -130,7 +130,8 @@ fn a_tenant_at_its_limits_stops_no_other() {
         "tenants/acme",
         &json!({"minimum-message-size": 100, "resource-limits": {"max-connections": 1, "data-volume": volume}}),
     );
-    let _only = pump.connect(&broker);
+    let [replaced, _only] = [(); 2].map(|()| Connect { id: "same", ..pump.login() }.to(broker.port("device-mqtt")));
+    assert_eq!(replaced.end(), Some(0x8E));
     assert_eq!(pump.login().try_to(broker.port("device-mqtt")).unwrap_err(), Some(0x97));
     assert_eq!([&pump, &pump, &pump, &other].map(|one| one.post(&broker)), [202, 202, 429, 202]);
     broker.terminate();

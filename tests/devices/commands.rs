@@ -122,7 +122,7 @@ fn of_1000_commands_none_is_lost_silently_and_none_without_a_lifetime_arrives_tw
             mqtt.try_subscribe("c///q/#", 1);
             while goes_on() {
                 if mqtt.has_input(Duration::from_millis(100)) {
-                    let Some(message) = mqtt.read().and_then(|packet| mqtt.decode(&packet)) else { break };
+                    let Some(message) = mqtt.read().and_then(|packet| Message::decode(&packet, false)) else { break };
                     *arrivals.lock().entry(message.payload.parse().unwrap()).or_default() += 1;
                     mqtt.ack(PUBACK, message.id);
                 }
@@ -154,4 +154,27 @@ fn of_1000_commands_none_is_lost_silently_and_none_without_a_lifetime_arrives_tw
     });
     let urgent: Vec<_> = arrivals.into_inner().into_iter().filter(|(number, _)| number % 2 == 0).collect();
     assert!(urgent.len() > 20 && urgent.iter().all(|(_, count)| *count == 1), "{urgent:?}");
+}
+
+#[test]
+fn a_new_device_gets_no_command_of_an_earlier_one_with_its_id() {
+    let (broker, _) = acme();
+    for (name, steps) in
+        [("first", &["device delete acme pump"][..]), ("second", &["tenant delete acme", "tenant add acme"])]
+    {
+        produce(&broker, &command("pump", name, &[("ttl", "3600000")]));
+        steps.iter().for_each(|step| drop(cli(&broker, step).success()));
+        assert_eq!(Device::add(&broker, "acme pump").next_command(&broker, 1), None);
+        assert_eq!(await_response(&broker, name)["status"], "404");
+    }
+}
+
+#[test]
+fn a_new_partition_is_read_while_the_fetch_of_the_old_ones_waits() {
+    let (broker, pump) = acme();
+    cli(&broker, "topic alter hono.command.acme --partitions 2").success();
+    // The lifetime is shorter than that wait.
+    let line = command("pump", "stop", &[("ttl", "12000")]);
+    tidemark_with(&broker, &["produce", "hono.command.acme", "--json", "--partition", "1"], &line).success();
+    assert_eq!(pump.next_command(&broker, 12).as_deref(), Some("stop"));
 }

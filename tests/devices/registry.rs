@@ -125,7 +125,11 @@ fn a_search_filters_sorts_and_counts_pages() {
         ("sortJson={'field':'/ext/n'}", 4, "c pump b a"),
         ("sortJson={'field':'/id','direction':'desc'}&pageSize=1", 4, "pump"),
     ] {
-        let found = get(&broker, &format!("devices/acme?{}", query.replace('\'', "%22"))).json();
+        let found = get(
+            &broker,
+            &format!("devices/acme?{}", query.replace('\'', "%22").replace('{', "%7B").replace('}', "%7D")),
+        )
+        .json();
         let listed: Vec<_> =
             found["result"].as_array().unwrap().iter().map(|one| one["id"].as_str().unwrap()).collect();
         assert_eq!((&found["total"], &*listed.join(" ")), (&json!(total), ids), "{query}");

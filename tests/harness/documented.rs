@@ -14,7 +14,7 @@ const MAPS: [&str; 2] = ["configs", "lags"];
 pub fn objects(binary: &Path, words: &[&str]) -> Vec<Value> {
     let help = Command::new(binary).args(words).arg("--help").output().expect("the binary");
     let help = String::from_utf8(help.stdout).expect("UTF-8");
-    let lines = help.lines().map(str::trim).filter(|line| line.starts_with('{'));
+    let lines = help.lines().map(str::trim).filter(|line| line.starts_with("{\""));
     let objects: Vec<_> = lines.map(|line| serde_json::from_str(line).expect(line)).collect();
     assert!(!objects.is_empty(), "{words:?} shows no object:\n{help}");
     objects

@@ -132,6 +132,16 @@ impl Message {
         Self { flags, id: 1, topic: topic.to_owned(), properties: Vec::new(), payload: payload.to_owned() }
     }
 
+    /// Decodes a packet if it is PUBLISH.
+    pub fn decode((first, body): &(u8, Vec<u8>), is_v3: bool) -> Option<Self> {
+        let (len, rest) = body.split_first_chunk().filter(|_| first >> 4 == 3)?;
+        let (topic, rest) = rest.split_at(u16::from_be_bytes(*len).into());
+        let (id, mut rest) = if first & 6 == 0 { (&[0; 2], rest) } else { rest.split_first_chunk()? };
+        let len = if is_v3 { 0 } else { varint::read_u32(&mut rest)? as usize };
+        let [topic, payload] = [topic, &rest[len..]].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+        Some(Self { flags: first & 15, id: u16::from_be_bytes(*id), topic, properties: rest[..len].to_vec(), payload })
+    }
+
     /// Encodes the packet.
     pub fn encode(&self, is_v3: bool) -> Vec<u8> {
         let id = &self.id.to_be_bytes()[..if self.flags & 6 == 0 { 0 } else { 2 }];
@@ -245,27 +255,12 @@ impl Mqtt {
         self
     }
 
-    /// Decodes a packet if it is PUBLISH.
-    pub fn decode(&self, (first, body): &(u8, Vec<u8>)) -> Option<Message> {
-        let (len, rest) = body.split_first_chunk().filter(|_| first >> 4 == 3)?;
-        let (topic, rest) = rest.split_at(u16::from_be_bytes(*len).into());
-        let (id, mut rest) = if first & 6 == 0 { (&[0; 2], rest) } else { rest.split_first_chunk()? };
-        let len = if self.is_v3 { 0 } else { varint::read_u32(&mut rest)? as usize };
-        let [topic, payload] = [topic, &rest[len..]].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
-        Some(Message {
-            flags: first & 15,
-            id: u16::from_be_bytes(*id),
-            topic,
-            properties: rest[..len].to_vec(),
-            payload,
-        })
-    }
-
     /// Reads a message without acknowledging it.
     #[track_caller]
     pub fn peek(&mut self) -> Message {
         let packet = self.read().expect("the connection is open");
-        self.decode(&packet).unwrap_or_else(|| panic!("{:x} {} is no PUBLISH", packet.0, packet.1.escape_ascii()))
+        Message::decode(&packet, self.is_v3)
+            .unwrap_or_else(|| panic!("{:x} {} is no PUBLISH", packet.0, packet.1.escape_ascii()))
     }
 
     /// Reads a message, and acknowledges it if it has QoS 1.

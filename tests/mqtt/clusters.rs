@@ -94,7 +94,11 @@ fn qos_2_delivers_each_message_once_and_in_order_through_takeovers_and_power_cut
         scope.spawn(|| {
             let (random, mut unreleased) = (Random::seeded(2), BTreeSet::new());
             while received.load(SeqCst) < COUNT {
-                match client.read().filter(|_| !random.one_in(40)).map(|packet| client.decode(&packet).ok_or(packet)) {
+                match client
+                    .read()
+                    .filter(|_| !random.one_in(40))
+                    .map(|packet| Message::decode(&packet, false).ok_or(packet))
+                {
                     Some(Ok(Message { id, payload, .. })) => {
                         assert!(
                             !unreleased.insert(id) || payload == received.fetch_add(1, SeqCst).to_string(),

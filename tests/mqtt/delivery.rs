@@ -30,7 +30,9 @@ fn a_message_is_a_record_and_a_record_is_a_message() {
     let expected = json!({"key": "m1", "value": "21.5", "mqtt-topic": sent.topic, "mqtt-client": "pump", "mqtt-qos": "1", "content-type": "text/plain", "a": "b"});
     assert_has(&records(&broker, "plant-7")[0], &expected);
 
-    cli(&broker, "produce mqtt plant/7/m1:forged secret/a:forged a/#:wild valve:open -k :").success();
+    for line in ["plant/7/m1:forged", "secret/a:forged", "a/#:wild", "valve:open"] {
+        cli(&broker, &format!("produce mqtt {line} -k :")).success();
+    }
     all.gets("open");
     assert_eq!(
         ["secret/a", "plant/a b/m"].map(|topic| publisher.try_publish(&Message::new(QOS1, topic, ""))),
@@ -139,4 +141,25 @@ fn a_shared_subscription_gives_each_message_to_one_member_and_ends_with_the_last
     let mut late = client(&broker).subscribed(FILTER, 1);
     busy.publish("jobs/a", "new");
     late.gets("new");
+}
+
+#[test]
+fn a_refused_message_is_not_retained() {
+    let broker = options().start();
+    cli(&broker, "topic create mqtt --config max.message.bytes=1000").success();
+    let mut publisher = client(&broker);
+    retain(&mut publisher, "a", "kept");
+    assert_eq!(publisher.try_publish(&Message::new(QOS1 | RETAIN, "a", &"x".repeat(5000))), Some(0x83));
+    client(&broker).subscribed("a", 1).gets("kept");
+}
+
+#[test]
+fn publishers_continue_in_a_topic_that_returns_with_fewer_partitions() {
+    let broker = options().start();
+    let mut publisher = client(&broker);
+    for step in ["topic create mqtt --partitions 50", "topic delete mqtt"] {
+        cli(&broker, step).success();
+        (0..10).for_each(|number| publisher.publish(&number.to_string(), "x"));
+    }
+    assert_eq!(records(&broker, "mqtt").len(), 10);
 }

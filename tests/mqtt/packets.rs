@@ -120,9 +120,11 @@ fn nothing_is_started_or_created_before_its_first_use() {
 
 #[test]
 fn mqtt_and_devices_wait_for_the_upgrade_of_the_cluster() {
-    let broker = options().at_level_0().start();
+    let mut broker = options().at_level_0().start();
     assert_eq!(Connect::default().try_to(broker.port("mqtt")).unwrap_err(), Some(0x88));
     cli(&broker, "tenant add acme").fails_with("tidemark cluster upgrade");
+    broker.terminate();
+    let broker = options().data(broker.data()).start();
     cli(&broker, "cluster upgrade").success();
     resume(&broker, "a").publish("a", "1");
     cli(&broker, "tenant add acme").success();

@@ -18,6 +18,7 @@ mod admin;
 mod client;
 mod ending;
 mod faults;
+mod mqtt;
 mod network;
 mod plan;
 mod queue;

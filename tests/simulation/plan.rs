@@ -48,6 +48,7 @@ pub struct Plan {
     pub pause_ms_max: u64,
     /// One in this many records is large.
     pub large_one_in: u64,
+    pub has_mqtt: bool,
 }
 
 pub fn one_of<T: Copy>(random: &Random, choices: &[T]) -> T {
@@ -74,6 +75,7 @@ impl Plan {
             latency_max: Duration::from_millis(one_of(random, &[1, 10, 40])),
             pause_ms_max: one_of(random, &[20, 100, 100, 400, 2500]),
             large_one_in: one_of(random, &[u64::MAX, u64::MAX, 25]),
+            has_mqtt: random.one_in(3),
         }
     }
 

@@ -105,8 +105,11 @@ async fn work(apps: Rc<Apps>, stage: Rc<Cell<Stage>>) -> turmoil::Result {
     let (client, plan) = (|| Client::new(&apps), apps.plan.clone());
     join_all(plan.keys.iter().map(async |key| client().create(*key).await)).await;
     let queue = if apps.random.one_in(2) { Some(client().create_queue().await) } else { None };
-    stage.set(Stage::Writing);
     let mut clients = vec![client().commit_offsets(PLAIN).boxed_local()];
+    if plan.has_mqtt {
+        clients.push(client().subscribe_over_mqtt().await.boxed_local());
+    }
+    stage.set(Stage::Writing);
     for key in plan.keys.iter().copied() {
         clients.push(client().consume(key).boxed_local());
         clients.push(if key == TRANSACTED {

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use turmoil::Sim;
 
 use crate::{
-    network::{KAFKA_PORT, RAFT_PORT, Simulated, address_of, host_of},
+    network::{KAFKA_PORT, MQTT_PORT, RAFT_PORT, Simulated, address_of, host_of},
     plan::{EDGE, Plan},
     threads,
     trace::{self, Moment},
@@ -73,6 +73,9 @@ fn settings(plan: &Plan, id: i32) -> Settings {
         set("controller.quorum.voters", &voters.join(","));
         set("tidemark.raft.listener", &address_of(id, RAFT_PORT));
         set("default.replication.factor", &3);
+        if plan.has_mqtt {
+            set("tidemark.mqtt.listeners", &address_of(id, MQTT_PORT));
+        }
     }
     settings
 }

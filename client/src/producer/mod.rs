@@ -28,6 +28,6 @@ mod verdict;
 pub use batch_producer::{BatchOutcome, BatchProducer, PartitionBatches};
 pub use config::{Acks, ProducerConfig};
 pub use delivery::{Delivery, RecordPosition};
-pub(crate) use partitioner::by_key as partition_by_key;
+pub use partitioner::by_key as partition_by_key;
 pub use producer::Producer;
 pub use record::ProducerRecord;

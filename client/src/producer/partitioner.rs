@@ -2,7 +2,7 @@
 //! partition.
 
 /// The partition of a key. `partitions` is at least 1.
-pub(crate) fn by_key(key: &[u8], partitions: i32) -> i32 {
+pub fn by_key(key: &[u8], partitions: i32) -> i32 {
     (murmur2(key) & i32::MAX) % partitions.max(1)
 }
 

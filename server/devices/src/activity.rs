@@ -206,13 +206,13 @@ impl Activity {
         })
     }
 
-    pub fn open_connection(self: &Arc<Self>, tenant: &Arc<Tenant>) -> Result<OpenConnection> {
+    pub fn open_connection(self: &Arc<Self>, tenant: &Arc<Tenant>, replaces: bool) -> Result<OpenConnection> {
         self.with_usage(tenant, &|usage, others| {
             let elsewhere: u64 = others.iter().filter_map(|(is_up, row)| row[0].as_u64().filter(|_| *is_up)).sum();
             let has_room = tenant
                 .limit("resource-limits", "max-connections")
                 .is_none_or(|max| usage.connections + elsewhere < max);
-            Cause::Limited.unless(has_room, "the tenant has reached its max-connections")?;
+            Cause::Limited.unless(has_room || replaces, "the tenant has reached its max-connections")?;
             [VOLUME, DURATION].into_iter().try_for_each(|kind| self.check_allowance(usage, others, kind, 1))?;
             usage.connections += 1;
             Ok(())

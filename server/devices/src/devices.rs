@@ -70,12 +70,12 @@ impl Devices {
         self.registry.tenants().iter().any(|tenant| tenant.is_open(adapter))
     }
 
-    /// Counts a connection.
+    /// Counts a connection. One that `replaces` another is also admitted at the limit.
     ///
     /// # Errors
     /// The tenant has reached a limit.
-    pub fn open_connection(&self, tenant: &Arc<Tenant>) -> Result<OpenConnection> {
-        self.activity.open_connection(tenant)
+    pub fn open_connection(&self, tenant: &Arc<Tenant>, replaces: bool) -> Result<OpenConnection> {
+        self.activity.open_connection(tenant, replaces)
     }
 
     /// Resolves when a client may no longer act for a device.

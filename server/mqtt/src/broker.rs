@@ -60,10 +60,8 @@ impl Broker {
                 Actor { principal: principal.into(), address: will.address },
                 client_id.to_owned(),
             );
-            let written: Result<_> =
-                async { Ok(self.publisher(&identity).queue(will.message.content).await?.await?) }.await;
-            match written {
-                Ok(_) => (self.services.metrics.published)(1),
+            match self.publisher(&identity).write(will.message.content, None).await {
+                Ok(()) => (self.services.metrics.published)(1),
                 Err(refusal) if refusal.reason == Reason::Unavailable => return Err(refusal),
                 Err(refusal) => {
                     (self.services.metrics.refused)(1);

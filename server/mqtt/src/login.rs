@@ -18,6 +18,7 @@ use crate::{
     },
     refusal::{Reason, Refusal, Result},
     services::Services,
+    session::SessionStore,
     socket::Socket,
 };
 
@@ -86,6 +87,7 @@ pub(crate) async fn log_in_user(logins: &dyn Logins, connect: &Connect, address:
 
 pub(crate) async fn log_in_device(
     service: &DeviceService,
+    sessions: &SessionStore,
     handshake: &Unverified,
     connect: &Connect,
     address: IpAddr,
@@ -107,7 +109,7 @@ pub(crate) async fn log_in_device(
         let own = devices.authorize(&client, "", "", false).await.map_err(refusal)?;
         principal = [DEVICE, &own.tenant.scope, &own.device].concat();
         held = Some((
-            devices.open_connection(&own.tenant)?,
+            devices.open_connection(&own.tenant, sessions.is_connected(&principal, &connect.client_id))?,
             devices.until_refused(client.clone(), own.tenant, own.device),
         ));
     }

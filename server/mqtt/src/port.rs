@@ -117,7 +117,9 @@ impl Visit {
             "MQTT needs a higher feature level; run `tidemark cluster upgrade`",
         )?;
         let mut login = match logins.unverified() {
-            Some(handshake) => log_in_device(&self.devices, handshake, &connect, self.address).await?,
+            Some(handshake) => {
+                log_in_device(&self.devices, &self.broker.sessions, handshake, &connect, self.address).await?
+            }
             None => log_in_user(&*logins, &connect, self.address).await?,
         };
         if let Some(device) =

@@ -1,5 +1,6 @@
 //! Writes the messages of clients to the log.
 
+use futures_util::future::BoxFuture;
 use tidemark_client::{IdempotentWriter, KafkaError, ProducerRecord, StampedRecord};
 use tidemark_gateway::embedded::{PendingWrite, digest};
 use tidemark_record::dedup::{Stamp, Verdict};
@@ -28,9 +29,8 @@ impl Publisher<'_> {
         self.identity.authorize_publish(&content.name)
     }
 
-    /// Commits a retained message before its record. A new subscription reads them in the other order, so it gets at
-    /// least one of the two.
-    async fn prepare(&self, content: Publish) -> Result<ProducerRecord> {
+    /// Checks a message, and creates its topic if that is missing.
+    async fn prepare(&self, content: Publish) -> Result<(Message, Target)> {
         let (target, cluster) = (self.check(&content)?, &self.identity.services.cluster);
         let topic = &target.topic;
         let create = || {
@@ -50,24 +50,48 @@ impl Publisher<'_> {
             };
             return Err(reason.with(format!("the Kafka topic {topic} does not exist, and this client cannot create it; run `tidemark topic create {topic}`")));
         }
-        let message = Message { content, sender: self.identity.sender.clone(), published_ms: cluster.now_ms() };
-        if message.content.retain {
-            Box::pin(self.retained.store(self.identity, &message)).await?;
-        }
-        Ok(message.into_record(target))
+        Ok((Message { content, sender: self.identity.sender.clone(), published_ms: cluster.now_ms() }, target))
     }
 
+    /// Queues a message that is not retained.
     pub async fn queue(&self, content: Publish) -> Result<PendingWrite> {
-        let record = self.prepare(content).await?;
-        Ok(self.identity.services.cluster.queue(record).await?)
+        let (message, target) = self.prepare(content).await?;
+        Ok(self.identity.services.cluster.queue(message.into_record(target)).await?)
     }
 
     /// Commits a message, unless the log has it under the same `ticket`.
-    pub async fn write_once(&self, content: Publish, ticket: &[u8]) -> Result {
+    ///
+    /// A retained message is committed before its record. A new subscription reads them in the other order, so it gets at
+    /// least one of the two.
+    pub fn write(&self, content: Publish, ticket: Option<i64>) -> BoxFuture<'_, Result> {
+        Box::pin(async move {
+            let id = ticket.map(|ticket| {
+                digest(&[
+                    &ticket.to_be_bytes(),
+                    &content.id.to_be_bytes(),
+                    content.name.as_bytes(),
+                    &[0],
+                    &content.payload,
+                ])
+            });
+            let (message, target) = self.prepare(content).await?;
+            let replacement =
+                if message.content.retain { Some(self.retained.store(self.identity, &message).await?) } else { None };
+            let written = self.append(message.into_record(target), id).await;
+            if let (Some(replacement), Err(refusal)) = (replacement, &written)
+                && refusal.reason != Reason::Unavailable
+            {
+                self.retained.undo(replacement).await?;
+            }
+            written
+        })
+    }
+
+    async fn append(&self, record: ProducerRecord, stamp_id: Option<u128>) -> Result {
         let cluster = &self.identity.services.cluster;
-        let id = digest(&[ticket, &content.id.to_be_bytes(), content.name.as_bytes(), &[0], &content.payload]);
-        let stamp = Stamp { id, fingerprint: 0, sent_ms: cluster.now_ms(), sequence: None };
-        let records = [StampedRecord { record: self.prepare(content).await?, stamp }];
+        let Some(id) = stamp_id else { return Ok(cluster.queue(record).await?.await.map(drop)?) };
+        let records =
+            [StampedRecord { record, stamp: Stamp { id, fingerprint: 0, sent_ms: cluster.now_ms(), sequence: None } }];
         let topic = &records[0].record.topic;
         let partition =
             IdempotentWriter::partition_of(&records[0], cluster.broker.topic(topic).map_or(1, |view| view.partitions));

@@ -32,6 +32,13 @@ pub(crate) struct Retained {
     next_purge: Mutex<Instant>,
 }
 
+/// A committed change of one retained message.
+pub(crate) struct Replacement {
+    key: String,
+    old: Option<Bytes>,
+    new: Option<Bytes>,
+}
+
 fn key(identity: &Identity, name: &str) -> String {
     [if identity.scope().is_empty() { "" } else { OF_TENANT }, identity.scope(), name].concat()
 }
@@ -70,7 +77,7 @@ impl Retained {
     }
 
     /// Commits a message as the retained one of its name. An empty payload deletes that.
-    pub async fn store(&self, identity: &Identity, message: &Message) -> Result {
+    pub async fn store(&self, identity: &Identity, message: &Message) -> Result<Replacement> {
         let (name, mut row) = (&key(identity, &message.content.name), FieldWriter::default());
         row.byte(VERSION);
         message.write(&mut row);
@@ -86,8 +93,17 @@ impl Retained {
             Reason::QuotaExceeded
                 .unless(fits(), "the retained messages have reached tidemark.mqtt.retained.bytes.max; delete some")?;
         }
-        self.table.put(name.clone(), value).await?.await?;
-        Ok(())
+        self.table.refresh().await?;
+        let old = self.table.rows().get(name).cloned();
+        self.table.put(name.clone(), value.clone()).await?.await?;
+        Ok(Replacement { key: name.clone(), old, new: value })
+    }
+
+    /// Brings back the earlier message, unless a later one has arrived.
+    pub async fn undo(&self, Replacement { key, old, new }: Replacement) -> Result {
+        let mut decide =
+            |rows: &Rows| Vec::from_iter((rows.get(&key) == new.as_ref()).then(|| (key.clone(), old.clone())));
+        Ok(self.table.update(&mut decide).await?)
     }
 
     async fn remove_expired(&self) -> Result {

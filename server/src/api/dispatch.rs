@@ -303,12 +303,12 @@ pub(super) static APIS: &[Api] = &[
     api!(DescribeRoutes, describe_routes, DescribeRoutesRequest),
     api!(AlterNamespace, alter_namespace, AlterNamespaceRequest, within | _ | WAIT_DEFAULT_MS),
     api!(OpenStream, open_stream, OpenStreamRequest),
-    api!(ManageDevices, manage_devices, ManageDevicesRequest),
     api!(ReceiveRecords, receive_records, ReceiveRecordsRequest),
     api!(SettleRecords, settle_records, SettleRecordsRequest),
     api!(DescribeQueue, describe_queue, DescribeQueueRequest),
     api!(RedriveRecords, redrive_records, RedriveRecordsRequest),
     api!(UpdateQueueState, update_queue_state, UpdateQueueStateRequest),
+    api!(ManageDevices, manage_devices, ManageDevicesRequest),
 ];
 
 impl Api {

@@ -38,7 +38,7 @@ pub fn listener(
     move |book, door| {
         let mut client = open.take().or_else(|| connect(door))?;
         if client.has_input(Duration::from_millis(100)) {
-            let message = client.read().and_then(|packet| client.decode(&packet))?;
+            let message = client.read().and_then(|packet| Message::decode(&packet, false))?;
             book.receive(reader, |own| own.add(&message.payload.into(), (0, 0)));
             client.ack(PUBACK, message.id);
         }

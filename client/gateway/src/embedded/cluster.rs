@@ -11,7 +11,7 @@ use std::{
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{
     Client, ClientError, Delivery, IdempotentWriter, KafkaError, ProduceError, Producer, ProducerConfig,
-    ProducerRecord, RecordPosition, StampedRecord, admin::NewTopic, error::Subject,
+    ProducerRecord, RecordPosition, StampedRecord, admin::NewTopic, error::Subject, partition_by_key,
 };
 use tidemark_record::dedup::{Gaps, Verdict};
 use tidemark_system::Mutex;
@@ -107,8 +107,12 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Nothing was queued.
-    pub fn queue(&self, record: ProducerRecord) -> BoxFuture<'_, Result<PendingWrite, ProduceError>> {
+    pub fn queue(&self, mut record: ProducerRecord) -> BoxFuture<'_, Result<PendingWrite, ProduceError>> {
         Box::pin(async move {
+            // The producer learns late that a topic has grown, or was created again with fewer partitions.
+            if let Some((key, topic)) = record.key.as_ref().zip(self.broker.topic(&record.topic)) {
+                record.partition.get_or_insert_with(|| partition_by_key(key, topic.partitions));
+            }
             let parts = record.headers.iter().map(|header| &header.value).chain([&record.key, &record.value]);
             let bytes: usize = parts.map(|part| 16 + part.as_ref().map_or(0, |part| part.len())).sum();
             let share = self.share_of(&record.topic).acquire_many_owned(bytes.min(TOPIC_BYTES_MAX) as u32);

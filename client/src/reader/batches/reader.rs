@@ -61,6 +61,7 @@ pub struct BatchReader {
     /// The source of request ids and turns.
     pub(super) counter: u64,
     pub(super) last_fetch_time: Duration,
+    pub(super) interrupts_waits: bool,
 }
 
 /// A topic and a partition.
@@ -105,7 +106,15 @@ impl BatchReader {
             ready: VecDeque::new(),
             counter: 0,
             last_fetch_time: Duration::ZERO,
+            interrupts_waits: false,
         }
+    }
+
+    /// Lets a partition that is new at a broker, for example after an election, end the fetch that waits there. Otherwise
+    /// it is read only after that wait. This suits long waits, but not slow links, where it could cancel a long transfer.
+    #[must_use]
+    pub fn interrupting_waits(self) -> Self {
+        Self { interrupts_waits: true, ..self }
     }
 
     /// Changes the limits of the requests that have not begun. `partition_bytes_max` limits each partition's share.
@@ -195,7 +204,10 @@ impl BatchReader {
         let mut wanted: Vec<_> = self.slots.iter().filter(|slot| !slot.is_paused).collect();
         wanted.shared_sort_by_key(|slot| slot.turn);
         let wanted: Vec<_> = wanted.into_iter().map(|slot| slot.key.clone()).collect();
-        self.start(wanted.iter().map(|(topic, partition)| (&**topic, *partition, true)), FetchKind::Exclusive);
+        // The second round replaces the fetches that the first has ended.
+        for _ in 0..=u8::from(self.interrupts_waits) {
+            self.start(wanted.iter().map(|(topic, partition)| (&**topic, *partition, true)), FetchKind::Exclusive);
+        }
     }
 
     /// Returns the next event that has arrived, and the position after it.

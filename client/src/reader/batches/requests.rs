@@ -82,6 +82,13 @@ impl BatchReader {
                 let mut all: Vec<_> = joined.chain(slots.iter().cloned()).collect();
                 all.shared_sort_by_key(|(at, _)| *at);
                 self.start_fetch(leader, kind, all);
+            } else if self.interrupts_waits {
+                let ended = self
+                    .requests
+                    .extract_if(.., |request| request.fetch == Some((leader, kind)))
+                    .next()
+                    .map(|request| request.id);
+                self.slots.iter_mut().filter(|slot| slot.request == ended).for_each(|slot| slot.request = None);
             }
         }
         for (name, slots) in unknown {

@@ -98,14 +98,15 @@ mod tests {
 
     use super::*;
 
-    /// Three brokers see the log late, take claims for lapsed at any time, and crash between any two actions.
+    /// Three brokers see the log late, take claims for lapsed at any time, and crash between any two actions. In the
+    /// second half of a run, only the claims of crashed brokers lapse, so that it ends.
     #[test]
     fn a_command_arrives_at_most_once_or_until_it_is_confirmed_and_never_fails_silently() {
         for seed in 0..5000 {
             let (random, has_lifetime) = (Random::seeded(seed), seed % 2 == 0);
             let (mut leader, mut log, mut seen) = (Table::default(), vec![Step::default()], [0; 3]);
             let (mut held, mut sent, mut confirmed, mut reported) = ([None::<Step>; 3], 0, 0, 0);
-            for _ in 0..400 {
+            for round in 0..600 {
                 let broker = random.below(3) as usize;
                 seen[broker] = (seen[broker] + random.below(2) as usize).min(log.len() - 1);
                 let next = match (held[broker].take().filter(|_| !random.one_in(5)), log[seen[broker]]) {
@@ -120,11 +121,13 @@ mod tests {
                         reported += 1;
                         own.then(State::Refused)
                     }
-                    (_, last) => match last.turn(random.one_in(4), has_lifetime) {
-                        Turn::Finished | Turn::Wait => continue,
-                        Turn::DeliverOrRefuse if has_lifetime || !random.one_in(4) => last.then(State::Delivering),
-                        _ => last.then(State::Refusing),
-                    },
+                    (_, last) => {
+                        match last.turn(random.one_in(4) && (round < 300 || held == [None; 3]), has_lifetime) {
+                            Turn::Finished | Turn::Wait => continue,
+                            Turn::DeliverOrRefuse if has_lifetime || !random.one_in(4) => last.then(State::Delivering),
+                            _ => last.then(State::Refusing),
+                        }
+                    }
                 };
                 let stamp = stamp("command", next.number, random.u64() as u32, 0);
                 if !random.one_in(5) && leader.begin(&[stamp], Gaps::Allow, 0) == [None] {

@@ -21,6 +21,7 @@ use super::{
 use crate::{
     error::{Cause, DeviceError, Result},
     registry::{DEVICE, Tenant},
+    schema::time_ms,
 };
 
 /// A command without a lifetime is not delivered later than this.
@@ -33,6 +34,8 @@ const GATEWAY_DELAY: Duration = Duration::from_millis(25);
 const BEGIN_WITHIN: Duration = Duration::from_secs(1);
 /// The time in which a device must confirm a command with a lifetime. The claim lapses soon after.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(8);
+/// How much the clocks of one cluster may differ.
+const BROKER_SKEW_MS: i64 = 1000;
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The wall clock may jump during a longer wait.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -55,6 +58,8 @@ struct Courier {
     memory: (String, usize),
     wake: Arc<Notify>,
     is_in_line: bool,
+    /// When the device was registered, as this courier first saw it.
+    registered_ms: Option<i64>,
     /// The last step, and when this broker first saw it.
     seen: (Step, Instant),
 }
@@ -83,16 +88,13 @@ impl Router {
             let has_room = pending.bytes.get(&tenant.scope).is_none_or(|used| used + bytes <= TENANT_BYTES_MAX);
             validity =
                 validity.and(Cause::Limited.unless(has_room, "the tenant's waiting commands have reached 64 MiB"));
-            let is_for_predecessor = tenant.is_from_core == source.is_from_core
-                && tenant.row["created"].as_i64() > Some(id.timestamp_ms.saturating_add(1000));
-            validity =
-                validity.and(Cause::NotFound.unless(!is_for_predecessor, "the command is older than its tenant"));
         }
         let account = if command.lifetime_ms.is_some() && validity.is_ok() { &tenant.scope } else { &source.topic };
         *pending.bytes.entry(account.clone()).or_default() += bytes;
         pending.partitions.entry(id.partition.clone()).or_default().open.insert(id.offset);
         let mut courier = Courier {
             is_in_line: false,
+            registered_ms: None,
             router: self.clone(),
             command: Arc::new(command),
             origin: match pending.ends_at_boot.get(&id.partition) {
@@ -183,6 +185,18 @@ impl Courier {
         Ok(Some(Duration::from_millis(left_ms as u64)))
     }
 
+    /// A device must not get the commands of an earlier one with the same id.
+    fn has_lost_its_device(&mut self) -> bool {
+        let (key, is_from_core) = (self.tenant.key(DEVICE, &self.command.device), self.origin == Origin::Core);
+        let (spec, is_own) = self.router.registry.read(|view| (view.spec(&key), view.own.contains_key(&key)));
+        let registered_ms = spec.and_then(|spec| time_ms(&spec["status"]["created"]));
+        self.registered_ms = self.registered_ms.or(registered_ms);
+        let skew_ms = if is_own && self.router.cluster.broker.is_alone() { 0 } else { BROKER_SKEW_MS };
+        // The times of an edge and of its core cannot be compared.
+        let is_younger = is_own != is_from_core && registered_ms > Some(self.id.timestamp_ms.saturating_add(skew_ms));
+        is_younger || self.registered_ms != registered_ms
+    }
+
     fn plan(&mut self, keys: &[String]) -> Plan {
         let (step, has_lifetime) = (self.stored_step(), self.command.lifetime_ms.is_some());
         if step != self.seen.0 {
@@ -196,6 +210,8 @@ impl Courier {
         }
         if !self.router.registry.read(|view| view.has_scope(&self.tenant.scope)) {
             self.failure = Some(Cause::NotFound.because("the tenant was deleted"));
+        } else if has_lifetime && self.has_lost_its_device() {
+            self.failure = Some(Cause::NotFound.because("the device was deleted, or was registered after the command"));
         }
         let left = match (
             step.turn(self.seen.1.elapsed() >= LAPSE, has_lifetime),

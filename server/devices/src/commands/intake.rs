@@ -44,7 +44,7 @@ impl Router {
             ..FetchLimits::default()
         };
         let (mut reader, mut metadata) =
-            (BatchReader::new(self.cluster.client.clone(), limits), self.cluster.broker.changes());
+            (BatchReader::new(self.cluster.client.clone(), limits).interrupting_waits(), self.cluster.broker.changes());
         let (tenants, mut sources, mut is_stale) = (Arc::new(Notify::new()), Vec::new(), true);
         let _listening = self.registry.changes.listen(Registry::ANY_TENANT.to_owned(), &tenants);
         let mut paused = Vec::<(String, i32)>::new();
@@ -71,7 +71,6 @@ impl Router {
                 () = self.has_room.notified(), if !paused.is_empty() => {
                     for (topic, partition) in paused.extract_if(.., |(topic, _)| !is_full(topic, 2)) {
                         reader.set_paused(&topic, partition, false);
-                        reader.cancel();
                     }
                 }
                 event = reader.next() => {

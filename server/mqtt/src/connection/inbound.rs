@@ -70,12 +70,16 @@ impl Connection<'_> {
         } else if qos == 2 && self.is_persistent() {
             // If the broker fails before the session is stored, the client repeats its messages in the same order. They
             // get the same tickets then, so the log recognises them.
-            let written = publisher.write_once(publish, &self.session.ticket.to_be_bytes()).boxed().await;
+            let written = publisher.write(publish, Some(self.session.ticket)).await;
             if written.is_ok() {
                 self.session.unreleased.insert(id);
                 (self.session.ticket, self.must_save) = (self.session.ticket.wrapping_add(1), true);
             }
             return self.answer(id, qos, written);
+        } else if publish.retain {
+            poll_fn(|context| self.poll_commits(context)).await?;
+            self.session.unreleased.extend((qos == 2).then_some(id));
+            return self.answer(id, qos, publisher.write(publish, None).await);
         }
         let mut queuing = pin!(publisher.queue(publish));
         let queued = poll_fn(|context| match queuing.as_mut().poll(context) {

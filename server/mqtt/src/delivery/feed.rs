@@ -28,7 +28,7 @@ impl Hub {
             isolation: Isolation::ReadCommitted,
             ..FetchLimits::default()
         };
-        BatchReader::new(self.services.cluster.client.clone(), limits)
+        BatchReader::new(self.services.cluster.client.clone(), limits).interrupting_waits()
     }
 
     pub(super) async fn feed(self: Arc<Self>) {

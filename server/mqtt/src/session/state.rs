@@ -119,7 +119,7 @@ impl Session {
         }
         session.ticket = fields.long()?;
         session.unreleased.extend(fields.list(2, FieldReader::short)?);
-        session.subscriptions = fields.list(20, read_subscription)?;
+        session.subscriptions = fields.list(19, read_subscription)?;
         session.positions = fields.list(32, |fields| {
             let ((partition, offset), epoch) = (read_offset(fields)?, fields.int()?);
             Some((
@@ -127,7 +127,7 @@ impl Session {
                 Position { topic_id: Some(partition.0), offset, leader_epoch: (epoch >= 0).then_some(epoch) },
             ))
         })?;
-        session.flights = fields.list(9, read_flight)?;
+        session.flights = fields.list(7, read_flight)?;
         Some(session)
     }
 }
@@ -199,4 +199,32 @@ fn read_flight(fields: &mut FieldReader<'_>) -> Option<Flight> {
         _ => return None,
     };
     Some(Flight { id, terms, source })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shortest_form_of_each_part_is_read_back() {
+        let subscription = Subscription {
+            filter: String::new(),
+            options: Options(0),
+            id: 0,
+            since_ms: 0,
+            starts: Vec::new(),
+            retained_cursor: None,
+        };
+        let position = Position { topic_id: Some(Default::default()), offset: 0, leader_epoch: None };
+        for session in [
+            Session { subscriptions: vec![subscription; 100], ..Session::default() },
+            Session { positions: vec![(Default::default(), position); 100], ..Session::default() },
+            Session {
+                flights: vec![Flight { id: 1, terms: Terms::default(), source: None }; 100],
+                ..Session::default()
+            },
+        ] {
+            assert_eq!(Session::decode(&session.encode(0)), Some(session));
+        }
+    }
 }

@@ -64,6 +64,10 @@ pub(crate) struct Claim {
     _turn: OwnedMutexGuard<()>,
 }
 
+fn key(principal: &str, client_id: &str) -> Arc<str> {
+    format!("{principal}\n{client_id}").into()
+}
+
 /// Returns the epoch and the broker.
 fn decode_owner(row: &Bytes) -> Option<(i64, i32)> {
     let mut fields = FieldReader::new(row.strip_prefix(&[VERSION])?);
@@ -115,9 +119,16 @@ impl SessionStore {
         self.local.owners_changed.notified().await;
     }
 
+    /// Whether any broker has a connection with this session.
+    pub fn is_connected(&self, principal: &str, client_id: &str) -> bool {
+        let key = key(principal, client_id);
+        let is_here = self.local.slots.lock().contains_key(&key);
+        is_here || owner(&self.table.rows(), &key).is_some()
+    }
+
     /// Ends a connection to this broker that has the session, and waits for it.
     pub async fn enter(self: &Arc<Self>, principal: &str, client_id: &str) -> Claim {
-        let (key, signal): (Arc<str>, Arc<Signal>) = (format!("{principal}\n{client_id}").into(), Arc::default());
+        let (key, signal): (Arc<str>, Arc<Signal>) = (key(principal, client_id), Arc::default());
         let lock = {
             let mut slots = self.local.slots.lock();
             let slot = slots.entry(key.clone()).or_default();

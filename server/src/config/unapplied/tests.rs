@@ -11,6 +11,7 @@ fn unsafe_keys(lines: &str) -> Vec<String> {
     resolve(lines).unapplied.unsafe_to_ignore.iter().map(|error| error.key().to_owned()).collect()
 }
 
+const MQTT: &str = "tidemark.mqtt.listeners=127.0.0.1:0";
 const ACLS: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const ONE_NODE: &str = "listeners=PLAINTEXT://localhost:9092,CONTROLLER://:9093 | process.roles=broker,controller";
 const CLUSTER: &str = "controller.quorum.voters=1@localhost:9093 | \
@@ -87,7 +88,8 @@ fn every_applied_setting_is_read() {
             (_, "replica.selector.class") => "org.apache.kafka.common.replica.LeaderSelector",
             _ => "1",
         };
-        let config = resolve(&format!("{}={value} | {CLUSTER} | {ACLS} | tidemark.mirror.to=a:1", setting.name));
+        let config =
+            resolve(&format!("{}={value} | {CLUSTER} | {ACLS} | tidemark.mirror.to=a:1 | {MQTT}", setting.name));
         assert_eq!(config.unapplied.unused, [""; 0]);
     }
 }
