@@ -16,7 +16,6 @@ use harness::{
 };
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned,
-    crypto::ring::default_provider,
     pki_types::{CertificateDer, pem::PemObject},
 };
 
@@ -74,8 +73,9 @@ fn idle_with_tls(options: &Options) -> Result<(), Failure> {
     let (certs, mut roots) = (tempfile::tempdir()?, RootCertStore::empty());
     Command::new(&options.program).args(["cert", "init", "--node", "127.0.0.1"]).arg(certs.path()).output()?;
     roots.add(CertificateDer::from_pem_file(certs.path().join("ca.pem"))?)?;
-    let builder =
-        ClientConfig::builder_with_provider(default_provider().into()).with_safe_default_protocol_versions()?;
+    #[allow(deprecated, reason = "ring is the provider that the program uses")]
+    let builder = ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+        .with_safe_default_protocol_versions()?;
     let config = Arc::new(builder.with_root_certificates(roots).with_no_client_auth());
     let broker = BrokerOptions::new(&options.program)
         .set("tidemark.mqtt.listeners", "mqtts://127.0.0.1:0")

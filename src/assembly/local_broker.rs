@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use tidemark_client::{ClientConfig, Traffic, wire::Secret};
-use tidemark_gateway::embedded::{Actor, LocalBroker, Metric, Permission, TopicView};
+use tidemark_gateway::embedded::{Actor, AutoCreation, LocalBroker, Metric, Permission, TopicView};
 use tidemark_link::Link;
 use tidemark_server::{
     auth::{Principal, audit},
@@ -26,6 +26,7 @@ use super::{connector::LocalClients, http::client_config};
 pub(super) struct ThisBroker {
     id: i32,
     voters: usize,
+    auto_creation: AutoCreation,
     metadata: LocalLink,
     access: LocalAccess,
     clients: LocalClients,
@@ -45,6 +46,11 @@ impl ThisBroker {
     ) -> Self {
         Self {
             id: config.storage.node_id,
+            auto_creation: match config.controller.broker_defaults.fixed.contains_key("default.replication.factor") {
+                _ if !config.api.auto_create_topics => AutoCreation::Off,
+                true => AutoCreation::WithDefaultReplicas,
+                false => AutoCreation::On,
+            },
             voters: config.cluster.as_ref().map_or(0, |cluster| cluster.voters.len()),
             metadata: node.local_link(),
             access: node.local_access(),
@@ -111,6 +117,10 @@ impl LocalBroker for ThisBroker {
 
     fn cluster_size(&self) -> usize {
         self.metadata.image().brokers().count().max(self.voters)
+    }
+
+    fn auto_creation(&self) -> AutoCreation {
+        self.auto_creation
     }
 
     fn is_upgraded(&self) -> bool {

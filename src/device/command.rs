@@ -128,6 +128,11 @@ impl Named {
         let (Self { tenant, device, access }, (password, secret)) = (self, generate_password().map_err(Failure::new)?);
         let (registry, mut credential) = (access.connect()?, password_credential(&auth_id(device), secret));
         if let Some(via) = via {
+            for gateway in
+                via.iter().filter(|id| registry.call("GET", ["devices", tenant, id], &[], &Value::Null).is_err())
+            {
+                output::note(&format!("The gateway {gateway} is not registered yet."));
+            }
             let entry = json!([{"id": device, "device": {"via": (!via.is_empty()).then_some(via)}, "credentials": [credential]}]);
             registry.call("POST", ["imports", tenant, ""], &[], &entry)?;
         } else {

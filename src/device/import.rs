@@ -48,6 +48,9 @@ pub(crate) struct Import {
     /// The character between cells, if the file does not show it
     #[arg(long, value_name = "CHAR")]
     separator: Option<String>,
+    /// The number of the line with the names of the columns, if it is not the first
+    #[arg(long, value_name = "N")]
+    header_line: Option<String>,
     /// utf-8 or windows-1252
     #[arg(long, value_name = "NAME")]
     charset: Option<String>,
@@ -84,7 +87,8 @@ impl Row {
             match &*column.to_lowercase().replace([' ', '_'], "-") {
                 "id" | "device" | "device-id" if id.is_none() => id = Some(text),
                 "auth-id" => login = text,
-                "password" => password = if text.is_empty() { text } else { exact },
+                "password" if text.is_empty() || text == exact => password = text,
+                "password" => return Err("the password begins or ends with a space; remove that".to_owned()),
                 "via" | "enabled" if text.is_empty() => {}
                 "via" => device["via"] = text.split([' ', ',', ';']).filter(|id| !id.is_empty()).collect(),
                 "enabled" => {
@@ -122,7 +126,7 @@ impl Import {
     fn read(&self) -> Result<Vec<Row>, String> {
         #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
         let file = std::fs::File::open(if self.file.as_os_str() == "-" { "/dev/stdin".as_ref() } else { &*self.file });
-        let (mut bytes, mut options) = (Vec::new(), CsvOptions::new(|name| format!("--{name}")));
+        let (mut bytes, mut options) = (Vec::new(), CsvOptions::new(|name| format!("--{}", name.replace('_', "-"))));
         if file.and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)).map_err(|cause| cause.to_string())?
             as u64
             == FILE_BYTES_MAX
@@ -132,6 +136,7 @@ impl Import {
         for (name, value) in [
             ("text_columns", Some("*")),
             ("separator", self.separator.as_deref()),
+            ("header_line", self.header_line.as_deref()),
             ("charset", self.charset.as_deref()),
         ] {
             value.map(|value| options.set(name, value)).transpose().map_err(|cause| cause.0)?;

@@ -93,6 +93,11 @@ impl Registry {
         accepted(self.exchange(method, path, &parameters, body.to_string().into(), RESPONSE_WAIT)?)
     }
 
+    pub fn lacks_password(&self, user: &str) -> bool {
+        block_on(&self.runtime, self.admin.describe_scram_credentials())
+            .is_ok_and(|all| all.iter().all(|one| one.user != user))
+    }
+
     /// Replaces a thing with a changed copy, unless somebody else changes it meanwhile.
     pub fn edit(
         &self,
@@ -130,6 +135,12 @@ impl Registry {
 
     /// Prints that something was added, changed or deleted.
     pub fn report(&self, tenant: &str, device: Option<&str>, done: &str) -> Result<(), Failure> {
+        let tenants = self.list(None).unwrap_or_default();
+        if let Some(edge) = tenants.iter().find(|one| one["id"] == tenant).and_then(|one| one["edge"].as_str()) {
+            output::note(&format!(
+                "The change takes effect at {edge} when its link has carried it; `tidemark edge list` shows the link."
+            ));
+        }
         let mut line = Value::Null;
         line["tenant"] = tenant.into();
         device.into_iter().for_each(|device| line["device"] = device.into());

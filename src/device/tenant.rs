@@ -78,7 +78,7 @@ pub(crate) struct Change {
     /// The tenant's id
     #[arg(value_parser = id)]
     tenant: String,
-    /// The user who manages the tenant's devices and owns its prefix
+    /// The user who manages the tenant's devices and owns its prefix; a tenant keeps its first user
     #[arg(long, value_name = "NAME", value_parser = user_name)]
     user: Option<String>,
     /// The bytes per second on each broker, for the devices and for the user
@@ -90,7 +90,7 @@ pub(crate) struct Change {
     /// The most that these partitions may take on one broker
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     disk: Option<i64>,
-    /// Give the user the topics that already have the prefix
+    /// Give the user the topics that already have the prefix, or that an earlier tenant with this id has left
     #[arg(long, requires = "user")]
     adopt: bool,
     /// The most devices, or -1 for no limit
@@ -179,6 +179,18 @@ impl Change {
             return Err(Failure::new("no option says what to change").next("`tidemark tenant set --help` lists them"));
         } else {
             registry.edit(path, &parameters, &mut |spec| self.apply(spec))?;
+        }
+        if let Some(user) = self.user.as_ref().filter(|user| registry.lacks_password(user)) {
+            output::note(&format!(
+                "The user {user} has no password. Unless it logs in otherwise, `tidemark user add {user}` gives it one."
+            ));
+        }
+        if self.quota.is_some() {
+            let tenants = registry.list(None)?;
+            let user = tenants.iter().find(|one| one["id"] == *self.tenant).and_then(|one| one["user"].as_str());
+            if let Some(user) = user.filter(|user| tenants.iter().filter(|one| one["user"] == **user).count() > 1) {
+                output::note(&format!("A user has one quota, so this one also holds for the other tenants of {user}."));
+            }
         }
         registry.report(&self.tenant, None, if is_new { "added" } else { "changed" })
     }

@@ -34,6 +34,7 @@ fn a_file_with_an_error_adds_nothing() {
             &format!("{header}\n{good}{last}"),
         )
     };
+    import("id,password", "x,secret ", &[]).fails_with("ends with a space");
     import("id,pasword", "", &[]).fails_with("\"pasword\" is unknown");
     for (last, words) in
         [("a b,", "line 122"), ("d7,", "also on line 9"), ("new,pump", "another device"), ("pump,", "--skip-existing")]

@@ -73,6 +73,7 @@ fn a_tenants_user_has_its_own_devices_topics_and_prefix_and_nothing_else() {
     assert!(["tenant:acme", "ann"].iter().all(|user| broker.run("quota list").success().contains(user)));
     broker.run("tenant delete acme --json").success();
     assert!(!broker.run("acl list").success().contains("User:ann"));
+    broker.run("tenant add acme --user other").fails_with("an earlier tenant");
 }
 
 #[test]

@@ -39,6 +39,7 @@ impl Ports {
 fn sessions_retained_messages_and_wills_belong_to_the_whole_cluster() {
     let mut three = three();
     retain(&mut client(three.broker(1)), "state", "kept");
+    assert_eq!(crate::program::parsed(&crate::program::cli(three.broker(1), "topic describe mqtt --json").success())["partitions"][0]["replicas"].as_array().map(Vec::len), Some(3));
     let mut first = resume(three.broker(2), "s").subscribed("#", 1);
     assert_eq!(first.peek().payload, "kept");
     let mut second = resume(three.broker(3), "s");

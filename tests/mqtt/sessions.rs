@@ -98,3 +98,18 @@ fn a_stopping_broker_stores_the_positions_and_ended_sessions_leave_nothing() {
     Connect { expiry_s: 1, ..Connect::persistent("s") }.to(broker.port("mqtt")).gets("2");
     until("the session has expired", || metric(&broker, "mqtt_sessions_bytes") == 0);
 }
+
+#[test]
+fn a_repeat_at_qos_2_is_recognised_behind_a_newer_message() {
+    let (broker, sent) = (options().start(), Message::new(QOS2, "a", "once"));
+    let mut publisher = resume(&broker, "p");
+    // The message is committed, but the session that would remember it is refused.
+    cli(&broker, "topic config set __tidemark_mqtt_sessions max.message.bytes=1").success();
+    assert_eq!(publisher.try_publish(&sent), None);
+    cli(&broker, "topic config set __tidemark_mqtt_sessions max.message.bytes=1000000").success();
+    let mut publisher = resume(&broker, "p");
+    for message in [Message { id: 2, ..Message::new(QOS2, "a", "newer") }, Message { flags: QOS2 | DUP, ..sent }] {
+        assert_eq!(publisher.try_publish(&message), Some(0));
+    }
+    assert_eq!(cli(&broker, "consume mqtt").success(), "once\nnewer\n");
+}

@@ -21,9 +21,7 @@ pub fn options() -> BrokerOptions {
 }
 
 pub fn three() -> ThreeBrokers {
-    ThreeBrokers::start_with(|_, options| {
-        with_ports(options).set("default.replication.factor", "3").set("num.partitions", "3")
-    })
+    ThreeBrokers::start_with(|_, options| with_ports(options).set("num.partitions", "3"))
 }
 
 pub fn power_cut(mut broker: Broker) -> Broker {

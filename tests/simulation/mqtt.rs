@@ -26,6 +26,7 @@ const MESSAGES: Key = Key { topic: "mqtt", partition: 0 };
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The publisher has this many messages in flight, and as few packet ids.
 const WINDOW: usize = 3;
+const EARLY_ID: u16 = 100;
 
 struct Session {
     apps: Rc<Apps>,
@@ -101,6 +102,8 @@ impl Session {
                 return count;
             }
             match self.read().await {
+                Some((PUBREC, body)) if id_of(&body) == EARLY_ID => self.acknowledge(PUBREL, EARLY_ID).await,
+                Some((PUBCOMP, body)) if id_of(&body) == EARLY_ID => {}
                 Some((PUBREC, body)) => {
                     let id = message(unreceived.pop_front().unwrap(), QOS2).id;
                     assert!(id_of(&body) == id && body.get(2) < Some(&0x80), "PUBREC has {}", body.escape_ascii());
@@ -113,6 +116,8 @@ impl Session {
                     for id in &incomplete {
                         self.acknowledge(PUBREL, *id).await;
                     }
+                    // Paho's clients can send a new message before their repeats. This one has no subscriber.
+                    self.send(&Message { id: EARLY_ID, ..Message::new(QOS2, "b", "") }.encode(false)).await;
                     for number in &unreceived {
                         self.send(&message(*number, QOS2 | DUP).encode(false)).await;
                     }

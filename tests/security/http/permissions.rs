@@ -96,9 +96,7 @@ fn every_described_route_rejects_a_bad_login_and_a_user_without_acls() {
             } else if ["/telemetry", "/event", "/command"].iter().any(|start| path.starts_with(start)) {
                 // A user is not a device.
                 bob.expect(401, &line, body);
-            } else if line == "GET /v1/tenants" {
-                bob.expect(404, &line, body);
-            } else if method == "GET" && !template.replace("{cluster}", "").contains('{') {
+            } else if method == "GET" && path != "/v1/tenants" && !template.replace("{cluster}", "").contains('{') {
                 let list = bob.expect(200, &line, body).json().to_string();
                 assert!(!list.contains("\"t\""), "{line}: {list}");
             } else {

@@ -49,6 +49,17 @@ pub struct TopicView {
     pub is_led_here: bool,
 }
 
+/// What the settings say about topics that are created by their first record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AutoCreation {
+    /// There are none.
+    Off,
+    /// They get `default.replication.factor`, which the operator has set.
+    WithDefaultReplicas,
+    /// The gateway chooses their replicas.
+    On,
+}
+
 /// Adds a number to a counter or a gauge.
 pub type Metric = Box<dyn Fn(i64) + Send + Sync>;
 
@@ -68,6 +79,8 @@ pub trait LocalBroker: Send + Sync {
     fn is_up(&self, broker: i32) -> bool;
     /// Returns the number of brokers, including voters that have not registered yet.
     fn cluster_size(&self) -> usize;
+    /// Returns whether a caller's first message creates its topic.
+    fn auto_creation(&self) -> AutoCreation;
     /// Whether the cluster's feature level allows the records of MQTT and of devices.
     fn is_upgraded(&self) -> bool;
     /// Subscribes to the changes of the metadata.

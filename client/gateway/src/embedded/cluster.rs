@@ -21,7 +21,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{Actor, LocalBroker, TopicView};
+use super::{Actor, AutoCreation, LocalBroker, TopicView};
 
 /// An operation fails after this time, which is enough for an election.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -149,14 +149,19 @@ impl LocalCluster {
         timeout(wait_max, self.producer.flush()).map(drop).boxed()
     }
 
-    /// Lets the broker create a topic as it would for a producer of this caller.
+    /// Creates a topic if a producer of this caller could.
     ///
     /// # Errors
     /// The caller may not create it, or `auto.create.topics.enable` is off.
     pub fn create_for<'a>(&'a self, actor: &'a Actor, topic: &'a str) -> BoxFuture<'a, Result<TopicView, ClientError>> {
         let create = async move {
+            let replicas = match self.broker.auto_creation() {
+                AutoCreation::Off => return Err(failure(topic, KafkaError::UNKNOWN_TOPIC_OR_PARTITION)),
+                AutoCreation::WithDefaultReplicas => None,
+                AutoCreation::On => Some(self.replicas()),
+            };
             let client = Client::connect_once(self.broker.client_config(Some(actor))).await?;
-            IdempotentWriter::new(client, PATIENCE).partition_count(topic, false).await.map(drop)
+            create(&client, NewTopic { replication_factor: replicas, ..NewTopic::new(topic) }).await
         };
         self.create_with(topic, &actor.principal, create.boxed())
     }
@@ -189,20 +194,13 @@ impl LocalCluster {
         if let Some(topic) = self.broker.topic(name) {
             return std::future::ready(Ok(topic)).boxed();
         }
-        let create = async move {
-            let replicas = self.broker.cluster_size().clamp(1, REPLICAS);
-            let topic = NewTopic { partitions, ..NewTopic::new(name).replication_factor(replicas as i16) };
-            let topic = settings.iter().fold(topic, |topic, (key, value)| topic.config(*key, *value));
-            match self.client.admin().create_topics(&[topic], false).await?.pop() {
-                Some((_, Err(error)))
-                    if error.kafka_error().is_none_or(|error| error.code != KafkaError::TOPIC_ALREADY_EXISTS) =>
-                {
-                    Err(error)
-                }
-                _ => Ok(()),
-            }
-        };
-        self.create_with(name, "", create.boxed())
+        let topic = NewTopic { partitions, ..NewTopic::new(name).replication_factor(self.replicas()) };
+        let topic = settings.iter().fold(topic, |topic, (key, value)| topic.config(*key, *value));
+        self.create_with(name, "", create(&self.client, topic).boxed())
+    }
+
+    fn replicas(&self) -> i16 {
+        self.broker.cluster_size().clamp(1, REPLICAS) as i16
     }
 
     fn create_with<'a>(
@@ -227,11 +225,23 @@ impl LocalCluster {
     }
 }
 
-fn timed_out(topic: &str) -> ClientError {
-    ClientError::Kafka {
-        subject: Subject::Topic(topic.to_owned()),
-        error: KafkaError::new(KafkaError::REQUEST_TIMED_OUT),
+async fn create(client: &Client, topic: NewTopic) -> Result<(), ClientError> {
+    match client.admin().create_topics(&[topic], false).await?.pop() {
+        Some((_, Err(error)))
+            if error.kafka_error().is_none_or(|error| error.code != KafkaError::TOPIC_ALREADY_EXISTS) =>
+        {
+            Err(error)
+        }
+        _ => Ok(()),
     }
+}
+
+fn failure(topic: &str, code: i16) -> ClientError {
+    ClientError::Kafka { subject: Subject::Topic(topic.to_owned()), error: KafkaError::new(code) }
+}
+
+fn timed_out(topic: &str) -> ClientError {
+    failure(topic, KafkaError::REQUEST_TIMED_OUT)
 }
 
 /// Returns 128 bits of SHA-256, as the id of a stamp has them.

@@ -5,6 +5,6 @@ mod broker;
 mod cluster;
 mod table;
 
-pub use broker::{Actor, LocalBroker, Metric, Permission, TopicView};
+pub use broker::{Actor, AutoCreation, LocalBroker, Metric, Permission, TopicView};
 pub use cluster::{LocalCluster, PendingWrite, digest};
 pub use table::{StateTable, rows_under};

@@ -113,6 +113,11 @@ impl Call<'_> {
             )?;
             let rule = "a tenant with a user needs ACLs, because every user can reach every topic without them; set authorizer.class.name";
             Cause::Conflict.unless(cluster.broker.has_acls() || self.parameter("user").is_none(), rule)?;
+            let is_inherited = |kind: &&str| cluster.broker.topic(&self.topic(id, tenant.edge(), kind)).is_some();
+            let has_old_topics = [TELEMETRY, EVENT, RESPONSE, COMMAND].iter().any(is_inherited)
+                || cluster.broker.topic(&Tenant::mqtt_topic(id)).is_some();
+            let rule = "the topics of an earlier tenant with this id still exist; delete them, or add --adopt to give them to the user";
+            Cause::Conflict.unless(!is_new || adopts || !has_old_topics, rule)?;
             let (action, partitions_max) =
                 (OF_TENANT | if adopts { ADOPT } else { CLAIM }, partitions.unwrap_or(0) as i32);
             self.registry

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// It is the same for every cause, so that it reveals no tenant and no device.
-pub(crate) const WRONG_LOGIN: &str = "the credentials are missing or wrong; the user name has the form AUTH-ID@TENANT";
+pub(crate) const WRONG_LOGIN: &str = "the credentials are missing, wrong or expired, and the broker's audit log says which; with a password, the user name is AUTH-ID@TENANT";
 /// The wall clock may jump during a longer wait.
 const RECHECK_MS: i64 = 600_000;
 

@@ -20,11 +20,18 @@ use crate::{
 
 /// With this many uncommitted bytes, the broker stops reading from the client.
 const BYTES_MAX: usize = 512 << 10;
+/// The QoS 2 messages that share a ticket, and their limit while repeats may still come.
+const USED_IDS: usize = 32;
+const USED_IDS_MAX: usize = 4096;
 
 #[derive(Default)]
 pub(super) struct Inbound {
     uncommitted: VecDeque<Uncommitted>,
     bytes: usize,
+    /// The first QoS 2 message of this connection.
+    first_id: Option<u16>,
+    /// The client has released that, so it has had the time to send its repeats.
+    has_repeated: bool,
     /// The client has exceeded its quota.
     pub paused_until: Option<Instant>,
 }
@@ -68,12 +75,15 @@ impl Connection<'_> {
             poll_fn(|context| self.poll_commits(context)).await?;
             return self.answer(id, qos, Err(error.into()));
         } else if qos == 2 && self.is_persistent() {
-            // If the broker fails before the session is stored, the client repeats its messages in the same order. They
-            // get the same tickets then, so the log recognises them.
-            let written = publisher.write(publish, Some(self.session.ticket)).await;
+            // If the broker fails before the session is stored, the repeat gets the same number, so the log recognises it. The
+            // number must not depend on other messages, because Paho's clients send new ones before their repeats.
+            let uses = self.session.used_ids.iter().filter(|used| **used == id).count();
+            let written = publisher.write(publish, Some(self.session.ticket.wrapping_add(uses as i64))).await;
             if written.is_ok() {
                 self.session.unreleased.insert(id);
-                (self.session.ticket, self.must_save) = (self.session.ticket.wrapping_add(1), true);
+                self.session.used_ids.push(id);
+                self.inbound.first_id.get_or_insert(id);
+                self.must_save = true;
             }
             return self.answer(id, qos, written);
         } else if publish.retain {
@@ -134,8 +144,17 @@ impl Connection<'_> {
         Ok(())
     }
 
+    /// Keeps the session small. It must be stored before the next message is written.
+    pub(super) fn renew_ticket(&mut self) {
+        if self.session.used_ids.len() >= if self.inbound.has_repeated { USED_IDS } else { USED_IDS_MAX } {
+            self.session.ticket =
+                self.session.ticket.wrapping_add(std::mem::take(&mut self.session.used_ids).len() as i64);
+        }
+    }
+
     /// Handles PUBREL. The client may use the id for another message after PUBCOMP.
     pub(super) fn release(&mut self, id: u16) {
+        self.inbound.has_repeated |= self.inbound.first_id == Some(id);
         let is_known = self.session.unreleased.remove(&id);
         self.must_save |= is_known && self.is_persistent();
         let known = Reason::PacketIdNotFound.unless(is_known, "the message was released before");

@@ -69,6 +69,7 @@ impl<'a> Connection<'a> {
 
     pub(super) fn save(&mut self) -> BoxFuture<'_, Result> {
         Box::pin(async move {
+            self.renew_ticket();
             let (session, began) = (self.snapshot(), Instant::now());
             self.claim.save(&session).await?;
             (self.must_save, self.save_at) = (false, None);

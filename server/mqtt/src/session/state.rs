@@ -30,8 +30,10 @@ pub(crate) struct Lifetime {
 pub(crate) struct Session {
     pub lifetime: Lifetime,
     pub will: Option<Box<Will>>,
-    /// A random number plus the number of QoS 2 messages received. It tells two uses of a packet id apart.
+    /// A number that begins at random. With `used_ids`, it tells two uses of a packet id apart.
     pub ticket: i64,
+    /// The id of each QoS 2 message that was received with this ticket.
+    pub used_ids: Vec<u16>,
     /// The ids of the client's QoS 2 messages that await PUBREL.
     pub unreleased: BTreeSet<u16>,
     pub subscriptions: Vec<Subscription>,
@@ -100,6 +102,7 @@ impl Session {
             out.text(&will.address.to_string());
         }
         out.long(self.ticket);
+        out.list(&self.used_ids, |out, id| out.short(*id));
         out.list(&Vec::from_iter(&self.unreleased), |out, id| out.short(**id));
         out.list(&self.subscriptions, write_subscription);
         out.list(&self.positions, |out, (partition, position)| {
@@ -118,6 +121,7 @@ impl Session {
                 Some(Box::new(Will { message: Message::read(fields, row)?, address: fields.text()?.parse().ok()? }));
         }
         session.ticket = fields.long()?;
+        session.used_ids = fields.list(2, FieldReader::short)?;
         session.unreleased.extend(fields.list(2, FieldReader::short)?);
         session.subscriptions = fields.list(19, read_subscription)?;
         session.positions = fields.list(32, |fields| {
