@@ -165,8 +165,13 @@ fn a_topic_that_was_deleted_leaves_nothing_behind_when_all_are_killed_at_once() 
     (1..=3).for_each(|id| three.kill(id));
     three.start_again(&[1, 2, 3]);
     for id in 1..=3 {
-        let names = std::fs::read_dir(three.data(id)).unwrap().map(|entry| entry.unwrap().file_name());
-        let names: Vec<_> = names.filter(|name| !name.to_string_lossy().starts_with("__")).collect();
-        assert!(names.iter().all(|name| !name.to_string_lossy().contains('-')), "broker {id}: {names:?}");
+        let leftovers = || -> Vec<String> {
+            let entries = std::fs::read_dir(three.data(id)).unwrap();
+            let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+            names.filter(|name| !name.starts_with("__") && name.contains('-')).collect()
+        };
+        let names = leftovers();
+        assert!(names.iter().all(|name| name.ends_with("-delete")), "broker {id}: {names:?}");
+        until("the background job has freed the space", || leftovers().is_empty());
     }
 }
