@@ -90,8 +90,8 @@ impl Unapplied {
 fn names_own_listener(key: &str, settings: &Settings<'_>, config: &Config) -> bool {
     let clients = config.security.listeners.iter().map(|listener| listener.name.as_str());
     let controllers = settings.text("controller.listener.names").split(',').map(str::trim);
-    let mut names =
-        clients.chain(controllers).chain(["http", "mqtt", "device-mqtt", "device-http", "raft", "controller"]);
+    let optional = PortKind::OPTIONAL.map(PortKind::name);
+    let mut names = clients.chain(controllers).chain(optional).chain([PortKind::Http.name(), "raft", "controller"]);
     split_listener_prefix(key).0.is_none_or(|name| names.any(|own| own.to_lowercase() == name))
 }
 

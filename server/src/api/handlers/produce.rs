@@ -403,6 +403,7 @@ impl Work<'_> {
             return Err(ResponseError::InvalidTopicException.into());
         }
         check_writable(topic)?;
+        // Only a name with a prefix can have a quota, so other topics do not pay for loading the metadata.
         if let Some(topic) = topic.filter(|topic| topic.name.contains('.')) {
             let full = |why| Failure { message: Some(why), ..ResponseError::PolicyViolation.into() };
             self.context.check_disk_quota(&self.context.broker.controller.image(), topic).map_err(full)?;

@@ -25,6 +25,9 @@ pub enum PortKind {
 }
 
 impl PortKind {
+    /// The ports that are closed by default.
+    pub(crate) const OPTIONAL: [Self; 3] = [Self::Mqtt, Self::DeviceMqtt, Self::DeviceHttp];
+
     /// Returns the name in `listener.name.NAME.*`.
     pub fn name(self) -> &'static str {
         self.words().0
@@ -60,7 +63,7 @@ pub(super) fn optional_ports(
     allow_plaintext: bool,
 ) -> Result<Vec<OptionalPort>, ConfigError> {
     let mut ports = Vec::new();
-    for kind in [PortKind::Mqtt, PortKind::DeviceMqtt, PortKind::DeviceHttp] {
+    for kind in PortKind::OPTIONAL {
         for text in settings.list(kind.words().1) {
             let (address, security) = port(settings, kind, text, listeners, allow_plaintext)?;
             let ways_in =
