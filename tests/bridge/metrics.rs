@@ -48,7 +48,11 @@ fn every_metric_has_help_text_and_changes() {
     for (name, kind) in &types {
         assert!(name.starts_with("tidemark_"), "{name}");
         assert_eq!(name.ends_with("_total"), kind == "counter", "{name} is a {kind}");
-        assert_eq!(name.ends_with("_seconds"), kind == "histogram", "{name} is a {kind}");
+        assert_eq!(
+            name.ends_with("_seconds") && name != "tidemark_time_seconds",
+            kind == "histogram",
+            "{name} is a {kind}"
+        );
     }
     let grown = |name: &str| after.get(name).unwrap_or(&0.0) - before.get(name).unwrap_or(&0.0);
     for name in [

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use harness::{Broker, Connection};
 use tidemark_client::wire::{
     append::*,
+    backup::{AlterRestoreRequest, ExportMetadataRequest, PauseCommitsRequest, RestoreAppendRequest},
     broker::DescribeBrokerRequest,
     copy_history::DescribeCopyHistoryRequest,
     devices::ManageDevicesRequest,
@@ -47,7 +48,7 @@ pub fn alter_mirror(name: &str, action: i8) -> AlterMirrorsRequest {
 pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
     let copy_id = admin.ask(&alter_mirror(COPY.1, CLAIM), 0).topics[0].topic_id;
     let (queue, copy) = ((3, "jobs"), move || TopicPartitions { topic_id: copy_id, partitions: vec![0] });
-    vec![
+    let mut cases = vec![
         case::<MirrorAppendRequest>(move |request, _| add(&mut request.partitions).topic_id = copy_id)
             .needs(WRITE, COPY),
         case::<ReportMirroredRequest>(move |request, _| request.topic_id = copy_id).needs(ALTER, COPY),
@@ -74,7 +75,6 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
             (request.method, request.resource) = ("GET".into(), "tenants".into())
         })
         .needs(ALTER, CLUSTER),
-        case::<AlterNamespaceRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<OpenStreamRequest>(|request, _| request.purpose = TO_DESCRIBE).needs(DESCRIBE, CLUSTER),
         case::<OpenStreamRequest>(|request, _| request.purpose = TO_ALTER).needs(ALTER, CLUSTER),
         case::<OpenStreamRequest>(|request, _| (request.purpose, request.service) = (TO_SERVICE, "other/hmi".into()))
@@ -111,6 +111,18 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
         .needs(WRITE, (2, "dlq.a")),
         case::<DescribeReadinessRequest>(|_, _| {}),
         case::<DescribeBrokerRequest>(|request, _| request.broker_id = 1).needs(DESCRIBE, CLUSTER),
+    ];
+    cases.extend(administrators_cases());
+    cases
+}
+
+fn administrators_cases() -> [Case; 5] {
+    [
+        case::<PauseCommitsRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<ExportMetadataRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<AlterRestoreRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<RestoreAppendRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<AlterNamespaceRequest>(|_, _| {}).needs(ALTER, CLUSTER),
     ]
 }
 

@@ -219,6 +219,17 @@ impl Admin {
         self.alter(&Target::group(group), changes, validate_only).await
     }
 
+    /// Keeps new partitions away from a broker, which need not run, or allows them again.
+    ///
+    /// # Errors
+    /// The request failed, or the cluster does not support this.
+    pub async fn set_cordoned(&self, broker: i32, is_cordoned: bool) -> Result<(), ClientError> {
+        let target =
+            Target { served_as: ConfigResource::Broker(None), ..Target::of(&ConfigResource::Broker(Some(broker))) };
+        let op = if is_cordoned { ConfigOp::Set("*".to_owned()) } else { ConfigOp::Delete };
+        self.alter(&target, &[ConfigChange { name: crate::wire::broker::CORDONED.to_owned(), op }], false).await
+    }
+
     async fn alter(&self, resource: &Target, changes: &[ConfigChange], validate_only: bool) -> Result<(), ClientError> {
         let build = |_| {
             let wanted = AlterConfigsResource::default()

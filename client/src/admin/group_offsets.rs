@@ -86,7 +86,19 @@ impl Admin {
     ) -> Result<PartitionOutcomes<()>, ClientError> {
         let offsets: Vec<_> =
             offsets.iter().map(|&(topic, partition, offset)| CommittedOffset::new(topic, partition, offset)).collect();
-        commit_offsets(&Coordinator::of_group(self.cluster(), group), group, &Committer::OUTSIDE, &offsets).await
+        self.commit_group_offsets(group, &offsets).await
+    }
+
+    /// Like [`Self::set_group_offsets`], with the leader epoch and the metadata of each offset.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn commit_group_offsets(
+        &self,
+        group: &str,
+        offsets: &[CommittedOffset],
+    ) -> Result<PartitionOutcomes<()>, ClientError> {
+        commit_offsets(&Coordinator::of_group(self.cluster(), group), group, &Committer::OUTSIDE, offsets).await
     }
 
     /// Deletes committed offsets. No member of the group may be subscribed to their topics.

@@ -6,6 +6,7 @@ mod acl;
 mod acls;
 #[allow(clippy::module_inception)]
 mod admin;
+mod backups;
 mod cluster;
 mod configs;
 mod devices;
@@ -45,7 +46,7 @@ pub(crate) use offsets::{list_offset, list_offsets};
 pub use quorum::{QuorumDescription, QuorumReplica};
 pub use quotas::{QuotaEntity, QuotaName, QuotaValues};
 pub use reassignments::{OngoingMove, PartitionMove};
-pub use releases::{BrokerDescription, BrokerProblem, BrokerRelease};
+pub use releases::{BrokerDescription, BrokerProblem, BrokerRelease, BrokerTraffic};
 pub use routes::{DescribedRoute, NewRoute};
 pub use topics::{CreatedTopic, NewTopic, TopicListing};
 pub use transactions::{ProducerState, TransactionDescription, TransactionFilter, TransactionListing};

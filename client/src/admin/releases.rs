@@ -6,7 +6,7 @@ use super::{
     Admin,
     admin::{of_broker, outcome, text},
 };
-pub use crate::wire::broker::{BrokerProblem, BrokerRelease};
+pub use crate::wire::broker::{BrokerProblem, BrokerRelease, BrokerTraffic};
 use crate::{ClientError, error::Subject, mirror_link::version_served, wire::broker::DescribeBrokerRequest};
 
 /// The state of one Tidemark broker.
@@ -19,6 +19,10 @@ pub struct BrokerDescription {
     pub releases: Vec<BrokerRelease>,
     /// What an operator of this broker should know.
     pub problems: Vec<BrokerProblem>,
+    /// Whether the broker gets no new partitions.
+    pub is_cordoned: bool,
+    /// What it has written and sent.
+    pub traffic: BrokerTraffic,
 }
 
 impl Admin {
@@ -32,7 +36,13 @@ impl Admin {
             let version = version_served::<DescribeBrokerRequest>(&connection).await?;
             let response = connection.call_at(version, &DescribeBrokerRequest { broker_id }).await?;
             of_broker(broker_id, response.error_code, None)?;
-            Ok(BrokerDescription { level: response.level, releases: response.releases, problems: response.problems })
+            Ok(BrokerDescription {
+                level: response.level,
+                releases: response.releases,
+                problems: response.problems,
+                is_cordoned: response.is_cordoned,
+                traffic: response.traffic,
+            })
         })
         .await
     }

@@ -54,6 +54,34 @@ pub struct Stored {
 }
 
 impl Client {
+    /// Fetches one partition from its current leader, without retries.
+    ///
+    /// # Errors
+    /// The request failed, or the topic no longer has this id.
+    pub async fn fetch_stored_at(
+        &self,
+        (name, id): (&str, Uuid),
+        partition: i32,
+        offset: i64,
+        bytes_max: i32,
+    ) -> Result<Stored, ReadError> {
+        let fetching = async {
+            let (leader, topic) = self.cluster().leader(name, partition, crate::cluster::Creation::Never).await?;
+            let limits = StoredLimits { bytes_max, partition_bytes_max: bytes_max, wait_max: Duration::ZERO };
+            let place = [StoredPlace { topic, partition, offset }];
+            let stored = if place[0].topic.id == Some(id) {
+                self.fetch_stored(leader, &place, &limits).await?.pop()
+            } else {
+                None
+            };
+            stored.unwrap_or_else(|| {
+                Err(ClientError::kafka(Subject::Topic(name.to_owned()), KafkaError::new(KafkaError::UNKNOWN_TOPIC_ID))
+                    .into())
+            })
+        };
+        fetching.await.inspect_err(|_| self.cluster().invalidate(name))
+    }
+
     /// Fetches distinct partitions from their leader without retries, and returns one result for each, in order.
     ///
     /// # Errors

@@ -5,6 +5,11 @@ use kafka_protocol::protocol::Request;
 
 use super::own_message::{exchanges, fields};
 
+/// The setting that keeps new partitions away from a broker (KIP-1066).
+pub const CORDONED: &str = "cordoned.log.dirs";
+/// The setting that limits the bytes per second that a broker receives for partitions that move to it.
+pub const MOVE_RATE: &str = "tidemark.move.throttled.rate";
+
 fields! {
     /// Asks a broker for the releases in its cluster and for its own problems. It needs Describe on the cluster.
     DescribeBrokerRequest {
@@ -22,6 +27,20 @@ fields! {
         releases: Vec<BrokerRelease>,
         /// What an operator of the responding broker should know.
         problems: Vec<BrokerProblem>,
+        /// Whether the broker gets no new partitions.
+        is_cordoned: bool,
+        /// What it has written and sent.
+        traffic: BrokerTraffic,
+    }
+
+    /// The totals of a broker since its start.
+    BrokerTraffic {
+        /// The records that it has appended as a leader, without those of internal topics.
+        records_in: i64,
+        /// Their bytes.
+        bytes_in: i64,
+        /// The bytes of its responses.
+        bytes_out: i64,
     }
 
     /// The release with which a broker last registered.
@@ -61,6 +80,14 @@ pub mod kind {
     pub const DISK: &str = "disk";
     /// Partitions of this broker could not be created.
     pub const MISSING_PARTITIONS: &str = "missing-partitions";
+    /// Offsets are damaged, and the broker does not serve them.
+    pub const DAMAGE: &str = "damage";
+    /// A restore is incomplete, or its pause of retention has not been ended.
+    pub const RESTORE: &str = "restore";
+    /// A route has stopped or is retrying.
+    pub const ROUTE: &str = "route";
+    /// A certificate expires within two weeks.
+    pub const CERTIFICATE: &str = "certificate";
 }
 
 exchanges! {

@@ -6,6 +6,7 @@
 //! extensions, and `own_message` declares such messages. The crate opens no sockets.
 
 pub mod append;
+pub mod backup;
 pub mod batch_digest;
 pub mod broker;
 mod call;

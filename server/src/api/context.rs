@@ -7,7 +7,7 @@ use std::{
 };
 
 use kafka_protocol::protocol::StrBytes;
-use tidemark_wire::broker::BrokerProblem;
+use tidemark_wire::broker::{BrokerProblem, kind};
 use tokio::sync::mpsc;
 
 use super::{
@@ -62,7 +62,25 @@ pub struct BrokerServices {
 impl BrokerServices {
     /// Returns what an operator of this broker should know.
     pub fn problems(&self) -> Vec<BrokerProblem> {
-        [self.config.problems.clone(), self.controller.setting_problems(), self.partitions.problems()].concat()
+        let mut problems =
+            [self.config.problems.clone(), self.controller.setting_problems(), self.partitions.problems()].concat();
+        for (kind, message) in [
+            (kind::RESTORE, self.controller.image().restore().problem()),
+            (
+                kind::ROUTE,
+                (self.failing_routes() > 0).then_some("a route is not copying; `tidemark route list` shows the cause"),
+            ),
+            (
+                kind::CERTIFICATE,
+                self.metrics
+                    .has_expiring_certificate()
+                    .then_some("a certificate has less than 14 days left; `tidemark cert renew` replaces it"),
+            ),
+        ] {
+            problems
+                .extend(message.map(|message| BrokerProblem { kind: kind.to_owned(), message: message.to_owned() }));
+        }
+        problems
     }
 
     /// The current value of the dynamic setting `transaction.partition.verification.enable`.

@@ -11,6 +11,7 @@ use kafka_protocol::{
     },
 };
 use tidemark_wire::{
+    backup::{AlterRestoreResponse, ExportMetadataResponse},
     edge::AlterNamespaceResponse,
     mirror::{AlterMirrorsResponse, ReportMirroredResponse},
     route::AlterRouteResponse,
@@ -58,6 +59,8 @@ responses! {
     DeleteAclsResponse: |response, is| response.filter_results.iter().any(|filter| is(filter.error_code));
     AlterUserScramCredentialsResponse: |response, is| response.results.iter().any(|user| is(user.error_code));
     AlterMirrorsResponse: |response, is| response.topics.iter().any(|topic| is(topic.error_code));
+    AlterRestoreResponse: |response, is| is(response.error_code);
+    ExportMetadataResponse: |response, is| is(response.error_code);
     AlterNamespaceResponse: |response, is| is(response.error_code);
     AlterRouteResponse: |response, is| is(response.error_code);
     ReportMirroredResponse: |response, is| is(response.error_code);

@@ -55,7 +55,13 @@ pub(super) fn automatic(broker: &BrokerServices, name: &str) -> NewTopic {
     let topic = match name {
         OFFSETS_TOPIC => &broker.config.offsets_topic,
         TRANSACTIONS_TOPIC => &broker.config.transactions_topic,
-        _ => return NewTopic { name: name.to_owned(), partitions: -1, replication_factor: -1, ..NewTopic::default() },
+        _ => {
+            // As in Kafka, what is set on this broker counts. -1 leaves the choice to the controller.
+            let (partitions, factor) = broker.controller.topic_defaults();
+            let (partitions, replication_factor) =
+                (if partitions > 1 { partitions } else { -1 }, if factor > 1 { factor } else { -1 });
+            return NewTopic { name: name.to_owned(), partitions, replication_factor, ..NewTopic::default() };
+        }
     };
     let replication_factor = topic.replication_factor.unwrap_or_else(|| replicas(broker, &broker.controller.image()));
     let mut configs =
@@ -79,6 +85,6 @@ pub(super) fn automatic(broker: &BrokerServices, name: &str) -> NewTopic {
 
 /// Counts stopped brokers and voters that have never started too, because the factor is not adjusted later.
 fn replicas(broker: &BrokerServices, image: &Image) -> i16 {
-    let brokers = image.brokers().len().max(broker.controller.quorum().voters.len());
+    let brokers = image.replicas_max(broker.controller.quorum().voters.len());
     brokers.clamp(1, REPLICAS_MAX) as i16
 }

@@ -30,6 +30,10 @@ pub(super) fn partition_of(
     if topic.partition(partition).is_none() {
         return Err(ResponseError::UnknownTopicOrPartition);
     }
+    // Nobody may take a part of a backup for the whole.
+    if !topic.restored_ends.is_empty() && broker.controller.image().restore().is_loading() {
+        return Err(ResponseError::NotLeaderOrFollower);
+    }
     broker.partitions.get(topic.id, partition).ok_or(ResponseError::NotLeaderOrFollower)
 }
 
@@ -55,6 +59,9 @@ pub(super) fn epoch_end(
     let (found, end_offset) = partition.end_offset_for_epoch(epoch, current_leader_epoch)?;
     Ok(if epoch == NO_EPOCH || epoch > partition.leader_epoch() {
         None
+    } else if partition.is_before_restore(epoch) {
+        // The restored records have new epochs, but they are the same.
+        Some((epoch, partition.restored_end().unwrap_or(0).max(partition.log_start_offset())))
     } else if found == NO_EPOCH {
         // The epoch is older than all retained records, so it ends at the log start offset.
         Some((epoch, partition.log_start_offset()))

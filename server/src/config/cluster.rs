@@ -39,6 +39,8 @@ pub struct ClusterConfig {
     pub voters: Vec<Voter>,
     /// Mutual TLS between brokers, if it is enabled.
     pub tls: Option<PeerTls>,
+    /// `cluster.id`.
+    pub wanted_id: Option<String>,
     /// `broker.heartbeat.interval.ms`.
     pub heartbeat_interval_ms: i64,
     /// `tidemark.raft.loaded.max`.
@@ -58,6 +60,7 @@ impl ClusterConfig {
         plaintext: bool,
         tls: Option<PeerTls>,
     ) -> Result<Option<Self>, ConfigError> {
+        let plaintext = settings.value("tidemark.allow.plaintext.listeners")? || plaintext;
         let voters = settings.first(&[VOTERS]).map(voters).transpose()?.unwrap_or_default();
         let own = voters.iter().find(|voter| voter.id == node_id);
         let configured = settings.first(&[RAFT_LISTENER]).map(str::to_owned);
@@ -86,7 +89,16 @@ impl ClusterConfig {
             ..0 => (memory::total_bytes() / MEMORY_PER_LOADED_MEMBER) as usize,
             limit => limit as usize,
         };
-        Ok(Some(Self { raft_listener, raft_advertised, voters, tls, heartbeat_interval_ms, loaded_members_max }))
+        let wanted_id = super::config::cluster_id(settings)?;
+        Ok(Some(Self {
+            wanted_id,
+            raft_listener,
+            raft_advertised,
+            voters,
+            tls,
+            heartbeat_interval_ms,
+            loaded_members_max,
+        }))
     }
 }
 

@@ -13,7 +13,7 @@ use super::{
     security::SecurityConfig,
     settings::Settings,
     transactions,
-    unapplied::Unapplied,
+    unapplied::{Unapplied, guards_clients},
 };
 use crate::{
     api::ApiConfig, controller::ControllerConfig, group::GroupConfig, net::NetConfig, partition::PartitionsConfig,
@@ -29,6 +29,12 @@ pub struct Config {
     pub http_listener: Option<SocketAddr>,
     /// The cluster settings, or `None` for a single broker.
     pub cluster: Option<ClusterConfig>,
+    /// `cluster.id`.
+    pub cluster_id: Option<String>,
+    /// `tidemark.metrics.names.max`.
+    pub metrics_names_max: usize,
+    /// Is called when a member of a cluster has recovered its data, before it waits for the others.
+    pub when_recovered: fn(),
     /// `broker.rack`.
     pub rack: Option<String>,
     /// The settings of the data directory.
@@ -72,6 +78,8 @@ impl Config {
         let mut settings = Settings::check(&properties).map_err(explained)?;
         settings.unfilled = unfilled.iter().map(|error| error.key().to_owned()).collect();
         let mut config = Self::read(&settings).map_err(explained)?;
+        let names_max = usize::try_from(settings.value::<i32>("tidemark.metrics.names.max")?);
+        config.metrics_names_max = names_max.unwrap_or(if guards_clients(&config) { 0 } else { METRICS_NAMES });
         (config.unknown, config.unapplied) = Unapplied::find(&settings, &config, &unfilled);
         config.api.problems = config.unapplied.problems(&config);
         Ok(config)
@@ -98,6 +106,9 @@ impl Config {
         let metadata_snapshot_bytes: u64 = settings.value("metadata.log.max.record.bytes.between.snapshots")?;
         Ok(Self {
             journal_bypass_bytes: settings.value("tidemark.journal.bypass.bytes")?,
+            cluster_id: cluster_id(settings)?,
+            metrics_names_max: 0,
+            when_recovered: || (),
             http_listener,
             cluster,
             rack: settings.first(&["broker.rack"]).map(str::to_owned),
@@ -132,6 +143,16 @@ impl Config {
             unapplied: Unapplied::default(),
             security,
         })
+    }
+}
+
+pub(super) fn cluster_id(settings: &Settings<'_>) -> Result<Option<String>, ConfigError> {
+    let is_valid =
+        |id: &str| id.len() <= 64 && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_=".contains(&byte));
+    match settings.text("cluster.id").trim() {
+        "" => Ok(None),
+        id if is_valid(id) => Ok(Some(id.to_owned())),
+        id => Err(ConfigError::not_allowed("cluster.id", id, "up to 64 letters, digits, hyphens and underscores")),
     }
 }
 
@@ -174,6 +195,7 @@ fn api_config(settings: &Settings<'_>) -> Result<ApiConfig, ConfigError> {
 
 /// The log before a snapshot is deleted in whole segments, so a segment must be smaller than the snapshot interval.
 const SEGMENTS_PER_SNAPSHOT: u64 = 4;
+const METRICS_NAMES: usize = 200;
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, ToSocketAddrs};
 
 use tidemark_properties::is_name;
-use tidemark_wire::broker::{BrokerProblem, kind};
+use tidemark_wire::broker::{BrokerProblem, CORDONED, kind};
 
 use super::{
     PortKind,
@@ -41,6 +41,12 @@ impl Unapplied {
                 continue;
             };
             match setting.effect {
+                Effect::Applied if key == CORDONED && !value.trim().is_empty() => {
+                    let why = format!(
+                        "{key} is not applied from a file. Remove the setting, and use `tidemark cluster drain`."
+                    );
+                    found.unsafe_to_ignore.push(ConfigError::value(key, why));
+                }
                 Effect::Applied if settings.was_read(key) || is_read_later(setting, config) => {
                     found.unsafe_to_ignore.extend(unfilled.iter().find(|error| error.key() == key).cloned());
                 }
@@ -108,6 +114,7 @@ fn wrong_case(key: &str, settings: &Settings<'_>) -> Option<ConfigError> {
 fn is_read_later(setting: &BrokerSetting, config: &Config) -> bool {
     let has = |kind| config.security.optional_ports.iter().any(|port| port.kind == kind);
     setting.topic_key.is_some()
+        || setting.name == CORDONED
         || setting.name.ends_with(".throttled.rate")
         || (setting.name.starts_with("tidemark.http.") && (config.http_listener.is_some() || has(PortKind::DeviceHttp)))
         || (setting.name.starts_with("tidemark.mqtt.") && (has(PortKind::Mqtt) || has(PortKind::DeviceMqtt)))
@@ -142,7 +149,7 @@ fn is_unsafe(setting: &BrokerSetting, value: &str, settings: &Settings<'_>, conf
     }
 }
 
-fn guards_clients(config: &Config) -> bool {
+pub(super) fn guards_clients(config: &Config) -> bool {
     config.api.authorizer.is_some() || config.security.listeners.iter().any(|own| !own.security.is_plaintext())
 }
 

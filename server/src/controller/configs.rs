@@ -237,6 +237,16 @@ impl Controller {
         received_by: i32,
     ) -> Result<Vec<MetadataRecord>, ControllerError> {
         let image = self.image.load();
+        // A broker that is down can be drained, too.
+        let received_by = match resource {
+            Resource::Broker(Some(id))
+                if matches!(changes, [only] if only.key == tidemark_wire::broker::CORDONED)
+                    && image.broker(*id).is_some() =>
+            {
+                *id
+            }
+            _ => received_by,
+        };
         // As in Kafka, an invalid value is reported in preference to a missing topic.
         let (own, missing) = match resource.own(&image, received_by) {
             Err(error @ ControllerError::NoSuchTopic(_)) => (BTreeMap::new(), Some(error)),

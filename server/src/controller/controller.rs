@@ -139,6 +139,11 @@ impl Controller {
         &self.config.broker_defaults
     }
 
+    /// Returns this broker's `num.partitions` and `default.replication.factor`.
+    pub fn topic_defaults(&self) -> (i32, i16) {
+        (self.config.default_partitions, self.config.default_replication_factor)
+    }
+
     /// Returns the state of the metadata log's replicas.
     pub fn quorum(&self) -> Quorum {
         self.log.quorum()

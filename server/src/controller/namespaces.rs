@@ -85,7 +85,7 @@ impl Controller {
         let has_link = || [CORE_TOPIC, EDGE_TOPIC].iter().any(|own| image.topic(own).is_some());
         match is_carried && has_link() && !self.config.broker_defaults.fixed.contains_key("default.replication.factor")
         {
-            true => image.brokers().len().clamp(1, LINKED_REPLICAS) as i16,
+            true => image.replicas_max(0).clamp(1, LINKED_REPLICAS) as i16,
             false => self.config.default_replication_factor,
         }
     }

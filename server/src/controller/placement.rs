@@ -2,7 +2,7 @@
 //!
 //! The leader's rack, and the broker within a rack, rotate from one partition to the next. The replicas of a partition
 //! cover as many racks as possible. A broker that is fenced or shutting down is used only if the replication factor
-//! requires it. Such brokers are never the preferred leader and never a majority.
+//! requires it. Such brokers are never the preferred leader and never a majority. A cordoned broker is never used.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -23,7 +23,11 @@ impl Placer {
     pub(super) fn new(image: &Image, leaving: &BTreeSet<i32>) -> Self {
         let racks = |fenced: bool| {
             let mut racks: BTreeMap<Option<&str>, Vec<i32>> = BTreeMap::new();
-            for broker in image.brokers().filter(|broker| (broker.fenced || leaving.contains(&broker.id)) == fenced) {
+            for broker in image
+                .brokers()
+                .filter(|broker| !image.is_cordoned(broker.id))
+                .filter(|broker| (broker.fenced || leaving.contains(&broker.id)) == fenced)
+            {
                 racks.entry(broker.rack.as_deref()).or_default().push(broker.id);
             }
             racks.into_values().collect()

@@ -191,7 +191,16 @@ impl Controller {
             return Err(ControllerError::BrokerNotRegistered(broker_id));
         }
         let live = known.is_some_and(|known| !known.fenced && self.sessions().is_live(&known, self.now_ms()));
-        self.commit(&[MetadataRecord::UnregisterBroker { broker_id }]).await?;
+        let mut records = vec![MetadataRecord::UnregisterBroker { broker_id }];
+        // A later broker with this id is not drained.
+        if !live && self.image.load().is_cordoned(broker_id) {
+            records.push(MetadataRecord::BrokerConfig {
+                broker_id,
+                key: tidemark_wire::broker::CORDONED.to_owned(),
+                value: None,
+            });
+        }
+        self.commit(&records).await?;
         self.sessions().end(broker_id);
         // A running broker registers again, so it must keep receiving the metadata.
         if !live && let Err(error) = self.log.change_voters(VoterChange::Forget { broker_id }).await {

@@ -95,6 +95,8 @@ impl Controller {
         for topic in topics {
             let judged = if doubled.contains(topic.name.as_str()) {
                 Err(InvalidRequest("Duplicate topic name.".into()))
+            } else if image.restore().is_loading() && !super::restore::NOT_RESTORED.contains(&&*topic.name) {
+                Err(ControllerError::incomplete_restore())
             } else {
                 self.plan_topic(&image, topic)
             };
@@ -303,7 +305,7 @@ impl Controller {
 
 /// Returns the records of a new partition. A replicated one gets a first leader, so that clients can connect at once
 /// and no other member starts an election.
-fn new_partition(
+pub(super) fn new_partition(
     image: &Image,
     leaving: &BTreeSet<i32>,
     (topic_id, partition): (Uuid, i32),

@@ -28,11 +28,14 @@ use super::{
     record::{Header, Lsn, PAYLOAD_BYTES_MAX, Parts, RECORD_HEADER_LEN, Record},
     unreadable,
 };
-use crate::os::{
-    blocking::{debug_assert_may_wait, off_runtime},
-    disk::{SharedDisk, SharedFile},
-    jobs::Jobs,
-    thread,
+use crate::{
+    metrics::Histogram,
+    os::{
+        blocking::{debug_assert_may_wait, off_runtime},
+        disk::{SharedDisk, SharedFile},
+        jobs::Jobs,
+        thread,
+    },
 };
 
 /// Called when the record is durable or the sync has failed. It runs on the sync thread, in stream order, and must be
@@ -96,6 +99,7 @@ struct Shared {
     written: AtomicU64,
     synced: AtomicU64,
     syncs: AtomicU64,
+    sync_times: Histogram,
     /// The bytes that can be written without creating a file.
     room: AtomicU64,
     /// Creates spare files.
@@ -177,6 +181,7 @@ impl Journal {
             written: AtomicU64::new(start.end.0),
             synced: AtomicU64::new(start.end.0),
             syncs: AtomicU64::new(0),
+            sync_times: Histogram::default(),
             room: AtomicU64::new(0),
             jobs: Jobs::new("journal-file", usize::from(!start.config.inline_sync)),
             thread: Mutex::new(None),
@@ -270,6 +275,11 @@ impl Journal {
     /// The position below which everything survives a power cut.
     pub fn synced(&self) -> Lsn {
         Lsn(self.0.synced.load(Ordering::Acquire))
+    }
+
+    /// How long the syncs took.
+    pub fn sync_times(&self) -> Histogram {
+        self.0.sync_times.clone()
     }
 
     /// How many syncs there were.
@@ -509,7 +519,7 @@ impl Shared {
             (std::mem::take(&mut state.dirty), state.end)
         };
         for file in &dirty {
-            if let Err(error) = file.sync_data() {
+            if let Err(error) = self.sync_times.time(|| file.sync_data()) {
                 let error = JournalError::Io { path: self.dir.clone(), cause: error };
                 return Err(self.fail(self.lock(), "sync", error));
             }

@@ -6,6 +6,9 @@ use super::{FieldReader, FieldWriter, release::Release};
 
 /// The name of the listener of a broker that registers no list of listeners.
 pub const DEFAULT_LISTENER: &str = "PLAINTEXT";
+/// The only listener of a process that stands in for one of Kafka's controllers. Clients do not see such a broker, because
+/// it lacks their listeners, and it gets no partitions.
+pub const CONTROLLER_ONLY: &str = "CONTROLLER_ONLY";
 
 /// The encoded size of a listener with an empty name and host.
 const LISTENER_LEN_MIN: usize = 6;

@@ -10,12 +10,13 @@ use std::{
 
 use tidemark_wire::{
     Secret,
+    broker::CORDONED,
     scram::{Credential, Mechanism},
 };
 use uuid::Uuid;
 
 use super::{
-    Namespace,
+    CONTROLLER_ONLY, Namespace, Restore,
     acl_index::AclIndex,
     broker::Broker,
     client_quota::{QuotaEntity, QuotaValue},
@@ -50,6 +51,7 @@ pub struct Image {
     security: Security,
     routes: BTreeMap<String, Arc<Route>>,
     namespaces: Arc<BTreeMap<String, Namespace>>,
+    restore: Restore,
     next_producer_id: i64,
     partitions: usize,
 }
@@ -84,10 +86,14 @@ impl Image {
                 }
             }
             MetadataRecord::MirroredOffsets { topic_id, offsets } => {
-                if let Some(topic) = self.topic_mut(topic_id) {
-                    topic.mirrored_offsets.clone_from(offsets);
-                }
+                self.topic_mut(topic_id).into_iter().for_each(|topic| topic.mirrored_offsets.clone_from(offsets));
             }
+            MetadataRecord::RestoredEnds { topic_id, offsets, epoch } => {
+                self.topic_mut(topic_id)
+                    .into_iter()
+                    .for_each(|topic| (topic.restored_ends, topic.restored_epoch) = (offsets.clone(), *epoch));
+            }
+            MetadataRecord::Restore(restore) => self.restore = *restore,
             MetadataRecord::TopicMirror { topic_id, mirror } => {
                 if let Some(topic) = self.topic_mut(topic_id) {
                     topic.mirror = Some(mirror.clone());
@@ -208,6 +214,8 @@ impl Image {
             configs,
             mirror: None,
             mirrored_offsets: Vec::new(),
+            restored_ends: Vec::new(),
+            restored_epoch: 0,
         };
         self.names.insert(topic_id, name.to_owned());
         if let Some(metric_name) = metric_name(name) {
@@ -424,6 +432,23 @@ impl Image {
     /// The first producer id that is not part of an allocated block.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
+    }
+
+    /// How far a restore has come.
+    pub fn restore(&self) -> Restore {
+        self.restore
+    }
+
+    /// Whether a broker gets only the partitions that somebody assigns to it by its id.
+    pub fn is_cordoned(&self, broker_id: i32) -> bool {
+        let is_controller = |broker: &Broker| matches!(&broker.listeners[..], [only] if only.name == CONTROLLER_ONLY);
+        self.broker_config(broker_id, CORDONED).is_some_and(|dirs| !dirs.trim().is_empty())
+            || self.broker(broker_id).is_some_and(is_controller)
+    }
+
+    /// The most replicas that a new partition can have. It includes stopped brokers, and voters that have never started.
+    pub fn replicas_max(&self, voters: usize) -> usize {
+        self.brokers.len().max(voters) - self.brokers.keys().filter(|id| self.is_cordoned(**id)).count()
     }
 }
 

@@ -14,6 +14,7 @@ mod name;
 mod namespace;
 mod record;
 mod release;
+mod restore;
 mod route;
 mod security;
 mod topic;
@@ -24,7 +25,7 @@ pub use acl::{
     Acl, AclFilter, CLUSTER_NAME, Operation, PatternFilter, PatternType, Permission, ResourceType, WILDCARD,
 };
 pub use acl_index::{AclIndex, AclsByPrincipal};
-pub use broker::{Broker, DEFAULT_LISTENER, Endpoint, ListenerEndpoint};
+pub use broker::{Broker, CONTROLLER_ONLY, DEFAULT_LISTENER, Endpoint, ListenerEndpoint};
 pub use client_quota::{EntityType, QuotaEntity, QuotaValue};
 pub use config_owner::ConfigOwner;
 pub use feature::{
@@ -36,6 +37,7 @@ pub use name::{NameError, check_topic_name, metric_name};
 pub use namespace::{Namespace, RESERVED_NAMESPACES};
 pub use record::{MetadataRecord, RecordError};
 pub use release::Release;
+pub use restore::Restore;
 pub use route::{ROUTE_STATE_PREFIX, Route, RouteTopic};
 pub use security::{SecurityRecord, Users};
 pub use tidemark_record::fields::{FieldReader, FieldWriter};

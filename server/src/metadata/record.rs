@@ -205,6 +205,17 @@ pub enum MetadataRecord {
         /// Its limits, or `None` to remove it.
         namespace: Option<Namespace>,
     },
+    /// Sets the state of a restore.
+    Restore(super::Restore),
+    /// A topic's records up to these offsets come from a backup.
+    RestoredEnds {
+        /// The topic.
+        topic_id: Uuid,
+        /// The end offset in the backup, by partition.
+        offsets: Vec<i64>,
+        /// The leader epochs of the new cluster are above this one, and those of the old cluster are not.
+        epoch: i32,
+    },
     /// Changes an ACL, a credential or the login secret.
     Security(SecurityRecord),
 }

@@ -194,6 +194,10 @@ pub struct Topic {
     pub mirror: Option<TopicMirror>,
     /// For a topic with `tidemark.hold.until.mirrored`: the first offset that is not mirrored yet, by partition.
     pub mirrored_offsets: Vec<i64>,
+    /// The offset up to which the records come from a backup, by partition.
+    pub restored_ends: Vec<i64>,
+    /// The leader epochs of a restored topic are above this one. It is 0 for other topics.
+    pub restored_epoch: i32,
 }
 
 impl Topic {

@@ -66,6 +66,13 @@ impl Default for Histogram {
 }
 
 impl Histogram {
+    /// Records how long some work takes.
+    pub fn time<T>(&self, work: impl FnOnce() -> T) -> T {
+        let (began, result) = (tokio::time::Instant::now(), work());
+        self.observe(began.elapsed());
+        result
+    }
+
     /// Records one duration.
     pub fn observe(&self, duration: Duration) {
         self.0.observe(duration.as_secs_f64());

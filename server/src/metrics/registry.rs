@@ -88,6 +88,17 @@ impl Registry {
         }
     }
 
+    /// Registers a histogram that was made before the registry was known.
+    pub(crate) fn adopt(&self, name: &'static str, help: &'static str, histogram: Histogram) {
+        self.add(name, help, &[], Metric::Histogram(histogram));
+    }
+
+    /// Returns the lowest value among the gauges with this name.
+    pub(crate) fn lowest(&self, name: &str) -> Option<i64> {
+        let value = |metric: &Metric| if let Metric::Gauge(gauge) = metric { Some(gauge.get()) } else { None };
+        self.0.lock().get(name)?.series.values().filter_map(value).min()
+    }
+
     /// Renders all metrics in the Prometheus text format 0.0.4, sorted by name.
     pub fn render(&self) -> String {
         let mut registry = prometheus_client::registry::Registry::default();

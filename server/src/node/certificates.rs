@@ -99,7 +99,12 @@ impl CertificateWatch {
     fn check(&self, der: &[u8]) -> Result<Certificate, String> {
         let certificate = Certificate::parse(der).ok_or("the certificate cannot be parsed")?;
         match self.required_name {
-            Some(required) if !certificate.dns_names.iter().any(|name| PeerName::parse(name) == Some(required)) => {
+            Some(required)
+                if !certificate
+                    .dns_names
+                    .iter()
+                    .any(|name| PeerName::parse_own(name, required.broker_id) == Some(required)) =>
+            {
                 Err(format!("the certificate does not have the name {required}"))
             }
             _ => Ok(certificate),

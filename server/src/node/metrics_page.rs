@@ -3,7 +3,13 @@
 use std::sync::Arc;
 
 use super::node::Node;
-use crate::{metrics::Gauge, raft::CompactionTotals};
+use crate::{
+    api::BrokerServices,
+    metadata::{Restore, TopicSettings},
+    metrics::{Gauge, Registry},
+    os::{descriptors, memory},
+    raft::CompactionTotals,
+};
 
 impl Node {
     /// Returns a function that updates the sampled metrics and renders all metrics as Prometheus text.
@@ -42,9 +48,15 @@ impl Node {
             gauge("tidemark_routes_failing", "routes that have stopped or are retrying"),
             Arc::downgrade(&self.broker),
         );
+        registry.adopt(
+            "tidemark_journal_sync_seconds",
+            "time that a sync of the journal took",
+            storage.journal_sync_times(),
+        );
+        let total = gauge("tidemark_disk_total_bytes", "size of the disk of the data directory");
         move || {
             failing.set(broker.upgrade().map_or(0, |broker| broker.failing_routes() as i64));
-            broker.upgrade().inspect(|broker| broker.queues.sample());
+            broker.upgrade().inspect(|broker| sample(broker, &registry));
             behind.set(partitions.is_clock_behind().into());
             expired.raise_to(partitions.expired_arrivals());
             let dir = partitions.log_dir();
@@ -53,6 +65,7 @@ impl Node {
             down.set(dir.partitions.iter().filter(|partition| partition.is_down).count() as i64);
             bytes.set(i64::try_from(sizes).unwrap_or(i64::MAX));
             loaded.set(partitions.loaded_members() as i64);
+            total.set(dir.total_bytes);
             usable.set(dir.usable_bytes);
             syncs.raise_to(storage.journal_syncs());
             scrubbed.raise_to(storage.scrubbed_bytes());
@@ -64,4 +77,67 @@ impl Node {
             registry.render()
         }
     }
+}
+
+/// Samples the process, and the whole cluster as this broker's metadata shows it.
+fn sample(broker: &BrokerServices, registry: &Registry) {
+    broker.queues.sample();
+    let (controller, image) = (&broker.controller, broker.controller.image());
+    let [mut offline, mut lacking, mut unwritable, mut moving, mut led] = [0; 5];
+    for topic in image.topics() {
+        let min_in_sync = || {
+            TopicSettings::resolve(&topic.configs, image.broker_configs(-1), controller.broker_defaults())
+                .min_insync_replicas
+        };
+        for info in &topic.partitions {
+            let (replicas, leader) = (info.broker_ids().len() - info.adding().len(), image.leader_of(info));
+            let in_sync = info.isr.iter().filter(|id| image.is_available(**id)).count();
+            offline += usize::from(leader.is_none());
+            lacking += usize::from(in_sync < replicas);
+            unwritable +=
+                usize::from(in_sync < replicas && (in_sync * 2 <= replicas || in_sync < min_in_sync() as usize));
+            moving += usize::from(info.is_reassigning());
+            led += usize::from(leader == Some(broker.node_id));
+        }
+    }
+    let is_controller = controller.active_controller() == Some(broker.node_id) && has_majority(broker);
+    for (name, help, value) in [
+        ("tidemark_controller_active", "1 on the controller", is_controller.into()),
+        ("tidemark_brokers", "registered brokers", image.brokers().len()),
+        ("tidemark_brokers_fenced", "brokers that are down", image.brokers().filter(|one| one.fenced).count()),
+        ("tidemark_partitions_offline", "partitions of the cluster without a leader", offline),
+        (
+            "tidemark_partitions_under_replicated",
+            "partitions of the cluster with a replica that is not in sync",
+            lacking,
+        ),
+        (
+            "tidemark_partitions_under_min_isr",
+            "partitions of the cluster with too few replicas for a write",
+            unwritable,
+        ),
+        ("tidemark_partitions_moving", "partitions of the cluster that are being moved", moving),
+        ("tidemark_partitions_led", "partitions that this broker leads", led),
+        ("tidemark_retention_paused", "1 until a restore is confirmed", (image.restore() != Restore::None).into()),
+        ("tidemark_time_seconds", "the broker's time since 1970", (broker.clock.wall_ms() / 1000) as usize),
+        ("tidemark_open_files", "open files and sockets", descriptors::open().unwrap_or(0)),
+        ("tidemark_open_files_max", "the limit of open files", descriptors::limit() as usize),
+        ("tidemark_resident_memory_bytes", "resident memory", memory::resident_bytes().unwrap_or(0) as usize),
+    ] {
+        registry.gauge(name, help, &[]).set(value.try_into().unwrap_or(i64::MAX));
+    }
+    let [records, bytes] = broker.partitions.intake();
+    registry
+        .counter("tidemark_records_in_total", "records that this broker has taken in as a leader", &[])
+        .raise_to(records);
+    registry.counter("tidemark_bytes_in_total", "bytes that this broker has taken in as a leader", &[]).raise_to(bytes);
+}
+
+/// A leader that has lost the other voters keeps its role, but cannot change anything.
+fn has_majority(broker: &BrokerServices) -> bool {
+    const SILENCE_MS_MAX: u64 = 10_000;
+    let log = broker.partitions.metadata_log();
+    let ((voters, _), mut heard) = (log.members(), log.member_progress());
+    heard.retain(|one| voters.contains(&one.node) && one.contact_ms.is_some_and(|ms| ms < SILENCE_MS_MAX));
+    voters.is_empty() || heard.len() * 2 > voters.len()
 }

@@ -9,6 +9,7 @@ mod error;
 mod local_access;
 mod local_connector;
 mod local_link;
+mod local_state;
 mod metadata_log;
 mod metrics_page;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
@@ -23,5 +24,6 @@ pub use error::{RunError, StartError};
 pub use local_access::LocalAccess;
 pub use local_connector::{BridgeStream, LOCAL_BOOTSTRAP, LocalConnector};
 pub use local_link::LocalLink;
+pub use local_state::LocalState;
 pub use node::Node;
 pub use routes::{DueRoute, LocalRoutes};

@@ -89,7 +89,7 @@ impl Node {
         let stop = watch::Sender::new(false);
         reload_keys(&config.security, &clock, &registry, &stop);
         let voters = config.cluster.as_ref().filter(|cluster| !cluster.voters.is_empty());
-        let cluster = match (voters, raft) {
+        let cluster = match (voters.inspect(|_| (config.when_recovered)()), raft) {
             (Some(config), Some(listener)) => {
                 renew_metadata(&storage, config, &random)?;
                 Some(Cluster::gather(&storage, config, listener, (dependencies, &registry), stop.subscribe()).await?)
@@ -229,17 +229,23 @@ impl Node {
 fn open_storage(disk: SharedDisk, config: &Config, clock: &Clock, random: &Random) -> Result<Arc<Storage>, StartError> {
     check_settings(&disk, config)?;
     let tls = config.security.peers.as_ref();
+    let given_id = tls.map(|tls| tls.name.cluster_id()).or(config.cluster_id.clone());
     let settings = StorageConfig {
-        standalone: config.storage.standalone && tls.is_none(),
+        standalone: config.storage.standalone && given_id.is_none(),
         started_ms: Some(clock.wall_ms()),
         ..config.storage.clone()
     };
     let storage = Storage::open(disk, &settings, random)?;
     storage.bypass_journal_from(config.journal_bypass_bytes);
-    if let Some(tls) = tls.filter(|_| config.storage.standalone && storage.properties().cluster_id.is_empty()) {
-        storage.join_cluster(&tls.name.cluster_id(), &[], storage.properties().incarnation)?;
+    if let Some(id) = given_id.filter(|_| config.storage.standalone && storage.properties().cluster_id.is_empty()) {
+        storage.join_cluster(&id, &[], storage.properties().incarnation)?;
     }
     check_certified_id(&storage, tls.filter(|_| !config.storage.standalone))?;
+    match super::cluster::check_wanted_id(&storage.properties().cluster_id, config.cluster_id.as_deref()) {
+        // Release 0.1.0 has ignored the setting.
+        Err(error) if storage.properties().level == 0 => tracing::error!("{error}"),
+        checked => checked?,
+    }
     Ok(storage)
 }
 

@@ -13,6 +13,12 @@ pub fn total_bytes() -> u64 {
     limits(&own, Path::new(CGROUPS)).fold(machine, u64::min)
 }
 
+/// The resident memory of this process, if `/proc` is mounted.
+pub fn resident_bytes() -> Option<u64> {
+    let pages: u64 = read("/proc/self/statm".as_ref())?.split(' ').nth(1)?.parse().ok()?;
+    Some(pages * rustix::param::page_size() as u64)
+}
+
 /// Returns free pages from the middle of the heap to the system, which glibc does not do by itself.
 #[allow(unsafe_code, reason = "no safe wrapper offers this call")]
 pub(crate) fn release_unused() {

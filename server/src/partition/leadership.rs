@@ -109,7 +109,9 @@ impl Partition {
             Role::Solo { epoch } => (epoch, vec![self.broker_id]),
             Role::Leader { epoch } => {
                 let (status, in_sync) = self.groups.get()?.status_and_in_sync(&self.replica, self.lag_ms_max).ok()?;
-                let is_first = is_new && epoch == FIRST_EPOCH && self.presence().leads_first().is_some();
+                let is_first = is_new
+                    && epoch == self.settings.load().restored_epoch + FIRST_EPOCH
+                    && self.presence().leads_first().is_some();
                 (epoch, brokers(&status.voters, if is_first { &status.voters } else { &in_sync }))
             }
             Role::Follower { .. } => return None,

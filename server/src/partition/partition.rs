@@ -13,6 +13,7 @@ use super::{
     dedup::DedupSlot,
     expired_arrivals::ExpiredArrivals,
     expiry_clock::ExpiryClock,
+    intake::Intake,
     leadership::LeadershipCache,
     partitions::PartitionsConfig,
     presence::ExpectedReplica,
@@ -55,6 +56,8 @@ pub struct Partition {
     pub(super) clock: Clock,
     pub(super) expiry: Arc<ExpiryClock>,
     pub(super) expired: Arc<ExpiredArrivals>,
+    /// What this partition has appended, and what all have.
+    pub(super) intake: (Intake, Arc<Intake>),
     pub(super) broker_id: i32,
     /// `replica.lag.time.max.ms`.
     pub(super) lag_ms_max: u64,
@@ -75,6 +78,7 @@ pub(super) struct Shared<'a> {
     pub roles: Arc<Notify>,
     pub groups: Arc<OnceLock<RaftGroups>>,
     pub expired: Arc<ExpiredArrivals>,
+    pub intake: Arc<Intake>,
     pub config: &'a PartitionsConfig,
 }
 
@@ -86,7 +90,7 @@ impl Partition {
         settings: Arc<PartitionSettings>,
         shared: Shared<'_>,
     ) -> Self {
-        let Shared { clock, expiry, roles, groups, expired, config } = shared;
+        let Shared { clock, expiry, roles, groups, expired, intake, config } = shared;
         let waiters = Arc::new(Waiters::new(replica.high_watermark(), roles));
         replica.listen(waiters.clone());
         replica.configure(settings.log, settings.flush_messages, settings.flush_ms);
@@ -100,6 +104,7 @@ impl Partition {
             clock,
             expiry,
             expired,
+            intake: (Intake::default(), intake),
             broker_id,
             lag_ms_max,
             groups,
@@ -188,7 +193,8 @@ impl Partition {
     ) -> Result<Append, AppendError> {
         let (batch, header) = (validated.batch.clone(), &validated.header);
         let (log_append_time_ms, leader_epoch) = (validated.log_append_time_ms, self.leader_epoch());
-        Ok(match self.replica.propose(batch, header, condition, now_ms)? {
+        let outcome = self.replica.propose(batch, header, condition, now_ms).inspect(|_| self.count_intake(header));
+        Ok(match outcome? {
             ProposalOutcome::Appended(appending) => {
                 let placed = appended(&appending, log_append_time_ms, leader_epoch);
                 if let Some(spread) = self.spread(needed) {

@@ -16,6 +16,7 @@ use super::{
     damaged::Orphans,
     expired_arrivals::ExpiredArrivals,
     expiry_clock::ExpiryClock,
+    intake::Intake,
     partition::{Partition, Shared},
     presence::{ExpectedReplica, LogOrigin},
     settings::PartitionSettings,
@@ -124,6 +125,7 @@ pub struct Partitions {
     pub(super) groups: Arc<OnceLock<RaftGroups>>,
     pub(super) orphans: Orphans,
     pub(super) expired_arrivals: Arc<ExpiredArrivals>,
+    pub(super) intake: Arc<Intake>,
 }
 
 impl Partitions {
@@ -155,7 +157,7 @@ impl Partitions {
         let roles = metadata_roles.clone();
         storage.protect(&replica);
         let expired_arrivals = Arc::<ExpiredArrivals>::default();
-        let expired = expired_arrivals.clone();
+        let (expired, intake) = (expired_arrivals.clone(), Arc::<Intake>::default());
         let expiry = Arc::new(ExpiryClock::new(clock.clone()));
         let shared = Shared {
             clock: clock.clone(),
@@ -163,6 +165,7 @@ impl Partitions {
             roles,
             groups: Arc::clone(&groups),
             expired,
+            intake: intake.clone(),
             config: &config,
         };
         let metadata_log = Arc::new(Partition::new(key, replica, Arc::new(settings), shared));
@@ -184,6 +187,7 @@ impl Partitions {
             groups,
             orphans: Orphans::default(),
             expired_arrivals,
+            intake,
         };
         partitions.recall_clock();
         Ok(partitions)
@@ -231,8 +235,8 @@ impl Partitions {
         if let Some(groups) = self.groups.get() {
             groups.throttle(super::throttles::of(new, self.config.node_id, &self.config.broker_defaults));
         }
-        let defaults_changed =
-            [-1, self.config.node_id].iter().any(|id| old.broker_configs(*id) != new.broker_configs(*id));
+        let defaults_changed = old.restore() != new.restore()
+            || [-1, self.config.node_id].iter().any(|id| old.broker_configs(*id) != new.broker_configs(*id));
         if defaults_changed {
             self.cleaner.send_replace(self.config.cleaner.changed_by(new, self.config.node_id));
         }
@@ -300,6 +304,8 @@ impl Partitions {
         let expiration_ms = expiration_ms.and_then(|text| text.trim().parse().ok());
         let mut settings =
             PartitionSettings::of(&resolved, expiration_ms.unwrap_or(self.config.producer_id_expiration_ms));
+        settings.is_internal = topic.name.starts_with("__");
+        settings.follow_restore(topic, image.restore());
         settings.is_copy = topic.is_read_only();
         settings.was_copy = topic.mirror.is_some() && !settings.is_copy;
         if let Some(hold) = &mut settings.hold {
@@ -389,10 +395,17 @@ impl Partitions {
             roles,
             groups,
             expired,
+            intake: self.intake.clone(),
             config: &self.config,
         };
         if let (ExpectedReplica::Member { node, .. }, true) = (presence, replica.has_lost_node_id()) {
             replica.set_unreadable_member(*node);
+        }
+        if topic.restored_epoch > 0 {
+            replica.lead_above(topic.restored_epoch);
+            if presence.leads_first().is_some() {
+                replica.begin_in_term(topic.restored_epoch);
+            }
         }
         let partition = Arc::new(Partition::new(key, replica, settings.clone(), shared));
         partition.becomes(presence);

@@ -7,6 +7,8 @@ use super::partitions::Partitions;
 const DISK_FULL: &str =
     "the disk is nearly full, so the broker rejects records; free up space or shorten the retention";
 
+const DAMAGED: &str = "records on its disk are damaged, and it does not serve them; its log names them";
+
 impl Partitions {
     /// Returns what an operator should know.
     pub fn problems(&self) -> Vec<BrokerProblem> {
@@ -14,6 +16,7 @@ impl Partitions {
         let problems = [
             (kind::CLOCK, now.is_behind().then(|| self.describe_wrong_clock(now))),
             (kind::DISK, self.storage.lacks_space().then(|| DISK_FULL.to_owned())),
+            (kind::DAMAGE, (self.storage.damage_count() > 0).then(|| DAMAGED.to_owned())),
             (kind::EXPIRED_RECORDS, self.describe_expired_arrivals()),
             (kind::MISSING_PARTITIONS, self.describe_missing(None)),
         ];

@@ -58,7 +58,7 @@ impl Partition {
             self.replica.expire_producers(now_ms);
         }
         // Followers take their log start offset from the leader.
-        if !self.role().leads() {
+        if !self.role().leads() || self.settings.load().is_retention_paused {
             return;
         }
         let aged_from = |offsets, timestamp_ms| times.of(offsets, timestamp_ms, |ms| self.clock.precedes_build(ms));

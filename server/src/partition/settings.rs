@@ -78,6 +78,14 @@ pub struct PartitionSettings {
     pub hold: Option<Hold>,
     /// The topic is a mirror's read-only copy.
     pub is_copy: bool,
+    /// Whether the topic's name begins with two underscores.
+    pub is_internal: bool,
+    /// Whether retention waits until the operator has confirmed a restore.
+    pub is_retention_paused: bool,
+    /// The offset up to which the records come from a backup, by partition.
+    pub restored_ends: Vec<i64>,
+    /// The leader epochs of a restored topic are above this one. It is 0 for other topics.
+    pub restored_epoch: i32,
     /// The topic was such a copy, so its log has producer ids of another cluster.
     pub was_copy: bool,
     /// The settings of the log.
@@ -139,6 +147,10 @@ impl PartitionSettings {
             compaction: (settings.compacts && !settings.volatile).then_some(compaction),
             deletes: settings.deletes,
             is_copy: false,
+            is_internal: false,
+            is_retention_paused: false,
+            restored_ends: Vec::new(),
+            restored_epoch: 0,
             was_copy: false,
             min_insync_replicas: settings.min_insync_replicas,
             write_caching: settings.write_caching && !settings.volatile,

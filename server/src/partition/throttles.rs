@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemark_wire::broker::MOVE_RATE;
+
 use crate::{
     metadata::{Image, Topic, topic_config::BrokerDefaults},
     raft::{ThrottleKind, Throttles},
@@ -23,7 +25,10 @@ pub(super) fn of(image: &Image, own: i32, file: &BrokerDefaults) -> Throttles {
     let (mut throttles, leader_rate) = (Throttles::default(), rate(own, LEADER_RATE));
     let follower_rates: BTreeMap<i32, f64> =
         image.brokers().filter_map(|broker| Some((broker.id, rate(broker.id, FOLLOWER_RATE)?))).collect();
-    if leader_rate.is_none() && follower_rates.is_empty() {
+    if leader_rate.is_none()
+        && follower_rates.is_empty()
+        && image.brokers().all(|broker| rate(broker.id, MOVE_RATE).is_none())
+    {
         return throttles;
     }
     let mut senders: BTreeMap<i32, BTreeSet<i32>> = BTreeMap::new();
@@ -37,7 +42,11 @@ pub(super) fn of(image: &Image, own: i32, file: &BrokerDefaults) -> Throttles {
                 if leader_rate.is_some() && leaders.has(partition, own) {
                     kinds.push(ThrottleKind::Leader);
                 }
-                if follower_rates.contains_key(&to) && followers.has(partition, to) {
+                let listed_rate = follower_rates.get(&to).copied().filter(|_| followers.has(partition, to));
+                let move_rate = rate(to, MOVE_RATE).filter(|_| info.adding().contains(&to));
+                if let Some(rate) = listed_rate.into_iter().chain(move_rate).reduce(f64::min) {
+                    let lowest = throttles.rates.entry(ThrottleKind::Follower(to)).or_insert(rate);
+                    *lowest = rate.min(*lowest);
                     kinds.push(ThrottleKind::Follower(to));
                     senders.entry(to).or_default().extend(image.leader_of(info));
                 }
@@ -49,7 +58,7 @@ pub(super) fn of(image: &Image, own: i32, file: &BrokerDefaults) -> Throttles {
     }
     throttles.rates.extend(leader_rate.map(|rate| (ThrottleKind::Leader, rate)));
     for (to, leaders) in senders {
-        throttles.rates.insert(ThrottleKind::Follower(to), follower_rates[&to] / leaders.len().max(1) as f64);
+        throttles.rates.entry(ThrottleKind::Follower(to)).and_modify(|rate| *rate /= leaders.len().max(1) as f64);
     }
     throttles
 }

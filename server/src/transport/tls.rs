@@ -1,4 +1,4 @@
-//! Mutual TLS between brokers. Each certificate names one broker of one cluster, and both sides verify that name.
+//! Mutual TLS between brokers. Each certificate names one cluster and one or all of its brokers. Both sides verify that.
 
 use std::{fmt, io, sync::Arc};
 
@@ -25,6 +25,12 @@ impl PeerName {
         let (broker_id, cluster) = name.strip_prefix("node-")?.strip_suffix(DOMAIN)?.split_once('.')?;
         let parsed = Self { broker_id: broker_id.parse().ok()?, cluster: Uuid::try_parse(cluster).ok()? };
         parsed.to_string().eq_ignore_ascii_case(name).then_some(parsed)
+    }
+
+    /// Also accepts `*.CLUSTER.tidemark.internal`, which the pods of a StatefulSet can share.
+    pub(crate) fn parse_own(name: &str, broker_id: i32) -> Option<Self> {
+        name.strip_prefix("*.")
+            .map_or_else(|| Self::parse(name), |rest| Self::parse(&format!("node-{broker_id}.{rest}")))
     }
 
     /// Returns the cluster id in Kafka's format.

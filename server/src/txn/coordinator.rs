@@ -20,6 +20,7 @@ use super::{
         AddPartitions, EndTransaction, InitProducerId, ListedTransaction, ProducerIdentity, TransactionDescription,
         TransactionFilter,
     },
+    pause::CommitPauses,
     services::{Marker, PendingMarkers, TxnServices},
     shard::{OperationContext, Shared, Step, TxnShard},
     transaction::{TopicPartitions, add_all},
@@ -50,6 +51,7 @@ const METADATA_WAIT: Duration = Duration::from_secs(1);
 pub struct TxnCoordinator {
     shared: Arc<Shared>,
     shards: Shards<TxnShard>,
+    pauses: CommitPauses,
     outside: OnceLock<Arc<dyn TxnServices>>,
 }
 
@@ -59,7 +61,7 @@ impl TxnCoordinator {
         let (limits, level) = (config.limits(), AtomicI16::new(TransactionVersion::EPOCH_BUMP.0));
         let shared = Arc::new(Shared { config, level, jobs: JobQueue::default() });
         let shards = Shards::new(TRANSACTIONS_TOPIC, shared.clone(), limits, partitions, clock);
-        Arc::new(Self { shared, shards, outside: OnceLock::new() })
+        Arc::new(Self { shared, shards, pauses: CommitPauses::default(), outside: OnceLock::new() })
     }
 
     /// Runs the shards and completes transactions until `stop` is set. Call this once.
@@ -165,7 +167,23 @@ impl TxnCoordinator {
     /// # Errors
     /// See [`TxnError`].
     pub async fn end_transaction(&self, request: &EndTransaction) -> Result<ProducerIdentity, TxnError> {
+        let _commit = if request.commit { Some(self.pauses.pass().await) } else { None };
         self.change(&request.transactional_id, |active, new_id, at| active.end(request, new_id, at)).await
+    }
+
+    /// Sets how much longer commits are held back for a backup, and returns whether that pause was in force.
+    pub fn pause_commits(&self, pause_id: i64, duration: Duration) -> bool {
+        self.pauses.set(pause_id, duration)
+    }
+
+    /// Returns the partitions of [`TRANSACTIONS_TOPIC`] that this broker leads, and in which no commit is under way.
+    pub fn quiet_partitions(&self) -> Vec<i32> {
+        let filter = TransactionFilter { states: vec!["PrepareCommit".to_owned()], ..TransactionFilter::default() };
+        let is_quiet = |shard: &Shard<TxnShard>| {
+            shard.with(|active, at| active.list(&filter, at.now).next().is_none()).unwrap_or(false)
+        };
+        let shards = if self.pauses.has_commits() { Vec::new() } else { self.shards.all() };
+        (0..).zip(shards).filter(|(_, shard)| is_quiet(shard)).map(|(index, _)| index).collect()
     }
 
     /// Describes a transactional id.

@@ -23,6 +23,7 @@ mod error;
 mod expiry;
 mod jobs;
 mod message;
+mod pause;
 mod record;
 mod services;
 mod shard;

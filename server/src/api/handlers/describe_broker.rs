@@ -3,7 +3,7 @@
 
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
-    broker::{BrokerRelease, DescribeBrokerRequest, DescribeBrokerResponse},
+    broker::{BrokerRelease, BrokerTraffic, DescribeBrokerRequest, DescribeBrokerResponse},
     shape::Shape,
 };
 
@@ -35,5 +35,14 @@ fn describe(context: &RequestContext, broker_id: i32) -> Result<DescribeBrokerRe
         BrokerRelease { broker_id: broker.id, release: release.to_string(), level_min, level_max }
     };
     let releases = image.brokers().map(release).collect();
-    Ok(DescribeBrokerResponse { error_code: NONE, level: image.level(), releases, problems: context.broker.problems() })
+    let [records_in, bytes_in] = context.broker.partitions.intake().map(|total| total as i64);
+    let traffic = BrokerTraffic { records_in, bytes_in, bytes_out: context.broker.metrics.response_bytes.get() as i64 };
+    Ok(DescribeBrokerResponse {
+        traffic,
+        is_cordoned: image.is_cordoned(broker_id),
+        error_code: NONE,
+        level: image.level(),
+        releases,
+        problems: context.broker.problems(),
+    })
 }

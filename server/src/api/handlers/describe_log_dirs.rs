@@ -80,19 +80,19 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeLogDirsR
         .with_usable_bytes(log_dir.usable_bytes);
     let response = DescribeLogDirsResponse::default().with_results(vec![result]);
     match context.version {
-        VERSION_MAX => Reply::encode(&response, VERSION_MAX - 1)
-            .map_or_else(HandlerAction::Close, |reply| HandlerAction::Ready(with_cordoned(reply))),
+        VERSION_MAX => Reply::encode(&response, VERSION_MAX - 1).map_or_else(HandlerAction::Close, |reply| {
+            HandlerAction::Ready(with_cordoned(reply, image.is_cordoned(context.broker.node_id)))
+        }),
         version => HandlerAction::ready(&response, version),
     }
 }
 
 /// Converts a response from version 4 to 5. The new field is the last one of the only directory, so only two empty
 /// tagged sections follow it.
-fn with_cordoned(mut reply: Reply) -> Reply {
+fn with_cordoned(mut reply: Reply, is_cordoned: bool) -> Reply {
     if let [Part::Bytes(bytes)] = &mut reply.parts[..] {
-        let is_cordoned = 0;
         let end = bytes.len().saturating_sub(2);
-        *bytes = [&bytes[..end], &[is_cordoned, 0, 0]].concat().into();
+        *bytes = [&bytes[..end], &[is_cordoned.into(), 0, 0]].concat().into();
     }
     reply
 }

@@ -38,5 +38,8 @@ fn check(context: &RequestContext, acks: i16) -> Result<(), ResponseError> {
             return Err(ResponseError::LeaderNotAvailable);
         }
     }
+    if image.restore().is_loading() {
+        return Err(ResponseError::NotLeaderOrFollower);
+    }
     context.broker.partitions.check_writable(acks).map_err(|error| error.response_error())
 }

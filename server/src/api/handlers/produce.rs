@@ -306,6 +306,11 @@ fn name_leader(
 }
 
 fn response(context: &RequestContext, responses: Vec<TopicProduceResponse>) -> ProduceResponse {
+    let errors = responses
+        .iter()
+        .flat_map(|topic| &topic.partition_responses)
+        .filter_map(|one| ResponseError::try_from_code(one.error_code));
+    errors.for_each(|error| context.broker.metrics.errors("Produce", error).increment());
     let endpoints = endpoints(context, &responses);
     let throttle_ms = context.throttle_ms(QuotaKind::Produce).max(context.throttle_ms(QuotaKind::RequestTime));
     ProduceResponse::default()

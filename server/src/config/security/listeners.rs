@@ -43,6 +43,7 @@ impl ListenerConfig {
 
 /// Returns the listeners for clients, of which there is at least one.
 pub(super) fn resolve(settings: &Settings<'_>, allow_plaintext: bool) -> Result<Vec<ListenerConfig>, ConfigError> {
+    let allow_plaintext = settings.value("tidemark.allow.plaintext.listeners")? || allow_plaintext;
     let text = settings.text(LISTENERS);
     let mut listeners: Vec<ListenerConfig> = Vec::new();
     for (name, address) in client_entries(settings, LISTENERS, text, DEFAULT_LISTENER)? {
@@ -68,7 +69,8 @@ pub(super) fn resolve(settings: &Settings<'_>, allow_plaintext: bool) -> Result<
     for (name, address) in client_entries(settings, ADVERTISED, advertised, &default_name)? {
         let unknown = || invalid(ADVERTISED, &format!("there is no listener {name}; use a name from `{LISTENERS}`"));
         let listener = listeners.iter_mut().find(|listener| listener.name == name).ok_or_else(unknown)?;
-        listener.advertised = host_port(ADVERTISED, address)?;
+        let (host, port) = host_port(ADVERTISED, address)?;
+        listener.advertised = (or_host_name(address, host), port);
     }
     Ok(listeners)
 }
@@ -158,7 +160,15 @@ fn listener(
             security.mechanisms.push((mechanism, scope.for_mechanism(mechanism.name()).session_max()?));
         }
     }
-    Ok(ListenerConfig { name, address, advertised: (host, 0), security })
+    Ok(ListenerConfig { name, address, advertised: (or_host_name(text, host), 0), security })
+}
+
+/// As in Kafka, an address without a host is advertised under the machine's name.
+fn or_host_name(address: &str, host: String) -> String {
+    match address.trim().rsplit_once(':') {
+        Some(("", _)) => rustix::system::uname().nodename().to_string_lossy().into_owned(),
+        _ => host,
+    }
 }
 
 /// Returns a listener's security protocol. A listener that is named after a protocol needs no entry in the map.

@@ -23,7 +23,7 @@ pub(super) fn resolve(settings: &Settings<'_>, node_id: i32) -> Result<Option<Pe
     };
     let context = tls::context((&scope, &scope), ClientAuth::Required, vec![TlsVersion::Tls13])?;
     let names = Certificate::parse(&context.certificate()).map(|certificate| certificate.dns_names).unwrap_or_default();
-    let problem = match names.iter().find_map(|name| PeerName::parse(name)) {
+    let problem = match names.iter().find_map(|name| PeerName::parse_own(name, node_id)) {
         Some(name) if name.broker_id == node_id => return Ok(Some(PeerTls { context, name, is_required })),
         Some(name) => format!("the certificate is for broker {}, but node.id is {node_id}", name.broker_id),
         None => format!("the certificate has no DNS name of the form node-{node_id}.CLUSTER.tidemark.internal"),

@@ -82,6 +82,7 @@ impl Image {
         records.extend(self.routes.iter().map(route_record).chain(self.namespaces.iter().map(namespace_record)));
         records.extend(self.security.to_records().map(MetadataRecord::Security));
         self.topics.values().for_each(|topic| topic_records(topic, &mut records));
+        records.extend((self.restore != Default::default()).then_some(MetadataRecord::Restore(self.restore)));
         if self.next_producer_id > 0 {
             records.push(MetadataRecord::ProducerIds { next_producer_id: self.next_producer_id });
         }
@@ -107,6 +108,13 @@ fn topic_records(topic: &Topic, records: &mut Vec<MetadataRecord>) {
     }));
     if !topic.mirrored_offsets.is_empty() {
         records.push(MetadataRecord::MirroredOffsets { topic_id, offsets: topic.mirrored_offsets.clone() });
+    }
+    if !topic.restored_ends.is_empty() {
+        records.push(MetadataRecord::RestoredEnds {
+            topic_id,
+            offsets: topic.restored_ends.clone(),
+            epoch: topic.restored_epoch,
+        });
     }
     let mirror = topic.mirror.iter().cloned();
     records.extend(mirror.map(|mirror| MetadataRecord::TopicMirror { topic_id, mirror }));

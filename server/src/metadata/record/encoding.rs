@@ -45,7 +45,9 @@ const MIRRORED_OFFSETS: u8 = 23;
 const BROKER_CAPACITY: u8 = 24;
 const ROUTE: u8 = 25;
 const NAMESPACE: u8 = 26;
-const KINDS: std::ops::RangeInclusive<u8> = 1..=NAMESPACE;
+const RESTORE: u8 = 27;
+const RESTORED_ENDS: u8 = 28;
+const KINDS: std::ops::RangeInclusive<u8> = 1..=RESTORED_ENDS;
 
 /// Newest version of a kind.
 const fn version_of(kind: u8) -> u8 {
@@ -91,6 +93,8 @@ impl MetadataRecord {
             Self::BrokerCapacity { .. } => BROKER_CAPACITY,
             Self::Route { .. } => ROUTE,
             Self::Namespace { .. } => NAMESPACE,
+            Self::Restore(_) => RESTORE,
+            Self::RestoredEnds { .. } => RESTORED_ENDS,
             Self::Security(record) => record.kind(),
         }
     }
@@ -146,16 +150,7 @@ impl MetadataRecord {
             }
             Self::ProducerIds { next_producer_id } => out.long(*next_producer_id),
             Self::Snapshot => {}
-            Self::ClientQuota { entity, key, value } => {
-                let parts: Vec<_> = entity.iter().collect();
-                out.list(&parts, |out, (kind, name)| {
-                    out.byte(**kind as u8);
-                    out.optional_text(name.as_deref());
-                });
-                out.text(key);
-                out.flag(value.is_some());
-                out.long(value.map_or(0, QuotaValue::to_bits));
-            }
+            Self::ClientQuota { entity, key, value } => write_quota(&mut out, entity, key, *value),
             Self::FeatureLevel { name, level } => {
                 out.text(name);
                 out.short(level.cast_unsigned());
@@ -165,6 +160,12 @@ impl MetadataRecord {
                 out.text(owner.name());
                 out.text(key);
                 out.optional_text(value.as_deref());
+            }
+            Self::Restore(restore) => restore.write(&mut out),
+            Self::RestoredEnds { topic_id, offsets, epoch } => {
+                out.uuid(topic_id);
+                out.list(offsets, |out, offset| out.long(*offset));
+                out.int(*epoch);
             }
             Self::MirroredOffsets { topic_id, offsets } => {
                 out.uuid(topic_id);
@@ -316,6 +317,12 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
         MIRRORED_OFFSETS => {
             MetadataRecord::MirroredOffsets { topic_id: body.uuid()?, offsets: body.list(8, FieldReader::long)? }
         }
+        RESTORE => MetadataRecord::Restore(crate::metadata::Restore::read(body)?),
+        RESTORED_ENDS => MetadataRecord::RestoredEnds {
+            topic_id: body.uuid()?,
+            offsets: body.list(8, FieldReader::long)?,
+            epoch: body.int()?,
+        },
         TOPIC_MIRROR => MetadataRecord::TopicMirror { topic_id: body.uuid()?, mirror: read_mirror(body)? },
         BROKER_CAPACITY => MetadataRecord::BrokerCapacity { broker_id: body.int()?, replicas_max: body.uint()? },
         NAMESPACE => MetadataRecord::Namespace { name: body.text()?, namespace: Namespace::read(body)? },
@@ -381,6 +388,17 @@ fn write_replicas(out: &mut FieldWriter, replicas: &[Replica]) {
 
 fn read_replicas(body: &mut FieldReader) -> Option<Vec<Replica>> {
     body.list(REPLICA_LEN, |body| Some(Replica::new(body.int()?, body.uint()?)))
+}
+
+fn write_quota(out: &mut FieldWriter, entity: &QuotaEntity, key: &str, value: Option<QuotaValue>) {
+    let parts: Vec<_> = entity.iter().collect();
+    out.list(&parts, |out, (kind, name)| {
+        out.byte(**kind as u8);
+        out.optional_text(name.as_deref());
+    });
+    out.text(key);
+    out.flag(value.is_some());
+    out.long(value.map_or(0, QuotaValue::to_bits));
 }
 
 fn write_mirror(out: &mut FieldWriter, mirror: &TopicMirror) {

@@ -5,7 +5,7 @@ use tidemark_wire::scram::{Credential, Mechanism};
 
 use super::*;
 use crate::metadata::{
-    Acl, Operation, PatternType, Permission, ResourceType, client_quota::EntityType, topic::first_replicas,
+    Acl, Operation, PatternType, Permission, ResourceType, Restore, client_quota::EntityType, topic::first_replicas,
     topic_mirror::MirrorState,
 };
 
@@ -107,6 +107,14 @@ fn of_mirrors() -> impl Strategy<Value = MetadataRecord> {
         (id(), mirror).prop_map(|(topic_id, mirror)| MetadataRecord::TopicMirror { topic_id, mirror }),
         (0..4, any::<u32>())
             .prop_map(|(broker_id, replicas_max)| MetadataRecord::BrokerCapacity { broker_id, replicas_max }),
+        (id(), offsets.clone()).prop_map(|(topic_id, offsets)| MetadataRecord::RestoredEnds {
+            topic_id,
+            epoch: offsets.len() as i32,
+            offsets
+        }),
+        (id(), 0..3_usize).prop_map(|(id, state)| MetadataRecord::Restore(
+            [Restore::None, Restore::Loading(id), Restore::Unconfirmed(id)][state]
+        )),
         (id(), offsets).prop_map(|(topic_id, offsets)| MetadataRecord::MirroredOffsets { topic_id, offsets }),
     ]
 }

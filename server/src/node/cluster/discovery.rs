@@ -56,12 +56,12 @@ pub(in crate::node) async fn discover_cluster(
     }
     let voters: Vec<i32> = config.voters.iter().map(|voter| voter.id).collect();
     let own = hello(storage, config);
-    let certified_id = config.tls.as_ref().map(|tls| tls.name.cluster_id());
+    let given_id = config.tls.as_ref().map(|tls| tls.name.cluster_id()).or(config.wanted_id.clone());
     let mut last_logged = Instant::now();
     loop {
         let responses = ask(transport, &voters, properties.node_id).await?;
         let (cluster_id, quorum, incarnation) = match decide(properties.node_id, &own, &voters, &responses) {
-            Verdict::Form(quorum) => (certified_id.clone().unwrap_or_else(|| random_id(random)), quorum, 0),
+            Verdict::Form(quorum) => (given_id.clone().unwrap_or_else(|| random_id(random)), quorum, 0),
             Verdict::Formed { cluster_id, quorum } => (cluster_id, quorum, 0),
             Verdict::Join { cluster_id, quorum } => (cluster_id, quorum, random_incarnation(random)),
             Verdict::Grow(quorum) => (own.cluster_id.clone(), quorum, properties.incarnation),
@@ -75,6 +75,7 @@ pub(in crate::node) async fn discover_cluster(
                 continue;
             }
         };
+        check_wanted_id(&cluster_id, config.wanted_id.as_deref())?;
         storage.join_cluster(&cluster_id, &quorum, incarnation)?;
         check_certified_id(storage, config.tls.as_ref())?;
         if quorum.len() == 1 && voters.len() > 1 {
@@ -99,6 +100,16 @@ pub(in crate::node) fn check_certified_id(storage: &Storage, tls: Option<&PeerTl
              cluster {certified}; create certificates for the existing cluster with `tidemark cert init --bootstrap HOST:PORT`"
         ))),
         _ => Ok(()),
+    }
+}
+
+/// Fails if the setting `cluster.id` names another cluster.
+pub(in crate::node) fn check_wanted_id(actual: &str, wanted: Option<&str>) -> Result<(), StartError> {
+    match wanted.filter(|wanted| !actual.is_empty() && *wanted != actual) {
+        Some(wanted) => Err(StartError::Cluster(format!(
+            "cluster.id is {wanted}, but the cluster has the id {actual}; correct or remove the setting"
+        ))),
+        None => Ok(()),
     }
 }
 

@@ -66,6 +66,7 @@ async fn start(net: &Arc<Net>, id: i32, disk: SimDisk) -> Member {
     let groups = RaftGroups::new(Arc::new(Wire(id, net.clone())), timing).unwrap();
     let known = Arc::new(OnceLock::new());
     let shared = Shared {
+        intake: Default::default(),
         expiry: Arc::new(expiry_clock::ExpiryClock::new(Clock::manual(NOW))),
         clock: Clock::manual(NOW),
         roles: Arc::default(),

@@ -7,7 +7,10 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
-use super::groups::{RaftGroup, RaftGroups};
+use super::{
+    config::Vote,
+    groups::{RaftGroup, RaftGroups},
+};
 use crate::{
     raft::{replica::Replica, role::Role},
     tasks::{self, TaskKind},
@@ -33,6 +36,16 @@ impl RaftGroups {
         }
         group.allow_elections(false);
         tasks::spawn(TaskKind::Failover, elect(group, Arc::clone(replica), is_named));
+    }
+}
+
+impl Replica {
+    /// Makes a first voter that has never voted act as if it had lost an election in `term`, so that the first leader gets
+    /// a later one. Nobody asks for votes in that term, so this need not be stored. The Raft group must not run yet.
+    pub(crate) fn begin_in_term(&self, term: i32) {
+        if let Some(member) = self.write().member.as_mut() {
+            member.vote.get_or_insert(Vote::new(term.unsigned_abs().into(), member.node));
+        }
     }
 }
 

@@ -374,6 +374,11 @@ impl Storage {
         self.shared.journal.syncs()
     }
 
+    /// How long they took.
+    pub fn journal_sync_times(&self) -> crate::metrics::Histogram {
+        self.shared.journal.sync_times()
+    }
+
     /// Resolves with the reason when a write or sync has failed and the broker must stop.
     pub async fn failed(&self) -> Arc<str> {
         let mut failure = self.shared.failure.subscribe();

@@ -141,6 +141,7 @@ pub(super) async fn read(
             Source::Nearer(partition, nearer) => send_to(*nearer, partition, wanted),
         };
         let response = response.unwrap_or_else(|error| {
+            context.broker.metrics.errors("Fetch", error).increment();
             found.ends_wait = true;
             with_leader(context, refused(wanted, error, None))
         });

@@ -12,6 +12,9 @@ pub(super) const CLUSTER: &[BrokerSetting] = &[
     setting("node.id", Int, Some("1"),
         "The id of the broker, which must be unique in the cluster. The data directory stores it.")
         .flag("--node-id N"),
+    setting("cluster.id", String, None,
+        "The id that a new cluster takes. A broker whose data directory has another id does not start.")
+        .unlisted().shown("a random one"),
     setting("broker.id", Int, None, "An older name for `node.id`.").shown("`node.id`"),
     setting("controller.quorum.voters", List, None,
         "The voters that form a new cluster's metadata quorum; later, the brokers that this one asks for the current \
@@ -45,6 +48,13 @@ pub(super) const CLUSTER: &[BrokerSetting] = &[
          `follower.replication.throttled.replicas` names with this broker. The leaders share the rate evenly. A value \
          in a leader's file applies to the followers that have no value from `kafka-configs`.")
         .valid(Min(0)).unlisted().shown("no limit").dynamic(),
+    setting("tidemark.move.throttled.rate", Long, None,
+        "The bytes per second that a broker receives for all partitions that move to it. The leaders share the rate \
+         evenly. `tidemark cluster balance --throttle` sets it.")
+        .valid(Min(1)).unlisted().shown("no limit").dynamic(),
+    setting("cordoned.log.dirs", List, Some(""),
+        "With any value, the broker gets no new partitions. `tidemark cluster drain` sets it, and a file cannot.")
+        .dynamic(),
     setting("broker.heartbeat.interval.ms", Int, Some("2000"),
         "How often a broker sends a heartbeat to the controller."),
     setting("broker.session.timeout.ms", Int, Some("9000"),

@@ -24,6 +24,12 @@ pub(super) const NETWORK: &[BrokerSetting] = &[
         "Allows ports without TLS on addresses that other machines can reach. They never offer `PLAIN` or \
          `OAUTHBEARER`.")
         .flag("--allow-plaintext"),
+    setting("tidemark.allow.plaintext.listeners", Boolean, Some("false"),
+        "Allows that only for `listeners` and the port for brokers."),
+    setting("tidemark.metrics.names.max", Int, Some("-1"),
+        "How many topics, and how many pairs of a group and a topic, have series of their own in `/metrics`, which \
+         needs no login. With -1, that is 200 on a broker without TLS, logins and ACLs, and otherwise none.")
+        .valid(Min(-1)),
     setting("max.connections", Int, Some("10000"),
         "The number of open connections. With the prefix `listener.name.NAME.`, it is a further limit for one \
          listener.")

@@ -45,10 +45,6 @@ pub(super) const UNSAFE: &[BrokerSetting] = &[
         .per_listener().dynamic()
         .unsafe_unless(&["PKIX", "SunX509"],
             "Tidemark checks certificates against the truststore by the rules of PKIX only. Remove the setting."),
-    setting("cordoned.log.dirs", List, Some(""), "Data directories that get no new partitions.").dynamic()
-        .unsafe_unless(&[],
-            "The broker would still get new partitions. Remove the setting, and use `tidemark cluster drain` to empty a \
-             broker."),
     setting("remote.log.storage.system.enable", Boolean, Some("false"),
         "Whether old segments may go to remote storage.")
         .unsafe_unless(&["false"],

@@ -1,0 +1,54 @@
+//! RestoreAppend, an API of Tidemark's own: appends the batches of a backup at their offsets.
+
+use kafka_protocol::error::ResponseError;
+use tidemark_wire::{
+    backup::{RestoreAppendRequest, RestoreAppendResponse},
+    shape::Shape,
+};
+use tokio::time::timeout;
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::ErrorCode,
+        reply::{HandlerAction, Reply},
+        writable_partition::{COMMIT_TIMEOUT, Rejection},
+    },
+    metadata::{Operation, Restore},
+};
+
+pub(in crate::api) static REQUEST: Shape = RestoreAppendRequest::SHAPE;
+
+pub(in crate::api) fn handle(context: &RequestContext, request: RestoreAppendRequest) -> HandlerAction {
+    let context = context.clone();
+    HandlerAction::Exclusive(Box::pin(async move {
+        let appended = timeout(COMMIT_TIMEOUT, append(&context, request)).await;
+        let response = match appended.unwrap_or_else(|_| Err(ResponseError::RequestTimedOut.into())) {
+            Ok(log_end_offset) => RestoreAppendResponse { log_end_offset, ..Default::default() },
+            Err(Rejection { error_code, error_message }) => {
+                RestoreAppendResponse { error_code, error_message, log_end_offset: -1 }
+            }
+        };
+        Reply::encode(&response, context.version)
+    }))
+}
+
+async fn append(context: &RequestContext, request: RestoreAppendRequest) -> Result<i64, Rejection> {
+    context.authorize_cluster(Operation::Alter)?;
+    // This broker may not have the first step yet, so the error allows a retry.
+    if context.broker.controller.image().restore() != Restore::Loading(request.backup_id) {
+        let error_message = Some("this backup is not being restored".to_owned());
+        return Err(Rejection { error_message, ..ResponseError::NotLeaderOrFollower.into() });
+    }
+    let partition = context.broker.partitions.get(request.topic_id, request.partition);
+    let partition = partition.filter(|own| own.restored_end().is_some()).ok_or(ResponseError::NotLeaderOrFollower)?;
+    let end = partition.append_restored(request.expected_end, &request.records).await?;
+    if !(0..=end).contains(&request.start_offset) || Some(end) < partition.restored_end() {
+        return Ok(end);
+    }
+    let end = partition.abort_restored_transactions().await?;
+    if request.start_offset > 0 {
+        partition.start_at(request.start_offset).await.map_err(|error| error.response_error())?;
+    }
+    Ok(end)
+}

@@ -1,0 +1,64 @@
+//! Fills a partition from a backup. `mirrored` validates the batches.
+
+use bytes::Bytes;
+use tidemark_record::{EndTransactionMarker, TransactionResult};
+
+use super::{AppendError, Partition, settings::PartitionSettings};
+use crate::metadata::{Restore, Topic};
+
+impl PartitionSettings {
+    pub(super) fn follow_restore(&mut self, topic: &Topic, restore: Restore) {
+        self.is_retention_paused = restore != Restore::None && !topic.restored_ends.is_empty();
+        self.restored_ends.clone_from(&topic.restored_ends);
+        self.restored_epoch = topic.restored_epoch;
+        if restore.is_loading() {
+            // The limit may have been lowered after a batch was written.
+            self.max_message_bytes = usize::MAX;
+        }
+    }
+}
+
+impl Partition {
+    /// Returns the offset up to which the records come from a backup.
+    pub fn restored_end(&self) -> Option<i64> {
+        self.settings.load().restored_ends.get(self.partition_index() as usize).copied()
+    }
+
+    /// Returns whether a leader epoch is one of the cluster from which the backup was made.
+    pub fn is_before_restore(&self, epoch: i32) -> bool {
+        (0..self.settings.load().restored_epoch).contains(&epoch)
+    }
+
+    /// Appends batches if the log ends at `expected_end`, and returns its committed end in either case.
+    ///
+    /// # Errors
+    /// Those of [`Self::append_mirrored`].
+    pub async fn append_restored(&self, expected_end: i64, records: &Bytes) -> Result<i64, AppendError> {
+        if self.committed_log_end().await? == expected_end && !records.is_empty() {
+            self.wait_for_capacity_for(records.len()).await;
+            for append in self.append_mirrored(expected_end, records)? {
+                append.done().await?;
+            }
+        }
+        self.committed_log_end().await
+    }
+
+    /// Aborts the transactions that were open in the backup, because no coordinator knows them, and returns the new end.
+    /// Those of a mirrored copy get their markers from its source.
+    ///
+    /// # Errors
+    /// Those of [`Self::append_mirrored`].
+    pub async fn abort_restored_transactions(&self) -> Result<i64, AppendError> {
+        let (mut end, is_copy) = (self.committed_log_end().await?, self.settings.load().is_copy);
+        for open in self.producers().into_iter().filter(|producer| producer.current_txn_start_offset >= 0 && !is_copy) {
+            let marker = EndTransactionMarker {
+                result: TransactionResult::Abort,
+                coordinator_epoch: open.coordinator_epoch.max(0),
+            };
+            let batch = marker.batch(open.producer_id, open.producer_epoch, open.last_timestamp.max(0));
+            // The checksum does not cover the base offset.
+            end = self.append_restored(end, &[&end.to_be_bytes(), &batch[size_of::<i64>()..]].concat().into()).await?;
+        }
+        Ok(end)
+    }
+}
