@@ -18,6 +18,10 @@ pub enum ErrorKind {
     UnknownKey,
     /// Another process with the same data directory is connected.
     Cloned,
+    /// An operator lacks the permission.
+    Denied,
+    /// The cluster that an operator has asked has no link.
+    NoLink,
     /// The same request may succeed soon.
     #[serde(other)]
     Temporary,

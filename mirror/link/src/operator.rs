@@ -4,12 +4,12 @@ use std::{io, time::Duration};
 
 use futures_util::future::BoxFuture;
 use tidemark_client::{
-    Client, ClientConfig, Connector,
+    Client, ClientConfig, ClientError, Connector,
     wire::edge::{OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
 };
 
 use crate::{
-    error::{LinkError, Result, within},
+    error::{ErrorKind, LinkError, Result, within},
     message::{Change, Opened, Request, ServiceRequest, ask, encode, receive},
     mux,
     overview::Overview,
@@ -25,10 +25,20 @@ const REPLY_MAX: Duration = Duration::from_secs(90);
 #[derive(Debug, Clone)]
 pub struct Operator(pub Client);
 
+fn explained(error: ClientError) -> LinkError {
+    let kind = match error.kafka_error().map(|own| own.name) {
+        Some("CLUSTER_AUTHORIZATION_FAILED") => ErrorKind::Denied,
+        Some("LISTENER_NOT_FOUND") => ErrorKind::NoLink,
+        None if matches!(error, ClientError::UnsupportedVersion { .. }) => ErrorKind::NoLink,
+        _ => return error.into(),
+    };
+    LinkError { kind, ..error.into() }
+}
+
 impl Operator {
     fn ask(&self, purpose: i8, service: String, request: Request) -> BoxFuture<'_, Result<Opened>> {
         Box::pin(async move {
-            let wire = self.0.admin().open_stream(&OpenStreamRequest { purpose, service }).await?;
+            let wire = self.0.admin().open_stream(&OpenStreamRequest { purpose, service }).await.map_err(explained)?;
             within(REPLY_MAX, "the broker", Box::pin(ask(mux::single(wire), encode(&request)))).await
         })
     }

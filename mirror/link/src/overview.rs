@@ -119,6 +119,32 @@ const GAUGES: [Gauge; 7] = [
 ];
 
 impl Overview {
+    /// Returns what needs attention, in sentences.
+    pub fn concerns(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        if let Some(Uplink { connected_to, error, health, .. }) = &self.uplink {
+            let cause = error.as_deref().unwrap_or("it is connecting");
+            all.extend(
+                connected_to
+                    .is_none()
+                    .then(|| format!("this site is not connected to its core, and keeps its records: {cause}")),
+            );
+            all.extend(
+                health.problems.iter().filter(|_| connected_to.is_some()).map(|problem| format!("the link: {problem}")),
+            );
+        }
+        for edge @ EdgeDescription { name, state, .. } in &self.edges {
+            match state {
+                EdgeState::Offline => {
+                    all.push(format!("the edge {name} is offline; `tidemark edge status` there shows the cause"))
+                }
+                EdgeState::Online => all.extend(edge.problems().map(|problem| format!("the edge {name}: {problem}"))),
+                _ => {}
+            }
+        }
+        all
+    }
+
     /// Returns the metrics as Prometheus text. The names of edges need no escaping.
     pub(crate) fn metrics(&self) -> String {
         let mut page = String::new();

@@ -59,10 +59,15 @@ impl Core {
             self.readiness.reach(&|| Box::pin(self.prepare())).await;
             tracing::info!(addresses = self.site.config.advertised.join(","), "the broker accepts edges");
             let repair = async {
-                // A core without edges allows the deletion of its topic.
-                let mut changes = self.site.host.changes();
-                while changes.changed().await.is_ok() {
-                    if self.site.host.topic(CORE_TOPIC).is_none() {
+                // A core without edges allows the deletion of its topic, and a restore replaces it.
+                let (mut changes, mut registry) = (self.site.host.changes(), self.registry.subscribe());
+                let is_listed = || {
+                    rows::get::<BrokerRow>(&self.registry.rows(), &format!("{BROKER}{}", self.site.config.broker_id))
+                        .is_some_and(|row| row.process == self.site.process)
+                };
+                while tokio::select! { seen = changes.changed() => seen.is_ok(), seen = registry.changed() => seen.is_ok() }
+                {
+                    if self.site.host.topic(CORE_TOPIC).is_none() || !is_listed() {
                         self.readiness.reach(&|| Box::pin(self.prepare())).await;
                     }
                 }

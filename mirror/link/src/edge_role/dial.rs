@@ -52,7 +52,7 @@ impl Edge {
             failures = failures.saturating_add(1);
             let pause = match kind {
                 ErrorKind::Temporary => reconnect_pause(failures, self.site.client.environment()),
-                ErrorKind::Refused | ErrorKind::UnknownKey => REFUSAL_PAUSE,
+                ErrorKind::Refused | ErrorKind::UnknownKey | ErrorKind::Denied | ErrorKind::NoLink => REFUSAL_PAUSE,
                 // A clone that kept dialling would take over during the next outage of the original.
                 ErrorKind::Cloned => Duration::MAX,
             };

@@ -6,7 +6,7 @@ use tidemark_client::{CompactedTable, wire::edge::EDGE_TOPIC};
 use tidemark_mirror::Metrics;
 use tidemark_system::Mutex;
 
-use super::mirrors::Mirrors;
+use super::mirrors::{LINK_IS_DOWN, Mirrors};
 use crate::{
     error::{LinkError, Result, temporary, within},
     message::{BYTES_MAX, Health, Opened, Request, ServiceRequest, ask, encode, receive},
@@ -101,13 +101,13 @@ impl Edge {
 
     pub(super) fn disconnect(&self) {
         if let Some((mux, _)) = self.link.lock().take() {
-            mux.close("the link to the core is down");
+            mux.close(LINK_IS_DOWN);
         }
     }
 
     /// Opens a stream on this broker's connection.
     pub async fn open(&self, request: &Request) -> Result<Opened> {
-        let (mux, _) = self.link.lock().clone().ok_or_else(|| temporary("the link to the core is down"))?;
+        let (mux, _) = self.link.lock().clone().ok_or_else(|| temporary(LINK_IS_DOWN))?;
         let service = if let Request::Service(request) = request { Some(request.service.as_str()) } else { None };
         within(STEP_MAX, "the core", Box::pin(ask(mux.open(service)?, encode(request)))).await
     }

@@ -29,6 +29,7 @@ const DOWNWARD_REFRESH: Duration = Duration::from_secs(3600);
 const DOWNWARD_REPORT: Duration = Duration::from_secs(120);
 /// The most problems in a report, which must stay below the size that the core accepts.
 const PROBLEMS_MAX: usize = 6;
+pub(super) const LINK_IS_DOWN: &str = "the link to the core is down";
 
 /// The topics that go in one direction.
 struct Direction {
@@ -99,6 +100,8 @@ impl Running {
 
     fn summary(&self) -> Summary {
         let mut summary = self.summary.borrow().clone();
+        // The link has its own state, and the first report after an outage would still have these.
+        summary.problems.retain(|problem| !problem.ends_with(LINK_IS_DOWN));
         if self.task.is_finished() {
             summary.problems =
                 vec!["a mirror has failed; the edge's log has the cause, and a restart continues it".to_owned()];
