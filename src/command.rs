@@ -4,6 +4,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::{
     acl::AclCommand,
+    backup::BackupCommand,
     cert::CertCommand,
     cluster::ClusterCommand,
     completion::Completion,
@@ -13,6 +14,7 @@ use crate::{
     export::ExportCommand,
     failure::Failure,
     group::GroupCommand,
+    health::Health,
     log::LogCommand,
     mirror::MirrorCommand,
     partition::PartitionCommand,
@@ -74,6 +76,10 @@ enum Command {
     /// Runs a local cluster, and inspects or changes any cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    Health(Health),
+    /// Creates, verifies and restores backups of a running cluster
+    #[command(subcommand)]
+    Backup(BackupCommand),
     /// Invites, lists and revokes edges, and reaches their services
     #[command(subcommand)]
     Edge(EdgeCommand),
@@ -117,6 +123,8 @@ impl Cli {
             Command::Device(device) => device.run(),
             Command::Txn(txn) => txn.run(),
             Command::Cluster(cluster) => cluster.run(),
+            Command::Health(health) => health.run(),
+            Command::Backup(backup) => backup.run(),
             Command::Edge(edge) => edge.run(),
             Command::Mirror(mirror) => mirror.run(),
             Command::Partition(partition) => partition.run(),

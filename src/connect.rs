@@ -3,7 +3,8 @@
 use std::{future::Future, pin::pin, time::Duration};
 
 use clap::Args;
-use tidemark_client::{Admin, Client, ClientConfig, ClientError, cluster::TopicMetadata};
+use tidemark_client::{Client, ClientConfig, ClientError};
+pub(crate) use tidemark_operations::{BROKER_TIMEOUT, topic::all_topics};
 use tokio::time::timeout;
 
 use crate::{address, client_file::ClientFile, failure::Failure, logging, output, runtime::block_on};
@@ -29,8 +30,6 @@ pub(crate) struct Bootstrap {
 }
 
 const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
-/// The timeout for each broker when a command queries all of them, since the slowest one delays the output.
-pub(crate) const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a connection attempt may take before the user sees a message.
 const QUIET_MAX: Duration = Duration::from_secs(2);
 
@@ -117,12 +116,4 @@ pub(crate) fn run<T>(command: impl Future<Output = Result<T, Failure>>) -> Resul
     // A normal shutdown would wait forever for a thread that is blocked on stdin.
     runtime.shutdown_background();
     result
-}
-
-pub(crate) async fn all_topics(admin: &Admin) -> Result<Vec<TopicMetadata>, Failure> {
-    let names: Vec<String> = admin.list_topics().await?.into_iter().map(|topic| topic.name).collect();
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let described = if names.is_empty() { Vec::new() } else { admin.describe_topics(&names).await? };
-    // A topic that was deleted in the meantime is skipped.
-    Ok(described.into_iter().filter_map(|(_, topic)| topic.ok()).collect())
 }

@@ -5,6 +5,7 @@ use std::{fmt, io, process::ExitCode};
 use tidemark_client::{ClientError, ConsumeError, KafkaError, ProduceError, ReadError};
 use tidemark_link::{ErrorKind, LinkError};
 use tidemark_mirror::StoreError;
+use tidemark_operations::OperationError;
 use tidemark_query::SchemaError;
 use tidemark_table::ExportError;
 
@@ -106,6 +107,15 @@ fn advice(error: &KafkaError) -> Option<&'static str> {
         }
         _ => return None,
     })
+}
+
+impl From<OperationError> for Failure {
+    fn from(error: OperationError) -> Self {
+        match error {
+            OperationError::Request(error) => error.into(),
+            OperationError::Refused { cause, next } => Self::new(cause).next(next),
+        }
+    }
 }
 
 impl From<LinkError> for Failure {

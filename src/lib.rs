@@ -6,6 +6,7 @@
 mod acl;
 mod address;
 pub mod assembly;
+mod backup;
 mod cert;
 mod client_file;
 mod clock;
@@ -20,6 +21,7 @@ mod export;
 mod failure;
 mod filter_options;
 mod group;
+mod health;
 mod json;
 mod key_value;
 mod log;

@@ -22,6 +22,7 @@ mod groups;
 mod mirror;
 mod mirror_maker;
 mod mqtt;
+mod operations;
 mod program;
 mod queues;
 mod replay;

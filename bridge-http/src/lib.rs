@@ -6,13 +6,14 @@
 //! | folder | content |
 //! | --- | --- |
 //! | `server` | [`serve`], and the table of all routes |
-//! | `streams`, `queues`, `devices`, `rest`, `durable`, `console` | one API each; none imports another |
+//! | `streams`, `queues`, `devices`, `rest`, `durable`, `admin`, `console` | one API each; none imports another |
 //! | `upload` | requests that write a body of any size |
 //! | `bridge` | routes, the admission of callers, and the state that handlers work with |
 //! | `records` | the formats of records in bodies |
 //! | `config` | the settings |
 //! | `http` | connections, headers, paths, queries and errors |
 
+mod admin;
 mod bridge;
 mod config;
 mod console;
@@ -28,10 +29,10 @@ mod upload;
 
 use std::sync::Arc;
 
-pub use bridge::DeviceRoutes;
+pub use bridge::{BrokerProbe, DeviceRoutes, Embedding};
 pub use config::{BridgeConfig, Dialect, ReportAccess, SchemaRegistry};
 pub use http::{origin::AllowedOrigin, proxy::TrustedProxy};
-pub use server::{Port, serve, serve_in, serve_metrics, serve_on, serve_while_starting, serve_with_devices};
+pub use server::{Port, serve, serve_embedded, serve_in, serve_metrics, serve_on, serve_while_starting};
 pub use tidemark_gateway::{
     AcceptedConnection, ByteStream, Caller, ConnectionWithLogins, Credential, Host, Identity, LoginFailure, Logins,
     PassthroughLogins, Peers, Tls,

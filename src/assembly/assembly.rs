@@ -6,7 +6,7 @@ use futures_util::{
     FutureExt,
     future::{BoxFuture, join, join3},
 };
-use tidemark_bridge_http::{BridgeConfig, DeviceRoutes, Host, MetricsPage};
+use tidemark_bridge_http::{BridgeConfig, DeviceRoutes, Embedding, Host, MetricsPage};
 use tidemark_devices::DeviceService;
 use tidemark_server::{
     api::DeviceRequest,
@@ -29,6 +29,7 @@ use super::{
     local_broker::ThisBroker,
     mirror::{self, EmbeddedMirror},
     mqtt::EmbeddedMqtt,
+    probe::Probe,
     routes,
 };
 use crate::failure::{EXIT_DISK, Failure};
@@ -63,7 +64,7 @@ pub async fn assemble(
     mut stopped: watch::Receiver<bool>,
 ) -> Result<Option<Assembly>, Failure> {
     let Some(mut config) = settings.resolve_patiently(&stopped).await? else { return Ok(None) };
-    config.api.loggers = settings.loggers.clone();
+    (config.api.loggers, config.when_recovered) = (settings.loggers.clone(), settings.when_recovered.unwrap_or(|| ()));
     let (mut bridge, login_required) = settings.bridge(config.net.request_bytes_max)?;
     // The temporary directory may be in memory, or missing in a container.
     bridge.spool_directory = Some(config.storage.dir.clone());
@@ -97,10 +98,10 @@ pub async fn assemble(
     let edges = link.port.as_ref().map(|(_, address)| *address);
     let mut link = link.start(host, stopped.clone()).await?;
     for (port, listener) in device_http {
-        let port = (bound::listen(&port, listener)?, Host { tls: devices::tls(&port), ..Host::default() });
         let routes = DeviceRoutes { service: devices.0.clone(), is_exclusive: true };
-        let served =
-            http::run(Some(port), routes, clients.clone(), bridge.clone(), metrics_page.clone(), stopped.clone());
+        let host = Host { tls: devices::tls(&port), ..Host::default() };
+        let port = (bound::listen(&port, listener)?, Embedding { host, devices: Some(routes), probe: None });
+        let served = http::run(Some(port), clients.clone(), bridge.clone(), metrics_page.clone(), stopped.clone());
         link = join(link, served.boxed()).map(drop).boxed();
     }
     if let Some(mqtt) = mqtt {
@@ -128,6 +129,30 @@ pub async fn assemble(
         metrics_page,
         stopped,
     }))
+}
+
+/// Checks the settings and the files that they name, without a port and without the data directory.
+pub(crate) fn check(settings: &Settings) -> Result<(), Failure> {
+    let config = Config::resolve(&settings.values).map_err(|error| settings.refused(error.key(), &error))?;
+    if !config.unapplied.unsafe_to_ignore.is_empty() {
+        return Err(settings.refused_all(&config.unapplied.unsafe_to_ignore));
+    }
+    let machine = Machine::without_ports();
+    settings.bridge(config.net.request_bytes_max)?;
+    settings.interpret(devices::config)?;
+    EmbeddedMirror::resolve(config.mirror.as_ref(), &machine)?;
+    EmbeddedLink::resolve(settings, &config, &machine)?;
+    let mut optional = bound::bind(&config, &*machine.network)?.optional;
+    optional.retain(|(port, _)| port.kind != PortKind::DeviceHttp);
+    EmbeddedMqtt::resolve(settings, optional)?;
+    settings.report(&config);
+    match config.unknown.len() {
+        0 => Ok(()),
+        count => {
+            Err(Failure::new(format!("the broker would start, but would ignore {count} of the settings as unknown"))
+                .next("correct or remove them; docs/settings.md lists all"))
+        }
+    }
 }
 
 impl Assembly {
@@ -163,12 +188,12 @@ impl Assembly {
         }
         // Without HTTP the host is dropped, which closes the connections that other bridges open to this one.
         let host = http_host::host(&node, &config, clients.clone(), login_required);
-        let http = http.map(|(listener, _)| (listener, host));
         let routes = routes::run(node.local_routes(), &clients, stopped.clone());
         let (service, requests) = self.devices;
         let shared = DeviceRoutes { service: service.clone(), is_exclusive: false };
-        let served =
-            join3(http::run(http, shared, clients.clone(), bridge, metrics_page, stopped).boxed(), routes, link);
+        let probe = Arc::new(Probe::new(node.local_state(), clients.clone(), config.metrics_names_max));
+        let http = http.map(|(listener, _)| (listener, Embedding { host, devices: Some(shared), probe: Some(probe) }));
+        let served = join3(http::run(http, clients.clone(), bridge, metrics_page, stopped).boxed(), routes, link);
         node.run(devices::run(&service, requests, served.map(drop).boxed()).boxed()).await.map_err(ended)
     }
 }

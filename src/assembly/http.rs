@@ -6,9 +6,7 @@ use std::{
     time::Duration,
 };
 
-use tidemark_bridge_http::{
-    BridgeConfig, DeviceRoutes, Host, MetricsPage, Port, serve_while_starting, serve_with_devices,
-};
+use tidemark_bridge_http::{BridgeConfig, Embedding, MetricsPage, Port, serve_embedded, serve_while_starting};
 use tidemark_client::{Client, ClientConfig};
 use tidemark_server::{
     auth::Principal,
@@ -63,8 +61,7 @@ impl StartingPort {
 
 /// Serves HTTP until `stopped` turns true. Without a listener it only waits.
 pub(super) async fn run(
-    listener: Option<(Listener, Host)>,
-    devices: DeviceRoutes,
+    listener: Option<(Listener, Embedding)>,
     clients: LocalClients,
     bridge: BridgeConfig,
     metrics_page: MetricsPage,
@@ -80,7 +77,7 @@ pub(super) async fn run(
     let config = client_config(&clients, Principal::anonymous(), Ipv4Addr::LOCALHOST.into());
     let served = async {
         let client = Client::connect(config).await.map_err(|error| error.to_string())?;
-        serve_with_devices((host, Some(devices)), port, client, bridge, metrics_page, Box::pin(shutdown)).await;
+        serve_embedded(host, port, client, bridge, metrics_page, Box::pin(shutdown)).await;
         Ok::<_, String>(())
     };
     if let Err(error) = served.await {

@@ -116,7 +116,7 @@ impl LocalBroker for ThisBroker {
     }
 
     fn cluster_size(&self) -> usize {
-        self.metadata.image().brokers().count().max(self.voters)
+        self.metadata.image().replicas_max(self.voters)
     }
 
     fn auto_creation(&self) -> AutoCreation {

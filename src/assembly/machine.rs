@@ -73,3 +73,37 @@ impl Machine {
         Environment::new(move || clock.wall_ms(), self.random.clone())
     }
 }
+
+impl Machine {
+    /// Returns the real machine with a network that only notes the ports, so that a running broker keeps them.
+    pub(super) fn without_ports() -> Self {
+        Self { network: Arc::new(NotedPorts::default()), ..Self::real() }
+    }
+}
+
+#[derive(Debug, Default)]
+struct NotedPorts(tidemark_system::Mutex<Vec<SocketAddr>>);
+
+impl Dialer for NotedPorts {
+    fn dial(&self, _: String, _: u16) -> BoxFuture<'static, io::Result<Box<dyn tidemark_server::transport::Wire>>> {
+        Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
+    }
+}
+
+impl Network for NotedPorts {
+    fn reserve(&self, address: SocketAddr) -> io::Result<Listener> {
+        let mut taken = self.0.lock();
+        let overlaps = |other: &SocketAddr| {
+            other.ip() == address.ip() || other.ip().is_unspecified() || address.ip().is_unspecified()
+        };
+        if address.port() != 0 && taken.iter().any(|other| other.port() == address.port() && overlaps(other)) {
+            return Err(io::Error::other("another setting has the same port"));
+        }
+        taken.push(address);
+        Ok(tidemark_server::os::network::in_process().0)
+    }
+
+    fn connector(&self) -> Connector {
+        Connector::default()
+    }
+}

@@ -3,7 +3,8 @@
 //!
 //! `bound` opens the ports. `bridge` reads the bridge's settings, `http` connects it to the broker, and `http_host`
 //! gives it TLS and logins. `mirror` runs the mirror, and `connector` makes the clients of both. `link` runs the edge
-//! link, and `link_host` gives it the broker. `devices` and `mqtt` run on `local_broker`.
+//! link, and `link_host` gives it the broker. `devices` and `mqtt` run on `local_broker`. `probe` says whether the
+//! broker has caught up, and `named_metrics` has the series of topics and groups.
 
 #[allow(clippy::module_inception)]
 mod assembly;
@@ -19,9 +20,12 @@ mod local_broker;
 mod machine;
 mod mirror;
 mod mqtt;
+mod named_metrics;
+mod probe;
 mod routes;
 mod settings;
 
+pub(crate) use assembly::check;
 pub use assembly::{Assembly, assemble};
 pub use machine::{Machine, Network};
 pub use settings::Settings;

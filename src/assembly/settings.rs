@@ -29,6 +29,8 @@ pub struct Settings {
     places: BTreeMap<String, String>,
     /// The log levels that clients may change.
     pub(crate) loggers: Arc<Loggers>,
+    /// Is called when a member of a cluster begins to wait for the others.
+    pub(crate) when_recovered: Option<fn()>,
     /// The proxy that `HTTPS_PROXY` and `NO_PROXY` describe.
     pub(crate) proxy_of_environment: Option<Result<Proxy, LinkError>>,
 }
@@ -43,11 +45,14 @@ impl Settings {
                 settings.values.insert(key, value);
             }
         }
-        for (key, value) in pairs.iter().cloned() {
-            settings.places.insert(key.clone(), "--set".to_owned());
-            settings.values.insert(key, value);
-        }
+        pairs.iter().for_each(|(key, value)| settings.set_from("--set", key, value));
         Ok(settings)
+    }
+
+    /// Sets a key, and remembers the place that an error should name.
+    pub(crate) fn set_from(&mut self, place: &str, key: &str, value: &str) {
+        self.set(key, value);
+        self.places.insert(key.to_owned(), place.to_owned());
     }
 
     /// Sets one of Kafka's or Tidemark's keys, as a line of `server.properties` does.

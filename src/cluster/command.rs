@@ -3,8 +3,8 @@
 use clap::Subcommand;
 
 use super::{
-    add::Add, down::Down, drain::Drain, kill::Kill, recover::Recover, remove::Remove, start::Start, status::Status,
-    up::Up, upgrade::Upgrade, voters::Voters,
+    add::Add, balance::Balance, down::Down, drain::Drain, kill::Kill, recover::Recover, remove::Remove, scale::Scale,
+    start::Start, status::Status, up::Up, upgrade::Upgrade, voters::Voters,
 };
 use crate::{connect, failure::Failure};
 
@@ -15,7 +15,9 @@ pub(crate) enum ClusterCommand {
     Add(Add),
     Voters(Voters),
     Upgrade(Upgrade),
+    Balance(Balance),
     Drain(Drain),
+    Scale(Scale),
     Remove(Remove),
     Kill(Kill),
     Start(Start),
@@ -32,6 +34,8 @@ impl ClusterCommand {
             Self::Voters(voters) => connect::run(voters.run()),
             Self::Upgrade(upgrade) => connect::run(upgrade.run()),
             Self::Drain(drain) => connect::run(drain.run()),
+            Self::Balance(balance) => connect::run(balance.run()),
+            Self::Scale(scale) => connect::run(scale.run()),
             Self::Remove(remove) => connect::run(remove.run()),
             Self::Kill(kill) => connect::run(kill.run()),
             Self::Start(start) => connect::run(start.run()),

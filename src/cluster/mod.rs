@@ -2,8 +2,8 @@
 //! file in the cluster's directory lists.
 
 mod add;
+mod balance;
 mod command;
-mod descriptions;
 mod down;
 mod drain;
 mod edges;
@@ -12,6 +12,7 @@ mod local;
 mod process;
 mod recover;
 mod remove;
+mod scale;
 mod secure;
 mod start;
 mod status;

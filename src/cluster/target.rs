@@ -3,12 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tidemark_client::Client;
+use tidemark_client::{Admin, Client};
+use tidemark_operations::health::ClusterState;
 
 use super::local::LocalCluster;
 use crate::{
     connect::{Bootstrap, reach},
     failure::Failure,
+    output,
 };
 
 const DIR: &str = "tidemark-cluster";
@@ -37,6 +39,22 @@ impl Target {
             None if LocalCluster::exists(nearest) => load(nearest).map(Some),
             None => Ok(None),
         }
+    }
+
+    /// Returns the state for a command that plans by it, and so must see all brokers.
+    pub async fn state(&self) -> Result<(Admin, ClusterState), Failure> {
+        let client = self.client().await?;
+        let state = ClusterState::query(&client.admin(), &client.with_own_connections().admin()).await?;
+        if state.is_denied {
+            return Err(Failure::new("the command needs the permission Describe on the cluster")
+                .next("use an administrator's --client-config"));
+        } else if state.hidden_replicas > 0 {
+            output::note(&format!(
+                "warning: {} replicas are left out, because you may not describe their topics",
+                state.hidden_replicas
+            ));
+        }
+        Ok((client.admin(), state))
     }
 
     pub async fn client(&self) -> Result<Client, Failure> {

@@ -9,9 +9,10 @@ use tidemark_client::{
     admin::{BrokerDescription, BrokerRelease},
     wire::broker::kind::UNSAFE_SETTING,
 };
+use tidemark_operations::health::Descriptions;
 use tidemark_server::metadata::TIDEMARK_VERSION;
 
-use super::{descriptions::Descriptions, target::Target};
+use super::target::Target;
 use crate::{
     failure::Failure,
     output::{self, table},

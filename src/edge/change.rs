@@ -1,6 +1,12 @@
 //! `tidemark edge invite`, `set`, `rotate`, `revoke` and `remove`.
 
-use std::time::Duration;
+use std::{
+    fs::File,
+    io::Write,
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::{ArgGroup, Args};
 use indicatif::DecimalBytes;
@@ -84,6 +90,9 @@ pub(crate) struct Invite {
     /// Give the edge the topics that already have its prefix
     #[arg(long)]
     adopt: bool,
+    /// Write the token to a file for `server --join-file`; if the file has a token, nothing is done
+    #[arg(long, value_name = "FILE", conflicts_with = "json")]
+    token_file: Option<PathBuf>,
     #[command(flatten)]
     edge: OneEdge,
 }
@@ -91,6 +100,10 @@ pub(crate) struct Invite {
 impl Invite {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let (OneEdge { name, shared }, valid_ms) = (self.edge, self.valid.as_millis() as i64);
+        let mut file = self.token_file.as_deref().map(open_token_file).transpose()?;
+        if file.as_ref().map(File::metadata).transpose()?.is_some_and(|known| known.len() > 0) {
+            return Ok(output::print_line(&format!("the file has a token, so {name} is not invited again"))?);
+        }
         let invitation = Invitation {
             name: name.clone(),
             valid_ms,
@@ -100,6 +113,10 @@ impl Invite {
         };
         let Overview { token, mut edges, .. } = shared.change(Change::Invite(invitation)).await?;
         let (token, edge) = token.zip(edges.pop()).ok_or_else(|| Failure::new("the edge was removed meanwhile"))?;
+        if let Some(file) = &mut file {
+            writeln!(file, "{token}")?;
+            return Ok(output::print_line(&format!("the file now has the token of {name}"))?);
+        }
         output::result(
             shared.json,
             &json!({ "edge": name, "token": token, "expires_ms": edge.token_expires_ms }),
@@ -114,6 +131,16 @@ impl Invite {
         }
         Ok(())
     }
+}
+
+#[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
+fn open_token_file(path: &Path) -> Result<File, Failure> {
+    File::options()
+        .append(true)
+        .create(true)
+        .mode(0o600)
+        .open(path)
+        .map_err(|cause| Failure::new(format!("{}: {cause}", path.display())))
 }
 
 /// Changes what an edge may store in the core

@@ -1,16 +1,10 @@
 //! `tidemark group describe`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    io::{self, Write},
-};
+use std::io::{self, Write};
 
 use clap::Args;
-use serde_json::{Value, json};
-use tidemark_client::{
-    Admin,
-    admin::{CommittedOffset, GroupDescription, GroupMember, OffsetSpec},
-};
+use tidemark_client::admin::{GroupDescription, GroupMember};
+use tidemark_operations::group::{GroupProgress, SHARE, STREAMS};
 
 use crate::{
     connect::Bootstrap,
@@ -33,11 +27,6 @@ With --json, a line per group; `member` is the id of the assigned member, and `m
 \"app-1\",\"instance_id\":null,\"client_id\":\"app\",\"host\":\"10.0.0.7\",\"partitions\":[{\"topic\":\"orders\",\"partition\":0}]}],\"partitions\":\
 [{\"topic\":\"orders\",\"partition\":0,\"offset\":1500,\"end\":1512,\"lag\":12,\"member\":\"app-1\"}]}";
 
-/// The protocol type of share groups.
-const SHARE: &str = "share";
-/// The protocol type of Kafka Streams groups, whose members this command cannot describe.
-const STREAMS: &str = "streams";
-
 /// Shows the offsets, lag and members of consumer groups
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -52,24 +41,6 @@ pub(crate) struct Describe {
     bootstrap: Bootstrap,
 }
 
-/// A consumer group and its progress.
-struct GroupProgress {
-    group: GroupDescription,
-    partitions: Vec<Progress>,
-}
-
-/// A group's progress in one partition.
-struct Progress {
-    topic: String,
-    partition: i32,
-    /// `None` if no offset is committed.
-    offset: Option<i64>,
-    /// `None` if the partition has no reachable leader.
-    end: Option<i64>,
-    /// The index of the assigned member, if there is one.
-    member: Option<usize>,
-}
-
 impl Describe {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
@@ -79,11 +50,11 @@ impl Describe {
         for (_, described) in admin.describe_groups(&names).await {
             match described {
                 Ok(group) => {
-                    let group_progress = group_progress(&admin, group).await?;
+                    let group_progress = GroupProgress::query(&admin, group).await?;
                     if self.json {
                         writeln!(out, "{}", group_progress.json())?;
                     } else {
-                        group_progress.print(&mut out)?;
+                        print(&group_progress, &mut out)?;
                     }
                 }
                 Err(error) => {
@@ -97,118 +68,37 @@ impl Describe {
     }
 }
 
-async fn group_progress(admin: &Admin, group: GroupDescription) -> Result<GroupProgress, Failure> {
-    let committed = match group.protocol_type.as_str() {
-        SHARE => admin.share_group_offsets(&group.group).await?,
-        _ => admin.group_offsets(&group.group).await?,
+fn print(found: &GroupProgress, out: &mut impl Write) -> io::Result<()> {
+    let GroupDescription { group, state, protocol_type, protocol, coordinator, members } = &found.group;
+    let protocol = if protocol.is_empty() { String::new() } else { format!(", {protocol}") };
+    let (kind, count) = match protocol_type.as_str() {
+        STREAMS => ("streams group", "unknown".to_owned()),
+        SHARE => ("share group", members.len().to_string()),
+        _ => ("group", members.len().to_string()),
     };
-    let committed: BTreeMap<_, _> = committed
-        .iter()
-        .map(|CommittedOffset { topic, partition, offset, .. }| ((topic, *partition), *offset))
-        .collect();
-    let assigned = |(index, member): (usize, &'_ GroupMember)| {
-        member.partitions.iter().map(|(topic, partition)| ((topic.clone(), *partition), index)).collect::<Vec<_>>()
-    };
-    let readers: BTreeMap<(String, i32), usize> = group.members.iter().enumerate().flat_map(assigned).collect();
-    let all: BTreeSet<(&str, i32)> = committed
-        .keys()
-        .map(|(topic, partition)| (topic.as_str(), *partition))
-        .chain(readers.keys().map(|(topic, partition)| (topic.as_str(), *partition)))
-        .collect();
-    let requested: Vec<_> = all.iter().map(|(topic, partition)| (*topic, *partition, OffsetSpec::Latest)).collect();
-    let ends = admin.list_offsets(&requested).await;
-    let progress = ends.into_iter().map(|(topic, partition, end)| Progress {
-        offset: committed.get(&(&topic, partition)).copied(),
-        end: end.ok().and_then(|end| end.offset),
-        member: readers.get(&(topic.clone(), partition)).copied(),
-        topic,
-        partition,
-    });
-    let partitions = progress.collect();
-    Ok(GroupProgress { group, partitions })
-}
-
-impl Progress {
-    /// Returns the number of unread offsets, including those that were deleted.
-    fn lag(&self) -> Option<i64> {
-        Some(self.end?.saturating_sub(self.offset?).max(0))
+    writeln!(out, "{kind} {group}: {state}{protocol}, members {count}, coordinator {coordinator}")?;
+    let heads = ["  TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER", "HOST", "CLIENT"];
+    let mut rows = vec![heads.map(str::to_owned).to_vec()];
+    let known = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |number| number.to_string());
+    for progress in &found.partitions {
+        let member = progress.member.and_then(|index| members.get(index));
+        let cell = |text: fn(&GroupMember) -> &str| member.map_or("-", text).to_owned();
+        rows.push(vec![
+            format!("  {}", progress.topic),
+            progress.partition.to_string(),
+            known(progress.offset),
+            known(progress.end),
+            known(progress.lag()),
+            cell(|member| &member.id),
+            cell(|member| &member.host),
+            cell(|member| &member.client_id),
+        ]);
     }
-}
-
-impl GroupProgress {
-    fn members_are_known(&self) -> bool {
-        self.group.protocol_type != STREAMS
+    if rows.len() > 1 {
+        table(out, &rows)?;
     }
-
-    fn json(&self) -> Value {
-        let member_id = |index: usize| self.group.members.get(index).map(|member| member.id.as_str());
-        let partition = |progress: &Progress| {
-            json!({
-                "topic": progress.topic,
-                "partition": progress.partition,
-                "offset": progress.offset,
-                "end": progress.end,
-                "lag": progress.lag(),
-                "member": progress.member.and_then(member_id),
-            })
-        };
-        let member = |member: &GroupMember| {
-            let partitions: Vec<_> = member
-                .partitions
-                .iter()
-                .map(|(topic, partition)| json!({ "topic": topic, "partition": partition }))
-                .collect();
-            json!({
-                "id": member.id,
-                "instance_id": member.instance_id,
-                "client_id": member.client_id,
-                "host": member.host,
-                "partitions": partitions,
-            })
-        };
-        json!({
-            "group": self.group.group,
-            "state": self.group.state,
-            "protocol_type": self.group.protocol_type,
-            "protocol": self.group.protocol,
-            "coordinator": self.group.coordinator,
-            "members": self.members_are_known().then(|| self.group.members.iter().map(member).collect::<Vec<_>>()),
-            "partitions": self.partitions.iter().map(partition).collect::<Vec<_>>(),
-        })
+    for idle in members.iter().filter(|member| member.partitions.is_empty()) {
+        writeln!(out, "  member {} on {} ({}) reads nothing", idle.id, idle.host, idle.client_id)?;
     }
-
-    fn print(&self, out: &mut impl Write) -> io::Result<()> {
-        let GroupDescription { group, state, protocol_type, protocol, coordinator, members } = &self.group;
-        let protocol = if protocol.is_empty() { String::new() } else { format!(", {protocol}") };
-        let (kind, count) = match protocol_type.as_str() {
-            STREAMS => ("streams group", "unknown".to_owned()),
-            SHARE => ("share group", members.len().to_string()),
-            _ => ("group", members.len().to_string()),
-        };
-        writeln!(out, "{kind} {group}: {state}{protocol}, members {count}, coordinator {coordinator}")?;
-        let heads = ["  TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER", "HOST", "CLIENT"];
-        let mut rows = vec![heads.map(str::to_owned).to_vec()];
-        let known = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |number| number.to_string());
-        for progress in &self.partitions {
-            let member = progress.member.and_then(|index| members.get(index));
-            let cell = |text: fn(&GroupMember) -> &str| member.map_or("-", text).to_owned();
-            rows.push(vec![
-                format!("  {}", progress.topic),
-                progress.partition.to_string(),
-                known(progress.offset),
-                known(progress.end),
-                known(progress.lag()),
-                cell(|member| &member.id),
-                cell(|member| &member.host),
-                cell(|member| &member.client_id),
-            ]);
-        }
-        if rows.len() > 1 {
-            table(out, &rows)?;
-        }
-        for idle in members.iter().filter(|member| member.partitions.is_empty()) {
-            writeln!(out, "  member {} on {} ({}) reads nothing", idle.id, idle.host, idle.client_id)?;
-        }
-        Ok(())
-    }
+    Ok(())
 }

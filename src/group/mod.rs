@@ -4,7 +4,6 @@ mod command;
 mod delete;
 mod describe;
 mod list;
-mod plan;
 mod reset;
 
 pub(crate) use command::GroupCommand;

@@ -3,10 +3,9 @@
 use std::io::Write;
 
 use clap::Args;
-use serde_json::json;
-use tidemark_client::{Admin, KafkaError, admin::PartitionOutcomes};
+use tidemark_client::admin::PartitionOutcomes;
+use tidemark_operations::group::{Change, OffsetReset};
 
-use super::plan::{Change, partitions, plan};
 use crate::{
     connect::Bootstrap,
     failure::Failure,
@@ -59,25 +58,17 @@ pub(crate) struct Reset {
 impl Reset {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
-        let group = &self.group;
-        let is_queue = refuse_members(&admin, group).await?;
-        let committed =
-            if is_queue { admin.share_group_offsets(group).await? } else { admin.group_offsets(group).await? };
-        let places = partitions(&admin, committed, &self.topic, &self.partition).await?;
-        if places.is_empty() {
-            return Err(
-                Failure::new(format!("group {group} has no committed offsets")).next("name a topic: --topic TOPIC")
-            );
-        }
-        let changes = plan(&admin, places, self.to, time::now_ms()).await?;
+        let reset =
+            OffsetReset::plan(&admin, &self.group, (&self.topic, &self.partition), self.to, time::now_ms()).await?;
+        let changes = &reset.changes;
         if let Position::Offset(offset) = self.to
             && crate::position::looks_like_time(offset)
             && changes.iter().any(|change| change.to < offset)
         {
             output::note(&format!("offset {offset} is beyond the end of a partition; a time is written @{offset}"));
         }
-        let outcomes = if self.yes { Some(set(&admin, group, is_queue, &changes).await?) } else { None };
-        self.print(&changes, outcomes.as_ref())?;
+        let outcomes = if self.yes { Some(reset.apply(&admin).await?) } else { None };
+        self.print(changes, outcomes.as_ref())?;
         let Some(outcomes) = outcomes else {
             if !self.json {
                 output::note("nothing was changed: add --yes to do it");
@@ -98,10 +89,8 @@ impl Reset {
         let mut out = output::stdout();
         let is_done = |place: usize| outcomes.and_then(|all| all.get(place)).is_some_and(|(_, _, done)| done.is_ok());
         if self.json {
-            for (place, Change { topic, partition, from, to }) in changes.iter().enumerate() {
-                let done = is_done(place);
-                let line = json!({ "topic": topic, "partition": partition, "from": from, "to": to, "done": done });
-                writeln!(out, "{line}")?;
+            for (place, change) in changes.iter().enumerate() {
+                writeln!(out, "{}", change.to_json(is_done(place)))?;
             }
             return Ok(out.flush()?);
         }
@@ -117,32 +106,4 @@ impl Reset {
         table(&mut out, &rows)?;
         Ok(out.flush()?)
     }
-}
-
-/// Fails if the group has members, and returns whether it is a share group. The reset creates a missing consumer group.
-async fn refuse_members(admin: &Admin, group: &str) -> Result<bool, Failure> {
-    let described = admin.describe_groups(&[group]).await.into_iter().next().map(|(_, described)| described);
-    let is_queue = matches!(&described, Some(Ok(described)) if described.protocol_type == "share");
-    let members = match described {
-        Some(Ok(described)) => described.members.len(),
-        Some(Err(error)) if error.kafka_error().is_some_and(|e| e.code == KafkaError::GROUP_ID_NOT_FOUND) => 0,
-        Some(Err(error)) => return Err(error.into()),
-        None => 0,
-    };
-    match members {
-        0 => Ok(is_queue),
-        1 => Err(Failure::new(format!("group {group} has a member")).next("stop its consumer, then try again")),
-        more => {
-            Err(Failure::new(format!("group {group} has {more} members")).next("stop its consumers, then try again"))
-        }
-    }
-}
-
-async fn set(admin: &Admin, group: &str, is_queue: bool, changes: &[Change]) -> Result<PartitionOutcomes<()>, Failure> {
-    let offsets: Vec<_> = changes.iter().map(|change| (change.topic.as_str(), change.partition, change.to)).collect();
-    Ok(if is_queue {
-        admin.set_share_group_offsets(group, &offsets).await?
-    } else {
-        admin.set_group_offsets(group, &offsets).await?
-    })
 }

@@ -92,7 +92,7 @@ impl Elect {
 }
 
 /// Lists the partitions that their preferred replica does not lead.
-async fn misplaced(admin: &Admin) -> Result<Vec<(String, i32)>, Failure> {
+pub(crate) async fn misplaced(admin: &Admin) -> Result<Vec<(String, i32)>, Failure> {
     let mut misplaced = Vec::new();
     for topic in all_topics(admin).await? {
         let others =

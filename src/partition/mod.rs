@@ -6,4 +6,5 @@ mod relocate;
 mod watch;
 
 pub(crate) use command::PartitionCommand;
+pub(crate) use elect::misplaced;
 pub(crate) use watch::{begin, moved, watch};

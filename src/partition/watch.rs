@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde_json::{Value, json};
 use tidemark_client::{
-    Admin, ClientError,
+    Admin, ClientError, KafkaError,
     admin::{LogDir, OngoingMove, PartitionMove},
 };
 use tokio::time::Instant;
@@ -43,7 +43,12 @@ pub(crate) async fn watch(admin: &Admin, moves: &[PartitionMove], as_json: bool)
                 answered = Instant::now();
                 for (index, brokers) in done.into_iter().rev() {
                     let PartitionMove { topic, partition, .. } = open.remove(index);
-                    let text = format!("partition {topic}-{partition}: done, on {}", ids(&brokers));
+                    let state = if brokers.is_empty() {
+                        "deleted meanwhile".to_owned()
+                    } else {
+                        format!("done, on {}", ids(&brokers))
+                    };
+                    let text = format!("partition {topic}-{partition}: {state}");
                     output::result(as_json, &moved(topic, *partition, &brokers, true), &text)?;
                 }
                 if open.is_empty() {
@@ -78,6 +83,10 @@ async fn poll_moves(admin: &Admin, open: &[&PartitionMove]) -> Result<(Done, Vec
             continue;
         }
         let topic = described.iter().find(|(name, _)| *name == one.topic);
+        let is_deleted = |error: &ClientError| {
+            error.kafka_error().is_some_and(|error| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION)
+        };
+        done.extend(matches!(topic, Some((_, Err(error))) if is_deleted(error)).then(|| (index, Vec::new())));
         let Some((_, Ok(topic))) = topic else { continue };
         let Some(partition) = topic.partition(one.partition) else { continue };
         // The broker that responded may not know about the move yet.

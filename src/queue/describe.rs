@@ -4,13 +4,11 @@ use std::io::Write;
 
 use clap::Args;
 use serde_json::{Value, json};
-use tidemark_client::{
-    Admin, ClientError, KafkaError,
-    queue::{Queue, QueueCounts, QueueStatus},
-};
+use tidemark_client::{Admin, KafkaError};
+use tidemark_operations::group::queue::QueueState;
 
 use super::settings::{Settings, span};
-use crate::{connect::Bootstrap, failure::Failure, output, time};
+use crate::{connect::Bootstrap, failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -51,13 +49,6 @@ pub(super) async fn members(admin: &Admin, group: &str) -> Result<Option<usize>,
     }
 }
 
-/// Returns the topics that a queue has read.
-pub(super) async fn topics(admin: &Admin, group: &str) -> Result<Vec<String>, Failure> {
-    let mut topics: Vec<_> = admin.share_group_offsets(group).await?.into_iter().map(|start| start.topic).collect();
-    topics.dedup();
-    Ok(topics)
-}
-
 pub(super) fn missing(group: &str) -> Failure {
     Failure::new(format!("there is no queue named {group}"))
         .next("`tidemark group list` shows the groups; a queue's first worker creates it")
@@ -72,70 +63,25 @@ impl Describe {
         if members.is_none() && !settings.as_ref().is_ok_and(Settings::has_own) {
             return Err(missing(group));
         }
-        let (mut partitions, mut problems, mut result) = (Vec::new(), Vec::new(), Ok(()));
-        for topic in topics(&admin, group).await? {
-            for (partition, status) in Queue::new(client.clone(), group, &topic).describe().await? {
-                match status {
-                    Ok(status) => {
-                        problems.extend(status.problem.as_ref().map(|why| {
-                            format!(
-                                "{} dead letters of {topic}-{partition} are not written yet: {why}",
-                                status.unwritten_letters
-                            )
-                        }));
-                        partitions.push((topic.clone(), status));
-                    }
-                    Err(ClientError::UnsupportedVersion { .. }) => {
-                        return Err(Failure::new("this broker does not count the records of queues")
-                            .next(format!("`tidemark group describe {group}` shows the offsets")));
-                    }
-                    Err(error) => {
-                        problems.push(format!("partition {topic}-{partition} is missing from the counts: {error}"));
-                        result = Err(Failure::new(format!("the counts of queue {group} are incomplete"))
-                            .next("`tidemark cluster status` shows the brokers"));
-                    }
-                }
-            }
-        }
-        let mut all = counts(json!({"group": group, "members": members.unwrap_or(0)}), &partitions);
-        let rows = partitions.chunks(1).map(|one| {
-            let (topic, QueueStatus { partition, start_offset, end_offset, .. }) = &one[0];
-            counts(
-                json!({"topic": topic, "partition": partition, "start_offset": start_offset, "end_offset": end_offset}),
-                one,
-            )
-        });
+        let state = QueueState::query(&client, group).await?;
+        let (mut all, rows) = (state.sums(json!({"group": group, "members": members.unwrap_or(0)})), state.rows());
         if self.json {
             (all["problems"], all["settings"]) =
-                (problems.into(), settings.map(|settings| settings.to_json()).unwrap_or_default());
-            all["partitions"] = rows.collect();
+                (state.problems.into(), settings.map(|settings| settings.to_json()).unwrap_or_default());
+            all["partitions"] = rows.into();
             output::print_line(&all.to_string())?;
         } else {
             let settings = settings
                 .map_or_else(|error| format!("the settings cannot be read ({error})"), |settings| settings.to_text());
             output::print_line(&format!("queue {group}: members {}; {settings}", all["members"]))?;
-            print(&all, rows.collect(), &problems)?;
+            print(&all, rows, &state.problems)?;
         }
-        result
+        if state.is_incomplete {
+            return Err(Failure::new(format!("the counts of queue {group} are incomplete"))
+                .next("`tidemark cluster status` shows the brokers"));
+        }
+        Ok(())
     }
-}
-
-/// Adds the sums over partitions to an object.
-fn counts(mut object: Value, partitions: &[(String, QueueStatus)]) -> Value {
-    let mut sum = |name: &str, of: &dyn Fn(&QueueStatus) -> i64| {
-        object[name] = partitions.iter().map(|(_, status)| of(status)).sum::<i64>().into()
-    };
-    sum("waiting", &|status| status.waiting);
-    sum("in_progress", &|status| status.in_progress);
-    sum("delayed", &|status| status.delayed);
-    sum("dead", &|status| status.counts.dead());
-    for (place, name) in QueueCounts::NAMES.into_iter().enumerate() {
-        sum(name, &|status| status.counts.values()[place]);
-    }
-    sum("unwritten_dead_letters", &|status| status.unwritten_letters);
-    let oldest_ms = partitions.iter().map(|(_, status)| status.oldest_ms).filter(|ms| *ms >= 0).min();
-    object["oldest_age_ms"] = oldest_ms.map(|ms| (time::now_ms() - ms).max(0)).into();
-    object
 }
 
 fn print(all: &Value, mut partitions: Vec<Value>, problems: &[String]) -> std::io::Result<()> {

@@ -1,14 +1,14 @@
 //! `tidemark queue redrive`.
 
 use clap::Args;
-use serde_json::json;
 use tidemark_client::{
     queue::{Queue, RedriveReport},
     wire::queue::DEAD_LETTER_TOPIC,
 };
+use tidemark_operations::group::queue::{self, topics};
 
 use super::{
-    describe::{members, missing, topics},
+    describe::{members, missing},
     settings::Settings,
 };
 use crate::{
@@ -64,8 +64,9 @@ impl Redrive {
             let bar = progress::bar(output::progress_is_seen(), None, Unit::Records);
             let report = Queue::new(client.clone(), group, topic).redrive(letters, &|| bar.inc(1)).await;
             bar.finish_and_clear();
-            let RedriveReport { redriven, gone, postponed, without_letter, .. } = report?;
-            let line = json!({"topic": topic, "redriven": redriven, "gone": gone, "postponed": postponed, "without_letter": without_letter});
+            let report = report?;
+            let (line, RedriveReport { redriven, gone, postponed, without_letter, .. }) =
+                (queue::redriven(topic, &report), report);
             output::result(self.json, &line, &format!("topic {topic}: {redriven} redriven"))?;
             for (count, why) in [
                 (gone, format!("the original has left the log; `tidemark consume {letters}` shows the letters")),

@@ -4,4 +4,4 @@ mod command;
 mod rate;
 
 pub(crate) use command::QuotaCommand;
-pub(crate) use rate::parse_size;
+pub(crate) use rate::{parse_bytes, parse_size};

@@ -24,12 +24,13 @@ Examples:
   tidemark server --data d1 --voters 1@10.0.0.1:9093 --allow-plaintext   turns a single broker into a cluster that others can join
   tidemark server --mqtt 127.0.0.1:1883           also an MQTT broker, whose messages are in the topic mqtt
   tidemark server --config server.properties --set log.retention.hours=24
+  tidemark server --config server.properties --check   exit code 1 for an invalid or unknown setting
   tidemark server --edge-listen 0.0.0.0:7443 --edge-advertise core.example:7443   a core that edges can join
   tidemark server --join TOKEN --expose kafka --expose hmi=127.0.0.1:8081          an edge
   tidemark server --mirror-to core.example:9092 --mirror-topics 'sensors.*,events' --mirror-prefix plant-7.
   tidemark server --listen 0.0.0.0:9092 --advertise edge-7.example:9092 --allow-plaintext
 
-Settings come from --config, then --set, then the flags; the later one wins. Exit codes: 0 stopped by SIGTERM or Ctrl-C, \
+Settings come from --config, then --env, then --set, then the flags; the later one wins. Exit codes: 0 stopped by SIGTERM or Ctrl-C, \
 1 did not start, 74 a write or a sync of the disk failed, 130 a second signal.
 
 With --json, one line on stdout once clients can connect; `http` is null with --no-http:
@@ -108,6 +109,9 @@ pub(crate) struct Server {
     /// Join a core with the token of `tidemark edge invite`; later starts do not need it
     #[arg(long, value_name = "TOKEN", env = "TIDEMARK_JOIN", hide_env_values = true)]
     pub join: Option<String>,
+    /// Take that token from a file
+    #[arg(long, value_name = "FILE", conflicts_with = "join")]
+    pub join_file: Option<PathBuf>,
     /// Reach the core through this HTTP proxy, or `none` [default: HTTPS_PROXY]
     #[arg(long, value_name = "URL")]
     pub join_proxy: Option<String>,
@@ -120,6 +124,15 @@ pub(crate) struct Server {
     /// Settings with Kafka's key names, in the form of server.properties
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
+    /// Also read settings from variables: KAFKA_NUM_PARTITIONS is num.partitions, TIDEMARK_A_B is tidemark.a.b
+    #[arg(long)]
+    pub env: bool,
+    /// Do that with the defaults of Apache Kafka's image, which listens on all addresses without TLS
+    #[arg(long, env = "TIDEMARK_CONTAINER")]
+    pub container: bool,
+    /// Only check the settings; this works beside a running broker
+    #[arg(long)]
+    pub check: bool,
     /// One setting; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     pub set: Vec<(String, String)>,
@@ -147,7 +160,16 @@ impl Server {
     async fn serve(self, loggers: Loggers) -> Result<(), Failure> {
         let begun = Instant::now();
         let mut settings = flags::gather(&self)?;
+        if self.check {
+            crate::assembly::check(&settings)?;
+            return Ok(crate::output::result(
+                self.json,
+                &serde_json::json!({"valid": true}),
+                "the settings are valid",
+            )?);
+        }
         settings.loggers = Arc::new(loggers);
+        settings.when_recovered = Some(super::systemd::notify_waiting);
         let Some(assembly) = assemble(settings, Machine::real(), signals::watch()?).await? else { return Ok(()) };
         let banner = Banner::new(&assembly.config, assembly.kafka(), assembly.http(), begun.elapsed());
         let banner = Banner { edges: assembly.edges(), optional_ports: assembly.optional_ports().to_vec(), ..banner };
@@ -156,6 +178,7 @@ impl Server {
         let printed = if self.json { writeln!(out, "{}", banner.object()) } else { write!(out, "{banner}") };
         let _ = printed.and_then(|()| out.flush());
         drop(out);
+        super::systemd::notify_serving();
         assembly.run().await
     }
 }

@@ -1,4 +1,4 @@
-//! Merges the settings file, `--set` and the other flags, with later sources taking precedence.
+//! Merges the settings file, the environment, `--set` and the other flags, with later sources taking precedence.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,11 @@ use super::command::Server;
 use crate::{assembly::Settings, failure::Failure};
 
 pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
-    let mut settings = Settings::read(server.config.as_deref(), &server.set)?;
+    let mut settings = Settings::read(server.config.as_deref(), &[])?;
+    if server.env || server.container {
+        super::environment::read(&mut settings)?;
+    }
+    server.set.iter().for_each(|(key, value)| settings.set_from("--set", key, value));
     let mut flag = |key: &str, value: Option<String>| value.into_iter().for_each(|value| settings.set(key, &value));
     flag("listeners", server.listen.clone());
     flag("advertised.listeners", server.advertise.clone());
@@ -29,6 +33,18 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
     flag("tidemark.edge.listener", server.edge_listen.clone());
     flag("tidemark.edge.advertised", server.edge_advertise.clone());
     flag("tidemark.join.token", server.join.clone().filter(|token| !token.is_empty()));
+    let read = |path: &PathBuf| {
+        std::fs::read_to_string(path).map_err(|cause| Failure::new(format!("--join-file cannot be read: {cause}")))
+    };
+    flag(
+        "tidemark.join.token",
+        server
+            .join_file
+            .as_ref()
+            .map(read)
+            .transpose()?
+            .map(|text| text.trim_start_matches('\u{feff}').trim().to_owned()),
+    );
     flag("tidemark.join.proxy", server.join_proxy.clone());
     for (key, entries) in [
         ("tidemark.expose", &server.expose),
@@ -51,6 +67,9 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
     };
     let exceptions = variable(["no_proxy", "NO_PROXY"]).unwrap_or_default();
     settings.proxy_of_environment = variable(["https_proxy", "HTTPS_PROXY"]).map(|url| Proxy::parse(&url, &exceptions));
+    if server.container {
+        super::container::complete(&mut settings);
+    }
     Ok(settings)
 }
 

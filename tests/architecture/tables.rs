@@ -77,8 +77,9 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "command",
             "device edge produce server",
             "clock",
-            "acl assembly cluster quota",
-            "cert consume export group mirror partition queue route topic txn user",
+            "cluster",
+            "acl assembly quota",
+            "backup cert consume export group health mirror partition queue route topic txn user",
             "connect log",
             "completion logging report signals",
             "filter_options",
@@ -92,7 +93,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
         &[
             "lib",
             "server",
-            "console devices durable queues rest streams",
+            "admin console devices durable queues rest streams",
             "upload",
             "bridge",
             "records",
@@ -210,6 +211,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ("server", &["tidemark-system", "tidemark-properties", "tidemark-record", "tidemark-tls", "tidemark-wire"]),
     ("client/query", &["tidemark-client", "tidemark-record", "tidemark-system"]),
     ("client/table", &["tidemark-client", "tidemark-query"]),
+    ("client/operations", &["tidemark-client", "tidemark-query", "tidemark-record", "tidemark-system"]),
     ("client/gateway", &["tidemark-client", "tidemark-record", "tidemark-system"]),
     (
         "server/devices",
@@ -226,6 +228,8 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     (
         "bridge-http",
         &[
+            "tidemark-link",
+            "tidemark-operations",
             "tidemark-devices",
             "tidemark-gateway",
             "tidemark-query",

@@ -92,7 +92,7 @@ fn traffic(method: &Method, path: &str) -> Traffic {
     match *method {
         Method::GET if path.contains("/report/") => Traffic::Produce,
         Method::GET if has_records => Traffic::Fetch,
-        Method::POST if path.ends_with("/records:read") || path.ends_with("/records:receive") => Traffic::Fetch,
+        Method::POST if [":read", ":receive", ":plot"].iter().any(|verb| path.ends_with(verb)) => Traffic::Fetch,
         Method::POST if path.starts_with("/v1/groups/") => Traffic::Other,
         Method::POST | Method::PUT if has_records || path.starts_with("/topics/") => Traffic::Produce,
         _ => Traffic::Other,

@@ -29,6 +29,17 @@ pub struct DeviceRoutes {
     pub is_exclusive: bool,
 }
 
+/// What the process around a bridge provides.
+#[derive(Default)]
+pub struct Embedding {
+    /// TLS, logins and peers.
+    pub host: Host,
+    /// The registry of devices.
+    pub devices: Option<DeviceRoutes>,
+    /// The broker.
+    pub probe: Option<Arc<dyn super::BrokerProbe>>,
+}
+
 /// The state of all principals. Data from the cluster must not be served from here, because that would bypass ACLs.
 pub(crate) struct Shared {
     pub(crate) config: BridgeConfig,
@@ -41,6 +52,7 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) host: Host,
     pub(crate) devices: Option<DeviceRoutes>,
+    pub(crate) probe: Option<Arc<dyn super::BrokerProbe>>,
     pub(crate) sessions: Sessions,
     /// What each API keeps between requests.
     pub(crate) states: States,
@@ -53,8 +65,7 @@ impl Bridge {
     pub(crate) fn new(
         client: Client,
         config: BridgeConfig,
-        host: Host,
-        devices: Option<DeviceRoutes>,
+        Embedding { host, devices, probe }: Embedding,
         metrics_page: MetricsPage,
         stopping: watch::Receiver<bool>,
     ) -> Self {
@@ -75,6 +86,7 @@ impl Bridge {
             counters: Counters::default(),
             host,
             devices,
+            probe,
             sessions: Sessions::new(client, producing),
             states: States::default(),
             metrics_page,

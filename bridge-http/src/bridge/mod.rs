@@ -8,8 +8,10 @@ mod bridge;
 pub(crate) mod metrics;
 pub(crate) mod missed;
 pub(crate) mod poll_deadline;
+mod probe;
 pub(crate) mod route;
 pub(crate) mod spool;
 
 pub(crate) use bridge::Bridge;
-pub use bridge::DeviceRoutes;
+pub use bridge::{DeviceRoutes, Embedding};
+pub use probe::BrokerProbe;

@@ -6,7 +6,7 @@ use axum::{
     Extension, Json,
     extract::State,
     http::{
-        HeaderMap, HeaderValue, Method,
+        HeaderMap, HeaderValue, Method, Uri,
         header::{CONTENT_TYPE, VARY},
     },
     response::IntoResponse,
@@ -22,7 +22,8 @@ use crate::{
         error::{Kind, Problem},
         preferences,
         proxy::BaseUrl,
-        schema::{any, boolean, object, string, unsigned},
+        query::{Query, invalid},
+        schema::{any, boolean, object, one_of, string, unsigned},
     },
 };
 
@@ -43,7 +44,12 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::new(Method::GET, "/ready", "getReadiness", ready)
             .public()
             .summary("Succeeds while a write to any partition would succeed.")
-            .response(200, "application/json", object(&[("ready", boolean()), ("brokers", unsigned())])),
+            .query(
+                "scope",
+                one_of(&["cluster", "broker"]),
+                "With broker, succeeds once this broker has caught up, whatever happens to the others.",
+            )
+            .response(200, "application/json", object(&[("ready", boolean()), ("brokers?", unsigned())])),
         Route::new(Method::GET, "/metrics", "getMetrics", metrics)
             .public()
             .summary("Returns the metrics of the process in the Prometheus text format.")
@@ -84,9 +90,16 @@ pub(crate) async fn healthy() -> Json<Value> {
 }
 
 /// Succeeds if a write to any partition would.
-pub(crate) async fn ready(State(bridge): State<Bridge>) -> Result<Json<Value>, Problem> {
+pub(crate) async fn ready(State(bridge): State<Bridge>, uri: Uri) -> Result<Json<Value>, Problem> {
     if *bridge.stopping.borrow() {
         return Err(Problem::new(Kind::BrokerUnavailable, "the bridge is stopping"));
+    } else if Query::parse_known(uri.query(), &["scope"])?.is_second("scope", ["cluster", "broker"])? {
+        let probe = bridge
+            .probe
+            .as_ref()
+            .ok_or_else(|| invalid("this bridge has no broker of its own; leave out the scope".to_owned()))?;
+        probe.readiness().await.map_err(|cause| Problem::new(Kind::BrokerUnavailable, cause))?;
+        return Ok(Json(json!({"ready": true})));
     }
     match timeout(READY_IN, bridge.session.client.check_writable()).await {
         Ok(Ok(brokers)) => Ok(Json(json!({"ready": true, "brokers": brokers}))),
@@ -104,6 +117,9 @@ pub(crate) async fn ready(State(bridge): State<Bridge>) -> Result<Json<Value>, P
 pub(crate) async fn metrics(State(bridge): State<Bridge>, request_headers: HeaderMap) -> impl IntoResponse {
     let mut page = (bridge.metrics_page)();
     bridge.counters.expose(&mut page);
+    if let Some(probe) = &bridge.probe {
+        page += &probe.metrics().await;
+    }
     let content_type = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
     let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, content_type)]);
     let page = coding::encode(coding::accepted(&request_headers), &mut headers, page.into_bytes()).await;

@@ -12,7 +12,7 @@ mod server;
 
 pub use metrics_server::{serve_metrics, serve_while_starting};
 pub use port::Port;
-pub use server::{serve, serve_in, serve_on, serve_with_devices};
+pub use server::{serve, serve_embedded, serve_in, serve_on};
 
 #[cfg(test)]
 mod tests;

@@ -9,6 +9,7 @@ use axum::{
 
 use super::{health, openapi};
 use crate::{
+    admin,
     bridge::{Bridge, admission::admit, route::Route},
     console, devices, durable,
     http::error::{Kind, Problem},
@@ -23,6 +24,7 @@ pub(crate) fn table() -> Vec<Route> {
         streams::routes(),
         streams::replay::routes(),
         streams::download::routes(),
+        streams::chart::routes(),
         streams::produce::routes(),
         streams::bulk::routes(),
         streams::report::routes(),
@@ -34,6 +36,7 @@ pub(crate) fn table() -> Vec<Route> {
         devices::management::routes(),
         durable::routes(),
         rest::routes(),
+        admin::routes(),
         console::routes(),
     ];
     modules.into_iter().flatten().collect()

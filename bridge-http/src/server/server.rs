@@ -31,9 +31,8 @@ use super::{
 };
 use crate::{
     BridgeConfig, MetricsPage,
-    bridge::DeviceRoutes,
     bridge::{
-        Bridge,
+        Bridge, Embedding,
         metrics::{GaugeGuard, add},
     },
     http::{
@@ -105,25 +104,28 @@ pub async fn serve_on(
         shutdown.await;
         drop(stop);
     };
-    futures_util::future::join(stop, serve_with_devices((host, None), listener, client, config, metrics_page, stopped))
-        .await;
+    futures_util::future::join(
+        stop,
+        serve_embedded(Embedding { host, ..Embedding::default() }, listener, client, config, metrics_page, stopped),
+    )
+    .await;
     Ok(())
 }
 
 /// Like [`serve_on`], for a bridge inside a broker, which can also serve devices.
-pub fn serve_with_devices(
-    host: (Host, Option<DeviceRoutes>),
+pub fn serve_embedded(
+    embedding: Embedding,
     listener: Port,
     client: Client,
     config: BridgeConfig,
     metrics_page: MetricsPage,
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, ()> {
-    Box::pin(accept_all(host, listener, client, config, metrics_page, shutdown))
+    Box::pin(accept_all(embedding, listener, client, config, metrics_page, shutdown))
 }
 
 async fn accept_all(
-    (host, devices): (Host, Option<DeviceRoutes>),
+    embedding: Embedding,
     mut listener: Port,
     client: Client,
     config: BridgeConfig,
@@ -131,7 +133,7 @@ async fn accept_all(
     mut shutdown: BoxFuture<'static, ()>,
 ) {
     let (stop, stopping) = watch::channel(false);
-    let bridge = Bridge::new(client, config.with_earlier_names(), host, devices, metrics_page, stopping);
+    let bridge = Bridge::new(client, config.with_earlier_names(), embedding, metrics_page, stopping);
     let routes = router::router(bridge.clone());
     let (mut connections, mut occupancy) = (JoinSet::new(), Occupancy::default());
     let mut session_expiry = std::pin::pin!(bridge.sessions.expire());

@@ -133,13 +133,7 @@ async fn download(
         // The length is unknown without reading everything, and an empty body would announce a length of 0.
         return Ok((headers, Body::from_stream(stream::empty::<io::Result<Bytes>>())).into_response());
     }
-    let busy =
-        || Problem::new(Kind::Overloaded, "too many downloads are running; tidemark.http.downloads.max sets the limit");
-    let turn = timeout(TURN_TIMEOUT, bridge.downloads.clone().acquire_owned())
-        .await
-        .ok()
-        .and_then(Result::ok)
-        .ok_or_else(busy)?;
+    let turn = take_turn(&bridge).await?;
     let shape = Box::pin(sample(client, &config, &range, None, &|_| ())).await?;
     let export = Export::new(client.clone(), config, range, &shape)?;
     let codec = if format == Format::Parquet { Compression::None } else { coding::accepted(&head.headers) };
@@ -155,6 +149,12 @@ async fn download(
     headers.insert(TRAILER, HeaderValue::from_static("table-counts"));
     let rest = stream::unfold(Some(download), async |download| Some(download?.next_frame().await));
     Ok((headers, Body::new(StreamBody::new(stream::once(ready(Ok(Frame::data(first)))).chain(rest)))).into_response())
+}
+
+pub(super) async fn take_turn(bridge: &Bridge) -> Result<OwnedSemaphorePermit, Problem> {
+    let busy =
+        || Problem::new(Kind::Overloaded, "too many downloads are running; tidemark.http.downloads.max sets the limit");
+    timeout(TURN_TIMEOUT, bridge.downloads.clone().acquire_owned()).await.ok().and_then(Result::ok).ok_or_else(busy)
 }
 
 fn headers_of(range: &TableRange, topic: &str, (path, media_type): (&str, &'static str)) -> HeaderMap {

@@ -5,6 +5,7 @@
 //! `streams`, `producers` and `group_offsets` describe topics, producers and groups.
 
 pub(crate) mod bulk;
+pub(crate) mod chart;
 pub(crate) mod download;
 mod events;
 pub(crate) mod group_offsets;

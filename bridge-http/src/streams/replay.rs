@@ -107,13 +107,8 @@ struct Posted {
     cursor: Option<String>,
 }
 
-async fn replay_posted(
-    State(bridge): State<Bridge>,
-    Path(topic): Path<String>,
-    request: Request,
-) -> Result<Response, Problem> {
-    let (head, body) = request.into_parts();
-    let body = bridge.bodies.take(&head.headers, body).await?;
+pub(super) async fn posted_cursor(bridge: &Bridge, headers: &HeaderMap, body: Body) -> Result<Option<String>, Problem> {
+    let body = bridge.bodies.take(headers, body).await?;
     let posted = match body.bytes.trim_ascii() {
         [] => Posted::default(),
         _ => serde_json::from_slice(&json_body::text(&body.bytes, Charset::Utf8)?).map_err(|_| {
@@ -123,9 +118,19 @@ async fn replay_posted(
             )
         })?,
     };
+    Ok(posted.cursor)
+}
+
+async fn replay_posted(
+    State(bridge): State<Bridge>,
+    Path(topic): Path<String>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let (head, body) = request.into_parts();
+    let cursor = posted_cursor(&bridge, &head.headers, body).await?;
     let request = Request::from_parts(head, Body::empty());
-    let params = ReadParams::parse(&bridge, (topic, None), &request, posted.cursor.as_deref())?;
-    drop((body, posted));
+    let params = ReadParams::parse(&bridge, (topic, None), &request, cursor.as_deref())?;
+    drop(cursor);
     replay(params, bridge, request).await
 }
 

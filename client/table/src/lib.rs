@@ -6,7 +6,9 @@
 //! ```
 //!
 //! [`CsvInput`] goes the other way: it finds the dialect of a file, and turns each row into a JSON object.
+//! [`timeline`] and [`Plot`] sum a topic up for a chart.
 
+mod chart;
 mod columns;
 mod config;
 mod csv_input;
@@ -19,6 +21,7 @@ mod sample;
 mod scan;
 mod text;
 
+pub use chart::{Buckets, Plot, timeline};
 pub use columns::Shape;
 pub use config::{ExportConfig, Format, sample_size};
 pub use csv_input::{CsvError, CsvInput, CsvOptions, CsvRow};

@@ -8,7 +8,7 @@ use super::{
     setup::{PASSWORD, SECRET, WRITE, embedded, standalone, start, token},
 };
 
-const PUBLIC_PATHS: [&str; 9] = [
+const PUBLIC_PATHS: [&str; 10] = [
     "/",
     "/healthy",
     "/ready",
@@ -18,7 +18,9 @@ const PUBLIC_PATHS: [&str; 9] = [
     "/v1/openapi.json",
     "/console/script.js",
     "/console/style.css",
+    "/console/{folder}/{file}",
 ];
+const GUARDED_LISTS: [&str; 4] = ["/v1/tenants", "/v1/admin/cluster", "/v1/admin/edges", "/v1/admin/groups:describe"];
 const POLL: &str = "GET /consumers/g/instances/a/records?timeout=30000";
 const DELETE: &str = "DELETE /consumers/g/instances/a";
 
@@ -32,6 +34,10 @@ fn subscribe(https: &Https) {
 fn valid_request(method: &str, path: &str) -> (&'static str, &'static str) {
     match (method, path.rsplit('/').next().unwrap()) {
         ("GET", "records") => ("?offset=0", ""),
+        ("POST", "groups:reset") => ("?group=g", r#"{"to":"earliest"}"#),
+        (_, last) if last.starts_with("groups:") => ("?group=g", ""),
+        ("POST", "t") if path.starts_with("/v1/admin/") => ("", r#"{"partitions":2}"#),
+        (_, "records:plot") => ("?from=-1h&to=-1s&select=value", "{}"),
         ("GET" | "HEAD" | "DELETE", _) => ("", ""),
         _ if path.starts_with("/topics/") => ("", r#"{"records":[{"value":1}]}"#),
         _ if path.starts_with("/v1/groups/") => ("", r#"{"offset":0}"#),
@@ -96,7 +102,10 @@ fn every_described_route_rejects_a_bad_login_and_a_user_without_acls() {
             } else if ["/telemetry", "/event", "/command"].iter().any(|start| path.starts_with(start)) {
                 // A user is not a device.
                 bob.expect(401, &line, body);
-            } else if method == "GET" && path != "/v1/tenants" && !template.replace("{cluster}", "").contains('{') {
+            } else if method == "GET"
+                && !GUARDED_LISTS.contains(&&*path)
+                && !template.replace("{cluster}", "").contains('{')
+            {
                 let list = bob.expect(200, &line, body).json().to_string();
                 assert!(!list.contains("\"t\""), "{line}: {list}");
             } else {

@@ -10,12 +10,13 @@ use tidemark_client::{
 };
 use tokio::time::timeout;
 
-use crate::connect::BROKER_TIMEOUT;
+use crate::BROKER_TIMEOUT;
 
 /// The response of each broker. A broker that did not respond in time has no entry.
-pub(super) struct Descriptions(pub BTreeMap<i32, Result<BrokerDescription, ClientError>>);
+pub struct Descriptions(pub BTreeMap<i32, Result<BrokerDescription, ClientError>>);
 
 impl Descriptions {
+    /// Asks these brokers.
     pub async fn query(admin: &Admin, brokers: &[Broker]) -> Self {
         let calls = brokers.iter().map(|broker| async move {
             Some((broker.id, timeout(BROKER_TIMEOUT, admin.describe_broker(broker.id)).await.ok()?))

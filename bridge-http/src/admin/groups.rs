@@ -1,0 +1,70 @@
+//! Describes, resets and deletes groups, and redrives the dead letters of queues.
+
+use serde_json::{Value, json};
+use tidemark_client::{admin::GroupListing, queue::Queue, wire::queue::DEAD_LETTER_TOPIC};
+use tidemark_operations::group::{
+    GroupProgress, OffsetReset, SHARE,
+    queue::{self, QueueState},
+};
+
+use super::call::{Call, only, refusal, wrong_member};
+use crate::http::error::{Kind, Problem};
+
+pub(super) async fn list(call: &Call) -> Result<Value, Problem> {
+    let row = |one: GroupListing| json!({"group": one.group, "state": one.state, "protocol_type": one.protocol_type});
+    Ok(Value::from_iter([("groups", call.admin.list_groups().await?.into_iter().map(row).collect::<Value>())]))
+}
+
+async fn dead_letter_topic(call: &Call) -> Result<Option<String>, Problem> {
+    let mut settings = call.admin.describe_group_configs(&call.name).await.map_err(refusal)?.into_iter();
+    Ok(settings.find(|one| one.name == DEAD_LETTER_TOPIC).and_then(|one| one.value).filter(|name| !name.is_empty()))
+}
+
+pub(super) async fn describe(call: &Call) -> Result<Value, Problem> {
+    let group = only(call.admin.describe_groups(&[&call.name]).await)?;
+    let (is_queue, mut object) = (group.protocol_type == SHARE, GroupProgress::query(&call.admin, group).await?.json());
+    if is_queue {
+        let letters = dead_letter_topic(call).await.unwrap_or_default();
+        object["queue"] = match QueueState::query(&call.bridge.session.client, &call.name).await {
+            Ok(state) => state.sums(json!({"dead_letter_topic": letters, "problems": state.problems})),
+            Err(error) => json!({"dead_letter_topic": letters, "problems": [error.to_string()]}),
+        };
+    }
+    Ok(object)
+}
+
+pub(super) async fn reset(call: &Call) -> Result<Value, Problem> {
+    let to =
+        call.body["to"].as_str().unwrap_or_default().parse().map_err(|cause| wrong_member(&format!("to: {cause}")))?;
+    let (topics, applies) =
+        (Vec::from_iter(call.body["topic"].as_str().map(str::to_owned)), call.body["apply"] == true);
+    let reset = OffsetReset::plan(&call.admin, &call.name, (&topics, &[]), to, call.bridge.now_ms()).await?;
+    let outcomes = if applies { reset.apply(&call.admin).await? } else { Vec::new() };
+    let is_done = |place: usize| outcomes.get(place).is_some_and(|(.., outcome)| outcome.is_ok());
+    let changes: Value =
+        reset.changes.iter().enumerate().map(|(place, change)| change.to_json(is_done(place))).collect();
+    match outcomes.into_iter().find_map(|(.., outcome)| outcome.err()) {
+        Some(error) => Err(refusal(error).member("changes", changes)),
+        None => Ok(Value::from_iter([("changes", changes)])),
+    }
+}
+
+pub(super) async fn redrive(call: &Call) -> Result<Value, Problem> {
+    let none = || {
+        Problem::new(
+            Kind::Refused,
+            "this group keeps no dead letters; `tidemark queue set --dead-letters` keeps later ones",
+        )
+    };
+    let (letters, mut reports) = (dead_letter_topic(call).await?.ok_or_else(none)?, Vec::new());
+    for topic in queue::topics(&call.admin, &call.name).await? {
+        let report =
+            Queue::new(call.bridge.session.client.clone(), &call.name, &topic).redrive(&letters, &|| ()).await?;
+        reports.push(queue::redriven(&topic, &report));
+    }
+    Ok(json!({"topics": reports}))
+}
+
+pub(super) async fn delete(call: &Call) -> Result<Value, Problem> {
+    only(call.admin.delete_groups(&[&call.name]).await).map(|()| json!({"group": call.name, "deleted": true}))
+}

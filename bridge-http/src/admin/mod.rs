@@ -1,0 +1,10 @@
+//! The routes below `/v1/admin`, which the console uses. Each runs with the caller's own client, so the brokers apply its
+//! permissions. `routes` is the table, and `call` has what all handlers share.
+
+mod call;
+mod edges;
+mod groups;
+mod routes;
+mod topics;
+
+pub(crate) use routes::routes;

@@ -1,0 +1,94 @@
+//! The table of the administrative routes, and the two that describe the caller and the cluster.
+
+use std::sync::Arc;
+
+use axum::{http::Method, response::IntoResponse};
+use futures_util::FutureExt;
+use serde_json::{Value, json};
+use tidemark_operations::health::ClusterState;
+
+use super::{
+    call::{Call, Handler, serve},
+    edges, groups, topics,
+};
+use crate::{
+    bridge::route::Route,
+    http::{
+        error::{Kind, Problem},
+        schema::string,
+    },
+};
+
+/// The method, the path, the operation, the summary, the members of the body with their types, and the handler.
+type Row = (Method, &'static str, &'static str, &'static str, &'static [(&'static str, &'static str)], Handler);
+
+#[rustfmt::skip]
+static ROWS: [Row; 15] = [
+    (Method::GET, "/v1/admin/session", "getSession", "Returns who the caller is, and what this bridge offers.",
+        &[], |call| async { Ok(session(call)) }.boxed()),
+    (Method::GET, "/v1/admin/cluster", "getClusterState", "Returns what needs attention, and the brokers.",
+        &[], |call| cluster(call).boxed()),
+    (Method::GET, "/v1/admin/topics", "listTopicStates", "Lists the topics with their sizes.",
+        &[], |call| topics::list(call).boxed()),
+    (Method::GET, "/v1/admin/topics/{topic}", "getTopicState", "Returns the partitions and the settings of a topic.",
+        &[], |call| topics::describe(call).boxed()),
+    (Method::PUT, "/v1/admin/topics/{topic}", "addTopic", "Creates a topic.",
+        &[("partitions", "integer"), ("replicas", "integer"), ("settings", "object")],
+        |call| topics::create(call).boxed()),
+    (Method::POST, "/v1/admin/topics/{topic}", "changeTopic", "Adds partitions, or changes settings; null resets one.",
+        &[("partitions", "integer"), ("settings", "object")], |call| topics::change(call).boxed()),
+    (Method::DELETE, "/v1/admin/topics/{topic}", "removeTopic", "Deletes a topic with its records.",
+        &[], |call| topics::delete(call).boxed()),
+    (Method::GET, "/v1/admin/groups", "listGroups", "Lists the consumer groups and the queues.",
+        &[], |call| groups::list(call).boxed()),
+    (Method::GET, "/v1/admin/groups:describe", "getGroup", "Returns the members and the lag, and a queue's counts.",
+        &[], |call| groups::describe(call).boxed()),
+    (Method::POST, "/v1/admin/groups:reset", "resetGroup", "Previews a reset of offsets, or makes it with apply.",
+        &[("to", "string"), ("topic", "string"), ("apply", "boolean")], |call| groups::reset(call).boxed()),
+    (Method::POST, "/v1/admin/groups:redrive", "redriveQueue", "Delivers the dead records of a queue again.",
+        &[], |call| groups::redrive(call).boxed()),
+    (Method::POST, "/v1/admin/groups:delete", "deleteGroup", "Deletes a group without members.",
+        &[], |call| groups::delete(call).boxed()),
+    (Method::GET, "/v1/admin/edges", "listEdges", "Lists the edges of a core, and an edge's own link.",
+        &[], |call| edges::list(call).boxed()),
+    (Method::POST, "/v1/admin/edges/{edge}/invite", "inviteEdge", "Returns a token with which one edge joins.",
+        &[("valid_hours", "integer"), ("replace", "boolean"), ("adopt", "boolean")], |call| edges::invite(call).boxed()),
+    (Method::POST, "/v1/admin/edges/{edge}/revoke", "revokeEdge", "Locks an edge out, and keeps its topics.",
+        &[], |call| edges::revoke(call).boxed()),
+];
+
+pub(crate) fn routes() -> Vec<Route> {
+    let route = |&(ref method, path, id, summary, members, handler): &Row| {
+        let has_group = path.contains("groups:");
+        let serve = move |request, bridge| {
+            serve(request, bridge, (has_group, members), handler).map(IntoResponse::into_response).boxed()
+        };
+        let mut route = Route::boxed(method.clone(), path, id, Arc::new(serve)).summary(summary);
+        let mut schema = json!({"type": "object"});
+        route = route.response(200, "application/json", schema.clone());
+        if has_group {
+            route = route.query("group", string(), "The name of the group.").required();
+        }
+        members.iter().for_each(|(name, kind)| schema["properties"][name]["type"] = (*kind).into());
+        if members.is_empty() { route } else { route.body("application/json", schema) }
+    };
+    ROWS.iter().map(route).collect()
+}
+
+fn session(Call { bridge, .. }: &Call) -> Value {
+    json!({
+        "principal": *bridge.session.principal,
+        "logins": bridge.host.logins.as_ref().is_some_and(|logins| logins.checks_credentials()),
+        "devices": bridge.devices.is_some(),
+        "version": env!("CARGO_PKG_VERSION"),
+    })
+}
+
+async fn cluster(call: &Call) -> Result<Value, Problem> {
+    match ClusterState::query(&call.bridge.session.client.admin(), &call.admin).await? {
+        state if state.is_denied => {
+            Err(Problem::new(Kind::Forbidden, "this needs the permission Describe on the cluster"))
+        }
+        state => Ok(state.summary()),
+    }
+}

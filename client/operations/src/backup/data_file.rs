@@ -1,0 +1,106 @@
+//! A file with batches of one partition, as the broker sent them. A later backup may extend it, so a manifest describes
+//! only its beginning.
+
+use std::{
+    fs::File,
+    io::{self, BufReader, Read, Take},
+    os::unix::fs::{FileExt, OpenOptionsExt},
+    path::PathBuf,
+};
+
+use serde::{Deserialize, Serialize};
+use tidemark_record::{BatchHeader, HEADER_LEN, batch};
+
+use super::{Directory, PIECE_BYTES, Progress, directory::failed, manifest::sha256};
+use crate::error::{Result, refused};
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct DataFile {
+    /// The file's name is this number in hexadecimal digits.
+    pub number: u64,
+    pub bytes: u64,
+    /// The offset after the last batch.
+    pub end: i64,
+    /// The checksum of the last batch, by which the next backup recognises the log.
+    pub last_crc: u32,
+    /// A chain of SHA-256 over the headers of the batches, each of which has the checksum of its records.
+    digest: String,
+}
+
+/// Checks a file while it reads it.
+pub(super) struct DataReader<'a> {
+    path: PathBuf,
+    input: Take<BufReader<File>>,
+    expected: &'a DataFile,
+    seen: DataFile,
+}
+
+impl DataFile {
+    pub fn new(number: u64) -> Self {
+        Self { number, ..Self::default() }
+    }
+
+    fn note(&mut self, header: &BatchHeader) {
+        self.digest = sha256(&[self.digest.as_bytes(), &header.encode()].concat());
+        (self.bytes, self.end, self.last_crc) =
+            (self.bytes + header.size_in_bytes() as u64, header.next_offset(), header.crc);
+    }
+
+    /// Adds the first batches of `records`, in place of anything that an interrupted backup has left. Returns their size.
+    pub fn append(&mut self, directory: &Directory, headers: &[BatchHeader], records: &[u8]) -> Result<u64> {
+        let (path, position) = (directory.data_path(self.number), self.bytes);
+        headers.iter().for_each(|header| self.note(header));
+        let file = File::options().write(true).create_new(position == 0).mode(0o600).open(&path);
+        let written = file.and_then(|file| file.write_all_at(&records[..(self.bytes - position) as usize], position));
+        written.map(|()| self.bytes - position).map_err(|cause| failed(&path, &cause))
+    }
+
+    pub fn open(&self, directory: &Directory) -> Result<DataReader<'_>> {
+        let path = directory.data_path(self.number);
+        let file = File::open(&path).and_then(|file| match file.metadata()?.len() < self.bytes {
+            true => Err(io::Error::other("it is too short")),
+            false => Ok(file),
+        });
+        let input = BufReader::new(file.map_err(|cause| damaged(&path, &cause))?).take(self.bytes);
+        Ok(DataReader { path, input, expected: self, seen: Self::default() })
+    }
+
+    pub fn verify(&self, directory: &Directory, progress: Progress<'_>) -> Result {
+        let mut reader = self.open(directory)?;
+        while let Some((piece, _)) = reader.next(0)? {
+            progress("verifying", piece.len() as u64);
+        }
+        Ok(())
+    }
+}
+
+fn damaged(path: &std::path::Path, cause: &io::Error) -> crate::OperationError {
+    let next = "use another copy of the directory or an earlier --backup; the next `tidemark backup create` copies these records again";
+    refused(format!("the backup's file {} is damaged: {cause}", path.display()), next)
+}
+
+impl DataReader<'_> {
+    /// Returns the next batches that end after the offset `from`, and the offset after them.
+    pub fn next(&mut self, from: i64) -> Result<Option<(Vec<u8>, i64)>> {
+        let piece = self.read(from).map_err(|cause| damaged(&self.path, &cause))?;
+        Ok((!piece.is_empty()).then_some((piece, self.seen.end)))
+    }
+
+    fn read(&mut self, from: i64) -> io::Result<Vec<u8>> {
+        let mut piece = Vec::new();
+        while self.input.limit() > 0 && piece.len() < PIECE_BYTES {
+            let start = piece.len();
+            (&mut self.input).take(HEADER_LEN as u64).read_to_end(&mut piece)?;
+            let rest = BatchHeader::parse(&piece[start..]).map_err(io::Error::other)?.size_in_bytes() - HEADER_LEN;
+            (&mut self.input).take(rest as u64).read_to_end(&mut piece)?;
+            self.seen.note(&batch::verify(&piece[start..]).map_err(io::Error::other)?);
+            if self.seen.end <= from {
+                piece.truncate(start);
+            }
+        }
+        if self.input.limit() == 0 && self.seen.digest != self.expected.digest {
+            return Err(io::Error::other("it has other batches than the manifest describes"));
+        }
+        Ok(piece)
+    }
+}

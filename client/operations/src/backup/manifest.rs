@@ -1,0 +1,106 @@
+//! The file that makes a backup complete. Its first line has the format and a digest of the JSON that follows.
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use ring::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::data_file::DataFile;
+
+const FORMAT: &str = "tidemark-backup 1 ";
+
+/// The description of one backup.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Manifest {
+    /// The backups of a directory count from 1.
+    pub number: u32,
+    /// The id of the cluster.
+    pub cluster_id: String,
+    /// When the cluster was in this state, in milliseconds since 1970.
+    pub time_ms: i64,
+    pub(super) id: String,
+    /// The metadata records in Base64.
+    pub(super) metadata: String,
+    /// They are sorted by name.
+    pub(super) topics: Vec<Topic>,
+    pub(super) groups: Vec<Group>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Topic {
+    pub name: String,
+    pub id: String,
+    pub is_volatile: bool,
+    pub partitions: Vec<Partition>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Partition {
+    pub start: i64,
+    pub end: i64,
+    pub files: Vec<DataFile>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Group {
+    pub name: String,
+    pub is_queue: bool,
+    /// The topic, the partition, the offset and its metadata.
+    pub offsets: Vec<(String, i32, i64, String)>,
+}
+
+pub(super) fn uuid(text: &str) -> Uuid {
+    text.parse().unwrap_or_default()
+}
+
+pub(super) fn sha256(bytes: &[u8]) -> String {
+    BASE64_STANDARD.encode(digest(&SHA256, bytes))
+}
+
+impl Manifest {
+    pub(super) fn encode(&self) -> String {
+        let body = serde_json::to_string(self).unwrap_or_default();
+        format!("{FORMAT}{}\n{body}\n", sha256(body.as_bytes()))
+    }
+
+    /// The error continues a sentence that begins with the file's name.
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
+        const DAMAGED: &str = "is damaged or incomplete";
+        let (head, body) = str::from_utf8(bytes)
+            .ok()
+            .and_then(|text| text.trim_start_matches('\u{feff}').split_once('\n'))
+            .ok_or(DAMAGED)?;
+        match head.trim_end().strip_suffix(&sha256(body.trim().as_bytes())).ok_or(DAMAGED)? {
+            FORMAT => serde_json::from_str(body).map_err(|_| DAMAGED),
+            _ => Err("has a format that only a later release reads"),
+        }
+    }
+
+    pub(super) fn topic(&self, name: &str, id: &str) -> Option<&Topic> {
+        let place = self.topics.binary_search_by(|topic| topic.name.as_str().cmp(name)).ok()?;
+        Some(&self.topics[place]).filter(|topic| topic.id == id)
+    }
+
+    pub(super) fn files(&self) -> impl Iterator<Item = &DataFile> {
+        self.topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.files)
+    }
+
+    /// Returns the size of all batches.
+    pub fn bytes(&self) -> u64 {
+        self.files().map(|file| file.bytes).sum()
+    }
+
+    /// Returns whether the backup has a topic.
+    pub fn has_topic(&self, name: &str) -> bool {
+        self.topics.iter().any(|topic| topic.name == name)
+    }
+
+    /// Returns what can be shown of it.
+    pub fn summary(&self) -> Value {
+        json!({
+            "backup": self.number, "cluster_id": self.cluster_id, "time_ms": self.time_ms,
+            "topics": self.topics.len(), "groups": self.groups.len(), "bytes": self.bytes(),
+        })
+    }
+}

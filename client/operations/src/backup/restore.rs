@@ -1,0 +1,151 @@
+//! Fills a new cluster from a backup. Every step can be repeated, so a second run continues an interrupted one.
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use bytes::Bytes;
+use tidemark_client::{
+    Admin,
+    admin::CommittedOffset,
+    wire::backup::{AlterRestoreRequest, BEGIN, CONFIRM, FINISH, RestoreAppendRequest, RestoredTopic},
+};
+use tidemark_record::{Attributes, BatchHeader, builder::sealed};
+
+use super::{
+    Directory, Manifest, Progress,
+    manifest::{Group, Partition, Topic, uuid},
+    retry::{patiently, run_all},
+};
+use crate::error::{Pending, Result, refused};
+
+/// Verifies a backup and restores it. A `replication_factor` of 0 keeps that of each topic, as far as there are brokers.
+/// Returns what differs from the backup, in sentences.
+pub fn restore<'a>(
+    admin: &'a Admin,
+    directory: &'a Directory,
+    manifest: &'a Manifest,
+    replication_factor: i16,
+    progress: Progress<'a>,
+) -> Pending<'a, Vec<String>> {
+    Box::pin(async move {
+        directory.verify(manifest, progress)?;
+        let restored = |topic: &Topic| RestoredTopic {
+            id: uuid(&topic.id),
+            ends: topic.partitions.iter().map(|partition| partition.end).collect(),
+        };
+        let request = AlterRestoreRequest {
+            step: BEGIN,
+            backup_id: uuid(&manifest.id),
+            metadata: BASE64_STANDARD.decode(&manifest.metadata).unwrap_or_default().into(),
+            topics: manifest.topics.iter().map(restored).collect(),
+            replication_factor,
+        };
+        take_step(admin, &request).await?;
+        let mut jobs = Vec::<Pending<'_, ()>>::new();
+        for topic in &manifest.topics {
+            for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| partition.end > 0) {
+                let request = RestoreAppendRequest {
+                    backup_id: request.backup_id,
+                    topic_id: uuid(&topic.id),
+                    partition: index,
+                    ..Default::default()
+                };
+                jobs.push(Box::pin(Target { admin, topic: &topic.name, request }.fill(directory, partition, progress)));
+            }
+        }
+        run_all(jobs).await?;
+        run_all(manifest.groups.iter().map(|group| commit(admin, group)).collect()).await?;
+        take_step(admin, &AlterRestoreRequest { step: FINISH, ..request }).await
+    })
+}
+
+/// Resumes retention after a restore.
+pub fn confirm(admin: &Admin) -> Pending<'_, ()> {
+    Box::pin(
+        async move { take_step(admin, &AlterRestoreRequest { step: CONFIRM, ..Default::default() }).await.map(drop) },
+    )
+}
+
+async fn take_step(admin: &Admin, request: &AlterRestoreRequest) -> Result<Vec<String>> {
+    patiently(&|| Box::pin(async { Ok(admin.alter_restore(request).await?) })).await
+}
+
+/// The records have new leader epochs, so the offsets get none.
+fn commit<'a>(admin: &'a Admin, Group { name, is_queue, offsets }: &'a Group) -> Pending<'a, ()> {
+    let starts: Vec<_> = offsets.iter().map(|(topic, index, offset, _)| (topic.as_str(), *index, *offset)).collect();
+    let mut committed = Vec::new();
+    for (topic, index, offset, metadata) in offsets {
+        let mut one = CommittedOffset::new(topic, *index, *offset);
+        one.metadata.clone_from(metadata);
+        committed.push(one);
+    }
+    Box::pin(async move {
+        let outcomes = if *is_queue {
+            admin.set_share_group_offsets(name, &starts).await
+        } else {
+            admin.commit_group_offsets(name, &committed).await
+        };
+        outcomes.and_then(|all| all.into_iter().try_for_each(|(.., outcome)| outcome)).map_err(|error| {
+            refused(
+                format!("the offsets of group {name} cannot be restored: {error}"),
+                "stop its consumers, and run the command again",
+            )
+        })
+    })
+}
+
+struct Target<'a> {
+    admin: &'a Admin,
+    topic: &'a str,
+    request: RestoreAppendRequest,
+}
+
+impl Target<'_> {
+    fn append(&self, expected_end: i64, records: Bytes, start_offset: i64) -> Pending<'_, i64> {
+        let request = RestoreAppendRequest { expected_end, records, start_offset, ..self.request.clone() };
+        Box::pin(async move {
+            patiently(&|| Box::pin(async { Ok(self.admin.restore_append(self.topic, &request).await?) })).await
+        })
+    }
+
+    async fn fill(self, directory: &Directory, partition: &Partition, progress: Progress<'_>) -> Result {
+        let mut end = self.append(0, Bytes::new(), -1).await?;
+        while let Some(file) = partition.files.iter().find(|file| file.end > end) {
+            let mut reader = file.open(directory)?;
+            while let Some((piece, piece_end)) = reader.next(end)? {
+                progress("restoring", piece.len() as u64);
+                end = self.append(end, piece.into(), -1).await?;
+                // A change of the leader has kept only some of the batches.
+                if end < piece_end {
+                    break;
+                }
+            }
+        }
+        let filler = if end < partition.end { empty_batch(partition.end - 1) } else { Bytes::new() };
+        match self.append(end, filler, partition.start).await? {
+            end if end >= partition.end => Ok(()),
+            end => Err(refused(
+                format!("partition {}-{} ends at offset {end}", self.topic, self.request.partition),
+                "run the command again",
+            )),
+        }
+    }
+}
+
+/// Returns a batch without records, which gives a log its end after the records there were deleted.
+fn empty_batch(base_offset: i64) -> Bytes {
+    let header = BatchHeader {
+        base_offset,
+        batch_length: 0,
+        partition_leader_epoch: -1,
+        magic: 2,
+        crc: 0,
+        attributes: Attributes(0),
+        last_offset_delta: 0,
+        base_timestamp: -1,
+        max_timestamp: -1,
+        producer_id: -1,
+        producer_epoch: -1,
+        base_sequence: -1,
+        records_count: 0,
+    };
+    sealed(header, &[])
+}

@@ -1,0 +1,112 @@
+//! Finds what needs attention, and sums a cluster up for the console.
+
+use serde::Serialize;
+use serde_json::{Value, json};
+use tidemark_client::wire::broker::kind;
+use tidemark_system::SharedSort;
+
+use super::{BrokerState, ClusterState, PartitionState};
+
+/// Something that an operator should look at.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Concern {
+    /// Whether clients or data are affected now.
+    pub urgent: bool,
+    /// A stable name, such as `broker-down`.
+    pub kind: String,
+    /// The thing, the cause and the next step.
+    pub message: String,
+}
+
+impl ClusterState {
+    /// Returns everything that needs attention, the urgent things first.
+    pub fn concerns(&self) -> Vec<Concern> {
+        let mut all = Vec::new();
+        let mut add = |urgent, kind: &str, message| all.push(Concern { urgent, kind: kind.to_owned(), message });
+        if self.is_denied {
+            add(
+                false,
+                "denied",
+                "the brokers cannot be checked without the permission Describe on the cluster".to_owned(),
+            );
+        }
+        if self.is_cut_off || self.controller.is_none() {
+            add(
+                true,
+                "no-controller",
+                "the cluster has no controller; more than half of the voters must run".to_owned(),
+            );
+        }
+        for one in &self.brokers {
+            let id = one.broker.id;
+            if one.is_fenced || !(one.is_reached || self.is_denied) {
+                let state = if one.is_fenced { "is down" } else { "does not answer" };
+                add(
+                    false,
+                    "broker-down",
+                    format!("broker {id} at {} {state}; start it, or drain and remove it", one.broker.address()),
+                );
+            } else if let Some((free, total)) = one.disk.filter(|(free, total)| *free < total / 20) {
+                add(
+                    false,
+                    "low-disk",
+                    format!(
+                        "broker {id} has {} % of its disk left; add space, or shorten the retention",
+                        free * 100 / total
+                    ),
+                );
+            }
+        }
+        let lags = |one: &PartitionState| one.is_under_replicated() && !one.is_stuck();
+        if let Some(names) = self.names_of(PartitionState::is_stuck) {
+            add(true, "offline", format!("clients cannot write to {names}; start the missing brokers"));
+        }
+        if let Some(names) = self.names_of(lags) {
+            add(false, "under-replicated", format!("a replica is not in sync in {names}; stop no further broker"));
+        }
+        for (broker, problem) in self.descriptions.problems() {
+            add(
+                [kind::DISK, kind::DAMAGE, kind::MISSING_PARTITIONS].contains(&&*problem.kind),
+                &problem.kind,
+                format!("broker {broker}: {}", problem.message),
+            );
+        }
+        all.shared_sort_by_key(|one| !one.urgent);
+        all
+    }
+
+    fn names_of(&self, is_meant: fn(&PartitionState) -> bool) -> Option<String> {
+        let meant = || self.partitions.iter().filter(|one| is_meant(one));
+        let example = meant().min_by_key(|one| one.topic.starts_with("__"))?;
+        Some(match meant().count() {
+            1 => format!("the partition {}-{}", example.topic, example.partition),
+            count => format!("{count} partitions, such as {}-{}", example.topic, example.partition),
+        })
+    }
+
+    /// Returns the concerns, the brokers and the totals.
+    pub fn summary(&self) -> Value {
+        let broker = |one: &BrokerState| {
+            let (mut row, id) = (one.to_json(), one.broker.id);
+            let release =
+                self.descriptions.newest().and_then(|own| own.releases.iter().find(|release| release.broker_id == id));
+            (row["drained"], row["version"]) = (self.is_drained(id).into(), release.map(|own| &*own.release).into());
+            row["disk"] = one
+                .disk
+                .map(|(free, total)| json!({"log_bytes": one.bytes, "free_bytes": free, "total_bytes": total}))
+                .into();
+            let traffic = self.description(id).map(|own| &own.traffic);
+            row["traffic"] = traffic
+                .map(|own| json!({"records_in": own.records_in, "bytes_in": own.bytes_in, "bytes_out": own.bytes_out}))
+                .into();
+            row
+        };
+        json!({
+            "cluster_id": self.cluster_id,
+            "concerns": self.concerns(),
+            "brokers": self.brokers.iter().map(broker).collect::<Value>(),
+            "partitions": self.partitions.len(),
+            "moving": self.partitions.iter().filter(|one| one.moves()).count(),
+        })
+    }
+}

@@ -1,0 +1,21 @@
+//! The daily work of operators. The command line and the console's routes only present what this crate returns.
+//!
+//! | module | content |
+//! | --- | --- |
+//! | [`backup`] | creates, verifies and restores backups |
+//! | [`balance`] | plans where replicas and leaders should be |
+//! | [`health`] | the state of a cluster, and what needs attention in it |
+//! | [`group`] | the lag of groups, the counts of queues, and resets of offsets |
+//! | [`topic`] | topics with their sizes and settings |
+
+pub mod backup;
+pub mod balance;
+mod error;
+pub mod group;
+pub mod health;
+pub mod topic;
+
+pub use error::{OperationError, only};
+
+/// The timeout for each broker when all of them are asked, since the slowest one delays the result.
+pub const BROKER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);

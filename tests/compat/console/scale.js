@@ -1,0 +1,29 @@
+// With 10,000 topics, the list needs one request and builds one page of rows. The times are printed, not judged.
+const { assert, broker, walk } = require('./walk');
+
+walk(async (visit) => {
+  const own = await broker();
+  for (let site = 0; site < 10; site++) {
+    own.cli(
+      `topic create ${Array.from({ length: 1000 }, (_, n) => `site-${site}.sensor-${n}`).join(' ')} --config tidemark.storage=volatile`,
+    );
+  }
+  const { page, see, row, follow, press, fill, inspect } = await visit(own);
+  await see('Brokers up');
+  const paths = new Set();
+  page.on('request', (request) => request.url().match(/topics|streams/) && paths.add(request.url()));
+  console.time('opening the list');
+  await follow('Topics');
+  await see('1 to 50 of 10,000');
+  console.timeEnd('opening the list');
+  console.time('searching it');
+  await fill('Search topics', 'SITE-7.');
+  await see('1 to 50 of 1,000');
+  console.timeEnd('searching it');
+  await press('Next');
+  await row('site-7.sensor-99');
+  assert.deepEqual([paths.size, await page.locator('tbody tr').count()], [1, 50]);
+  await page.reload();
+  await see('51 to 100 of 1,000');
+  await inspect('topics');
+});

@@ -1,0 +1,77 @@
+// Runs examples/sites.py through an outage of its core, and manages edges and devices.
+const { assert, broker, site, start, walk } = require('./walk');
+
+walk(async (visit) => {
+  const demo = start('python3', ['-u', `${__dirname}/../../../examples/sites.py`, '--program', process.env.TIDEMARK]);
+  const next = async () => site(...(await demo.expect(/console at http:\/\/(.*)\/ and Kafka at (.*)/)).slice(1));
+  const [core, edge] = [await next(), await next()];
+  const atEdge = await visit(edge);
+  const { page, go, see, row, follow, press, fill, inspect } = await visit(core);
+  await see('2 of 2 online');
+  await demo.expect(/0 at plant-7, 0 at harbour/);
+
+  demo.child.stdin.write('\n');
+  await see('The broker cannot be reached.');
+  await demo.expect(/stopped.* \d\d at plant-7/);
+  await atEdge.see('This site is not connected to its core');
+  await atEdge.see(/Waiting to go up([4-9]\d|\d{3})/);
+  await atEdge.inspect('offline');
+  await atEdge.page.close();
+  demo.child.stdin.write('\n');
+  await demo.expect(/is up.* 0 at plant-7, 0 at harbour/);
+  await page.getByText('The broker cannot be reached.').waitFor({ state: 'detached' });
+  await see('2 of 2 online');
+  assert.doesNotMatch(await page.innerText('main'), /link to the core is down/);
+  await inspect('overview');
+  await go('#/topics/plant-7.sensors?tab=plot');
+  await row(/^oven-1 /);
+  await inspect('plot');
+
+  await follow('Edges');
+  await press('Invite an edge');
+  await fill('Name', 'quarry');
+  await press('Invite');
+  const secret = () => page.locator('dialog pre').innerText();
+  await broker(`tidemark.join.token=${(await secret()).match(/=(\S+)/)[1]}`, 'tidemark.join.proxy=none');
+  await inspect('invited');
+  await press('Close');
+  await row('quarry online');
+  await press('Revoke quarry');
+  await press('Revoke the edge');
+  await row(/quarry.* revoked/);
+  await inspect('edges');
+
+  await follow('Devices');
+  await see('There are no tenants');
+  await press('Add a tenant');
+  await fill('Name', 'acme');
+  await press('Add');
+  await see('This tenant has no devices yet.');
+  await press('Add a device');
+  await fill('Id', 'pump-1');
+  await press('Add');
+  const headers = { Authorization: `Basic ${btoa(`pump-1@acme:${await secret()}`)}` };
+  await press('Close');
+  await press('Command pump-1');
+  await fill('Name', 'speed');
+  await fill('Payload (optional)', '900');
+  await page.getByLabel('How long').selectOption('1 hour');
+  await inspect('command');
+  await press('Send');
+  const command = await core.post('telemetry', { t: 21.5 }, { ...headers, 'hono-ttd': '30' });
+  assert.deepEqual([command.headers.get('hono-command'), await command.text()], ['speed', '900']);
+  await core.post(`command/res/${command.headers.get('hono-cmd-req-id')}?hono-cmd-status=200`, { now: 900 }, headers);
+  await see('"now": 900');
+  await press('Close');
+  await row(/pump-1 enabled (just now|.* ago)/);
+  await inspect('devices');
+  await follow('pump-1');
+  await row('{"t":21.5}');
+  await page.goBack();
+  await press('Delete pump-1');
+  await press('Delete the device');
+  await see('This tenant has no devices yet.');
+  await follow('Devices');
+  await row('acme enabled');
+  await inspect('tenants');
+});
