@@ -18,4 +18,6 @@ jobs:
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4
+      # The tests of deploy/ take Helm and Docker Compose from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
       - run: bash .ci/run
