@@ -11,12 +11,13 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::{
     messages::{
         AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ApiKey, ApiVersionsRequest, ApiVersionsResponse,
-        BrokerId, EndTxnRequest, EndTxnResponse, FetchRequest, FetchResponse, FindCoordinatorRequest,
-        FindCoordinatorResponse, InitProducerIdRequest, InitProducerIdResponse, ListOffsetsRequest,
-        ListOffsetsResponse, MetadataRequest, MetadataResponse, ProduceRequest, ProduceResponse, ProducerId,
-        RequestHeader, TopicName,
+        BrokerId, CreateTopicsRequest, CreateTopicsResponse, EndTxnRequest, EndTxnResponse, FetchRequest,
+        FetchResponse, FindCoordinatorRequest, FindCoordinatorResponse, InitProducerIdRequest, InitProducerIdResponse,
+        ListOffsetsRequest, ListOffsetsResponse, MetadataRequest, MetadataResponse, ProduceRequest, ProduceResponse,
+        ProducerId, RequestHeader, TopicName,
         add_partitions_to_txn_response::{AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult},
         api_versions_response::ApiVersion,
+        create_topics_response::CreatableTopicResult,
         fetch_response::{FetchableTopicResponse, PartitionData},
         list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse},
         metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic},
@@ -179,6 +180,11 @@ impl State {
                 let request = MetadataRequest::decode(&mut frame, version).unwrap();
                 encoded::<MetadataRequest>(correlation_id, version, &self.metadata(&request))
             }
+            ApiKey::CreateTopics => {
+                let topic = CreatableTopicResult::default().with_name(TopicName(StrBytes::from_static_str(TOPIC)));
+                let response = CreateTopicsResponse::default().with_topics(vec![topic]);
+                encoded::<CreateTopicsRequest>(correlation_id, version, &response)
+            }
             ApiKey::InitProducerId => {
                 self.next_producer_id += 1;
                 let id = ProducerId(self.next_producer_id);
@@ -221,7 +227,7 @@ impl State {
     }
 
     fn versions(&self) -> ApiVersionsResponse {
-        let plain = [(0, 3, 12), (1, 4, 12), (2, 1, 9), (3, 0, 12), (18, 0, self.api_versions_max)];
+        let plain = [(0, 3, 12), (1, 4, 12), (2, 1, 9), (3, 0, 12), (18, 0, self.api_versions_max), (19, 2, 7)];
         let transactions = [(10, 0, 3), (22, 0, 5), (24, 0, 3), (26, 0, 3)];
         let keys = plain
             .into_iter()

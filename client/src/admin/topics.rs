@@ -1,7 +1,8 @@
 //! Creates, deletes, lists and describes topics, and adds partitions.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
     create_partitions_request::CreatePartitionsTopic,
@@ -10,12 +11,17 @@ use kafka_protocol::messages::{
     delete_topics_request::DeleteTopicState,
 };
 use tidemark_system::SharedSort;
+use tokio::time::{sleep, timeout};
 
 use super::{
     Admin, Outcomes,
     admin::{Answers, in_order, outcome, text, topic_name},
 };
 use crate::{ClientError, KafkaError, cluster::TopicMetadata, error::Subject};
+
+/// How long a broker may take to learn of a topic that the controller has created.
+const KNOWN_WITHIN: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A topic to create.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,7 +89,8 @@ pub struct TopicListing {
 }
 
 impl Admin {
-    /// Creates topics, or with `validate_only` says whether they could be created.
+    /// Creates topics, or with `validate_only` says whether they could be created. It waits for up to 5 seconds until
+    /// this client's lookups find the topics.
     ///
     /// # Errors
     /// The request failed. Each topic has its own result.
@@ -105,8 +112,29 @@ impl Admin {
         };
         let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
         let responses = self.within_quota(&names, ask).await?;
+        if !validate_only {
+            let _ = timeout(KNOWN_WITHIN, self.until_known(&responses)).await;
+        }
         names.iter().for_each(|name| self.cluster().invalidate(name));
         Ok(in_order(names.into_iter(), responses, topic_subject))
+    }
+
+    /// The broker that answers lookups may lag behind the controller.
+    fn until_known<'a>(&'a self, responses: &'a Answers<CreatedTopic>) -> BoxFuture<'a, ()> {
+        let names: Vec<&str> = responses
+            .iter()
+            .filter(|(_, own)| own.as_ref().err().is_none_or(|error| error.code == KafkaError::TOPIC_ALREADY_EXISTS))
+            .map(|(name, _)| name.as_str())
+            .collect();
+        let is_unknown = |error: &KafkaError| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION;
+        Box::pin(async move {
+            while !names.is_empty()
+                && let Ok(found) = self.cluster().describe(Some(&names)).await
+                && found.topics.iter().any(|(_, topic)| topic.as_ref().is_err_and(is_unknown))
+            {
+                sleep(POLL_INTERVAL).await;
+            }
+        })
     }
 
     /// Deletes topics by name.
@@ -229,4 +257,29 @@ fn creatable(topic: &NewTopic) -> CreatableTopic {
         .with_num_partitions(topic.partitions.unwrap_or(-1))
         .with_replication_factor(topic.replication_factor.unwrap_or(-1))
         .with_configs(topic.configs.iter().map(config).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Client,
+        fake_broker::{FakeCluster, TOPIC},
+    };
+
+    #[tokio::test(start_paused = true)]
+    async fn a_created_topic_is_found_although_a_broker_learns_of_it_late() {
+        let cluster = FakeCluster::new();
+        cluster.state().unknown_topics = true;
+        let admin = Client::connect(cluster.config()).await.unwrap().admin();
+        let learning = async {
+            sleep(Duration::from_secs(1)).await;
+            cluster.state().unknown_topics = false;
+        };
+        let creating = async {
+            assert!(admin.create_topics(&[NewTopic::new(TOPIC)], false).await.unwrap()[0].1.is_ok());
+            assert!(admin.describe_topics(&[TOPIC]).await.unwrap()[0].1.is_ok());
+        };
+        tokio::join!(learning, creating);
+    }
 }
