@@ -18,7 +18,7 @@ fn main() {
     if links_with(&argument) == Some(true) {
         println!("cargo::rustc-link-arg-bins={argument}");
     } else {
-        println!("cargo::warning=The linker cannot use {SCRIPT}, so a broker will need about 5 MB more memory.");
+        println!("cargo::warning=The linker cannot use {SCRIPT}, so a broker will need up to 5 MB more memory.");
     }
 }
 
