@@ -4,6 +4,7 @@
 use std::{
     env,
     io::Write,
+    path::Path,
     process::{Command, Stdio},
 };
 
@@ -11,7 +12,8 @@ const SCRIPT: &str = "src/code_order.ld";
 
 fn main() {
     println!("cargo::rerun-if-changed={SCRIPT}");
-    if variable("PROFILE") != "release" {
+    // Only the folder tells the profile. In `release`, the script would take seven seconds and save little.
+    if !Path::new(&variable("OUT_DIR")).ancestors().take(5).any(|folder| folder.ends_with("dist")) {
         return;
     }
     let argument = format!("-T{}/{SCRIPT}", variable("CARGO_MANIFEST_DIR"));
