@@ -110,6 +110,23 @@ pub struct BatchHeader {
 }
 
 impl BatchHeader {
+    /// The header of a batch that has no records, no offsets and no producer. Its length and checksum are not set.
+    pub const EMPTY: Self = Self {
+        base_offset: 0,
+        batch_length: 0,
+        partition_leader_epoch: -1,
+        magic: 2,
+        crc: 0,
+        attributes: Attributes(0),
+        last_offset_delta: -1,
+        base_timestamp: -1,
+        max_timestamp: -1,
+        producer_id: -1,
+        producer_epoch: -1,
+        base_sequence: -1,
+        records_count: 0,
+    };
+
     /// Parses a header from the first 61 bytes and ignores the rest.
     ///
     /// # Errors

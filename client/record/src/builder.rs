@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::{
-    batch::{self, Attributes, BatchError, BatchHeader, HEADER_LEN, LENGTH_PREFIX, TimestampType},
+    batch::{self, BatchError, BatchHeader, HEADER_LEN, LENGTH_PREFIX, TimestampType},
     compression::{Compression, CompressionError, Deflater},
     inflate::{INFLATED_BYTES_MAX, Inflater},
     record::{self, Record, RecordError, Records},
@@ -33,22 +33,7 @@ impl Default for BatchBuilder {
 impl BatchBuilder {
     /// An empty, uncompressed batch without producer id.
     pub fn new() -> Self {
-        let header = BatchHeader {
-            base_offset: 0,
-            batch_length: 0,
-            partition_leader_epoch: -1,
-            magic: 2,
-            crc: 0,
-            attributes: Attributes::default(),
-            last_offset_delta: -1,
-            base_timestamp: -1,
-            max_timestamp: -1,
-            producer_id: -1,
-            producer_epoch: -1,
-            base_sequence: -1,
-            records_count: 0,
-        };
-        Self { header, compression: Compression::None, level: None, records: Vec::new() }
+        Self { header: BatchHeader::EMPTY, compression: Compression::None, level: None, records: Vec::new() }
     }
 
     /// Sets the codec and its level.

@@ -45,19 +45,14 @@ impl EndTransactionMarker {
         let mut record = Vec::new();
         write_record(&mut record, 0, 0, Some(&key), Some(&value), std::iter::empty());
         let header = BatchHeader {
-            base_offset: 0,
-            batch_length: 0,
-            partition_leader_epoch: -1,
-            magic: 2,
-            crc: 0,
             attributes: Attributes(TRANSACTIONAL | CONTROL),
             last_offset_delta: 0,
             base_timestamp: timestamp_ms,
             max_timestamp: timestamp_ms,
             producer_id,
             producer_epoch,
-            base_sequence: -1,
             records_count: 1,
+            ..BatchHeader::EMPTY
         };
         sealed(header, &record)
     }

@@ -80,18 +80,9 @@ pub struct SegmentHeader {
 pub(super) fn internal(kind: InternalKind, payload: &[u8], base_offset: i64, leader_epoch: i32) -> Bytes {
     let header = BatchHeader {
         base_offset,
-        batch_length: 0,
         partition_leader_epoch: leader_epoch,
-        magic: 2,
-        crc: 0,
         attributes: Attributes(CONTROL),
-        last_offset_delta: -1,
-        base_timestamp: -1,
-        max_timestamp: -1,
-        producer_id: -1,
-        producer_epoch: -1,
-        base_sequence: -1,
-        records_count: 0,
+        ..BatchHeader::EMPTY
     };
     builder::sealed(header, &[&[kind as u8], payload].concat())
 }

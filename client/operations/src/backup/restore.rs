@@ -7,7 +7,7 @@ use tidemark_client::{
     admin::CommittedOffset,
     wire::backup::{AlterRestoreRequest, BEGIN, CONFIRM, FINISH, RestoreAppendRequest, RestoredTopic},
 };
-use tidemark_record::{Attributes, BatchHeader, builder::sealed};
+use tidemark_record::{BatchHeader, builder::sealed};
 
 use super::{
     Directory, Manifest, Progress,
@@ -132,20 +132,5 @@ impl Target<'_> {
 
 /// Returns a batch without records, which gives a log its end after the records there were deleted.
 fn empty_batch(base_offset: i64) -> Bytes {
-    let header = BatchHeader {
-        base_offset,
-        batch_length: 0,
-        partition_leader_epoch: -1,
-        magic: 2,
-        crc: 0,
-        attributes: Attributes(0),
-        last_offset_delta: 0,
-        base_timestamp: -1,
-        max_timestamp: -1,
-        producer_id: -1,
-        producer_epoch: -1,
-        base_sequence: -1,
-        records_count: 0,
-    };
-    sealed(header, &[])
+    sealed(BatchHeader { base_offset, last_offset_delta: 0, ..BatchHeader::EMPTY }, &[])
 }
