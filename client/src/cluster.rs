@@ -198,8 +198,8 @@ impl Cluster {
     }
 
     /// Borrows an exclusive connection for a request that the broker may delay. Return it with [`Self::give_back`].
-    pub(crate) async fn lend(&self, id: i32, purpose: Purpose) -> Result<Connection, ClientError> {
-        self.pool.lend(&self.address_of(id)?, purpose, &self.config).await
+    pub(crate) fn lend(&self, id: i32, purpose: Purpose) -> BoxFuture<'_, Result<Connection, ClientError>> {
+        Box::pin(async move { self.pool.lend(&self.address_of(id)?, purpose, &self.config).await })
     }
 
     fn address_of(&self, id: i32) -> Result<String, ClientError> {
@@ -243,15 +243,17 @@ impl Cluster {
     }
 
     /// Connects to the controller, or else to any broker, which forwards the request (KIP-590).
-    pub(crate) async fn controller(&self) -> Result<Connection, ClientError> {
-        let controller = self.known.read().controller;
-        match controller {
-            Some(id) => match self.broker(id).await {
-                Ok(connection) => Ok(connection),
-                Err(_) => self.any().await,
-            },
-            None => self.any().await,
-        }
+    pub(crate) fn controller(&self) -> BoxFuture<'_, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            let controller = self.known.read().controller;
+            match controller {
+                Some(id) => match self.broker(id).await {
+                    Ok(connection) => Ok(connection),
+                    Err(_) => self.any().await,
+                },
+                None => self.any().await,
+            }
+        })
     }
 
     pub(crate) fn throttled_until(&self, traffic: Traffic) -> Option<Instant> {

@@ -118,7 +118,7 @@ impl Connection {
         let stream = opening.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         let stream =
             stream.map_err(|cause| ClientError::Connect { address: address.to_owned(), cause: cause.to_string() })?;
-        Box::pin(Self::open(address, stream, config)).await
+        Self::open(address, stream, config).await
     }
 
     /// Sets up a new stream: the TLS handshake if configured, then ApiVersions (KIP-511), then the login if configured.
@@ -127,30 +127,40 @@ impl Connection {
     /// A step makes no progress for the connect timeout, the peer is not a broker, or a certificate or the login is
     /// rejected.
     pub async fn open(address: &str, stream: Box<dyn Stream>, config: &ClientConfig) -> Result<Self, ClientError> {
-        let state = Arc::new(State::new(Arc::new(Progress::new(config.connector.hidden_bytes.clone()))));
-        let stream = Box::new(WatchedStream { stream, progress: Arc::clone(&state.progress) });
-        let stream = encrypt(address, stream, config, &state).await?;
-        let (requests, outgoing) = mpsc::channel(config.in_flight_max.max(1));
-        tasks::spawn(task::run(address.into(), stream, outgoing, config.response_bytes_max, Arc::clone(&state)));
-        let mut shared = Shared {
-            address: address.into(),
-            client_id: config.client_id.clone(),
-            request_timeout: config.connect_timeout,
-            in_flight: Arc::new(Semaphore::new(config.in_flight_max.max(1))),
-            requests,
-            versions: HashMap::new(),
-            own_versions: OnceLock::new(),
-            state,
-        };
-        shared.versions = shared.negotiate().await.map_err(|error| match shared.state.closure().cloned() {
-            Some(closure) if matches!(error, ClientError::Disconnected { .. }) => setup_error(address, closure),
-            _ => error,
-        })?;
-        if let Some(login) = config.security().login() {
-            shared.log_in(login).await?;
-        }
-        shared.request_timeout = config.request_timeout;
-        Ok(Self(Arc::new(shared)))
+        Self::boxed_open(address, stream, config).await
+    }
+
+    fn boxed_open<'a>(
+        address: &'a str,
+        stream: Box<dyn Stream>,
+        config: &'a ClientConfig,
+    ) -> BoxFuture<'a, Result<Self, ClientError>> {
+        Box::pin(async move {
+            let state = Arc::new(State::new(Arc::new(Progress::new(config.connector.hidden_bytes.clone()))));
+            let stream = Box::new(WatchedStream { stream, progress: Arc::clone(&state.progress) });
+            let stream = encrypt(address, stream, config, &state).await?;
+            let (requests, outgoing) = mpsc::channel(config.in_flight_max.max(1));
+            tasks::spawn(task::run(address.into(), stream, outgoing, config.response_bytes_max, Arc::clone(&state)));
+            let mut shared = Shared {
+                address: address.into(),
+                client_id: config.client_id.clone(),
+                request_timeout: config.connect_timeout,
+                in_flight: Arc::new(Semaphore::new(config.in_flight_max.max(1))),
+                requests,
+                versions: HashMap::new(),
+                own_versions: OnceLock::new(),
+                state,
+            };
+            shared.versions = shared.negotiate().await.map_err(|error| match shared.state.closure().cloned() {
+                Some(closure) if matches!(error, ClientError::Disconnected { .. }) => setup_error(address, closure),
+                _ => error,
+            })?;
+            if let Some(login) = config.security().login() {
+                shared.log_in(login).await?;
+            }
+            shared.request_timeout = config.request_timeout;
+            Ok(Self(Arc::new(shared)))
+        })
     }
 
     /// Sends a request and waits for its response. `build` receives the negotiated version.

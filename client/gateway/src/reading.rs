@@ -57,7 +57,7 @@ impl Reading {
             ..config
         };
         // The large future is boxed, so that it takes no space in an idle stream.
-        let reader = Box::pin(TopicReader::open(client, topic, config)).await?;
+        let reader = TopicReader::open(client, topic, config).await?;
         Ok(Self { budget: budget.clone(), reader, reservation: Reservation::default(), response_bytes })
     }
 

@@ -1,5 +1,6 @@
 //! Lists, describes and deletes groups through their coordinators. `group_offsets` handles committed offsets.
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, GroupId, HeartbeatRequest,
     ListGroupsRequest, ListGroupsResponse, consumer_group_describe_response as consumers,
@@ -103,31 +104,40 @@ impl Admin {
         Ok(groups)
     }
 
-    async fn groups_of(&self, broker: i32) -> Result<Vec<GroupListing>, ClientError> {
-        let connection = self.cluster().broker(broker).await?;
-        let response = connection.call(|_| ListGroupsRequest::default()).await?;
-        listed(response, broker).map_err(|error| ClientError::kafka(Subject::Named(format!("broker {broker}")), error))
+    fn groups_of(&self, broker: i32) -> BoxFuture<'_, Result<Vec<GroupListing>, ClientError>> {
+        Box::pin(async move {
+            let connection = self.cluster().broker(broker).await?;
+            let response = connection.call(|_| ListGroupsRequest::default()).await?;
+            listed(response, broker)
+                .map_err(|error| ClientError::kafka(Subject::Named(format!("broker {broker}")), error))
+        })
     }
 
     /// Describes groups of any type. An unknown group is GROUP_ID_NOT_FOUND (69), or has the state `Dead` on older
     /// brokers. The members of a streams group (KIP-1071) are not listed.
     pub async fn describe_groups(&self, groups: &[&str]) -> Outcomes<GroupDescription> {
-        let mut outcomes = Vec::with_capacity(groups.len());
-        for group in groups {
-            let build = |_| DescribeGroupsRequest::default().with_groups(vec![group_id(group)]);
-            let described = self.of_group(group, RetryPolicy::Always, build, |coordinator, response| {
-                let described = response.groups.into_iter().next().ok_or_else(left_out)?;
-                outcome(described.error_code, described.error_message.clone(), describe(described, coordinator))
-            });
-            let described = match described.await {
-                // Older versions report every group that is not a classic group as dead.
-                Ok(dead) if dead.state == DEAD => self.describe_newer(group).await.unwrap_or(Ok(dead)),
-                Err(error) if is_not_found(&error) => self.describe_newer(group).await.unwrap_or(Err(error)),
-                described => described,
-            };
-            outcomes.push(((*group).to_owned(), described));
-        }
-        outcomes
+        self.boxed_describe_groups(groups).await
+    }
+
+    fn boxed_describe_groups<'a>(&'a self, groups: &'a [&'a str]) -> BoxFuture<'a, Outcomes<GroupDescription>> {
+        Box::pin(async move {
+            let mut outcomes = Vec::with_capacity(groups.len());
+            for group in groups {
+                let build = |_| DescribeGroupsRequest::default().with_groups(vec![group_id(group)]);
+                let described = self.of_group(group, RetryPolicy::Always, build, |coordinator, response| {
+                    let described = response.groups.into_iter().next().ok_or_else(left_out)?;
+                    outcome(described.error_code, described.error_message.clone(), describe(described, coordinator))
+                });
+                let described = match described.await {
+                    // Older versions report every group that is not a classic group as dead.
+                    Ok(dead) if dead.state == DEAD => self.describe_newer(group).await.unwrap_or(Ok(dead)),
+                    Err(error) if is_not_found(&error) => self.describe_newer(group).await.unwrap_or(Err(error)),
+                    described => described,
+                };
+                outcomes.push(((*group).to_owned(), described));
+            }
+            outcomes
+        })
     }
 
     /// Describes a group of a type that DescribeGroups does not cover, or returns `None` if there is none.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     BrokerId, DeleteRecordsRequest, DeleteRecordsResponse, ListOffsetsRequest, ListOffsetsResponse,
     delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic},
@@ -119,44 +120,48 @@ impl Admin {
 }
 
 /// Looks up one offset of one partition.
-pub(crate) async fn list_offset(
-    cluster: &Cluster,
-    topic: &str,
+pub(crate) fn list_offset<'a>(
+    cluster: &'a Cluster,
+    topic: &'a str,
     partition: i32,
     spec: OffsetSpec,
     isolation: Isolation,
-) -> Result<ListedOffset, ClientError> {
-    let mut listed = list_offsets(cluster, &[(topic, partition, spec)], isolation).await;
-    listed.pop().map_or_else(|| Err(missing(topic, partition)), |(_, _, listed)| listed)
+) -> BoxFuture<'a, Result<ListedOffset, ClientError>> {
+    Box::pin(async move {
+        let mut listed = list_offsets(cluster, &[(topic, partition, spec)], isolation).await;
+        listed.pop().map_or_else(|| Err(missing(topic, partition)), |(_, _, listed)| listed)
+    })
 }
 
 /// Offsets of many partitions, each from its leader.
-pub(crate) async fn list_offsets(
-    cluster: &Cluster,
-    partitions: &[(&str, i32, OffsetSpec)],
+pub(crate) fn list_offsets<'a>(
+    cluster: &'a Cluster,
+    partitions: &'a [(&'a str, i32, OffsetSpec)],
     isolation: Isolation,
-) -> PartitionOutcomes<ListedOffset> {
-    let topic = |name: &str, requested: &BTreeMap<i32, OffsetSpec>| {
-        let partition = |(&partition, spec): (&i32, &OffsetSpec)| {
-            ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(spec.code())
+) -> BoxFuture<'a, PartitionOutcomes<ListedOffset>> {
+    Box::pin(async move {
+        let topic = |name: &str, requested: &BTreeMap<i32, OffsetSpec>| {
+            let partition = |(&partition, spec): (&i32, &OffsetSpec)| {
+                ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(spec.code())
+            };
+            let partitions = requested.iter().map(partition).collect();
+            ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(partitions)
         };
-        let partitions = requested.iter().map(partition).collect();
-        ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(partitions)
-    };
-    let build = |requested: &PartitionQueries<'_, OffsetSpec>| {
-        ListOffsetsRequest::default()
-            .with_replica_id(BrokerId(-1))
-            .with_isolation_level(i8::from(isolation == Isolation::ReadCommitted))
-            .with_topics(requested.iter().map(|(name, requested)| topic(name, requested)).collect())
-    };
-    let read = |response: ListOffsetsResponse| {
-        let results = response.topics.into_iter().flat_map(|topic| {
-            let name = topic.name.to_string();
-            topic.partitions.into_iter().map(move |partition| (name.clone(), listed(&partition)))
-        });
-        results.collect()
-    };
-    from_leaders(cluster, partitions, build, read).await
+        let build = |requested: &PartitionQueries<'_, OffsetSpec>| {
+            ListOffsetsRequest::default()
+                .with_replica_id(BrokerId(-1))
+                .with_isolation_level(i8::from(isolation == Isolation::ReadCommitted))
+                .with_topics(requested.iter().map(|(name, requested)| topic(name, requested)).collect())
+        };
+        let read = |response: ListOffsetsResponse| {
+            let results = response.topics.into_iter().flat_map(|topic| {
+                let name = topic.name.to_string();
+                topic.partitions.into_iter().map(move |partition| (name.clone(), listed(&partition)))
+            });
+            results.collect()
+        };
+        from_leaders(cluster, partitions, build, read).await
+    })
 }
 
 fn listed(partition: &ListOffsetsPartitionResponse) -> (i32, Result<ListedOffset, KafkaError>) {

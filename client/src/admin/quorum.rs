@@ -1,5 +1,6 @@
 //! Describes and changes the metadata quorum, and unregisters brokers.
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     AddRaftVoterRequest, BrokerId, DescribeClusterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest,
     UnregisterBrokerRequest,
@@ -135,14 +136,16 @@ impl Admin {
     }
 }
 
-async fn query_quorum(connection: &Connection) -> Result<QuorumDescription, ClientError> {
-    let build = |_| {
-        let topic = RequestedTopic::default()
-            .with_topic_name(topic_name(METADATA_TOPIC))
-            .with_partitions(vec![RequestedPartition::default()]);
-        DescribeQuorumRequest::default().with_topics(vec![topic])
-    };
-    read_quorum(connection.call(build).await?).map_err(|error| ClientError::kafka(Subject::Cluster, error))
+fn query_quorum(connection: &Connection) -> BoxFuture<'_, Result<QuorumDescription, ClientError>> {
+    Box::pin(async move {
+        let build = |_| {
+            let topic = RequestedTopic::default()
+                .with_topic_name(topic_name(METADATA_TOPIC))
+                .with_partitions(vec![RequestedPartition::default()]);
+            DescribeQuorumRequest::default().with_topics(vec![topic])
+        };
+        read_quorum(connection.call(build).await?).map_err(|error| ClientError::kafka(Subject::Cluster, error))
+    })
 }
 
 fn read_quorum(response: DescribeQuorumResponse) -> Result<QuorumDescription, KafkaError> {

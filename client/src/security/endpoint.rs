@@ -4,6 +4,7 @@ use std::{error::Error, time::Duration};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http_body_util::{BodyExt, Limited};
 use hyper::{Method, Request, StatusCode, Uri, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
@@ -108,18 +109,24 @@ impl HttpEndpoint {
         timeout(REQUEST_TIMEOUT, self.exchange(request, bytes_max)).await?
     }
 
-    async fn exchange(&self, request: Request<String>, bytes_max: usize) -> Result<(StatusCode, Bytes), Failure> {
-        let mut stream: Box<dyn Stream> = Box::new(stream::tcp(self.address.clone()).await?);
-        if let Some(tls) = &self.tls {
-            stream = tls.encrypt(&self.address, stream).await?;
-        }
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        let exchange = async move {
-            let (head, body) = sender.send_request(request).await?.into_parts();
-            Ok((head.status, Limited::new(body, bytes_max).collect().await?.to_bytes()))
-        };
-        // The connection ends when `exchange` drops the sender, and its errors also reach `exchange`.
-        tokio::join!(exchange, connection).0
+    fn exchange(
+        &self,
+        request: Request<String>,
+        bytes_max: usize,
+    ) -> BoxFuture<'_, Result<(StatusCode, Bytes), Failure>> {
+        Box::pin(async move {
+            let mut stream: Box<dyn Stream> = Box::new(stream::tcp(self.address.clone()).await?);
+            if let Some(tls) = &self.tls {
+                stream = tls.encrypt(&self.address, stream).await?;
+            }
+            let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+            let exchange = async move {
+                let (head, body) = sender.send_request(request).await?.into_parts();
+                Ok((head.status, Limited::new(body, bytes_max).collect().await?.to_bytes()))
+            };
+            // The connection ends when `exchange` drops the sender, and its errors also reach `exchange`.
+            tokio::join!(exchange, connection).0
+        })
     }
 }
 

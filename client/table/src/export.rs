@@ -1,5 +1,6 @@
 //! Turns a range into the bytes of a table, piece by piece and in bounded memory.
 
+use futures_util::future::BoxFuture;
 use serde_json::{Map, Value};
 use tidemark_client::{Client, Cursor, Record};
 use tidemark_query::{Decoder, Row};
@@ -88,23 +89,25 @@ impl Export {
     ///
     /// # Errors
     /// The table cannot be completed. The bytes so far must not be taken for one.
-    pub async fn next(&mut self) -> Result<Option<Vec<u8>>, ExportError> {
-        if self.has_ended {
-            return Ok(None);
-        }
-        for _ in 0..PIECE_RECORDS {
-            if self.bytes >= self.config.bytes_max || !self.step().await? {
-                return Box::pin(self.finish()).await.map(Some);
+    pub fn next(&mut self) -> BoxFuture<'_, Result<Option<Vec<u8>>, ExportError>> {
+        Box::pin(async move {
+            if self.has_ended {
+                return Ok(None);
             }
-            let piece = match &mut self.writer {
-                Writer::Parquet(writer) if writer.is_full() => Box::pin(writer.flush()).await?,
-                _ if self.text.len() >= PIECE_BYTES => std::mem::take(&mut self.text),
-                _ => continue,
-            };
-            self.bytes += piece.len() as u64;
-            return Ok(Some(piece));
-        }
-        Ok(Some(Vec::new()))
+            for _ in 0..PIECE_RECORDS {
+                if self.bytes >= self.config.bytes_max || !self.step().await? {
+                    return Box::pin(self.finish()).await.map(Some);
+                }
+                let piece = match &mut self.writer {
+                    Writer::Parquet(writer) if writer.is_full() => Box::pin(writer.flush()).await?,
+                    _ if self.text.len() >= PIECE_BYTES => std::mem::take(&mut self.text),
+                    _ => continue,
+                };
+                self.bytes += piece.len() as u64;
+                return Ok(Some(piece));
+            }
+            Ok(Some(Vec::new()))
+        })
     }
 
     /// Whether the last bytes have been returned.

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{BoxFuture, try_join_all};
 use tidemark_client::{
     Bound, Client, Cursor, Event, Isolation, Missed, Next, Position, TopicReader, TopicReaderConfig, admin::OffsetSpec,
 };
@@ -56,20 +56,26 @@ impl TableRange {
     ///
     /// # Errors
     /// The bounds are reversed, a topic or a partition is unknown, or a request failed.
-    pub async fn resolve(client: &Client, topics: &[String], config: &TopicReaderConfig) -> Result<Self, ExportError> {
-        if config.is_reversed() {
-            return Err(ExportError::Reversed);
-        }
-        let (timestamps, ends_at_latest) = (config.timestamps(), config.to == Bound::Latest);
-        let mut range =
-            Self { parts: Vec::new(), missed: Vec::new(), timestamps, isolation: config.isolation, ends_at_latest };
-        for some in topics.chunks(CONCURRENT_TOPICS) {
-            for (parts, missed) in try_join_all(some.iter().map(|topic| parts_of(client, topic, config))).await? {
-                range.parts.extend(parts);
-                range.missed.extend(missed);
+    pub fn resolve<'a>(
+        client: &'a Client,
+        topics: &'a [String],
+        config: &'a TopicReaderConfig,
+    ) -> BoxFuture<'a, Result<Self, ExportError>> {
+        Box::pin(async move {
+            if config.is_reversed() {
+                return Err(ExportError::Reversed);
             }
-        }
-        Ok(range)
+            let (timestamps, ends_at_latest) = (config.timestamps(), config.to == Bound::Latest);
+            let mut range =
+                Self { parts: Vec::new(), missed: Vec::new(), timestamps, isolation: config.isolation, ends_at_latest };
+            for some in topics.chunks(CONCURRENT_TOPICS) {
+                for (parts, missed) in try_join_all(some.iter().map(|topic| parts_of(client, topic, config))).await? {
+                    range.parts.extend(parts);
+                    range.missed.extend(missed);
+                }
+            }
+            Ok(range)
+        })
     }
 
     /// Returns the same range for other offsets.

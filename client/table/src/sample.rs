@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use tidemark_client::{Client, Event, Order, Position};
 use tidemark_query::{AvroSchema, Decoder, Query, Row, Type, Value, json};
 
@@ -23,33 +24,35 @@ const FETCH_BYTES: usize = 256 << 10;
 ///
 /// # Errors
 /// The records or their schemas cannot be read.
-pub async fn sample(
-    client: &Client,
-    config: &ExportConfig,
-    range: &TableRange,
-    known: Option<&Shape>,
-    progress: &(dyn Fn(u64) + Sync),
-) -> Result<Shape, ExportError> {
-    let parts: Vec<_> = range.parts.iter().filter(|part| part.offsets() > 0).collect();
-    let wanted = config.sample.div_ceil(parts.len().max(1) as u64).max(RECORDS_MIN.min(config.sample));
-    let samples = [(); 2].map(|()| Sample::new(&config.query));
-    let mut sampler = Sampler { client, config, range, decoder: config.decoder(), samples, read: 0, progress };
-    for part in parts.into_iter().filter(|_| known.is_none() || has_fields(&config.query)) {
-        if let Some(start) = sampler.read(part, Order::Arrival, wanted).await? {
-            sampler.read(&Part { start, ..part.clone() }, Order::NewestFirst, wanted).await?;
+pub fn sample<'a>(
+    client: &'a Client,
+    config: &'a ExportConfig,
+    range: &'a TableRange,
+    known: Option<&'a Shape>,
+    progress: &'a (dyn Fn(u64) + Sync),
+) -> BoxFuture<'a, Result<Shape, ExportError>> {
+    Box::pin(async move {
+        let parts: Vec<_> = range.parts.iter().filter(|part| part.offsets() > 0).collect();
+        let wanted = config.sample.div_ceil(parts.len().max(1) as u64).max(RECORDS_MIN.min(config.sample));
+        let samples = [(); 2].map(|()| Sample::new(&config.query));
+        let mut sampler = Sampler { client, config, range, decoder: config.decoder(), samples, read: 0, progress };
+        for part in parts.into_iter().filter(|_| known.is_none() || has_fields(&config.query)) {
+            if let Some(start) = sampler.read(part, Order::Arrival, wanted).await? {
+                sampler.read(&Part { start, ..part.clone() }, Order::NewestFirst, wanted).await?;
+            }
         }
-    }
-    let [matching, others] = sampler.samples;
-    // The types are kept for good, so they must not be chosen before any record could be decoded.
-    if let Some(Decoder { undecoded, .. }) = sampler.decoder.filter(|decoder| decoder.undecoded.records > 0)
-        && config.waits_for_schemas()
-        && known.is_none()
-        && matching.records + others.records == 0
-    {
-        return Err(ExportError::Undecoded(undecoded.first));
-    }
-    // A table without rows gets the columns of the records that do not match.
-    Ok(if matching.records > 0 || known.is_some() { matching } else { others }.shape(known, config.is_incremental))
+        let [matching, others] = sampler.samples;
+        // The types are kept for good, so they must not be chosen before any record could be decoded.
+        if let Some(Decoder { undecoded, .. }) = sampler.decoder.filter(|decoder| decoder.undecoded.records > 0)
+            && config.waits_for_schemas()
+            && known.is_none()
+            && matching.records + others.records == 0
+        {
+            return Err(ExportError::Undecoded(undecoded.first));
+        }
+        // A table without rows gets the columns of the records that do not match.
+        Ok(if matching.records > 0 || known.is_some() { matching } else { others }.shape(known, config.is_incremental))
+    })
 }
 
 struct Sampler<'a> {

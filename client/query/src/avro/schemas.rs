@@ -2,6 +2,7 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tidemark_system::Mutex;
 use tokio::time::{Instant, sleep};
@@ -67,28 +68,30 @@ impl Schemas {
         Err(format!("{} has no schema with the id {id}", self.name))
     }
 
-    async fn look_up(&self, id: u32, patience: Duration) -> Result<Found, SchemaError> {
-        let (begun, patience) =
-            (Instant::now(), if self.cache.lock().has_given_up { Duration::ZERO } else { patience });
-        let found = loop {
-            match load(&mut *self.origin.lock().await, id).await? {
-                None if begun.elapsed() < patience => {}
-                found => break found,
+    fn look_up(&self, id: u32, patience: Duration) -> BoxFuture<'_, Result<Found, SchemaError>> {
+        Box::pin(async move {
+            let (begun, patience) =
+                (Instant::now(), if self.cache.lock().has_given_up { Duration::ZERO } else { patience });
+            let found = loop {
+                match load(&mut *self.origin.lock().await, id).await? {
+                    None if begun.elapsed() < patience => {}
+                    found => break found,
+                }
+                sleep(RETRY_PAUSE).await;
+            };
+            let mut cache = self.cache.lock();
+            let Some(found) = found else {
+                cache.has_given_up |= !patience.is_zero();
+                cache.unknown.insert(id, Instant::now());
+                return Ok(self.unknown(id));
+            };
+            if cache.known.len() >= KNOWN_MAX {
+                cache.known.clear();
             }
-            sleep(RETRY_PAUSE).await;
-        };
-        let mut cache = self.cache.lock();
-        let Some(found) = found else {
-            cache.has_given_up |= !patience.is_zero();
-            cache.unknown.insert(id, Instant::now());
-            return Ok(self.unknown(id));
-        };
-        if cache.known.len() >= KNOWN_MAX {
-            cache.known.clear();
-        }
-        let found = found.map_err(|cause| format!("schema {id} {cause}"));
-        cache.has_given_up = false;
-        Ok(cache.known.entry(id).or_insert(found).clone())
+            let found = found.map_err(|cause| format!("schema {id} {cause}"));
+            cache.has_given_up = false;
+            Ok(cache.known.entry(id).or_insert(found).clone())
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::BoxFuture};
 use tokio::{
     task::yield_now,
     time::{Instant, timeout},
@@ -65,36 +65,38 @@ impl TopicReader {
     ///
     /// # Errors
     /// As [`Self::next`].
-    pub async fn load(&mut self) -> Result<(), ReadError> {
-        let Some((state, at)) = self.first().filter(|_| self.peek() == Next::Unknown) else { return Ok(()) };
-        if state == State::Failed {
-            return self.change(at, |lane| lane.error.take()).map_or(Ok(()), |error| Err(*error));
-        }
-        if self.merge.lanes()[at].scan.has_input() {
-            let next_in_turn = self.merge.in_state(state, self.progress.turn).next();
-            self.decode(next_in_turn.filter(|_| state == State::Decodable).unwrap_or(at));
-            if self.config.reads_ahead && !self.batches.is_fetching(FetchKind::Exclusive) {
-                self.fetch(None);
+    pub fn load(&mut self) -> BoxFuture<'_, Result<(), ReadError>> {
+        Box::pin(async move {
+            let Some((state, at)) = self.first().filter(|_| self.peek() == Next::Unknown) else { return Ok(()) };
+            if state == State::Failed {
+                return self.change(at, |lane| lane.error.take()).map_or(Ok(()), |error| Err(*error));
             }
+            if self.merge.lanes()[at].scan.has_input() {
+                let next_in_turn = self.merge.in_state(state, self.progress.turn).next();
+                self.decode(next_in_turn.filter(|_| state == State::Decodable).unwrap_or(at));
+                if self.config.reads_ahead && !self.batches.is_fetching(FetchKind::Exclusive) {
+                    self.fetch(None);
+                }
+                self.fetch_idle();
+                self.batches.receive().now_or_never();
+                self.absorb();
+                if self.progress.work >= WINDOW_BYTES_MAX {
+                    self.progress.work = 0;
+                    yield_now().await;
+                }
+                return Ok(());
+            }
+            self.fetch(Some(at));
             self.fetch_idle();
-            self.batches.receive().now_or_never();
-            self.absorb();
-            if self.progress.work >= WINDOW_BYTES_MAX {
-                self.progress.work = 0;
-                yield_now().await;
+            if self.config.follows && self.config.order == Order::Arrival {
+                // A broker that does not respond must not hide the new records of other brokers.
+                let _ = timeout(IDLE_INTERVAL, self.batches.receive()).await;
+            } else {
+                self.batches.receive().await;
             }
-            return Ok(());
-        }
-        self.fetch(Some(at));
-        self.fetch_idle();
-        if self.config.follows && self.config.order == Order::Arrival {
-            // A broker that does not respond must not hide the new records of other brokers.
-            let _ = timeout(IDLE_INTERVAL, self.batches.receive()).await;
-        } else {
-            self.batches.receive().await;
-        }
-        self.absorb();
-        Ok(())
+            self.absorb();
+            Ok(())
+        })
     }
 
     /// Waits up to `wait_max` for new records while [`Self::peek`] says [`Next::CaughtUp`]. It may return earlier
@@ -102,33 +104,37 @@ impl TopicReader {
     ///
     /// # Errors
     /// The reader does not follow, and a log has ended before its range for the client's retry timeout.
-    pub async fn wait(&mut self, wait_max: Duration) -> Result<(), ReadError> {
-        let Some((State::Idle, first)) = self.first().filter(|_| self.notices.is_empty()) else { return Ok(()) };
-        let (now, lane) = (Instant::now(), &self.merge.lanes()[first]);
-        let stalled = now - *self.progress.stalled_since.get_or_insert(now);
-        if let Some(bounds) =
-            lane.bounds.filter(|_| !self.config.follows && stalled > self.client.cluster().retry().timeout)
-        {
-            let (topic, partition, offset) = (self.topic.clone(), lane.partition, lane.offsets.end);
-            self.progress.stalled_since = None;
-            return Err(ReadError::OffsetOutOfRange {
-                topic,
-                partition,
-                offset,
-                earliest: bounds.log_start_offset,
-                latest: bounds.end,
-            });
-        }
-        self.progress.has_begun = true;
-        self.refresh();
-        let is_timed = self.config.partitions.is_none() || !self.config.follows || self.config.timestamps().is_some();
-        self.set_limits(WAIT_BYTES, WAIT_BYTES, if is_timed { wait_max.min(REFRESH_INTERVAL) } else { wait_max });
-        let idle = self.merge.in_state(State::Idle, 0).map(|at| (&*self.topic, self.merge.lanes()[at].partition, true));
-        self.batches.start(idle, FetchKind::SharedWait);
-        self.batches.receive().await;
-        self.progress.idle_fetched = Instant::now();
-        self.absorb();
-        Ok(())
+    pub fn wait(&mut self, wait_max: Duration) -> BoxFuture<'_, Result<(), ReadError>> {
+        Box::pin(async move {
+            let Some((State::Idle, first)) = self.first().filter(|_| self.notices.is_empty()) else { return Ok(()) };
+            let (now, lane) = (Instant::now(), &self.merge.lanes()[first]);
+            let stalled = now - *self.progress.stalled_since.get_or_insert(now);
+            if let Some(bounds) =
+                lane.bounds.filter(|_| !self.config.follows && stalled > self.client.cluster().retry().timeout)
+            {
+                let (topic, partition, offset) = (self.topic.clone(), lane.partition, lane.offsets.end);
+                self.progress.stalled_since = None;
+                return Err(ReadError::OffsetOutOfRange {
+                    topic,
+                    partition,
+                    offset,
+                    earliest: bounds.log_start_offset,
+                    latest: bounds.end,
+                });
+            }
+            self.progress.has_begun = true;
+            self.refresh();
+            let is_timed =
+                self.config.partitions.is_none() || !self.config.follows || self.config.timestamps().is_some();
+            self.set_limits(WAIT_BYTES, WAIT_BYTES, if is_timed { wait_max.min(REFRESH_INTERVAL) } else { wait_max });
+            let idle =
+                self.merge.in_state(State::Idle, 0).map(|at| (&*self.topic, self.merge.lanes()[at].partition, true));
+            self.batches.start(idle, FetchKind::SharedWait);
+            self.batches.receive().await;
+            self.progress.idle_fetched = Instant::now();
+            self.absorb();
+            Ok(())
+        })
     }
 
     /// Decodes one window of a lane, and makes room for it.

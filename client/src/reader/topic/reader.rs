@@ -2,6 +2,7 @@
 
 use std::{collections::VecDeque, time::Duration};
 
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -67,31 +68,33 @@ impl TopicReader {
     ///
     /// # Errors
     /// The topic or a partition is unknown, or a request failed.
-    pub async fn open(client: Client, topic: &str, mut config: TopicReaderConfig) -> Result<Self, ReadError> {
-        config.follows &= config.order != Order::NewestFirst;
-        let mut opening = Opening::new(&client, topic, &config).await?;
-        let mut lanes = opening.lanes().await?;
-        if let Some(count) = config.last {
-            let existing = lanes.iter().zip(opening.latest()).map(|(lane, latest)| {
-                let offsets = lane.offsets.start..lane.offsets.end.min(latest.offset);
-                Lane::new(lane.partition, lane.position(), offsets)
-            });
-            let config = TopicReaderConfig { order: Order::NewestFirst, follows: false, ..config.clone() };
-            let mut newest = Self::over(&client, (topic, opening.topic.id), config, existing);
-            let starts = Box::pin(newest.pass(count)).await?;
-            for lane in lanes.iter_mut().filter(|_| newest.topic_id == opening.topic.id) {
-                lane.restart(starts.position(lane.partition).unwrap_or(lane.position()));
+    pub fn open(client: Client, topic: &str, mut config: TopicReaderConfig) -> BoxFuture<'_, Result<Self, ReadError>> {
+        Box::pin(async move {
+            config.follows &= config.order != Order::NewestFirst;
+            let mut opening = Opening::new(&client, topic, &config).await?;
+            let mut lanes = opening.lanes().await?;
+            if let Some(count) = config.last {
+                let existing = lanes.iter().zip(opening.latest()).map(|(lane, latest)| {
+                    let offsets = lane.offsets.start..lane.offsets.end.min(latest.offset);
+                    Lane::new(lane.partition, lane.position(), offsets)
+                });
+                let config = TopicReaderConfig { order: Order::NewestFirst, follows: false, ..config.clone() };
+                let mut newest = Self::over(&client, (topic, opening.topic.id), config, existing);
+                let starts = newest.pass(count).await?;
+                for lane in lanes.iter_mut().filter(|_| newest.topic_id == opening.topic.id) {
+                    lane.restart(starts.position(lane.partition).unwrap_or(lane.position()));
+                }
             }
-        }
-        let (notices, topic_id) = (opening.missed.into(), opening.topic.id);
-        // The lanes have all that the cursor said.
-        let from =
-            if let Bound::Cursor(cursor) = &mut config.from { std::mem::take(cursor) } else { Cursor::default() };
-        let mut reader = Self { notices, ..Self::over(&client, (topic, topic_id), config, lanes.into_iter()) };
-        if !reader.notices.is_empty() {
-            reader.invalid_cursor = from;
-        }
-        Ok(reader)
+            let (notices, topic_id) = (opening.missed.into(), opening.topic.id);
+            // The lanes have all that the cursor said.
+            let from =
+                if let Bound::Cursor(cursor) = &mut config.from { std::mem::take(cursor) } else { Cursor::default() };
+            let mut reader = Self { notices, ..Self::over(&client, (topic, topic_id), config, lanes.into_iter()) };
+            if !reader.notices.is_empty() {
+                reader.invalid_cursor = from;
+            }
+            Ok(reader)
+        })
     }
 
     fn over(
