@@ -94,7 +94,7 @@ impl ThreeBrokers {
         self.fleet.start_all_again(&ids.iter().map(|id| id - 1).collect::<Vec<_>>());
         until("all running brokers are found", || {
             let status = self.run(&["cluster", "status"]).success();
-            let up = status.lines().filter(|line| line.contains(" up ")).count();
+            let up = status.lines().filter(|line| line.contains("  up ")).count();
             up == self.all_running().count()
         });
     }

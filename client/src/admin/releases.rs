@@ -23,6 +23,8 @@ pub struct BrokerDescription {
     pub is_cordoned: bool,
     /// What it has written and sent.
     pub traffic: BrokerTraffic,
+    /// The free bytes of its disk that records cannot use.
+    pub reserve_bytes: i64,
 }
 
 impl Admin {
@@ -42,6 +44,7 @@ impl Admin {
                 problems: response.problems,
                 is_cordoned: response.is_cordoned,
                 traffic: response.traffic,
+                reserve_bytes: response.reserve_bytes,
             })
         })
         .await

@@ -31,6 +31,8 @@ fields! {
         is_cordoned: bool,
         /// What it has written and sent.
         traffic: BrokerTraffic,
+        /// The free bytes of its disk that records cannot use.
+        reserve_bytes: i64,
     }
 
     /// The totals of a broker since its start.

@@ -37,7 +37,7 @@ impl Partition {
         if needed > 1 {
             self.check_in_sync(needed)?;
         }
-        self.replica.check_free_space(bytes)?;
+        self.check_free_space(bytes)?;
         // The readiness check passes 0 bytes. One full hold must not take the whole broker out of service.
         if let Some(hold) = self.settings.load().hold.as_ref().filter(|_| bytes > 0) {
             self.check_hold(hold, bytes)?;

@@ -37,7 +37,7 @@ impl Partition {
         if needed > 1 {
             self.check_in_sync(needed)?;
         }
-        self.replica.check_free_space(records.len())?;
+        self.check_free_space(records.len())?;
         let now = self.clock.read();
         let now_ms = now.wall_ms;
         let (mut end, mut appended) = (expected_end, Vec::with_capacity(batches.len()));

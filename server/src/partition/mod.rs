@@ -28,6 +28,7 @@ mod expired_arrivals;
 mod expiry_clock;
 mod fetch;
 mod groups;
+mod handover;
 mod hold;
 mod intake;
 mod leadership;

@@ -5,7 +5,8 @@ use std::sync::{Arc, OnceLock, atomic::AtomicUsize};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use tidemark_record::BatchHeader;
-use tokio::sync::Notify;
+use tidemark_system::Mutex;
+use tokio::{sync::Notify, time::Instant};
 use uuid::Uuid;
 
 use super::{
@@ -65,6 +66,8 @@ pub struct Partition {
     /// The kind of replica that the metadata requires here.
     presence: ArcSwap<ExpectedReplica>,
     pub(super) leadership_cache: LeadershipCache,
+    /// When a full disk has last made this replica give up the leadership.
+    pub(super) handed_over: Mutex<Option<Instant>>,
     pub(super) dedup: DedupSlot,
     pub(super) reassignment: ReassignmentTarget,
     /// The replication factor from the metadata, or `usize::MAX` until it is known.
@@ -110,6 +113,7 @@ impl Partition {
             groups,
             presence: ArcSwap::from_pointee(ExpectedReplica::Solo),
             leadership_cache: LeadershipCache::default(),
+            handed_over: Mutex::default(),
             dedup: DedupSlot::default(),
             reassignment: ReassignmentTarget::default(),
             replication_factor: AtomicUsize::new(usize::MAX),
@@ -170,7 +174,7 @@ impl Partition {
             self.check_in_sync(needed)?;
         }
         if options.origin == AppendOrigin::Client {
-            self.replica.check_free_space(validated.batch.len())?;
+            self.check_free_space(validated.batch.len())?;
             if let Some(hold) = &settings.hold {
                 self.check_hold(hold, validated.batch.len())?;
             }

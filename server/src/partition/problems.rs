@@ -25,6 +25,11 @@ impl Partitions {
         problems.into_iter().filter_map(problem).collect()
     }
 
+    /// Returns the free bytes of the disk that clients cannot use.
+    pub(crate) fn reserve_bytes(&self) -> u64 {
+        self.storage.reserve_bytes()
+    }
+
     /// Returns whether the machine's clock is known to be behind.
     pub fn is_clock_behind(&self) -> bool {
         self.clock.read().is_behind()

@@ -6,7 +6,6 @@ use super::{partition::Partition, partitions::Partitions};
 use crate::{
     log::{ReadError, Suspect},
     os::{blocking::off_runtime, cached, disk::SharedFile},
-    tasks::{self, TaskKind},
 };
 
 impl Partitions {
@@ -30,26 +29,7 @@ impl Partition {
 
     fn suspect(&self, suspect: Suspect<'_>) {
         if self.replica.suspect(suspect) {
-            self.hand_over_leadership();
+            self.hand_over_leadership("this replica is unreadable");
         }
-    }
-
-    /// Transfers the leadership if this broker leads and another member has all records.
-    fn hand_over_leadership(&self) {
-        let own = self.replica.node();
-        let others = self.member_progress().into_iter().filter(|progress| Some(progress.node) != own);
-        let Some(to) = others.filter(|progress| progress.in_sync).map(|progress| progress.node).next() else { return };
-        let Some(groups) = self.groups.get().cloned() else { return };
-        let (replica, topic_id, partition) = (self.replica.clone(), self.topic_id(), self.partition_index());
-        tasks::spawn(TaskKind::Handover, async move {
-            match groups.transfer(&replica, to).await {
-                Ok(()) => {
-                    tracing::info!(%topic_id, partition, %to, "transferred the leadership, because this replica is unreadable")
-                }
-                Err(error) => {
-                    tracing::warn!(%topic_id, partition, %to, %error, "this replica is unreadable, and the leadership transfer failed");
-                }
-            }
-        });
     }
 }

@@ -39,6 +39,7 @@ fn describe(context: &RequestContext, broker_id: i32) -> Result<DescribeBrokerRe
     let traffic = BrokerTraffic { records_in, bytes_in, bytes_out: context.broker.metrics.response_bytes.get() as i64 };
     Ok(DescribeBrokerResponse {
         traffic,
+        reserve_bytes: context.broker.partitions.reserve_bytes() as i64,
         is_cordoned: image.is_cordoned(broker_id),
         error_code: NONE,
         level: image.level(),

@@ -316,6 +316,11 @@ impl Storage {
         !self.shared.free_space.take(0)
     }
 
+    /// The free bytes that clients cannot use.
+    pub(crate) fn reserve_bytes(&self) -> u64 {
+        self.shared.free_space.reserve_bytes
+    }
+
     /// The contents of `meta.properties`.
     pub fn properties(&self) -> Arc<MetaProperties> {
         self.properties.load_full()

@@ -18,26 +18,32 @@ const CHECK_INTERVAL_BYTES: u64 = 4 << 20;
 pub(in crate::raft) struct FreeSpace {
     disk: SharedDisk,
     dir: PathBuf,
-    reserve_bytes: u64,
+    pub reserve_bytes: u64,
     /// The bytes that may still be written before the next check.
     credit: AtomicU64,
     low: AtomicBool,
+    /// While space is low, the bytes that have not fitted. Smaller writes wait for them, so that the state is steady.
+    wanted: AtomicU64,
 }
 
 impl FreeSpace {
     pub fn new(disk: SharedDisk, dir: PathBuf, reserve_bytes: u64) -> Self {
-        Self { disk, dir, reserve_bytes, credit: AtomicU64::new(0), low: AtomicBool::new(false) }
+        Self { disk, dir, reserve_bytes, credit: 0.into(), low: false.into(), wanted: 0.into() }
     }
 
-    /// Whether `bytes` more may be written. While space is low, every call queries the file system.
+    /// Whether `bytes` more may be written. For 0 bytes, and while space is low, it always queries the file system.
     pub fn take(&self, bytes: u64) -> bool {
         let enough = |credit: u64| credit.checked_sub(bytes);
-        if !self.low.load(Relaxed) && self.credit.fetch_update(Relaxed, Relaxed, enough).is_ok() {
+        if bytes > 0 && !self.low.load(Relaxed) && self.credit.fetch_update(Relaxed, Relaxed, enough).is_ok() {
             return true;
         }
         // If the free space is unknown, allow the write. It will fail by itself on a full disk.
         let free = self.disk.free_space(&self.dir).unwrap_or(u64::MAX);
-        let low = free < self.reserve_bytes.saturating_add(bytes);
+        let fits = |bytes| free >= self.reserve_bytes.saturating_add(bytes);
+        // Space is not low just because a large compaction does not fit.
+        let wanted = bytes.max(self.wanted.load(Relaxed)).min(CHECK_INTERVAL_BYTES);
+        let low = !fits(wanted);
+        self.wanted.store(if low { wanted } else { 0 }, Relaxed);
         if low != self.low.swap(low, Relaxed) {
             if low {
                 tracing::error!(
@@ -50,6 +56,19 @@ impl FreeSpace {
             }
         }
         self.credit.store(CHECK_INTERVAL_BYTES.min(free.saturating_sub(self.reserve_bytes)), Relaxed);
-        !low
+        !low && fits(bytes)
     }
+}
+
+#[test]
+fn space_is_low_from_the_first_refusal_until_that_write_fits() {
+    let disk = crate::os::disk::SimDisk::new();
+    let space = FreeSpace::new(std::sync::Arc::new(disk.clone()), "/".into(), 1000);
+    let take = |free, bytes| {
+        disk.limit_free_space(Some(free));
+        space.take(bytes)
+    };
+    assert!(!take(1500, 600) && !take(1500, 0) && !take(1599, 1) && take(1600, 0));
+    assert!(!take(1 << 30, 1 << 31) && take(1 << 30, 1));
+    assert!(!take(999, 0), "another program has taken the space");
 }
