@@ -202,6 +202,11 @@ impl Choice {
         }
         Ok((directory, manifest))
     }
+
+    fn report(&self, manifest: &Manifest, state: &str) -> Result<(), Failure> {
+        manifest.warnings().for_each(|warning| output::note(&warning));
+        Ok(output::result(self.place.json, &manifest.summary(), &sentence(manifest, state))?)
+    }
 }
 
 fn list(place: &Place) -> Result<(), Failure> {
@@ -232,7 +237,7 @@ fn verify(choice: &Choice) -> Result<(), Failure> {
             .manifest(Some(number))
             .and_then(|one| directory.verify(&one, &move |step, bytes| meter.add(step, bytes)).map(|()| one))
         {
-            Ok(one) => output::result(choice.place.json, &one.summary(), &sentence(&one, "intact"))?,
+            Ok(one) => choice.report(&one, "intact")?,
             Err(error) => {
                 output::note(&error.to_string());
                 result = Err(Failure::already_reported());
@@ -254,7 +259,7 @@ impl Restore {
         let (meter, factor) = (Meter::new(Some(manifest.bytes())), self.replication_factor.unwrap_or(0));
         let notes =
             backup::restore(&admin, &directory, &manifest, factor, &move |step, bytes| meter.add(step, bytes)).await?;
-        output::result(self.choice.place.json, &manifest.summary(), &sentence(&manifest, "restored"))?;
+        self.choice.report(&manifest, "restored")?;
         let own = [
             has_other_id
                 .then_some("the cluster has a new id, so a mirror that copies from it needs `tidemark mirror resume`"),

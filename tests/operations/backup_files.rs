@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::PermissionsExt, process::Command};
 
-use harness::{files::files, flip};
+use harness::{Broker, files::files, flip};
 
 use super::setup::*;
 use crate::program::BINARY;
@@ -58,22 +58,44 @@ fn damage_in_any_file_is_found_before_a_restore_and_the_next_backup_is_whole() {
     assert_same(&old, &new, "consume t --json");
 }
 
+fn interrupt(backups: &Backups, old: &Broker, flags: &str) {
+    // The kernel ends the command in the middle of a batch.
+    let line = format!(
+        "ulimit -c 0; ulimit -f 1000; exec {BINARY} backup create {} -b {} {flags}",
+        backups.path().display(),
+        old.kafka()
+    );
+    assert!(!Command::new("sh").args(["-c", &line]).output().unwrap().status.success());
+}
+
 #[test]
 fn an_interrupted_backup_is_reported_and_leaves_the_earlier_one_intact() {
     let old = broker().start();
     cli(&old, "produce t first").success();
     let backups = Backups::of(&old);
     fill(&old, "t", 300);
-    // The kernel ends the command in the middle of a batch.
-    let line = format!(
-        "ulimit -c 0; ulimit -f 1000; exec {BINARY} backup create {} -b {}",
-        backups.path().display(),
-        old.kafka()
-    );
-    assert!(!Command::new("sh").args(["-c", &line]).output().unwrap().status.success());
+    interrupt(&backups, &old, "");
     backups.run(&old, "verify").fails_with("interrupted");
     backups.run(&old, "restore").fails_with("--backup 1");
     assert_eq!(cli(&backups.restored("--backup 1"), "consume t").success(), "first\n");
     backups.run(&old, "create").success();
     assert_same(&old, &backups.restored(""), "consume t --json");
+}
+
+#[test]
+fn after_a_failure_the_next_backup_frees_space_before_it_copies() {
+    let old = broker().start();
+    cli(&old, "produce t first").success();
+    cli(&old, "produce u first").success();
+    let backups = Backups::of(&old);
+    backups.run(&old, "create").success();
+    fill(&old, "t", 300);
+    interrupt(&backups, &old, "");
+    cli(&old, "topic delete t").success();
+    fill(&old, "u", 300);
+    interrupt(&backups, &old, "--keep 1");
+    let sizes = backups.path().join("data").read_dir().unwrap().map(|file| file.unwrap().metadata().unwrap().len());
+    assert_eq!(sizes.filter(|size| *size > 100_000).count(), 1);
+    assert!(!backups.path().join("000001.manifest").exists());
+    assert_eq!(cli(&backups.restored("--backup 2"), "consume t").success(), "first\n");
 }

@@ -126,4 +126,5 @@ fn a_backup_says_what_was_deleted_while_it_ran() {
     cli(&old, "topic config set expired retention.ms=1").success();
     creating.await_text("lacks topic deleted");
     creating.await_text("lacks 1000 offsets of topic expired");
+    assert!(backups.run(&old, "verify").err.contains("backup 1 lacks topic deleted"));
 }

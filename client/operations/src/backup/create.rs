@@ -49,13 +49,19 @@ pub fn create<'a>(
             last.map_err(|error| notes.push(format!("everything is copied again, because {error}"))).ok()
         });
         last.iter().try_for_each(|last| check_same_cluster(path, last, &exported))?;
+        let was_interrupted = directory.was_interrupted();
         let (unfinished, mut last) = (directory.begin()?, last.unwrap_or_default());
         let copier = Copier { client, directory: &directory, progress, bytes: 0.into(), overtaken: Default::default() };
         notes.extend(drop_unfit_files(&copier, &mut last, &sizes(&client.admin()).await, trusts_files));
-        let manifest = Manifest { number: last_number.unwrap_or(0) + 1, ..copy_all(&copier, last, &mut notes).await? };
+        if was_interrupted {
+            // The disk may be full. Older backups stay if the last one is damaged, and an error recurs below.
+            let _ = directory.prune(if notes.is_empty() { keep } else { usize::MAX });
+        }
+        let manifest = Manifest { number: last_number.unwrap_or(0) + 1, ..copy_all(&copier, last).await? };
         directory.complete(unfinished, &manifest)?;
         notes
             .extend(directory.prune(keep).err().map(|error| format!("unused files were not deleted, because {error}")));
+        notes.extend(manifest.warnings());
         let volatile = manifest.topics.iter().filter(|topic| topic.is_volatile);
         notes.extend(
             volatile.map(|topic| format!("the records of {} are left out, because the topic is volatile", topic.name)),
@@ -88,12 +94,12 @@ fn drop_unfit_files(copier: &Copier<'_>, last: &mut Manifest, sizes: &ByPartitio
     notes
 }
 
-async fn copy_all(copier: &Copier<'_>, mut last: Manifest, notes: &mut Vec<String>) -> Result<Manifest> {
-    let mut overtaken = String::new();
+async fn copy_all(copier: &Copier<'_>, mut last: Manifest) -> Result<Manifest> {
+    let (mut overtaken, mut losses) = (String::new(), Vec::new());
     for round in 0..ROUNDS_MAX {
         let mut next = patiently(&|| snapshot(copier.client)).await?;
         if round > 0 {
-            notes.extend(last.topics.iter().filter_map(|topic| loss(topic, &next)));
+            losses.extend(last.topics.iter().filter_map(|topic| loss(topic, &next)));
         }
         let mut jobs = Vec::<Pending<'_, ()>>::new();
         for Topic { name, id, partitions, .. } in &mut next.topics {
@@ -107,7 +113,7 @@ async fn copy_all(copier: &Copier<'_>, mut last: Manifest, notes: &mut Vec<Strin
         run_all(jobs).await?;
         match copier.overtaken.lock().take() {
             Some(topic) => (overtaken, last) = (topic, next),
-            None => return Ok(next),
+            None => return Ok(Manifest { losses, ..next }),
         }
     }
     Err(refused(
@@ -119,12 +125,11 @@ async fn copy_all(copier: &Copier<'_>, mut last: Manifest, notes: &mut Vec<Strin
 /// Says what a topic has lost between two rounds.
 fn loss(Topic { name, id, partitions, is_volatile }: &Topic, next: &Manifest) -> Option<String> {
     let Some(now) = next.topic(name, id) else {
-        return Some(format!("warning: the backup lacks topic {name}, which was deleted while it ran"));
+        return Some(format!("topic {name}, which was deleted while it ran"));
     };
     let lost: i64 =
         partitions.iter().zip(&now.partitions).map(|(then, now)| (now.start.min(then.end) - then.start).max(0)).sum();
-    (lost > 0 && !is_volatile)
-        .then(|| format!("warning: the backup lacks {lost} offsets of topic {name}, which were deleted while it ran"))
+    (lost > 0 && !is_volatile).then(|| format!("{lost} offsets of topic {name}, which were deleted while it ran"))
 }
 
 /// A cluster that waits for its restore has the old id, and its empty backups must not displace the real ones.

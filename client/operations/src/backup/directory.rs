@@ -1,7 +1,7 @@
 //! The directory with the backups of one cluster. Only its owner can enter it.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeSet, HashMap},
     fs::{self, File, Permissions, TryLockError},
     io::{self, Write},
     os::unix::fs::{OpenOptionsExt, PermissionsExt},
@@ -167,20 +167,30 @@ impl Directory {
         steps().map_err(|cause| failed(&self.path, &cause))
     }
 
-    /// Deletes all backups but the newest `keep`, and then the files that no backup needs.
+    /// Deletes all backups but the newest `keep`, and then the data that no backup needs.
     pub(super) fn prune(&self, keep: usize) -> Result {
         let remove = |path: PathBuf| fs::remove_file(&path).map_err(|cause| failed(&path, &cause));
         self.numbers()?.iter().rev().skip(keep).try_for_each(|number| remove(self.manifest_path(*number)))?;
         File::open(&self.path).and_then(|own| own.sync_all()).map_err(|cause| failed(&self.path, &cause))?;
-        let mut needed = BTreeSet::new();
+        let mut needed = HashMap::new();
         for number in self.numbers()? {
-            needed.extend(self.manifest(Some(number))?.files().map(|file| file.number));
+            for file in self.manifest(Some(number))?.files() {
+                let bytes = needed.entry(file.number).or_default();
+                *bytes = file.bytes.max(*bytes);
+            }
         }
         let number = |name: &String| u64::from_str_radix(name.strip_suffix(".log")?, 16).ok();
-        names(&self.path.join(DATA))?
-            .iter()
-            .filter_map(number)
-            .filter(|number| !needed.contains(number))
-            .try_for_each(|number| remove(self.data_path(number)))
+        names(&self.path.join(DATA))?.iter().filter_map(number).try_for_each(|number| {
+            let path = self.data_path(number);
+            match needed.get(&number) {
+                Some(bytes) => shorten(&path, *bytes).map_err(|cause| failed(&path, &cause)),
+                None => remove(path),
+            }
+        })
     }
+}
+
+/// Cuts off what an interrupted backup has appended.
+fn shorten(path: &Path, bytes: u64) -> io::Result<()> {
+    if fs::metadata(path)?.len() > bytes { File::options().write(true).open(path)?.set_len(bytes) } else { Ok(()) }
 }

@@ -25,6 +25,9 @@ pub struct Manifest {
     /// They are sorted by name.
     pub(super) topics: Vec<Topic>,
     pub(super) groups: Vec<Group>,
+    /// What was deleted before it could be copied.
+    #[serde(default)]
+    pub(super) losses: Vec<String>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -89,6 +92,11 @@ impl Manifest {
     /// Returns the size of all batches.
     pub fn bytes(&self) -> u64 {
         self.files().map(|file| file.bytes).sum()
+    }
+
+    /// Returns a sentence for each topic that has lost records while the backup ran.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.losses.iter().map(|loss| format!("warning: backup {} lacks {loss}", self.number))
     }
 
     /// Returns whether the backup has a topic.

@@ -145,6 +145,7 @@ async fn note(client: &Client, pause: &Pause) -> Result<Manifest> {
         metadata: BASE64_STANDARD.encode(exported.metadata),
         topics,
         groups,
+        losses: Vec::new(),
     })
 }
 
