@@ -55,7 +55,6 @@ walk(async (visit) => {
   await press('Command pump-1');
   await fill('Name', 'speed');
   await fill('Payload (optional)', '900');
-  await page.getByLabel('How long').selectOption('1 hour');
   await inspect('command');
   await press('Send');
   const command = await core.post('telemetry', { t: 21.5 }, { ...headers, 'hono-ttd': '30' });

@@ -136,6 +136,11 @@ walk(async (visit) => {
   await row('late-0.');
   await page.getByLabel('Range').selectOption('Last hour');
   await see('The search is complete, with 9 records.');
+  own.cli('topic create ahead --partitions 2');
+  own.cli('produce ahead --partition 0 --json', Array.from({ length: 100 }, (_, n) => late(n - 1)).join('\n'));
+  own.cli('produce ahead --partition 1 fresh');
+  await go('#/topics/ahead');
+  await row('fresh');
   await go('#/topics/missing');
   await page.getByRole('alert').getByText('does not exist').waitFor();
 });

@@ -7,11 +7,11 @@ import { contentType, laidOut } from '../lib/json.js';
 import { checkbox, choice, field, labelled } from '../lib/widgets.js';
 
 const LIFETIMES = [
-  ['', "The tenant's default"],
   ['5m', '5 minutes'],
   ['1h', '1 hour'],
   ['1d', '1 day'],
   ['7d', '7 days'],
+  ['', "The tenant's default, or not at all if it has none"],
 ];
 
 /** @param {import('../lib/view.js').View} view @param {string} device */
@@ -33,7 +33,7 @@ export function sendCommand(view, device) {
         headers: { 'Content-Type': contentType(body) },
       });
       if (response.status === 202)
-        return 'The command is stored. Only a response could show that the device has got it.';
+        return 'The command is accepted. Only a response could show that the device has got it.';
       const text = await response.text();
       return () =>
         tell(

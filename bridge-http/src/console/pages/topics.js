@@ -58,7 +58,7 @@ function create(view) {
       field(
         'Name',
         'topic',
-        { required: true, pattern: String.raw`[\w.\-]{1,249}` },
+        { required: true, pattern: String.raw`(?!\.\.?$)[\w.\-]{1,249}` },
         'Use letters, digits, dots, underscores and hyphens.',
       ),
       h('div', { class: 'pair' }, field('Partitions', 'partitions', amount), field('Replicas', 'replicas', amount)),

@@ -25,7 +25,9 @@ export function liveRecords(view) {
   const catchUp = async () => {
     if (!reader) {
       const first = new Reader(name, {}, { where });
-      [rows, reader] = [(await first.newest(ROWS)).reverse(), first];
+      // A record from the future holds back the rest of its partition, which would then displace newer records.
+      rows = (await first.newest(ROWS)).reverse().sort((one, other) => Number(other.timestamp) - Number(one.timestamp));
+      reader = first;
     }
     for (let pages = 0; pages < PAGES_MAX && view.isOpen; pages++) {
       rows = [...(await reader.next(1000)).reverse(), ...rows].slice(0, ROWS);
