@@ -78,6 +78,17 @@ pub(super) fn check_complete(plan: &Plan, state: &ClusterState) -> Result<(), Fa
     .next("add a broker (`tidemark cluster add`), or reduce the partition's replicas (`tidemark partition move`)"))
 }
 
+/// During an upgrade, the cluster stores settings that some brokers do not know.
+pub(super) fn warn_of_old_brokers(state: &ClusterState) {
+    let releases = state.descriptions.newest().into_iter().flat_map(|own| &own.releases);
+    for old in releases.filter(|one| one.level_max == 0) {
+        output::note(&format!(
+            "warning: broker {} has an old release, which ignores --throttle and gives partitions to drained brokers",
+            old.broker_id
+        ));
+    }
+}
+
 impl Balance {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let ((admin, state), print_line) =
@@ -89,9 +100,15 @@ impl Balance {
             ))
             .next("start it, or drain and remove it"));
         }
+        warn_of_old_brokers(&state);
         let plan = Plan::balance(&state);
         check_complete(&plan, &state)?;
         self.moves.print(&plan, self.yes)?;
+        for Placement { topic, partition, .. } in plan.crowded() {
+            output::note(&format!(
+                "warning: replicas of {topic}-{partition} share a rack, because the other racks lack the disk space"
+            ));
+        }
         for one in &state.brokers {
             let count = |replicas| {
                 plan.partitions.iter().filter(|own| own.to.iter().take(replicas).any(|id| *id == one.broker.id)).count()

@@ -3,7 +3,7 @@
 use clap::Args;
 use tidemark_operations::balance::{Placement, Plan};
 
-use super::balance::{MoveOptions, check_complete};
+use super::balance::{MoveOptions, check_complete, warn_of_old_brokers};
 use crate::{failure::Failure, output, partition::moved};
 
 const EXAMPLES: &str = "\
@@ -49,6 +49,7 @@ impl Drain {
                 "broker {id} gets new partitions again; `tidemark cluster balance` gives it existing ones"
             ))?);
         }
+        warn_of_old_brokers(&state);
         check_complete(&Plan::drain(&state, *id), &state)?;
         if !self.dry_run && state.broker(*id).is_some() && state.brokers.len() > 1 {
             if let Err(error) = admin.set_cordoned(*id, true).await {

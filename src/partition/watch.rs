@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 use tidemark_client::{
     Admin, ClientError, KafkaError,
     admin::{LogDir, OngoingMove, PartitionMove},
+    wire::broker::kind,
 };
+use tidemark_operations::health::Descriptions;
 use tokio::time::Instant;
 
 use crate::{
@@ -19,6 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the cluster may be unreachable before the command gives up.
 const UNREACHABLE_MAX: Duration = Duration::from_secs(60);
+const NEEDED: &str = "which is down; a move needs most of the old replicas, so start it even if its disk is lost";
 
 /// Starts all moves. If any is rejected, this prints its error and fails.
 pub(crate) async fn begin(admin: &Admin, moves: &[PartitionMove]) -> Result<(), Failure> {
@@ -107,6 +110,9 @@ async fn print_progress(
     // A broker may be restarting. The next report tries again.
     let Ok(dirs) = admin.describe_all_log_dirs(BROKER_TIMEOUT).await else { return Ok(()) };
     let held: BTreeMap<i32, Option<Vec<LogDir>>> = dirs.into_iter().map(|(broker, dirs)| (broker, dirs.ok())).collect();
+    let brokers = admin.describe_cluster().await.map(|cluster| cluster.brokers).unwrap_or_default();
+    let descriptions = Descriptions::query(admin, &brokers).await;
+    let is_full = |broker| descriptions.problems().any(|(id, problem)| id == broker && problem.kind == kind::DISK);
     let mine =
         |one: &&OngoingMove| open.iter().any(|other| other.topic == one.topic && other.partition == one.partition);
     for one in ongoing.iter().filter(mine) {
@@ -115,11 +121,20 @@ async fn print_progress(
             let mut replicas = replicas.filter(|replica| replica.topic == one.topic);
             replicas.find(|replica| replica.partition == one.partition).map_or(0, |replica| replica.size_bytes)
         };
+        let old = || one.replicas.iter().copied().filter(|broker| !one.adding.contains(broker));
+        let down: Vec<i32> = old().filter(|broker| !held.contains_key(broker)).collect();
+        if let Some(broker) = down.first().filter(|_| down.len() * 2 >= old().count()) {
+            print_line(&format!("partition {}-{}: waits for broker {broker}, {NEEDED}", one.topic, one.partition))?;
+            continue;
+        }
         let whole = one.replicas.iter().map(bytes).max().unwrap_or(0);
         let stay = one.replicas.iter().filter(|broker| !one.removing.contains(broker));
         let progress = stay.filter_map(|broker| match held.get(broker) {
             None => Some(format!("waits for broker {broker}, which is down")),
             Some(None) => Some(format!("waits for broker {broker}, which does not answer")),
+            Some(_) if one.adding.contains(broker) && is_full(*broker) => {
+                Some(format!("waits for space on the disk of broker {broker}"))
+            }
             Some(_) if one.adding.contains(broker) => {
                 Some(format!("broker {broker} has {} of {whole} bytes", bytes(broker)))
             }

@@ -57,3 +57,35 @@ fn racks_come_first_and_the_throttle_holds_until_it_is_removed() {
     cli(three.broker(1), "cluster balance --yes --throttle none").success();
     assert!(has_third("isr") && !has_third("adding"));
 }
+
+#[test]
+fn a_full_broker_gets_no_replicas_from_a_plan_and_gives_up_its_leaderships() {
+    let three = ThreeBrokers::start_with(|id, options| match id {
+        3 => options.set("broker.rack", "b").set("tidemark.disk.reserve.bytes", &(1_u64 << 60).to_string()),
+        _ => options.set("broker.rack", "a"),
+    });
+    for line in ["cluster drain 3", "topic create t --replication-factor 2", "cluster drain 3 --undo"] {
+        cli(three.broker(1), line).success();
+    }
+    let plan = cli(three.broker(1), "cluster balance");
+    assert!(plan.err.contains("t-0 share a rack") && plan.success().contains("broker 3: 0 replicas, then 0"));
+    cli(three.broker(1), "topic create u --replication-factor 3").success();
+    cli(three.broker(1), "partition move u --to 3,1,2").success();
+    until("the full broker leads", || {
+        cli(three.broker(1), "partition elect");
+        three.partitions("u")[0]["leader"] == 3
+    });
+    three.write(1, "u", 0..100);
+    assert_eq!(three.read(1, "u"), Vec::from_iter(0..100));
+    (0..20).for_each(|_| fill(three.broker(1), "t", 5));
+    cli(three.broker(1), "cluster balance --yes --throttle 1kB").success();
+    start(&format!("partition move t --to 1,3 --json -b {}", three.bootstrap())).await_text("waits for space");
+}
+
+#[test]
+fn a_drain_says_that_it_needs_the_dead_broker() {
+    let mut three = ThreeBrokers::start();
+    cli(three.broker(1), "topic create t --partitions 3 --replication-factor 1").success();
+    three.stop(3);
+    start(&format!("cluster drain 3 --json -b {}", three.broker(1).kafka())).await_text("waits for broker 3");
+}

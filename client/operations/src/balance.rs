@@ -79,6 +79,14 @@ impl Plan {
         self.partitions.iter().find(|one| one.to.iter().any(|id| self.hosts[id].is_drained))
     }
 
+    /// Returns the partitions that would be in more racks if those had the space.
+    pub fn crowded(&self) -> impl Iterator<Item = &Placement> {
+        self.partitions.iter().filter(|one| {
+            let mut others = self.hosts.iter().filter(|(id, host)| host.is_open && !one.to.contains(id));
+            others.any(|(to, _)| one.to.iter().any(|from| matches!(self.cost(one, *from, *to), [_, ..0, ..])))
+        })
+    }
+
     fn of(state: &ClusterState, is_drained: &dyn Fn(i32) -> bool) -> Self {
         let mut plan = Self { hosts: BTreeMap::new(), partitions: Vec::new() };
         for one in &state.brokers {
@@ -89,7 +97,7 @@ impl Plan {
                 Host {
                     rack: one.broker.rack.clone(),
                     is_open,
-                    free_bytes,
+                    free_bytes: free_bytes - state.description(id).map_or(0, |own| own.reserve_bytes),
                     reserve_bytes: total_bytes / 10,
                     ..Host::default()
                 },
@@ -168,7 +176,10 @@ impl Plan {
                 .iter()
                 .filter(|(id, host)| host.is_open && host.free_bytes > one.bytes && !one.to.contains(id));
             let pairs = free.flat_map(|(to, _)| (0..one.to.len()).map(move |place| (place, *to)));
-            let (cost, place, to) = pairs.map(|(place, to)| (plan.cost(one, one.to[place], to), place, to)).min()?;
+            let moves = pairs.map(|(place, to)| (plan.cost(one, one.to[place], to), place, to));
+            // Only a drain is worth a disk's last tenth.
+            let (cost, place, to) =
+                moves.filter(|([drained, _, excess, ..], ..)| *drained < 0 || *excess <= 0).min()?;
             (cost[..goals] < Cost::default()[..goals]).then(|| {
                 let one = &mut plan.partitions[index];
                 add(&mut plan.hosts, std::mem::replace(&mut one.to[place], to), one.topic_number, (-1, one.bytes));
@@ -261,7 +272,7 @@ mod tests {
                 let own: BTreeSet<_> = one.to.iter().map(|id| &plan.hosts[id].rack).collect();
                 assert_eq!(own.len(), racks.len().min(one.to.len()), "seed {seed}");
             }
-            assert_eq!(plan.stranded(), None, "seed {seed}");
+            assert_eq!(plan.stranded().or(plan.crowded().next()), None, "seed {seed}");
             assert_eq!(plan.clone().balanced().partitions, plan.partitions, "seed {seed}");
         }
     }
@@ -282,7 +293,7 @@ mod tests {
     #[test]
     fn a_small_disk_keeps_its_reserve() {
         for seed in 0..300 {
-            let mut plan = cluster(&Random::seeded(seed), 0);
+            let mut plan = cluster(&Random::seeded(seed), seed % 4);
             plan.hosts.entry(3).and_modify(|host| (host.free_bytes, host.reserve_bytes) = (1000, 100));
             let taken: i64 =
                 plan.balanced().partitions.iter().filter(|one| one.to.contains(&3)).map(|one| one.bytes).sum();
