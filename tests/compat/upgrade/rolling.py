@@ -165,6 +165,8 @@ def roll(core, load, program, name):
         assert broker.run(f"topic create {name}-{place} --replication-factor 3").returncode == 0
         if place < 2:
             assert broker.run("cluster upgrade").returncode == 1, "the level rose beside an old broker"
+        if place < 2 and program == NEW:
+            assert "broker 3 has an old release" in broker.run("cluster balance").stderr
         load.await_progress()
         print(f"{name}: broker {place + 1} is done", flush=True)
 
