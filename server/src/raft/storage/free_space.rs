@@ -62,7 +62,7 @@ impl FreeSpace {
 
 #[test]
 fn space_is_low_from_the_first_refusal_until_that_write_fits() {
-    let disk = crate::os::disk::SimDisk::new();
+    let disk = crate::os::disk::sim::SimDisk::new();
     let space = FreeSpace::new(std::sync::Arc::new(disk.clone()), "/".into(), 1000);
     let take = |free, bytes| {
         disk.limit_free_space(Some(free));
