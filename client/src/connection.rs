@@ -46,6 +46,9 @@ use crate::{
     wire::{Call, decode_answer, encode_request},
 };
 
+/// The key, the first version and the last version of each of Tidemark's own requests that a broker serves.
+pub(crate) type OwnVersions = Vec<(i16, i16, i16)>;
+
 /// ApiVersions' own key, as a broker lists it.
 const API_VERSIONS: i16 = 18;
 
@@ -63,7 +66,7 @@ struct Shared {
     requests: mpsc::Sender<OutgoingRequest>,
     /// The first and last version that the broker supports, by API key.
     versions: HashMap<i16, (i16, i16)>,
-    own_versions: OnceLock<Vec<(i16, i16, i16)>>,
+    own_versions: OnceLock<OwnVersions>,
     state: Arc<State>,
 }
 
@@ -278,7 +281,7 @@ impl Connection {
     }
 
     /// Returns the cell for the versions of Tidemark's own requests, which `mirror_link` asks for once per connection.
-    pub(crate) fn own_versions(&self) -> &OnceLock<Vec<(i16, i16, i16)>> {
+    pub(crate) fn own_versions(&self) -> &OnceLock<OwnVersions> {
         &self.0.own_versions
     }
 

@@ -8,7 +8,7 @@ use kafka_protocol::messages::DescribeClusterRequest;
 use crate::{
     Client, ClientError,
     cluster::Purpose,
-    connection::{Connection, Reply},
+    connection::{Connection, OwnVersions, Reply},
     wire::{
         Call,
         mirror::{self, MirrorAppendRequest},
@@ -84,7 +84,7 @@ pub(crate) async fn version_served<C: Call>(connection: &Connection) -> Result<i
     version.filter(|(first, last)| first <= last).map(|(_, last)| last).ok_or_else(unsupported)
 }
 
-fn ask_versions(connection: &Connection) -> BoxFuture<'_, Result<Vec<(i16, i16, i16)>, ClientError>> {
+fn ask_versions(connection: &Connection) -> BoxFuture<'_, Result<OwnVersions, ClientError>> {
     Box::pin(async move {
         let ask = |version| {
             let request = DescribeClusterRequest::default().with_unknown_tagged_field(mirror::TAG, bytes::Bytes::new());

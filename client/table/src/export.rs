@@ -89,6 +89,7 @@ impl Export {
     ///
     /// # Errors
     /// The table cannot be completed. The bytes so far must not be taken for one.
+    #[expect(clippy::should_implement_trait, reason = "the method is asynchronous")]
     pub fn next(&mut self) -> BoxFuture<'_, Result<Option<Vec<u8>>, ExportError>> {
         Box::pin(async move {
             if self.has_ended {
