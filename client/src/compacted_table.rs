@@ -174,18 +174,21 @@ impl CompactedTable {
             true => position.next_offset,
             false => client.list_offset(topic, partition, OffsetSpec::Earliest).await?.offset.unwrap_or(0),
         };
-        let (limits, mut changes) =
-            (FetchLimits { wait_max: Duration::ZERO, ..FetchLimits::default() }, BTreeMap::new());
+        let mut changes = BTreeMap::new();
         while next_offset < end {
-            let fetched = client.fetch_once(topic, partition, next_offset, &limits).await?;
+            let fetched =
+                client.fetch_existing(topic, partition, next_offset, FetchLimits::default().bytes_max).await?;
             for record in fetched.records() {
                 let record = record?;
                 let key = record.key.and_then(|key| String::from_utf8(key.to_vec()).ok());
                 // A slice would keep the whole response in memory.
                 changes.extend(key.map(|key| (key, record.value.map(|value| Bytes::copy_from_slice(&value)))));
             }
-            next_offset =
-                if fetched.is_empty() { fetched.high_watermark.max(next_offset) } else { fetched.next_offset };
+            let reached = if fetched.is_empty() { fetched.high_watermark } else { fetched.next_offset };
+            if reached <= next_offset {
+                return Err(ReadError::not_served(topic, partition, next_offset..end));
+            }
+            next_offset = reached;
         }
         if !continues || !changes.is_empty() {
             self.rows.send_modify(|rows| {

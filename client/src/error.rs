@@ -256,6 +256,14 @@ pub enum ReadError {
 }
 
 impl ReadError {
+    /// The retriable error for offsets that exist, and that a fetch has not returned.
+    pub(crate) fn not_served(topic: &str, partition: i32, offsets: std::ops::Range<i64>) -> Self {
+        let (start, end) = (offsets.start, offsets.end);
+        let message = format!("the broker returns no batch from offset {start} on, although its log ends at {end}");
+        let error = KafkaError::new(KafkaError::OFFSET_NOT_AVAILABLE).with_message(Some(message));
+        ClientError::kafka(Subject::Partition(topic.to_owned(), partition), error).into()
+    }
+
     /// Whether the same read may succeed later.
     pub fn retryable(&self) -> bool {
         match self {

@@ -70,6 +70,8 @@ pub(crate) struct State {
     pub(crate) api_versions_max: i16,
     /// This many fetches return no records and a throttle time of one second.
     pub(crate) throttled_fetches: usize,
+    /// The next fetches see the log only up to these offsets, as a replaced leader does.
+    pub(crate) stale_ends: VecDeque<i64>,
     /// Replaces the body of the next Fetch response.
     pub(crate) hostile_body: Option<Bytes>,
     pub(crate) produce_requests: usize,
@@ -351,19 +353,23 @@ impl State {
         ListOffsetsResponse::default().with_topics(vec![topic])
     }
 
-    fn fetch(&self, id: i32, request: &FetchRequest) -> FetchResponse {
+    fn fetch(&mut self, id: i32, request: &FetchRequest) -> FetchResponse {
         let offset = request.topics[0].partitions[0].fetch_offset;
-        let later = self.log.iter().filter(|bytes| BatchHeader::parse(bytes).unwrap().next_offset() > offset);
+        let end = self.stale_ends.pop_front().unwrap_or(self.next_offset);
+        let later = self
+            .log
+            .iter()
+            .filter(|bytes| (offset + 1..=end).contains(&BatchHeader::parse(bytes).unwrap().next_offset()));
         let records: Vec<u8> = later.flat_map(|bytes| bytes.to_vec()).collect();
         let error_code = match offset {
             _ if id != self.leader => 6,
-            offset if offset < self.log_start || offset > self.next_offset => 1,
+            offset if offset < self.log_start || offset > end => 1,
             _ => 0,
         };
         let partition = PartitionData::default()
             .with_error_code(error_code)
-            .with_high_watermark(self.next_offset)
-            .with_last_stable_offset(self.next_offset)
+            .with_high_watermark(end)
+            .with_last_stable_offset(end)
             .with_log_start_offset(self.log_start)
             .with_records(Some(if error_code == 0 { records.into() } else { Bytes::new() }));
         let topic = FetchableTopicResponse::default()

@@ -31,6 +31,8 @@ impl KafkaError {
     pub const REQUEST_TIMED_OUT: i16 = 7;
     /// The broker disconnected before it responded.
     pub const NETWORK_EXCEPTION: i16 = 13;
+    /// The leader cannot serve the offset yet.
+    pub(crate) const OFFSET_NOT_AVAILABLE: i16 = 78;
     /// The group has another generation.
     pub const ILLEGAL_GENERATION: i16 = 22;
     /// The group is rebalancing.

@@ -3,7 +3,7 @@
 use std::{ops::Range, sync::Arc, time::Duration};
 
 use tidemark_client::{
-    Admin, Client, ClientError, FetchLimits, Isolation, KafkaError, ReadError, Stored, StoredLimits, StoredPlace,
+    Admin, Client, ClientError, Isolation, KafkaError, ReadError, Stored, StoredLimits, StoredPlace,
     admin::{MirrorState, MirroredTopic, OffsetSpec},
     cluster::TopicMetadata,
 };
@@ -75,9 +75,8 @@ pub(crate) async fn first_record_in(
     partition: i32,
     mut offsets: Range<i64>,
 ) -> Result<Option<i64>, ReadError> {
-    let limits = FetchLimits { bytes_max: 16 << 10, wait_max: Duration::ZERO, ..FetchLimits::default() };
     while !offsets.is_empty() {
-        let fetched = client.fetch_once(topic, partition, offsets.start, &limits).await?;
+        let fetched = client.fetch_existing(topic, partition, offsets.start, 16 << 10).await?;
         if let Some(batch) = fetched.batches().iter().find(|batch| batch.header.records_count > 0) {
             return Ok(Some(batch.header.base_offset.max(offsets.start)).filter(|offset| offsets.contains(offset)));
         }

@@ -1,7 +1,11 @@
 //! The client's methods for single fetches.
 
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+
 use super::{FetchLimits, Fetched, fetch::fetch_once, partitions::fetch_partitions};
-use crate::{Client, ReadError};
+use crate::{Client, ReadError, admin::OffsetSpec};
 
 impl Client {
     /// Fetches one partition from its leader, waiting up to `limits.wait_max` for `limits.bytes_min`. Leader changes
@@ -17,6 +21,39 @@ impl Client {
         limits: &FetchLimits,
     ) -> Result<Fetched, ReadError> {
         fetch_once(self.cluster(), topic, partition, offset, limits).await
+    }
+
+    /// Fetches an offset that the caller expects to exist, and does not wait for new records. A replaced leader may
+    /// report an earlier end for a moment, so a missing offset is checked with ListOffsets, and fetched again if it exists.
+    ///
+    /// # Errors
+    /// See [`ReadError`].
+    pub fn fetch_existing<'a>(
+        &'a self,
+        topic: &'a str,
+        partition: i32,
+        offset: i64,
+        bytes_max: i32,
+    ) -> BoxFuture<'a, Result<Fetched, ReadError>> {
+        Box::pin(async move {
+            let limits = FetchLimits { bytes_max, wait_max: Duration::ZERO, ..FetchLimits::default() };
+            let mut backoff = self.cluster().backoff();
+            loop {
+                let fetched = self.fetch_once(topic, partition, offset, &limits).await;
+                let end = match &fetched {
+                    Ok(fetched) if fetched.is_empty() && fetched.high_watermark <= offset => {
+                        self.list_offset(topic, partition, OffsetSpec::Latest).await?.offset.unwrap_or(0)
+                    }
+                    Err(ReadError::OffsetOutOfRange { earliest, latest, .. }) if *earliest <= offset => *latest,
+                    _ => return fetched,
+                };
+                if end <= offset {
+                    return fetched;
+                }
+                self.cluster().invalidate(topic);
+                backoff.pause(ReadError::not_served(topic, partition, offset..end)).await?;
+            }
+        })
     }
 
     /// Fetches distinct partitions of a topic at their offsets, and returns one result for each, in order.

@@ -46,6 +46,19 @@ async fn a_reader_continues_from_its_position_and_can_seek() {
     assert_eq!(open(&cluster, Start::Timestamp(5000)).await.position(), 6);
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_existing_offset_is_fetched_although_a_replaced_leader_lacks_it() {
+    let cluster = filled(2);
+    let client = Client::connect(cluster.config()).await.unwrap();
+    let fetch = |offset| client.fetch_existing(TOPIC, 0, offset, 1024);
+    cluster.state().stale_ends = [2, 0].into();
+    assert_eq!(values(&fetch(2).await.unwrap()).len(), 2);
+    assert!(fetch(4).await.unwrap().is_empty());
+    assert!(matches!(fetch(5).await, Err(ReadError::OffsetOutOfRange { .. })));
+    cluster.state().stale_ends = [2; 1000].into();
+    assert!(fetch(2).await.unwrap_err().retryable());
+}
+
 #[tokio::test]
 async fn an_offset_outside_the_log_is_reported_with_its_bounds() {
     let cluster = filled(3);

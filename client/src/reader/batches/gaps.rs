@@ -7,11 +7,9 @@ use super::{
     outcome::{Answer, Events, Outcome},
 };
 use crate::{
-    Client, ClientError, FetchLimits, Fetched, KafkaError, MissCause, ReadError,
+    Client, FetchLimits, Fetched, MissCause, ReadError,
     reader::{FetchPosition, SharedReads, fetch::fetch_data, history::History},
 };
-
-const OFFSET_NOT_AVAILABLE: i16 = 78;
 
 /// Returns one outcome for each answer. `is_bare` says that the whole response had no batch.
 pub(super) async fn resolve(
@@ -77,9 +75,7 @@ async fn pass_unused_end(
             return Ok(split(place, fetched, &history));
         }
     }
-    let message =
-        format!("the broker returns no batch from offset {} on, although its log ends at {end}", place.offset);
-    Err(ClientError::kafka(place.subject(), KafkaError::new(OFFSET_NOT_AVAILABLE).with_message(Some(message))).into())
+    Err(ReadError::not_served(&place.topic.name, place.partition, place.offset..end))
 }
 
 /// Splits the batches at the declared gaps. A gap counts only where it has no records, because the mirror joins old

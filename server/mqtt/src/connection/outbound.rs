@@ -1,8 +1,8 @@
 //! The messages that a client receives: packet ids, the window, repeats and topic aliases.
 
-use std::{collections::VecDeque, time::Duration};
+use std::collections::VecDeque;
 
-use tidemark_client::{FetchLimits, Fetched, KafkaError, ReadError, Traffic};
+use tidemark_client::{Fetched, KafkaError, ReadError, Traffic};
 use tokio::time::Instant;
 
 use super::Connection;
@@ -124,8 +124,7 @@ impl Outbound {
 
 /// Returns `None` if the log no longer has the offset.
 async fn fetch(broker: &Broker, topic: &str, partition: i32, offset: i64) -> Result<Option<Fetched>> {
-    let limits = FetchLimits { bytes_max: 16 << 10, wait_max: Duration::ZERO, ..FetchLimits::default() };
-    match broker.services.cluster.client.fetch_once(topic, partition, offset, &limits).await {
+    match broker.services.cluster.client.fetch_existing(topic, partition, offset, 16 << 10).await {
         Err(ReadError::Client(error))
             if error.kafka_error().is_none_or(|error| error.code != KafkaError::UNKNOWN_TOPIC_OR_PARTITION) =>
         {
