@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::partition::Partition;
 use crate::{
-    raft::ReplicaError,
+    raft::{NodeId, ReplicaError},
     tasks::{self, TaskKind},
 };
 
@@ -17,29 +17,33 @@ impl Partition {
     /// Checks that the disk has space for a client's records. If not, the client's next attempt may find another leader.
     pub(super) fn check_free_space(&self, bytes: usize) -> Result<(), ReplicaError> {
         self.replica.check_free_space(bytes).inspect_err(|_| {
+            if self.handed_over.lock().is_some_and(|last| last.elapsed() < FULL_DISK_PAUSE) {
+                return;
+            }
             // A follower uses up its reserve, so this helps only if the others are a majority.
-            let members = self.member_progress();
-            let others = members.iter().filter(|one| one.in_sync && Some(one.node) != self.replica.node());
-            if others.count() > members.len() / 2 && self.begins_pause() {
-                self.hand_over_leadership("the disk is nearly full");
+            let (others, members) = self.others_in_sync();
+            if others.len() > members / 2 {
+                *self.handed_over.lock() = Some(Instant::now());
+                self.transfer_leadership(others[0], "the disk is nearly full");
             }
         })
     }
 
-    fn begins_pause(&self) -> bool {
-        let mut last = self.handed_over.lock();
-        let is_due = last.is_none_or(|last| last.elapsed() >= FULL_DISK_PAUSE);
-        if is_due {
-            *last = Some(Instant::now());
-        }
-        is_due
-    }
-
     /// Transfers the leadership if this broker leads and another member has all records.
     pub(super) fn hand_over_leadership(&self, cause: &'static str) {
-        let own = self.replica.node();
-        let others = self.member_progress().into_iter().filter(|progress| Some(progress.node) != own);
-        let Some(to) = others.filter(|progress| progress.in_sync).map(|progress| progress.node).next() else { return };
+        if let Some(to) = self.others_in_sync().0.first() {
+            self.transfer_leadership(*to, cause);
+        }
+    }
+
+    /// Returns the other members that are in sync, and the number of all members.
+    fn others_in_sync(&self) -> (Vec<NodeId>, usize) {
+        let members = self.member_progress();
+        let others = members.iter().filter(|one| one.in_sync && Some(one.node) != self.replica.node());
+        (others.map(|one| one.node).collect(), members.len())
+    }
+
+    fn transfer_leadership(&self, to: NodeId, cause: &'static str) {
         let Some(groups) = self.groups.get().cloned() else { return };
         let (replica, topic_id, partition) = (self.replica.clone(), self.topic_id(), self.partition_index());
         tasks::spawn(TaskKind::Handover, async move {

@@ -313,7 +313,7 @@ impl Storage {
 
     /// Whether produce requests are rejected because the disk is nearly full.
     pub fn lacks_space(&self) -> bool {
-        !self.shared.free_space.take(0)
+        !self.shared.free_space.query(0)
     }
 
     /// The free bytes that clients cannot use.

@@ -31,12 +31,14 @@ impl FreeSpace {
         Self { disk, dir, reserve_bytes, credit: 0.into(), low: false.into(), wanted: 0.into() }
     }
 
-    /// Whether `bytes` more may be written. For 0 bytes, and while space is low, it always queries the file system.
+    /// Whether `bytes` more may be written. While space is low, it always queries the file system.
     pub fn take(&self, bytes: u64) -> bool {
         let enough = |credit: u64| credit.checked_sub(bytes);
-        if bytes > 0 && !self.low.load(Relaxed) && self.credit.fetch_update(Relaxed, Relaxed, enough).is_ok() {
-            return true;
-        }
+        (!self.low.load(Relaxed) && self.credit.fetch_update(Relaxed, Relaxed, enough).is_ok()) || self.query(bytes)
+    }
+
+    /// Asks the file system whether `bytes` more may be written.
+    pub fn query(&self, bytes: u64) -> bool {
         // If the free space is unknown, allow the write. It will fail by itself on a full disk.
         let free = self.disk.free_space(&self.dir).unwrap_or(u64::MAX);
         let fits = |bytes| free >= self.reserve_bytes.saturating_add(bytes);
@@ -70,5 +72,5 @@ fn space_is_low_from_the_first_refusal_until_that_write_fits() {
     };
     assert!(!take(1500, 600) && !take(1500, 0) && !take(1599, 1) && take(1600, 0));
     assert!(!take(1 << 30, 1 << 31) && take(1 << 30, 1));
-    assert!(!take(999, 0), "another program has taken the space");
+    assert!(take(999, 0) && !space.query(0), "only a query notices that another program has taken the space");
 }
