@@ -72,10 +72,15 @@ pub(super) fn check_complete(plan: &Plan, state: &ClusterState) -> Result<(), Fa
     let Some(Placement { topic, partition, to, .. }) = plan.stranded() else { return Ok(()) };
     let (replicas, others) = (to.len(), state.brokers.len().saturating_sub(1));
     let lack = if others < replicas { "" } else { ", of which too few are up, have the space and are not drained" };
+    let drained = state.brokers.iter().map(|one| one.broker.id).find(|id| state.is_drained(*id) && !to.contains(id));
+    let undo =
+        drained.map(|id| format!("use broker {id} again (`tidemark cluster drain {id} --undo`), ")).unwrap_or_default();
     Err(Failure::new(format!(
         "{topic}-{partition} has {replicas} replicas, and there are {others} other brokers{lack}"
     ))
-    .next("add a broker (`tidemark cluster add`), or reduce the partition's replicas (`tidemark partition move`)"))
+    .next(
+        undo + "add a broker (`tidemark cluster add`), or reduce the partition's replicas (`tidemark partition move`)",
+    ))
 }
 
 /// During an upgrade, the cluster stores settings that some brokers do not know.

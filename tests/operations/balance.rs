@@ -30,6 +30,7 @@ fn a_drained_broker_gets_nothing_until_that_is_undone_and_the_cluster_is_balance
     run("topic create v --replication-factor 3").error();
     run("cluster balance --yes").success();
     run("cluster scale 3 --check").fails_with("its vote");
+    run("cluster drain 2").fails_with("tidemark cluster drain 3 --undo");
     run("cluster drain 3 --undo").success();
     assert!(run("cluster balance").success().contains("broker 3: 0 replicas, then 4"));
     assert_eq!(of_brokers(&three, "holds"), [6, 6, 0]);

@@ -128,7 +128,11 @@ impl Cluster {
                 self.order(&again.collect::<Vec<_>>());
             }
             Change::Add(_) => {}
-            Change::Drain(id) => self.finish_command(&["cluster", "drain", &id.to_string()]),
+            Change::Drain(id) => {
+                self.finish_command(&["cluster", "drain", &id.to_string()]);
+                // The next drain needs this broker as a destination.
+                self.finish_command(&["cluster", "drain", &id.to_string(), "--undo"]);
+            }
             Change::Remove(id) => {
                 self.finish_command(&["cluster", "drain", &id.to_string()]);
                 self.fleet.remove_last();

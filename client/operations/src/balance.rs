@@ -292,12 +292,12 @@ mod tests {
 
     #[test]
     fn a_small_disk_keeps_its_reserve() {
-        for seed in 0..300 {
-            let mut plan = cluster(&Random::seeded(seed), seed % 4);
+        for (seed, racks) in (0..300).flat_map(|seed| [(seed, 0), (seed, 1 + seed % 3)]) {
+            let mut plan = cluster(&Random::seeded(seed), racks);
             plan.hosts.entry(3).and_modify(|host| (host.free_bytes, host.reserve_bytes) = (1000, 100));
             let taken: i64 =
                 plan.balanced().partitions.iter().filter(|one| one.to.contains(&3)).map(|one| one.bytes).sum();
-            assert!(taken <= 900, "seed {seed}");
+            assert!(taken <= 900, "seed {seed} with {racks} racks");
         }
     }
 }
