@@ -12,6 +12,8 @@ use tidemark_system::{Condvar, Mutex};
 
 /// Lines kept for a failing test; older ones are dropped.
 const LINES_MAX: usize = 5_000;
+/// How long the last output may take after an exit. A child of the process may keep the pipes open for longer.
+const LAST_OUTPUT_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 struct Output {
@@ -87,14 +89,16 @@ impl Process {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Waits for the process to exit.
+    /// Waits for the process to exit, and for its last output.
     ///
     /// # Panics
     /// If it does not end within `limit`.
     pub fn wait(&mut self, limit: Duration) -> ExitStatus {
-        super::wait::eventually("the process ends", limit, || {
+        let status = super::wait::eventually("the process ends", limit, || {
             self.child.try_wait().expect("the process is a child of this test")
-        })
+        });
+        let _ = self.await_line(LAST_OUTPUT_WITHIN, |_| None::<()>);
+        status
     }
 }
 
