@@ -49,7 +49,9 @@ async fn a_reader_continues_from_its_position_and_can_seek() {
 #[tokio::test(start_paused = true)]
 async fn an_existing_offset_is_fetched_although_a_replaced_leader_lacks_it() {
     let cluster = filled(2);
-    let client = Client::connect(cluster.config()).await.unwrap();
+    let mut config = cluster.config();
+    config.retry.timeout = Duration::from_millis(100);
+    let client = Client::connect(config).await.unwrap();
     let fetch = |offset| client.fetch_existing(TOPIC, 0, offset, 1024);
     cluster.state().stale_ends = [2, 0].into();
     assert_eq!(values(&fetch(2).await.unwrap()).len(), 2);
