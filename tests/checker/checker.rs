@@ -58,8 +58,8 @@ pub struct Checker {
     pub(super) lag_ns_max: u64,
     pub(super) outcomes: BTreeMap<(&'static str, Kind), u64>,
     pub(super) polled: u64,
-    /// The number of records polled in the final phase.
-    pub(super) polled_at_end: u64,
+    /// Whether the final phase has polled, even if it got no record.
+    pub(super) has_final_poll: bool,
     last: Option<(u64, u64)>,
 }
 

@@ -69,6 +69,7 @@ impl Checker {
             match op {
                 MicroOp::Send { key, value, offset } => self.on_sent(at, key, *value, *offset)?,
                 MicroOp::Poll(polled) => {
+                    self.has_final_poll |= self.final_phase != FinalPhase::Missing;
                     for (key, records) in polled {
                         let key = self.keys.id(key);
                         self.on_polled(at, key, records, &mut inside);
@@ -136,9 +137,6 @@ impl Checker {
         let (Some(first), Some(last)) = (records.first(), records.last()) else { return };
         let ok = at.operation.kind == Kind::Ok;
         self.polled += records.len() as u64;
-        if self.final_phase != FinalPhase::Missing {
-            self.polled_at_end += records.len() as u64;
-        }
         for record in records {
             self.observe(at.index, key, record.offset, record.value);
             if let Some(flaw) = &record.flaw {

@@ -123,12 +123,12 @@ fn is_committed(checker: &Checker, sent: &SentValue) -> bool {
 }
 
 /// Describes how a committed value is missing at the end. The final phase reads every key from the start, so it must
-/// see all earlier values again. If it polls nothing, earlier polls count instead.
+/// see all earlier values again. If it never polls, earlier polls count instead.
 fn is_unseen(checker: &Checker, sent: &SentValue) -> Option<&'static str> {
     match checker.final_phase {
         FinalPhase::Missing => None,
         _ if sent.outcome == Kind::Ok && !sent.seen => Some("the value was acknowledged but never polled"),
-        _ if checker.polled_at_end > 0 && sent.seen && !sent.seen_at_end => {
+        _ if checker.has_final_poll && sent.seen && !sent.seen_at_end => {
             Some("the value was polled once but is missing at the end")
         }
         _ => None,

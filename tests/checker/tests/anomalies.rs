@@ -74,15 +74,15 @@ fn unseen() {
 /// A consumer saw the end of the log, which was then truncated. Only the final phase can detect this.
 #[test]
 fn unseen_although_it_was_seen_before() {
-    for anomalous in [true, false] {
+    for kept in 0..=2 {
         let mut history = History::default();
         history.send(0, "a-0", 1, 0);
         history.send_ends(0, Kind::Info, "a-0", 2);
         history.poll(1, "a-0", &[(0, 1), (1, 2)]);
         history.event(Event::Final(State::Begin));
-        history.poll(2, "a-0", if anomalous { &[(0, 1)] } else { &[(0, 1), (1, 2)] });
+        history.poll(2, "a-0", &[(0, 1), (1, 2)][..kept]);
         history.event(Event::Final(State::End));
-        assert_found(&history.judge(), if anomalous { &[Anomaly::Unseen] } else { &[] });
+        assert_found(&history.judge(), if kept < 2 { &[Anomaly::Unseen] } else { &[] });
     }
 }
 
