@@ -114,6 +114,10 @@ impl Balance {
                 "warning: replicas of {topic}-{partition} share a rack, because the other racks lack the disk space"
             ));
         }
+        let short = plan.short_of_space();
+        for id in &short {
+            output::note(&format!("warning: broker {id} lacks the disk space for its share of the replicas"));
+        }
         for one in &state.brokers {
             let count = |replicas| {
                 plan.partitions.iter().filter(|own| own.to.iter().take(replicas).any(|id| *id == one.broker.id)).count()
@@ -136,7 +140,8 @@ impl Balance {
         }
         self.moves.carry_out(&admin, &Vec::from_iter(plan.changes()), MOVES_MAX).await?;
         elect(&admin).await?;
-        Ok(print_line("the cluster is balanced")?)
+        let limit = if short.is_empty() { "" } else { " as far as the disk space allows" };
+        Ok(print_line(&format!("the cluster is balanced{limit}"))?)
     }
 }
 

@@ -209,7 +209,11 @@ fn print(state: &ClusterState, out: &mut impl Write, all: bool) -> std::io::Resu
             out,
             "a partition accepts no writes without a leader or with at most half of its replicas in sync; start the missing brokers"
         )?;
-        writeln!(out, "  if their disks are lost: `tidemark cluster recover`, with all brokers stopped")?;
+        writeln!(out, "  if one of two replicas has lost its disk: start that broker with an empty directory")?;
+        writeln!(
+            out,
+            "  if most replicas have lost their disks: `tidemark cluster recover`, with all brokers stopped"
+        )?;
     }
     Ok(())
 }

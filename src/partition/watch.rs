@@ -14,11 +14,13 @@ use tokio::time::Instant;
 use crate::{
     connect::BROKER_TIMEOUT,
     failure::Failure,
-    output::{self, LinePrinter, ids},
+    output::{self, ids},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+/// An unchanged report is printed again only after this time.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 /// How long the cluster may be unreachable before the command gives up.
 const UNREACHABLE_MAX: Duration = Duration::from_secs(60);
 const NEEDED: &str = "which is down; a move needs most of the old replicas, so start it even if its disk is lost";
@@ -40,6 +42,7 @@ pub(crate) async fn watch(admin: &Admin, moves: &[PartitionMove], as_json: bool)
     let print_line = output::progress_printer(as_json);
     let mut open: Vec<&PartitionMove> = moves.iter().collect();
     let (mut reported, mut answered) = (Instant::now(), Instant::now());
+    let (mut last_report, mut printed) = (Vec::new(), Instant::now());
     loop {
         match poll_moves(admin, &open).await {
             Ok((done, ongoing)) => {
@@ -59,7 +62,11 @@ pub(crate) async fn watch(admin: &Admin, moves: &[PartitionMove], as_json: bool)
                 }
                 if reported.elapsed() > REPORT_INTERVAL {
                     reported = Instant::now();
-                    print_progress(admin, &ongoing, &open, print_line).await?;
+                    let report = progress(admin, &ongoing, &open).await;
+                    if report != last_report || printed.elapsed() > REPEAT_INTERVAL {
+                        report.iter().try_for_each(|line| print_line(line))?;
+                        (last_report, printed) = (report, Instant::now());
+                    }
                 }
             }
             // Brokers may restart during a move, so errors are tolerated for a while.
@@ -100,21 +107,17 @@ async fn poll_moves(admin: &Admin, open: &[&PartitionMove]) -> Result<(Done, Vec
     Ok((done, ongoing))
 }
 
-/// Prints the bytes that each new replica has copied, and the brokers that a move waits for.
-async fn print_progress(
-    admin: &Admin,
-    ongoing: &[OngoingMove],
-    open: &[&PartitionMove],
-    print_line: LinePrinter,
-) -> Result<(), Failure> {
+/// Returns lines with the bytes that each new replica has copied, and the brokers that a move waits for.
+async fn progress(admin: &Admin, ongoing: &[OngoingMove], open: &[&PartitionMove]) -> Vec<String> {
     // A broker may be restarting. The next report tries again.
-    let Ok(dirs) = admin.describe_all_log_dirs(BROKER_TIMEOUT).await else { return Ok(()) };
+    let Ok(dirs) = admin.describe_all_log_dirs(BROKER_TIMEOUT).await else { return Vec::new() };
     let held: BTreeMap<i32, Option<Vec<LogDir>>> = dirs.into_iter().map(|(broker, dirs)| (broker, dirs.ok())).collect();
     let brokers = admin.describe_cluster().await.map(|cluster| cluster.brokers).unwrap_or_default();
     let descriptions = Descriptions::query(admin, &brokers).await;
     let is_full = |broker| descriptions.problems().any(|(id, problem)| id == broker && problem.kind == kind::DISK);
     let mine =
         |one: &&OngoingMove| open.iter().any(|other| other.topic == one.topic && other.partition == one.partition);
+    let mut lines = Vec::new();
     for one in ongoing.iter().filter(mine) {
         let bytes = |broker: &i32| {
             let replicas = held.get(broker).into_iter().flatten().flatten().flat_map(|dir| &dir.replicas);
@@ -124,7 +127,7 @@ async fn print_progress(
         let old = || one.replicas.iter().copied().filter(|broker| !one.adding.contains(broker));
         let down: Vec<i32> = old().filter(|broker| !held.contains_key(broker)).collect();
         if let Some(broker) = down.first().filter(|_| down.len() * 2 >= old().count()) {
-            print_line(&format!("partition {}-{}: waits for broker {broker}, {NEEDED}", one.topic, one.partition))?;
+            lines.push(format!("partition {}-{}: waits for broker {broker}, {NEEDED}", one.topic, one.partition));
             continue;
         }
         let whole = one.replicas.iter().map(bytes).max().unwrap_or(0);
@@ -142,9 +145,9 @@ async fn print_progress(
         });
         let gone = (!one.removing.is_empty()).then(|| format!("{} will be removed", ids(&one.removing)));
         let parts: Vec<String> = progress.chain(gone).collect();
-        print_line(&format!("partition {}-{}: {}", one.topic, one.partition, parts.join(", ")))?;
+        lines.push(format!("partition {}-{}: {}", one.topic, one.partition, parts.join(", ")));
     }
-    Ok(())
+    lines
 }
 
 /// Describes a move as JSON.

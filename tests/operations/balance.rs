@@ -69,6 +69,7 @@ fn a_full_broker_gets_no_replicas_from_a_plan_and_gives_up_its_leaderships() {
         cli(three.broker(1), line).success();
     }
     let plan = cli(three.broker(1), "cluster balance");
+    assert!(plan.err.contains("broker 3 lacks the disk space"), "{plan:?}");
     assert!(plan.err.contains("t-0 share a rack") && plan.success().contains("broker 3: 0 replicas, then 0"));
     cli(three.broker(1), "topic create u --replication-factor 3").success();
     cli(three.broker(1), "partition move u --to 3,1,2").success();
@@ -88,5 +89,9 @@ fn a_drain_says_that_it_needs_the_dead_broker() {
     let mut three = ThreeBrokers::start();
     cli(three.broker(1), "topic create t --partitions 3 --replication-factor 1").success();
     three.stop(3);
-    start(&format!("cluster drain 3 --json -b {}", three.broker(1).kafka())).await_text("waits for broker 3");
+    let drain = start(&format!("cluster drain 3 --json -b {}", three.broker(1).kafka()));
+    drain.await_text("waits for broker 3");
+    let _ = drain.await_line(Duration::from_secs(5), |_| None::<()>);
+    assert_eq!(drain.printed().matches("a move needs most").count(), 1);
+    assert!(cli(three.broker(1), "cluster status").success().contains("with an empty directory"));
 }

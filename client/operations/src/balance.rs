@@ -87,6 +87,18 @@ impl Plan {
         })
     }
 
+    /// Returns the brokers to which [`Self::balance`] would give more replicas if they had the space.
+    pub fn short_of_space(&self) -> Vec<i32> {
+        let mut plan = self.clone();
+        plan.count(usize::MAX);
+        let is_better = |[_, racks, _, of_topic, of_all]: Cost| [racks, of_topic, of_all] < [0; 3];
+        let deserves_more = |to: &i32| {
+            let mut others = plan.partitions.iter().filter(|one| !one.to.contains(to));
+            others.any(|one| one.to.iter().any(|from| is_better(plan.cost(one, *from, *to))))
+        };
+        plan.hosts.iter().filter(|(_, host)| host.is_open).map(|(id, _)| *id).filter(deserves_more).collect()
+    }
+
     fn of(state: &ClusterState, is_drained: &dyn Fn(i32) -> bool) -> Self {
         let mut plan = Self { hosts: BTreeMap::new(), partitions: Vec::new() };
         for one in &state.brokers {
@@ -286,6 +298,19 @@ mod tests {
             assert!(spread(plan.hosts.values().map(|host| host.total)) <= 1, "seed {seed}");
             for one in &plan.partitions {
                 assert!(spread(plan.hosts.values().map(|host| host.by_topic[one.topic_number])) <= 1, "seed {seed}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_full_broker_is_short_of_space() {
+        for seed in 0..300 {
+            let plan = cluster(&Random::seeded(seed), seed % 4);
+            assert!(plan.balanced().short_of_space().is_empty(), "seed {seed}");
+            let mut plan = cluster(&Random::seeded(seed), 0);
+            plan.hosts.entry(3).and_modify(|host| host.free_bytes = 0);
+            if plan.partitions.len() > plan.hosts.len() {
+                assert_eq!(plan.balanced().short_of_space(), [3], "seed {seed}");
             }
         }
     }
