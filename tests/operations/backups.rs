@@ -19,8 +19,8 @@ use super::setup::*;
 use crate::{brokers::ThreeBrokers, devices::setup::get, program::start};
 
 /// Each transaction writes its number to three partitions, and commits it as an offset. Every third is aborted. The loop
-/// ends when nobody else holds the counter.
-fn transact(bootstrap: &str, last: &Arc<AtomicI64>) {
+/// ends when nobody else holds the counter, and the last number is returned.
+fn transact(bootstrap: &str, last: &Arc<AtomicI64>) -> i64 {
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", bootstrap);
     let group: BaseConsumer = config.clone().set("group.id", "billing").create().unwrap();
@@ -39,6 +39,7 @@ fn transact(bootstrap: &str, last: &Arc<AtomicI64>) {
             .unwrap();
         last.store(number, Relaxed);
     }
+    last.load(Relaxed)
 }
 
 fn assert_consistent(old: &Broker, new: &Broker, finished_before: i64) {
@@ -59,20 +60,25 @@ fn assert_consistent(old: &Broker, new: &Broker, finished_before: i64) {
 
 #[test]
 fn backups_under_load_restore_whole_transactions_at_the_same_offsets() {
-    let (mut old, backups, last) = (ThreeBrokers::start(), Backups::new(), Arc::new(AtomicI64::new(0)));
+    let (mut old, backups, mut finished) = (ThreeBrokers::start(), Backups::new(), vec![0]);
     cli(old.broker(1), "topic create orders --partitions 3 --replication-factor 3").success();
-    let (bootstrap, counter, mut finished) = (old.bootstrap(), last.clone(), vec![0]);
-    let load = std::thread::spawn(move || transact(&bootstrap, &counter));
-    for number in 1..=4 {
-        if number == 4 {
-            old.stop(3);
+    let mut create_under_load = |broker: &Broker, count, first| {
+        let last = Arc::new(AtomicI64::new(first));
+        let (bootstrap, counter) = (broker.kafka().to_string(), last.clone());
+        let load = std::thread::spawn(move || transact(&bootstrap, &counter));
+        for _ in 0..count {
+            let before = last.load(Relaxed);
+            until("transactions are committed", || last.load(Relaxed) > before + 5);
+            finished.push(last.load(Relaxed));
+            backups.run(broker, "create").success();
         }
-        until("transactions are committed", || last.load(Relaxed) > finished[number - 1] + 5);
-        finished.push(last.load(Relaxed));
-        backups.run(old.broker(1), "create").success();
-    }
-    drop(last);
-    load.join().unwrap();
+        drop(last);
+        load.join().unwrap()
+    };
+    let last = create_under_load(old.broker(1), 3, 0);
+    // The producer is replaced, because librdkafka 2.16 can hang when its group coordinator leaves (its issue 5511).
+    old.stop(3);
+    create_under_load(old.broker(1), 1, last);
     for number in [1, 2, 3] {
         assert_consistent(old.broker(1), &backups.restored(&format!("--backup {number}")), finished[number]);
     }
