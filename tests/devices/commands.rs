@@ -88,6 +88,16 @@ fn mqtt_devices_and_gateways_get_commands_and_applications_hear_of_failures() {
 }
 
 #[test]
+fn a_waiting_device_gets_its_command_however_long_earlier_refusals_take() {
+    let (broker, pump) = acme();
+    let mut mqtt = pump.connect(&broker).subscribed("c///q/#", 0);
+    let invalid = command("pump", "invalid", &[("device_id", "other")]);
+    let expired = command("pump", "expired", &[("ttl", "1")]);
+    produce(&broker, &((invalid + &expired).repeat(500) + &command("pump", "stop", &[])));
+    assert!((0..=500).any(|_| mqtt.receive().payload == "stop"));
+}
+
+#[test]
 fn a_sleeping_device_gets_the_commands_that_are_still_alive_in_order() {
     let (broker, pump) = acme();
     let all = [("first", "3600000"), ("expiring", "300"), ("urgent", "0"), ("second", "3600000"), ("third", "3600000")];

@@ -110,7 +110,9 @@ impl Router {
             id,
         };
         drop(pending);
-        courier.join_line();
+        if courier.failure.is_none() {
+            courier.join_line();
+        }
         (self.waiting)(1);
         self.cluster.spawn(courier.run().boxed());
     }
@@ -155,6 +157,10 @@ impl Courier {
         if !self.router.pending.lock().lines.get(&self.line()).is_some_and(is_first) {
             return Vec::new();
         }
+        self.keys()
+    }
+
+    fn keys(&self) -> Vec<String> {
         let spec = self.router.registry.read(|view| view.spec(&self.tenant.key(DEVICE, &self.command.device)));
         keys_for(&self.tenant, &self.command.device, &spec.unwrap_or_default())
     }
@@ -245,6 +251,8 @@ impl Courier {
             Some((_, waiter)) => Plan::Deliver(waiter),
             None if has_lifetime => Plan::Sleep(left.min(WAIT_MAX)),
             None if self.seen.1.max(self.busy_until(None)).elapsed() < grace => Plan::Sleep(grace),
+            // The device waits, and an older command is still being refused.
+            None if self.choose(&self.keys()).is_some() => Plan::Sleep(grace),
             None => Plan::Refuse(
                 Cause::Unavailable
                     .because("the device is not waiting for commands; give the command a lifetime to let it wait"),
