@@ -73,7 +73,8 @@ fn is_deleted(checker: &Checker, sent: &SentValue) -> bool {
 /// G1a, lost-write, unseen.
 fn judge_loss(checker: &mut Checker) {
     let mut tally = std::mem::take(&mut checker.tally);
-    let bounds = bounds(checker);
+    // Before the final phase, consumers start near the end of a log, so they leave out records that exist.
+    let bounds = if checker.final_phase == FinalPhase::Missing { HashMap::new() } else { bounds(checker) };
     for sent in &checker.sends.all {
         if sent.seen && sent.outcome == Kind::Fail {
             // Outside a transaction, this is forbidden at every isolation level.

@@ -99,6 +99,8 @@ fn a_fault_that_finds_transactions_open_is_not_void() {
 fn a_history_without_a_final_phase_proves_nothing() {
     let mut history = History::default();
     history.send(0, "a-0", 1, 0);
+    history.send(0, "a-0", 2, 1);
+    history.poll(1, "a-0", &[(1, 2)]);
     let report = history.judge();
     assert_eq!(report.verdict, Verdict::Void, "{report}");
     assert_eq!(report.verdict.exit_code(), 3);
