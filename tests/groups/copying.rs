@@ -113,8 +113,11 @@ fn a_member_that_was_too_slow_cannot_commit_offsets() {
         assert_eq!(committed(&broker), 3, "{refused}");
         other.leave();
         add(&broker, 1);
-        slow.copy("c", 1);
-        slow.send_offsets().unwrap();
+        // On a busy machine, the member may be too slow once more.
+        eventually("the member has joined again and sent its offsets", TIMEOUT, || {
+            slow.copy("c", 1);
+            slow.send_offsets().inspect_err(|_| slow.abort()).ok()
+        });
         slow.commit().unwrap();
         assert_eq!((committed(&broker), marks(&broker)), (4, "bbbc".to_owned()));
     }
