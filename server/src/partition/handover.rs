@@ -17,13 +17,15 @@ impl Partition {
     /// Checks that the disk has space for a client's records. If not, the client's next attempt may find another leader.
     pub(super) fn check_free_space(&self, bytes: usize) -> Result<(), ReplicaError> {
         self.replica.check_free_space(bytes).inspect_err(|_| {
-            if self.handed_over.lock().is_some_and(|last| last.elapsed() < FULL_DISK_PAUSE) {
+            // Of several writes that are refused at once, only one may start a transfer.
+            let mut last = self.handed_over.lock();
+            if last.is_some_and(|last| last.elapsed() < FULL_DISK_PAUSE) {
                 return;
             }
             // A follower uses up its reserve, so this helps only if the others are a majority.
             let (others, members) = self.others_in_sync();
             if others.len() > members / 2 {
-                *self.handed_over.lock() = Some(Instant::now());
+                *last = Some(Instant::now());
                 self.transfer_leadership(others[0], "the disk is nearly full");
             }
         })
