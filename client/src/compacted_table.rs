@@ -14,7 +14,9 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use crate::{Client, ClientError, ConditionalAppend, FetchLimits, ProducerRecord, ReadError, admin::OffsetSpec};
+use crate::{
+    Client, ClientError, ConditionalAppend, FetchLimits, Isolation, ProducerRecord, ReadError, admin::OffsetSpec,
+};
 
 /// A table that was not read for this time is read again in full, because compaction may have removed tombstones.
 const AGE_MAX: Duration = Duration::from_secs(3600);
@@ -176,8 +178,15 @@ impl CompactedTable {
         };
         let mut changes = BTreeMap::new();
         while next_offset < end {
-            let fetched =
-                client.fetch_existing(topic, partition, next_offset, FetchLimits::default().bytes_max).await?;
+            let fetched = client
+                .fetch_existing(
+                    topic,
+                    partition,
+                    next_offset,
+                    FetchLimits::default().bytes_max,
+                    Isolation::ReadUncommitted,
+                )
+                .await?;
             for record in fetched.records() {
                 let record = record?;
                 let key = record.key.and_then(|key| String::from_utf8(key.to_vec()).ok());

@@ -76,7 +76,8 @@ pub(crate) async fn first_record_in(
     mut offsets: Range<i64>,
 ) -> Result<Option<i64>, ReadError> {
     while !offsets.is_empty() {
-        let fetched = client.fetch_existing(topic, partition, offsets.start, 16 << 10).await?;
+        let fetched =
+            client.fetch_existing(topic, partition, offsets.start, 16 << 10, Isolation::ReadUncommitted).await?;
         if let Some(batch) = fetched.batches().iter().find(|batch| batch.header.records_count > 0) {
             return Ok(Some(batch.header.base_offset.max(offsets.start)).filter(|offset| offsets.contains(offset)));
         }

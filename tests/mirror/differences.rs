@@ -1,17 +1,29 @@
 //! `mirror verify` finds the first batch that differs, and transfers only digests.
 
+use std::{
+    io::{Read, Write},
+    net::{SocketAddr, TcpListener},
+    sync::{Arc, Once},
+    thread,
+};
+
 use bytes::Bytes;
 use harness::{
-    BrokerOptions,
+    BrokerOptions, Connection, frame,
     rig::Network,
     transactions::{batch, produce},
+};
+use kafka_protocol::{
+    messages::{FetchRequest, FetchResponse, ResponseHeader},
+    protocol::{Decodable, Encodable, HeaderVersion, Request},
 };
 use serde_json::{Value, json};
 use tidemark_client::wire::mirror::{AlterMirror, AlterMirrorsRequest, MirrorAppendPartition, MirrorAppendRequest};
 
 use super::{
+    data_loss::COMPACTED,
     faults::core_behind,
-    pair::{Pair, cli, verify},
+    pair::{Pair, cli, verify, write},
 };
 use crate::program::BINARY;
 
@@ -58,4 +70,54 @@ fn a_changed_byte_and_a_missing_or_swapped_batch_are_found_without_transferring_
     assert_eq!(found, json!([["copy.changed", 39], ["copy.damaged", 17], ["copy.missing", 23], ["copy.swapped", 6]]));
     let carried = network.carried_bytes();
     assert!((1..100_000).contains(&carried), "{carried} bytes were transferred to compare 4 MB");
+}
+
+/// Changes the response to a fetch into that of a replaced leader, whose log ends at offset 0.
+fn without_records(mut frame: Bytes, version: i16) -> Bytes {
+    let (header_version, mut changed) = (FetchResponse::header_version(version), Vec::new());
+    ResponseHeader::decode(&mut frame, header_version).unwrap().encode(&mut changed, header_version).unwrap();
+    let mut response = FetchResponse::decode(&mut frame, version).unwrap();
+    let partition = &mut response.responses[0].partitions[0];
+    (partition.records, partition.high_watermark, partition.last_stable_offset) = (Some(Bytes::new()), 0, 0);
+    response.encode(&mut changed, version).unwrap();
+    changed.into()
+}
+
+/// Starts a proxy that withholds the records of the first fetch.
+fn stale_at_first(broker: SocketAddr, first: Arc<Once>) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let (mut broker, first, mut length) = (Connection::open(broker), first.clone(), [0; 4]);
+            thread::spawn(move || -> Option<()> {
+                loop {
+                    client.read_exact(&mut length).ok()?;
+                    let mut request = vec![0; u32::from_be_bytes(length) as usize];
+                    client.read_exact(&mut request).ok()?;
+                    let mut response = broker.exchange(&request).ok()??;
+                    if request[..2] == FetchRequest::KEY.to_be_bytes() {
+                        first.call_once(|| response = without_records(response.clone(), request[3].into()));
+                    }
+                    client.write_all(&frame(&response)).ok()?;
+                }
+            });
+        }
+    });
+    address
+}
+
+#[test]
+fn compacted_topics_that_differ_are_not_equal_when_replaced_leaders_answer() {
+    let sides = ["a", "copy.a"].map(|topic| {
+        let (network, first) = (Network::start(), Arc::new(Once::new()));
+        let (broker, front) = core_behind(&network);
+        cli(&broker, &format!("topic create {topic} -p 1 {COMPACTED}")).success();
+        write(&broker, &[topic, "--key-separator", "="], [format!("key=only in {topic}")]).success();
+        front.set_target(stale_at_first(broker.kafka(), first.clone()));
+        (front.address().to_string(), first, (network, broker, front))
+    });
+    let output = verify(&sides[0].0, &sides[1].0, "a");
+    assert!(sides.iter().all(|(_, first, _)| first.is_completed()), "{output:?}");
+    assert!(output.code == Some(1) && output.out.contains("the latest record of a key differs"), "{output:?}");
 }

@@ -42,11 +42,15 @@ impl Client {
         partition: i32,
         offsets: Range<i64>,
     ) -> Result<DigestBatchesResponse, ReadError> {
-        let mut digester = BatchDigester::new(offsets);
+        let mut digester = BatchDigester::new(offsets.clone());
         while let Some(offset) = digester.next_read() {
             let position = StoredPlace { topic: topic.clone(), partition, offset };
             match self.fetch_stored(leader, &[position], &FETCH).await?.pop() {
                 None | Some(Err(ReadError::Damaged { .. })) => digester.stop_at_damage(),
+                // A replaced leader may report an earlier end, which must not pass for a range without batches.
+                Some(Ok(stored)) if stored.records.is_empty() && stored.high_watermark < offsets.end => {
+                    return Err(ReadError::not_served(&topic.name, partition, offset..offsets.end));
+                }
                 Some(stored) => digester.update(&stored?.records),
             }
         }

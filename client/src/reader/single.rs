@@ -5,7 +5,10 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 
 use super::{FetchLimits, Fetched, fetch::fetch_once, partitions::fetch_partitions};
-use crate::{Client, ReadError, admin::OffsetSpec};
+use crate::{
+    Client, Isolation, ReadError,
+    admin::{OffsetSpec, list_offset},
+};
 
 impl Client {
     /// Fetches one partition from its leader, waiting up to `limits.wait_max` for `limits.bytes_min`. Leader changes
@@ -34,15 +37,17 @@ impl Client {
         partition: i32,
         offset: i64,
         bytes_max: i32,
+        isolation: Isolation,
     ) -> BoxFuture<'a, Result<Fetched, ReadError>> {
         Box::pin(async move {
-            let limits = FetchLimits { bytes_max, wait_max: Duration::ZERO, ..FetchLimits::default() };
+            let limits = FetchLimits { bytes_max, wait_max: Duration::ZERO, isolation, ..FetchLimits::default() };
             let mut backoff = self.cluster().backoff();
             loop {
                 let fetched = self.fetch_once(topic, partition, offset, &limits).await;
                 let end = match &fetched {
-                    Ok(fetched) if fetched.is_empty() && fetched.high_watermark <= offset => {
-                        self.list_offset(topic, partition, OffsetSpec::Latest).await?.offset.unwrap_or(0)
+                    Ok(fetched) if fetched.is_empty() && fetched.end(isolation) <= offset => {
+                        let latest = list_offset(self.cluster(), topic, partition, OffsetSpec::Latest, isolation);
+                        latest.await?.offset.unwrap_or(0)
                     }
                     Err(ReadError::OffsetOutOfRange { earliest, latest, .. }) if *earliest <= offset => *latest,
                     _ => return fetched,

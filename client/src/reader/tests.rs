@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tidemark_record::BatchBuilder;
 
 use super::*;
-use crate::{Client, ClientConfig, ClientError, ReadError, fake_broker::FakeCluster, fake_broker::TOPIC};
+use crate::{Client, ClientConfig, ClientError, Isolation, ReadError, fake_broker::FakeCluster, fake_broker::TOPIC};
 
 const NOW: Duration = Duration::ZERO;
 
@@ -52,13 +52,25 @@ async fn an_existing_offset_is_fetched_although_a_replaced_leader_lacks_it() {
     let mut config = cluster.config();
     config.retry.timeout = Duration::from_millis(100);
     let client = Client::connect(config).await.unwrap();
-    let fetch = |offset| client.fetch_existing(TOPIC, 0, offset, 1024);
-    cluster.state().stale_ends = [2, 0].into();
-    assert_eq!(values(&fetch(2).await.unwrap()).len(), 2);
-    assert!(fetch(4).await.unwrap().is_empty());
-    assert!(matches!(fetch(5).await, Err(ReadError::OffsetOutOfRange { .. })));
-    cluster.state().stale_ends = [2; 1000].into();
-    assert!(fetch(2).await.unwrap_err().retryable());
+    for isolation in [Isolation::ReadUncommitted, Isolation::ReadCommitted] {
+        let fetch = |offset| client.fetch_existing(TOPIC, 0, offset, 1024, isolation);
+        cluster.state().stale_ends = [2, 0].into();
+        assert_eq!(values(&fetch(2).await.unwrap()).len(), 2);
+        assert!(fetch(4).await.unwrap().is_empty());
+        assert!(matches!(fetch(5).await, Err(ReadError::OffsetOutOfRange { .. })));
+        cluster.state().stale_ends = [2; 1000].into();
+        assert!(fetch(2).await.unwrap_err().retryable());
+    }
+}
+
+#[tokio::test]
+async fn a_digest_fails_if_a_replaced_leader_lacks_a_part_of_the_range() {
+    let cluster = filled(2);
+    let client = Client::connect(cluster.config()).await.unwrap();
+    let topic = client.topic(TOPIC).await.unwrap();
+    cluster.state().stale_ends = [2, 2].into();
+    assert!(client.digest_batches(&topic, 0, 0..4).await.unwrap_err().retryable());
+    assert_eq!(client.digest_batches(&topic, 0, 0..4).await.unwrap().next_offset, 4);
 }
 
 #[tokio::test]

@@ -9,6 +9,8 @@ use std::{
 
 use tidemark_client::{Client, FetchLimits, Isolation, ReadError};
 
+use crate::lookup::readable_offsets;
+
 const FETCH_BYTES: i32 = 4 << 20;
 
 /// Maps the hash of a key to the offset of its latest record and a hash of value, headers and timestamp (`None` for a
@@ -52,8 +54,14 @@ async fn read(client: &Client, topic: &str, partition: i32, from: i64, to: Optio
         ..FetchLimits::default()
     };
     let (mut offset, mut latest) = (from, Latest::new());
+    let known_end = readable_offsets(client, topic, partition, limits.isolation).await?.end;
     loop {
-        let fetched = client.fetch_once(topic, partition, offset, &limits).await?;
+        // Beyond the known end, an empty response is trusted, or the read of a busy partition would never finish.
+        let fetched = if offset < known_end {
+            client.fetch_existing(topic, partition, offset, FETCH_BYTES, limits.isolation).await?
+        } else {
+            client.fetch_once(topic, partition, offset, &limits).await?
+        };
         for record in fetched.records() {
             let record = record?;
             if to.is_some_and(|to| record.offset >= to) {

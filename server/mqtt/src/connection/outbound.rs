@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use tidemark_client::{Fetched, KafkaError, ReadError, Traffic};
+use tidemark_client::{Fetched, Isolation, KafkaError, ReadError, Traffic};
 use tokio::time::Instant;
 
 use super::Connection;
@@ -124,7 +124,13 @@ impl Outbound {
 
 /// Returns `None` if the log no longer has the offset.
 async fn fetch(broker: &Broker, topic: &str, partition: i32, offset: i64) -> Result<Option<Fetched>> {
-    match broker.services.cluster.client.fetch_existing(topic, partition, offset, 16 << 10).await {
+    match broker
+        .services
+        .cluster
+        .client
+        .fetch_existing(topic, partition, offset, 16 << 10, Isolation::ReadUncommitted)
+        .await
+    {
         Err(ReadError::Client(error))
             if error.kafka_error().is_none_or(|error| error.code != KafkaError::UNKNOWN_TOPIC_OR_PARTITION) =>
         {
