@@ -22,7 +22,11 @@ DEFINED = {
 # The compiler implements these traits, and programs on stable Rust cannot name them.
 UNSTABLE = {"Freeze", "StructuralPartialEq", "UnsafeUnpin"}
 # ARCHITECTURE.md explains why the broker's crate may differ in these lines, and why 627f525 has none of its lines.
-EXCUSED = re.compile(r"^all .* tidemark_server::|PemSource|TlsError|Deduplicator::append")
+EXCUSED = re.compile(
+    r"^all .* tidemark_server::(?!.*PemSource)"
+    r"|^(field|fn) \S*(TlsSettings|DocumentSource|TlsContext).*(PemSource|TlsError)"
+    r"|Deduplicator::append\(Self, & Bytes"
+)
 
 
 def text(crate: Any, node: Any) -> str:

@@ -95,6 +95,13 @@ fn check_type(scope: &Scope<'_>, key: &str) -> Result<(), ConfigError> {
         .map_or(Ok(()), |entry| Err(entry.not_allowed("PEM, PKCS12 or JKS")))
 }
 
+#[allow(deprecated)]
+impl From<crate::os::network::TlsError> for ConfigError {
+    fn from(error: crate::os::network::TlsError) -> Self {
+        Self::value(&error.key, error.to_string())
+    }
+}
+
 impl From<StoreError> for ConfigError {
     fn from(error: StoreError) -> Self {
         Self::value(&error.key, error.to_string())

@@ -13,3 +13,6 @@ pub use listener::{InProcessConnector, Listener, in_process, in_process_pair, po
 pub use send_queue::SendQueue;
 pub use stream::{Stream, addresses_of};
 pub use tls::{ClientAuth, TlsContext, TlsSettings, TlsStream, TlsVersion, cipher_suite_names, starts_with_handshake};
+
+#[allow(deprecated)]
+pub use tls::{PemSource, TlsError};

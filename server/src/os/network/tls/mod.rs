@@ -5,6 +5,7 @@
 
 mod configuration;
 mod context;
+mod deprecated;
 mod failure;
 mod read_ahead;
 mod settings;
@@ -12,5 +13,7 @@ mod stream;
 
 pub(super) use configuration::web_client;
 pub use context::{TlsContext, starts_with_handshake};
+#[allow(deprecated)]
+pub use deprecated::{PemSource, TlsError};
 pub use settings::{ClientAuth, TlsSettings, TlsVersion, cipher_suite_names};
 pub use stream::TlsStream;
