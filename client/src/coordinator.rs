@@ -21,6 +21,8 @@ use crate::{
 
 /// The coordinator is not known.
 const UNKNOWN_NODE: i32 = -1;
+/// ApiVersions does not list Tidemark's own requests, whose keys begin here.
+const FIRST_OWN_KEY: i16 = 30_000;
 
 /// The key type of FindCoordinator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,7 +100,16 @@ impl Coordinator {
         build: impl Fn(i16) -> C,
         read: impl FnOnce(C::Response) -> Result<T, KafkaError>,
     ) -> Result<T, ClientError> {
-        let result = connection.call_within(wait_max, build).await;
+        let result = match C::KEY {
+            ..FIRST_OWN_KEY => connection.call_within(wait_max, build).await,
+            _ => {
+                async {
+                    let version = crate::mirror_link::version_served::<C>(&connection).await?;
+                    connection.call_at(version, &build(version)).await
+                }
+                .await
+            }
+        };
         let result = result.and_then(|response| {
             self.cluster.give_back(Purpose::Coordinator, connection);
             read(response).map_err(|error| ClientError::kafka(self.subject(), error))

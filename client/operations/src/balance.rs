@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use tidemark_client::wire::own_topics::OwnTopic;
 use tidemark_system::SharedSort;
 
 use crate::health::ClusterState;
@@ -66,7 +67,37 @@ impl Plan {
     pub fn drain(state: &ClusterState, broker: i32) -> Self {
         let mut plan = Self::of(state, &|id| id == broker);
         plan.move_replicas(1);
+        // Tidemark's own topics have grown with the cluster, so they also shrink with it.
+        let remaining =
+            state.brokers.iter().filter(|one| one.broker.id != broker && !state.is_drained(one.broker.id)).count();
+        for one in plan
+            .partitions
+            .iter_mut()
+            .filter(|one| one.to.len() > remaining.max(1) && OwnTopic::of(&one.topic).is_some())
+        {
+            one.to.retain(|id| *id != broker);
+        }
         plan.sorted()
+    }
+
+    /// Plans further replicas for the chosen topics, as far as brokers can take them. The plan has only these topics.
+    pub fn replicate(state: &ClusterState, factor: usize, is_chosen: &dyn Fn(&str) -> bool) -> Self {
+        let mut plan = Self::of(state, &|_| false);
+        plan.count(usize::MAX);
+        plan.partitions.retain(|one| is_chosen(&one.topic));
+        plan.until_stable(&|Self { hosts, partitions }, index| {
+            let one = Some(&mut partitions[index]).filter(|one| one.to.len() < factor)?;
+            let free =
+                hosts.iter().filter(|(id, host)| host.is_open && host.free_bytes > one.bytes && !one.to.contains(id));
+            let neighbours =
+                |host: &Host| one.to.iter().filter(|id| host.rack.is_some() && hosts[id].rack == host.rack).count();
+            let (&to, _) =
+                free.min_by_key(|(_, host)| (neighbours(host), host.by_topic[one.topic_number], host.total))?;
+            one.to.push(to);
+            add(hosts, to, one.topic_number, (1, one.bytes));
+            Some(())
+        });
+        plan
     }
 
     /// Returns the partitions that change.

@@ -7,6 +7,7 @@ use tidemark_client::{
     Admin,
     admin::{ConfigEntry, ConfigResource, ConfigSource, OffsetSpec},
     cluster::TopicMetadata,
+    wire::own_topics::is_state,
 };
 use tokio::time::timeout;
 
@@ -49,7 +50,7 @@ pub fn list(admin: &Admin) -> Pending<'_, Value> {
             let all = || topic.partitions.iter();
             json!({
                 "topic": topic.name,
-                "internal": topic.internal || topic.name.starts_with("__") || topic.name.contains(".__"),
+                "internal": topic.internal || is_state(&topic.name),
                 "partitions": all().len(),
                 "replicas": all().map(|one| one.replicas.len()).min(),
                 "offline": all().filter(|one| one.leader.is_none()).count(),

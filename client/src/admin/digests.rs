@@ -30,9 +30,10 @@ impl Admin {
         topic: &str,
         partition: i32,
         offsets: &Range<i64>,
+        shift: i64,
     ) -> Result<DigestBatchesResponse, ClientError> {
         let (first_offset, next_offset) = (offsets.start, offsets.end);
-        let request = DigestBatchesRequest { topic: topic.to_owned(), partition, first_offset, next_offset };
+        let request = DigestBatchesRequest { topic: topic.to_owned(), partition, first_offset, next_offset, shift };
         let response = call(&self.cluster().broker(leader).await?, &request).await?;
         outcome(response.error_code, None, response)
             .map_err(|error| ClientError::kafka(Subject::Partition(request.topic, partition), error))

@@ -92,9 +92,29 @@ impl Admin {
     /// The request failed, with [`ClientError::UnsupportedVersion`] if the cluster does not support copies. Each topic
     /// also has its own result: an existing topic that is not a copy of this source is refused.
     pub async fn claim_mirrors(&self, claims: &[MirrorClaim]) -> Result<Outcomes<MirroredTopic>, ClientError> {
+        self.claim_with(claims, None).await
+    }
+
+    /// Like [`Self::claim_mirrors`], for a mirror that follows the offset maps of copies which have had a break.
+    ///
+    /// # Errors
+    /// As [`Self::claim_mirrors`].
+    pub async fn claim_continued_mirrors(
+        &self,
+        claims: &[MirrorClaim],
+    ) -> Result<Outcomes<MirroredTopic>, ClientError> {
+        self.claim_with(claims, Some(crate::wire::continuation::TRANSLATES)).await
+    }
+
+    async fn claim_with(
+        &self,
+        claims: &[MirrorClaim],
+        reason: Option<&str>,
+    ) -> Result<Outcomes<MirroredTopic>, ClientError> {
         let config = |(name, value): &(String, String)| MirrorConfig { name: name.clone(), value: value.clone() };
         let claimed = claims.iter().map(|claim| AlterMirror {
             mirror_epoch: claim.known_epoch,
+            reason: reason.map(str::to_owned),
             partitions: claim.partitions,
             configs: claim.configs.iter().map(config).collect(),
             ..with_source(&claim.topic, mirror::CLAIM, &claim.source)

@@ -15,10 +15,12 @@ use super::{
     Admin,
     admin::{left_out, of_broker, outcome, topic_name},
 };
-use crate::{ClientError, KafkaError, cluster::Broker, connection::Connection, error::Subject};
+use crate::{
+    ClientError, KafkaError, cluster::Broker, connection::Connection, error::Subject, wire::own_topics::METADATA,
+};
 
 /// The log that the quorum keeps.
-const METADATA_TOPIC: &str = "__cluster_metadata";
+const METADATA_TOPIC: &str = METADATA.name;
 /// The first version of DescribeCluster that reports fenced brokers.
 const FENCED_SINCE: i16 = 2;
 

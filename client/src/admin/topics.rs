@@ -37,6 +37,11 @@ pub struct NewTopic {
 }
 
 impl NewTopic {
+    /// Describes one of Tidemark's own topics, with the partitions and the settings of its declaration.
+    pub fn own(name: &str, declaration: &crate::wire::own_topics::OwnTopic) -> Self {
+        let topic = Self::new(name).partitions(declaration.partitions);
+        declaration.settings().fold(topic, |topic, (key, value)| topic.config(key, value))
+    }
     /// A topic with the broker's defaults.
     pub fn new(name: impl Into<String>) -> Self {
         Self { name: name.into(), partitions: None, replication_factor: None, configs: Vec::new() }

@@ -12,6 +12,7 @@ use super::{
 use crate::{
     ClientError, Event, Order, ReadError, Record, TopicReader, TopicReaderConfig,
     cluster::{Creation, Purpose},
+    wire::queue::TOPIC_HEADER,
 };
 
 /// What [`Queue::redrive`] has done.
@@ -30,10 +31,12 @@ pub struct RedriveReport {
 
 /// Returns the queue id, the number and the original offset of a dead letter. Its own headers follow the original's.
 fn origin(letter: &Record) -> Option<(i64, (i64, i64))> {
-    let header =
-        |name: &str| str::from_utf8(letter.headers.iter().rfind(|header| header.name == name)?.value.as_ref()?).ok();
-    let (queue_id, number) = header(ID_HEADER)?.split_once(':')?;
-    Some((queue_id.parse().ok()?, (number.parse().ok()?, header(OFFSET_HEADER)?.parse().ok()?)))
+    let (queue_id, number) = header(letter, ID_HEADER)?.split_once(':')?;
+    Some((queue_id.parse().ok()?, (number.parse().ok()?, header(letter, OFFSET_HEADER)?.parse().ok()?)))
+}
+
+fn header<'a>(letter: &'a Record, name: &str) -> Option<&'a str> {
+    str::from_utf8(letter.headers.iter().rfind(|header| header.name == name)?.value.as_ref()?).ok()
 }
 
 impl Queue {
@@ -56,15 +59,24 @@ impl Queue {
             if partitions.is_empty() {
                 return Ok(report);
             }
+            let continuation =
+                self.client.admin().describe_continuations(&[&self.topic]).await?.and_then(|mut all| all.pop());
             let config = TopicReaderConfig { order: Order::Arrival, ..TopicReaderConfig::default() };
             let mut reader = TopicReader::open(self.client.clone(), dead_letter_topic, config).await?;
             while let Some(event) = reader.next().await? {
                 progress();
                 if let Event::Record(_, letter) = event
-                    && let Some((queue_id, letter)) = origin(&letter)
-                    && let Some((_, letters)) = partitions.iter_mut().find(|(status, _)| status.queue_id == queue_id)
+                    && let Some((queue_id, (number, offset))) = origin(&letter)
+                    && let Some((status, letters)) =
+                        partitions.iter_mut().find(|(status, _)| status.queue_id == queue_id)
                 {
-                    letters.push(letter);
+                    // A letter from before a promotion has the name and the offset of the source.
+                    let of_source =
+                        continuation.as_ref().filter(|_| header(&letter, TOPIC_HEADER) != Some(&self.topic));
+                    let places = of_source
+                        .map(|own| own.map(status.partition).range_to_copy(&(offset..offset.saturating_add(1))));
+                    letters
+                        .push((number, places.map_or(offset, |places| places.first().map_or(-1, |place| place.start))));
                 }
             }
             for (status, mut letters) in partitions {

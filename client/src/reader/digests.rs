@@ -24,15 +24,36 @@ impl Client {
         partition: i32,
         offsets: Range<i64>,
     ) -> Result<BatchDigest, ReadError> {
+        self.digest_shifted_batches(topic, partition, offsets, 0).await
+    }
+
+    /// Like [`Self::digest_batches`], for a copy that has its source's records at offsets which are higher by `shift`. The
+    /// range, the result and the digested batches have the source's offsets.
+    ///
+    /// # Errors
+    /// As [`Self::digest_batches`].
+    pub async fn digest_shifted_batches(
+        &self,
+        topic: &Arc<TopicMetadata>,
+        partition: i32,
+        offsets: Range<i64>,
+        shift: i64,
+    ) -> Result<BatchDigest, ReadError> {
+        let offsets = offsets.start + shift..offsets.end + shift;
         let leader = topic.partition(partition).and_then(|known| known.leader).unwrap_or(-1);
-        let response = match self.admin().digest_in_broker(leader, &topic.name, partition, &offsets).await {
-            Err(ClientError::UnsupportedVersion { .. }) => {
+        let response = match self.admin().digest_in_broker(leader, &topic.name, partition, &offsets, shift).await {
+            Err(ClientError::UnsupportedVersion { .. }) if shift == 0 => {
                 self.digest_by_fetch(leader, topic, partition, offsets).await?
             }
             response => response?,
         };
-        let base_offset = Some(response.base_offset).filter(|offset| *offset >= 0);
-        Ok(BatchDigest { base_offset, next_offset: response.next_offset, sha256: response.digest })
+        let base_offset =
+            Some(response.base_offset).filter(|offset| *offset >= 0).map(|offset| offset.saturating_sub(shift));
+        Ok(BatchDigest {
+            base_offset,
+            next_offset: response.next_offset.saturating_sub(shift),
+            sha256: response.digest,
+        })
     }
 
     async fn digest_by_fetch(

@@ -225,6 +225,8 @@ impl FetchPosition {
                 .map(|txn| AbortedTransaction { producer_id: txn.producer_id.0, first_offset: txn.first_offset })
                 .collect()
         };
+        fetched.aborted =
+            data.aborted_transactions.iter().flatten().map(|txn| (txn.producer_id.0, txn.first_offset)).collect();
         let aborted = match limits.isolation {
             Isolation::ReadUncommitted => None,
             Isolation::ReadCommitted => Some(data.aborted_transactions.map(aborted).unwrap_or_default()),

@@ -40,6 +40,7 @@ pub struct Fetched {
     /// The offsets that may belong to a gap: those without a batch, and those of the abort markers that a mirror writes
     /// into a gap.
     pub(super) unused: Vec<Range<i64>>,
+    pub(super) aborted: Vec<(i64, i64)>,
 }
 
 /// A record batch as the broker stores it. Its checksum has been verified.
@@ -59,6 +60,11 @@ pub(super) struct AbortedTransaction {
 }
 
 impl Fetched {
+    /// Returns the producer id and the first offset of each aborted transaction that reaches into a fetch with
+    /// `read_committed`.
+    pub fn aborted_transactions(&self) -> &[(i64, i64)] {
+        &self.aborted
+    }
     pub(super) fn empty(topic: &str, partition: i32, offset: i64) -> Self {
         Self {
             topic: topic.to_owned(),
@@ -73,6 +79,7 @@ impl Fetched {
             response_bytes: 0,
             leader_epoch: None,
             unused: Vec::new(),
+            aborted: Vec::new(),
         }
     }
 

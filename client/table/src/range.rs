@@ -5,6 +5,7 @@ use std::ops::Range;
 use futures_util::future::{BoxFuture, try_join_all};
 use tidemark_client::{
     Bound, Client, Cursor, Event, Isolation, Missed, Next, Position, TopicReader, TopicReaderConfig, admin::OffsetSpec,
+    wire::own_topics::is_reserved,
 };
 
 use crate::ExportError;
@@ -143,7 +144,7 @@ pub async fn topics_matching(client: &Client, pattern: &str) -> Result<Vec<Strin
         return Ok(vec![pattern.to_owned()]);
     }
     let listed = client.admin().list_topics().await?.into_iter();
-    let own = listed.filter(|topic| !topic.internal && !topic.name.starts_with("__")).map(|topic| topic.name);
+    let own = listed.filter(|topic| !topic.internal && !is_reserved(&topic.name)).map(|topic| topic.name);
     let topics: Vec<_> = own.filter(|name| matches(pattern, name)).collect();
     if topics.is_empty() { Err(ExportError::NoTopic(pattern.to_owned())) } else { Ok(topics) }
 }

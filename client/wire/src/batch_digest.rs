@@ -21,12 +21,19 @@ pub struct BatchDigester {
     context: Context,
     base_offset: Option<i64>,
     bytes: usize,
+    shift: i64,
 }
 
 impl BatchDigester {
     /// Starts a digest of these offsets.
     pub fn new(offsets: Range<i64>) -> Self {
-        Self { remaining: offsets, context: Context::new(&SHA256), base_offset: None, bytes: 0 }
+        Self { remaining: offsets, context: Context::new(&SHA256), base_offset: None, bytes: 0, shift: 0 }
+    }
+
+    /// Digests the batches as if their offsets were lower by `shift`.
+    #[must_use]
+    pub fn shifted(self, shift: i64) -> Self {
+        Self { shift, ..self }
     }
 
     /// Returns the offset to read next, or `None` if the digest is complete.
@@ -49,7 +56,8 @@ impl BatchDigester {
                 self.remaining.start = self.remaining.end;
                 break;
             }
-            self.context.update(batch.get(..LEADER_EPOCH_BYTES.start).unwrap_or_default());
+            self.context.update(&header.base_offset.wrapping_sub(self.shift).to_be_bytes());
+            self.context.update(batch.get(size_of::<i64>()..LEADER_EPOCH_BYTES.start).unwrap_or_default());
             self.context.update(batch.get(LEADER_EPOCH_BYTES.end..).unwrap_or_default());
             self.base_offset.get_or_insert(header.base_offset);
             self.remaining.start = self.remaining.start.max(header.next_offset());

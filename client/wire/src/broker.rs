@@ -90,6 +90,32 @@ pub mod kind {
     pub const ROUTE: &str = "route";
     /// A certificate expires within two weeks.
     pub const CERTIFICATE: &str = "certificate";
+    /// A queue cannot write its dead letters.
+    pub const QUEUE: &str = "queue";
+    /// Commands or their responses cannot be passed on.
+    pub const DEVICES: &str = "devices";
+    /// A copy does not follow its source.
+    pub const MIRROR: &str = "mirror";
+    /// An edge is offline or has a problem, or this site is not connected to its core.
+    pub const EDGE: &str = "edge";
+    /// The cluster has edges, and the broker has no port for them.
+    pub const EDGE_PORT: &str = "edge-port";
+    /// Records are or may be lost, and no operator has acknowledged that.
+    pub const LOSS: &str = "loss";
+    /// Tidemark's own state would not survive the loss of one broker, although there are enough brokers.
+    pub const FEW_REPLICAS: &str = "few-replicas";
+
+    /// Whether problems of a kind concern the cluster, so that several brokers may report the same one.
+    pub fn is_of_cluster(kind: &str) -> bool {
+        [MIRROR, EDGE, LOSS, FEW_REPLICAS].contains(&kind)
+    }
+}
+
+impl BrokerProblem {
+    /// Returns a problem of a [`kind`].
+    pub fn new(kind: &str, message: impl Into<String>) -> Self {
+        Self { kind: kind.to_owned(), message: message.into() }
+    }
 }
 
 exchanges! {

@@ -164,6 +164,8 @@ fields! {
         first_offset: i64,
         /// The offset after the range.
         next_offset: i64,
+        /// What is subtracted from the base offset of each batch before it is digested.
+        shift: i64 [since 1],
     }
 
     /// The digest of the range, or of its beginning.
@@ -203,7 +205,7 @@ exchanges! {
     30001 "MirrorAppend" up to 1: MirrorAppendRequest => MirrorAppendResponse;
     30002 "AlterMirrors": AlterMirrorsRequest => AlterMirrorsResponse;
     30003 "DescribeMirrors": DescribeMirrorsRequest => DescribeMirrorsResponse;
-    30004 "DigestBatches": DigestBatchesRequest => DigestBatchesResponse;
+    30004 "DigestBatches" up to 1: DigestBatchesRequest => DigestBatchesResponse;
     30005 "ReportMirrored": ReportMirroredRequest => ReportMirroredResponse;
 }
 
@@ -250,7 +252,7 @@ pub const VERSIONS: [(i16, i16, i16); 5] = [
     (MirrorAppendRequest::KEY, 0, PROGRESS_NOTICES_SINCE),
     (AlterMirrorsRequest::KEY, 0, 0),
     (DescribeMirrorsRequest::KEY, 0, 0),
-    (DigestBatchesRequest::KEY, 0, 0),
+    (DigestBatchesRequest::KEY, 0, 1),
     (ReportMirroredRequest::KEY, 0, 0),
 ];
 

@@ -31,6 +31,8 @@ pub const DEAD_LETTER_SETTINGS: [(&str, &str); 4] = [
     ("retention.ms", "-1"),
     ("max.message.bytes", "16777216"),
 ];
+/// The header of a dead letter that has the original's topic.
+pub const TOPIC_HEADER: &str = "__dlq.errors.topic";
 /// The header of a dead letter that has the original's offset.
 pub const OFFSET_HEADER: &str = "__dlq.errors.offset";
 /// The header that identifies a dead letter, as `QUEUE_ID:NUMBER`. A letter that is written twice has the same value.

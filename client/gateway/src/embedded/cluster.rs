@@ -11,7 +11,11 @@ use std::{
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{
     Client, ClientError, Delivery, IdempotentWriter, KafkaError, ProduceError, Producer, ProducerConfig,
-    ProducerRecord, RecordPosition, StampedRecord, admin::NewTopic, error::Subject, partition_by_key,
+    ProducerRecord, RecordPosition, StampedRecord,
+    admin::NewTopic,
+    error::Subject,
+    partition_by_key,
+    wire::own_topics::{CLAIMS, OwnTopic, REPLICAS},
 };
 use tidemark_record::dedup::{Gaps, Verdict};
 use tidemark_system::Mutex;
@@ -31,7 +35,6 @@ const TOPIC_BYTES_MAX: usize = 4 << 20;
 const SHARES_MAX: usize = 4096;
 /// The size limit of a record in a topic that holds state.
 const RECORD_BYTES_MAX: usize = 17 << 20;
-const REPLICAS: usize = 3;
 
 /// The cluster as a gateway inside one of its brokers uses it.
 pub struct LocalCluster {
@@ -171,14 +174,9 @@ impl LocalCluster {
     /// # Errors
     /// As [`Self::create`].
     pub fn create_table<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<TopicView, ClientError>> {
-        const SETTINGS: &[(&str, &str)] = &[
-            ("cleanup.policy", "compact"),
-            ("max.message.bytes", "17825792"),
-            ("segment.bytes", "18874368"),
-            ("write.caching", "false"),
-            ("message.timestamp.type", "LogAppendTime"),
-        ];
-        self.create(name, Some(1), SETTINGS)
+        // The table of another program gets the settings of Tidemark's.
+        let own = OwnTopic::of(name).unwrap_or(&CLAIMS);
+        Box::pin(async move { self.create(name, Some(own.partitions), &Vec::from_iter(own.settings())).await })
     }
 
     /// Creates a topic with up to three replicas unless it exists.

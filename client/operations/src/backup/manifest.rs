@@ -51,6 +51,9 @@ pub(super) struct Group {
     pub is_queue: bool,
     /// The topic, the partition, the offset and its metadata.
     pub offsets: Vec<(String, i32, i64, String)>,
+    /// For a queue: its whole state in Base64, in the order of `offsets`. Release 0.1.1 neither writes nor reads this.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub states: Vec<String>,
 }
 
 pub(super) fn uuid(text: &str) -> Uuid {

@@ -5,7 +5,10 @@ use bytes::Bytes;
 use tidemark_client::{
     Admin,
     admin::CommittedOffset,
-    wire::backup::{AlterRestoreRequest, BEGIN, CONFIRM, FINISH, RestoreAppendRequest, RestoredTopic},
+    wire::{
+        backup::{AlterRestoreRequest, BEGIN, CONFIRM, FINISH, RestoreAppendRequest, RestoredTopic},
+        progress::PartitionProgress,
+    },
 };
 use tidemark_record::{BatchHeader, builder::sealed};
 
@@ -52,8 +55,11 @@ pub fn restore<'a>(
             }
         }
         run_all(jobs).await?;
-        run_all(manifest.groups.iter().map(|group| commit(admin, group)).collect()).await?;
-        take_step(admin, &AlterRestoreRequest { step: FINISH, ..request }).await
+        let mut notes = vec![None; manifest.groups.len()];
+        run_all(manifest.groups.iter().zip(&mut notes).map(|(group, note)| commit(admin, group, note)).collect())
+            .await?;
+        let of_cluster = take_step(admin, &AlterRestoreRequest { step: FINISH, ..request }).await?;
+        Ok(notes.into_iter().flatten().chain(of_cluster).collect())
     })
 }
 
@@ -69,8 +75,16 @@ async fn take_step(admin: &Admin, request: &AlterRestoreRequest) -> Result<Vec<S
 }
 
 /// The records have new leader epochs, so the offsets get none.
-fn commit<'a>(admin: &'a Admin, Group { name, is_queue, offsets }: &'a Group) -> Pending<'a, ()> {
-    let starts: Vec<_> = offsets.iter().map(|(topic, index, offset, _)| (topic.as_str(), *index, *offset)).collect();
+fn commit<'a>(
+    admin: &'a Admin,
+    Group { name, is_queue, offsets, states }: &'a Group,
+    note: &'a mut Option<String>,
+) -> Pending<'a, ()> {
+    let progress = offsets.iter().enumerate().map(|(place, (topic, partition, offset, _))| {
+        let state = states.get(place).and_then(|state| BASE64_STANDARD.decode(state).ok()).unwrap_or_default();
+        PartitionProgress { topic: topic.clone(), partition: *partition, offset: *offset, state: state.into() }
+    });
+    let progress: Vec<_> = progress.collect();
     let mut committed = Vec::new();
     for (topic, index, offset, metadata) in offsets {
         let mut one = CommittedOffset::new(topic, *index, *offset);
@@ -78,12 +92,20 @@ fn commit<'a>(admin: &'a Admin, Group { name, is_queue, offsets }: &'a Group) ->
         committed.push(one);
     }
     Box::pin(async move {
-        let outcomes = if *is_queue {
-            admin.set_share_group_offsets(name, &starts).await
+        let outcome = if *is_queue {
+            admin.replace_queue(name, &progress).await.map(|is_whole| {
+        *note = (!is_whole).then(|| format!(
+            "the queue {name:?} delivers everything from its oldest unfinished record again, and cannot redrive its dead \
+             records, because release 0.1.1 keeps only its start offsets"
+        ));
+    })
         } else {
-            admin.commit_group_offsets(name, &committed).await
+            admin
+                .commit_group_offsets(name, &committed)
+                .await
+                .and_then(|all| all.into_iter().try_for_each(|(.., outcome)| outcome))
         };
-        outcomes.and_then(|all| all.into_iter().try_for_each(|(.., outcome)| outcome)).map_err(|error| {
+        outcome.map_err(|error| {
             refused(
                 format!("the offsets of group {name} cannot be restored: {error}"),
                 "stop its consumers, and run the command again",

@@ -7,7 +7,11 @@ use tidemark_client::{
     Admin, Client, ClientError, KafkaError,
     admin::OffsetSpec,
     error::Subject,
-    wire::backup::{ExportedTopic, PauseCommitsRequest},
+    wire::{
+        backup::{ExportedTopic, PauseCommitsRequest},
+        continuation::Continuation,
+        own_topics::{TRANSACTIONS, is_backed_up, is_state},
+    },
 };
 use tokio::time::{Instant, sleep};
 
@@ -22,7 +26,6 @@ use crate::{
     group::SHARE,
 };
 
-const TRANSACTIONS: &str = "__transaction_state";
 /// The brokers end a pause by themselves if it is not extended within this time.
 const PAUSE_MS: i32 = 5000;
 const EXTEND_EVERY: Duration = Duration::from_secs(1);
@@ -110,16 +113,16 @@ pub(super) fn snapshot(client: &Client) -> Pending<'_, Manifest> {
 
 async fn note(client: &Client, pause: &Pause) -> Result<Manifest> {
     let admin = client.admin();
+    let continuations = admin.describe_continuations(&[]).await?;
     let exported = admin.export_metadata().await?;
     let coordinators =
-        exported.topics.iter().find(|topic| topic.name == TRANSACTIONS).map_or(0, |topic| topic.partitions);
+        exported.topics.iter().find(|topic| topic.name == TRANSACTIONS.name).map_or(0, |topic| topic.partitions);
     while pause.extend(PAUSE_MS).await? < coordinators as usize {
         sleep(Duration::from_millis(5)).await;
     }
     // Whatever holds a position comes before the records, so that no position is beyond the end of its partition.
-    let mut groups = groups(&admin).await?;
-    let is_kept =
-        |topic: &ExportedTopic| ![TRANSACTIONS, "__consumer_offsets", "__cluster_metadata"].contains(&&*topic.name);
+    let mut groups = groups(&admin, &exported.topics).await?;
+    let is_kept = |topic: &ExportedTopic| is_backed_up(&topic.name);
     let empty = |ExportedTopic { name, id, partitions, is_volatile }| Topic {
         name,
         id: id.to_string(),
@@ -127,15 +130,14 @@ async fn note(client: &Client, pause: &Pause) -> Result<Manifest> {
         partitions: vec![Partition::default(); partitions.clamp(0, u16::MAX.into()) as usize],
     };
     let mut topics: Vec<_> = exported.topics.into_iter().filter(is_kept).map(empty).collect();
-    for is_state in [true, false] {
-        note_bounds(&admin, topics.iter_mut().filter(|topic| topic.name.contains("__") == is_state).collect()).await?;
+    for has_state in [true, false] {
+        note_bounds(&admin, topics.iter_mut().filter(|topic| is_state(&topic.name) == has_state).collect()).await?;
     }
-    let partitions = |name: &String| {
-        topics.binary_search_by(|topic| topic.name.cmp(name)).map_or(0, |place| topics[place].partitions.len())
-    };
-    groups
-        .iter_mut()
-        .for_each(|group| group.offsets.retain(|(topic, index, ..)| (*index as usize) < partitions(topic)));
+    // The metadata must say where the records up to these ends have come from.
+    let maps = |all: Option<Vec<Continuation>>| Vec::from_iter(all.into_iter().flatten().map(|one| one.maps));
+    if maps(admin.describe_continuations(&[]).await?) != maps(continuations) {
+        return Err(disturbed("a copy has continued after a break meanwhile"));
+    }
     groups.retain(|group| !group.offsets.is_empty());
     Ok(Manifest {
         number: 0,
@@ -149,17 +151,34 @@ async fn note(client: &Client, pause: &Pause) -> Result<Manifest> {
     })
 }
 
-async fn groups(admin: &Admin) -> Result<Vec<Group>> {
+async fn groups(admin: &Admin, topics: &[ExportedTopic]) -> Result<Vec<Group>> {
+    let is_kept = |name: &String, index: i32| {
+        is_backed_up(name)
+            && topics.binary_search_by(|topic| topic.name.cmp(name)).is_ok_and(|place| index < topics[place].partitions)
+    };
     let listed = admin.list_groups().await?.into_iter();
     let mut groups: Vec<_> = listed
-        .map(|one| Group { name: one.group, is_queue: one.protocol_type == SHARE, offsets: Vec::new() })
+        .map(|one| Group {
+            name: one.group,
+            is_queue: one.protocol_type == SHARE,
+            offsets: Vec::new(),
+            states: Vec::new(),
+        })
         .collect();
     let mut jobs = Vec::<Pending<'_, ()>>::new();
-    for Group { name, is_queue, offsets } in &mut groups {
+    for Group { name, is_queue, offsets, states } in &mut groups {
         jobs.push(Box::pin(async move {
-            let found =
-                if *is_queue { admin.share_group_offsets(name).await? } else { admin.group_offsets(name).await? };
-            offsets.extend(found.into_iter().map(|one| (one.topic, one.partition, one.offset, one.metadata)));
+            if *is_queue {
+                for one in admin.export_queue(name).await?.into_iter().filter(|one| is_kept(&one.topic, one.partition))
+                {
+                    offsets.push((one.topic, one.partition, one.offset, String::new()));
+                    states.push(BASE64_STANDARD.encode(one.state));
+                }
+            } else {
+                let found =
+                    admin.group_offsets(name).await?.into_iter().filter(|one| is_kept(&one.topic, one.partition));
+                offsets.extend(found.map(|one| (one.topic, one.partition, one.offset, one.metadata)));
+            }
             Ok(())
         }));
     }

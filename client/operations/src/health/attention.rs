@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use tidemark_client::wire::broker::kind;
+use tidemark_client::wire::{broker::kind, own_topics::is_state};
 use tidemark_system::SharedSort;
 
 use super::{BrokerState, ClusterState, PartitionState};
@@ -39,7 +39,9 @@ impl ClusterState {
         }
         for one in &self.brokers {
             let id = one.broker.id;
-            if one.is_fenced || !(one.is_reached || self.is_denied) {
+            // A broker whose list of problems has not arrived may have some.
+            let has_answered = one.is_reached && self.descriptions.0.contains_key(&id);
+            if one.is_fenced || !(has_answered || self.is_denied) {
                 let state = if one.is_fenced { "is down" } else { "does not answer" };
                 add(
                     false,
@@ -64,12 +66,8 @@ impl ClusterState {
         if let Some(names) = self.names_of(lags) {
             add(false, "under-replicated", format!("a replica is not in sync in {names}; stop no further broker"));
         }
-        for (broker, problem) in self.descriptions.problems() {
-            add(
-                [kind::DISK, kind::DAMAGE, kind::MISSING_PARTITIONS].contains(&&*problem.kind),
-                &problem.kind,
-                format!("broker {broker}: {}", problem.message),
-            );
+        for (kind, line) in self.descriptions.problem_lines() {
+            add([kind::DISK, kind::DAMAGE, kind::MISSING_PARTITIONS, kind::LOSS].contains(&kind), kind, line);
         }
         all.shared_sort_by_key(|one| !one.urgent);
         all
@@ -77,7 +75,7 @@ impl ClusterState {
 
     fn names_of(&self, is_meant: fn(&PartitionState) -> bool) -> Option<String> {
         let meant = || self.partitions.iter().filter(|one| is_meant(one));
-        let example = meant().min_by_key(|one| one.topic.starts_with("__"))?;
+        let example = meant().min_by_key(|one| is_state(&one.topic))?;
         Some(match meant().count() {
             1 => format!("the partition {}-{}", example.topic, example.partition),
             count => format!("{count} partitions, such as {}-{}", example.topic, example.partition),

@@ -1,12 +1,13 @@
 //! Asks all running brokers for their releases and problems, for `cluster status` and `cluster upgrade`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use tidemark_client::{
     Admin, ClientError,
     admin::{BrokerDescription, BrokerProblem},
     cluster::Broker,
+    wire::broker::kind,
 };
 use tokio::time::timeout;
 
@@ -32,6 +33,15 @@ impl Descriptions {
     /// Returns the highest level that all registered brokers support.
     pub fn common_level(&self) -> Option<i16> {
         self.newest()?.releases.iter().map(|broker| broker.level_max).min()
+    }
+
+    /// Returns the kind and a line for each problem. One that concerns the whole cluster appears once.
+    pub fn problem_lines(&self) -> impl Iterator<Item = (&str, String)> {
+        let mut seen = BTreeSet::new();
+        self.problems().filter_map(move |(broker, BrokerProblem { kind, message })| match kind::is_of_cluster(kind) {
+            true => seen.insert(message).then(|| (kind.as_str(), message.clone())),
+            false => Some((kind.as_str(), format!("broker {broker}: {message}"))),
+        })
     }
 
     /// Returns the problems of all brokers, each with its broker's id.
