@@ -3,7 +3,7 @@
 use std::{ops::Bound, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tidemark_client::Rows;
+use tidemark_client::{Rows, wire::own_topics::MQTT_RETAINED};
 use tidemark_gateway::embedded::StateTable;
 use tidemark_record::{FieldReader, fields::FieldWriter};
 use tidemark_system::Mutex;
@@ -17,7 +17,7 @@ use crate::{
     services::Services,
 };
 
-const TOPIC: &str = "__tidemark_mqtt_retained";
+const TOPIC: &str = MQTT_RETAINED.name;
 const VERSION: u8 = 0;
 /// Begins the keys of tenants' devices. No name has a control character, so they sort before all others.
 const OF_TENANT: &str = "\t";

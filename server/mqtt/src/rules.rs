@@ -1,6 +1,9 @@
 //! The rules that map MQTT's topic names to topics and keys.
 
-use tidemark_client::wire::{edge::PROTECTED_MARK, fields::TOPIC_NAME_LEN_MAX};
+use tidemark_client::wire::{
+    fields::TOPIC_NAME_LEN_MAX,
+    own_topics::{is_protected, is_reserved},
+};
 
 use crate::{
     name,
@@ -160,7 +163,7 @@ fn is_variable(level: &str) -> bool {
 fn is_open_topic(topic: &str) -> bool {
     let is_legal = topic.len() <= TOPIC_NAME_LEN_MAX
         && topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
-    is_legal && !matches!(topic, "" | "." | "..") && !topic.starts_with("__") && !topic.contains(PROTECTED_MARK)
+    is_legal && !matches!(topic, "" | "." | "..") && !is_reserved(topic) && !is_protected(topic)
 }
 
 /// Whether a topic is one of those that [`Target::topic`] stands for.

@@ -6,7 +6,7 @@
 use std::fmt::Display;
 
 use kafka_protocol::error::ResponseError;
-use tidemark_wire::edge::PROTECTED_MARK;
+use tidemark_wire::own_topics::is_protected;
 
 use super::{confinement::is_shown_to_core, context::RequestContext};
 use crate::{
@@ -41,7 +41,7 @@ impl RequestContext {
 
     /// Requires a permission on either the cluster or the topic, as creating and deleting topics do.
     pub(super) fn authorize_cluster_or_topic(&self, operation: Operation, name: &str) -> Result<(), ResponseError> {
-        if self.may_on_cluster(operation) && !name.contains(PROTECTED_MARK) {
+        if self.may_on_cluster(operation) && !is_protected(name) {
             Ok(())
         } else {
             self.authorize_topic(operation, name)

@@ -8,11 +8,9 @@ use kafka_protocol::{
         create_topics_response::CreatableTopicResult,
     },
 };
+use tidemark_wire::own_topics::is_coordinated;
 
-use super::{
-    context::RequestContext, error_code::ErrorCode, forwarded, internal_topic::is_internal, throttle::MutationCharge,
-    topic::text,
-};
+use super::{context::RequestContext, error_code::ErrorCode, forwarded, throttle::MutationCharge, topic::text};
 use crate::controller::NewTopic;
 
 /// The longest wait for automatic creation. The client retries after that.
@@ -25,7 +23,7 @@ pub(super) async fn create(context: &RequestContext, topics: &[NewTopic]) {
     let mut admitted = topics.to_vec();
     admitted.retain(|topic| {
         let partitions = context.broker.controller.requested_partitions(std::slice::from_ref(topic));
-        is_internal(&topic.name) || charge.admit(&topic.name, partitions).is_ok()
+        is_coordinated(&topic.name) || charge.admit(&topic.name, partitions).is_ok()
     });
     if !admitted.is_empty() {
         create_admitted(context, &admitted).await;

@@ -5,12 +5,15 @@
 
 use kafka_protocol::{error::ResponseError, messages::ApiKey, protocol::Request};
 use tidemark_wire::{
+    continuation::ContinueCopyRequest,
     copy_history::{STATE_TOPIC, prefix_of_state_topic},
-    edge::{DOWN_PREFIX, DOWN_TO_ALL_PREFIX, PROTECTED_MARK},
+    edge::{DOWN_PREFIX, DOWN_TO_ALL_PREFIX},
     mirror::{AlterMirrorsRequest, MirrorAppendRequest, ReportMirroredRequest},
+    own_topics::{is_coordinated, is_protected, is_reserved, is_state},
+    progress::ImportProgressRequest,
 };
 
-use super::{context::RequestContext, internal_topic::is_internal, resource::ResourceError};
+use super::{context::RequestContext, resource::ResourceError};
 use crate::{
     auth::LinkRole,
     controller::{MirrorChange, MirrorStep},
@@ -47,7 +50,7 @@ const STATE_BYTES_MAX: u64 = 256 << 20;
 
 /// Whether a user of the core may see a topic of this edge.
 pub(super) fn is_shown_to_core(topic: &str) -> bool {
-    !topic.contains(PROTECTED_MARK) && !is_internal(topic)
+    !is_protected(topic) && !is_coordinated(topic)
 }
 
 /// Whether a mirror is turning an empty topic into a copy, or is giving it back. No operator's step looks like this.
@@ -83,12 +86,19 @@ impl RequestContext {
                 image.namespace(self.connection.principal.name()).is_some_and(|own| !own.is_of_tenant)
                     && self.edge_may(operation, name, mirror)
             }
-            (LinkRole::Edge, ..) => false,
+            (LinkRole::CoreMirror, ResourceType::Topic, _) => {
+                self.core_may_repair(operation, name, image.topic(name).map(|topic| &**topic))
+            }
+            (LinkRole::Edge | LinkRole::CoreMirror, ..) => false,
             (_, ResourceType::Topic, _) if !is_shown_to_core(name) => false,
             (_, ResourceType::Topic, Describe | DescribeConfigs | Read) | (_, ResourceType::Group, Describe) => true,
             (LinkRole::CoreWriter, ResourceType::Topic, _) => self.core_may_change(operation, name, mirror),
             // A failback gives the groups of the edge their offsets.
-            (LinkRole::CoreWriter, ResourceType::Group, Read) if matches!(self.api_key, COMMIT | RESET_QUEUE) => true,
+            (LinkRole::CoreWriter, ResourceType::Group, Read)
+                if matches!(self.api_key, COMMIT | RESET_QUEUE | ImportProgressRequest::KEY) =>
+            {
+                true
+            }
             (_, ResourceType::Group, Read) => GROUPS_OF_THE_CORE.iter().any(|start| name.starts_with(start)),
             _ => false,
         }
@@ -111,6 +121,7 @@ impl RequestContext {
             (Read, _) => !mirror.is_some_and(is_promoted),
             // The handlers of these two look at the state of the copy.
             (Write, MirrorAppendRequest::KEY) | (Create | Alter, AlterMirrorsRequest::KEY) => true,
+            (Alter, ContinueCopyRequest::KEY) => true,
             (Alter, CREATE_PARTITIONS) | (AlterConfigs, ALTER_SETTINGS) => {
                 mirror.is_some_and(|mirror| mirror.state == MirrorState::Mirroring)
             }
@@ -118,12 +129,23 @@ impl RequestContext {
         }
     }
 
+    /// Allows `mirror status` and `mirror resume` for the copies of what the core has sent.
+    fn core_may_repair(&self, operation: Operation, name: &str, topic: Option<&Topic>) -> bool {
+        let came_down = |mirror: &TopicMirror| mirror.is_read_only() && mirror.source_topic.starts_with(DOWN_PREFIX);
+        let is_meant = topic.map_or(!is_state(name), |topic| topic.mirror.as_ref().is_some_and(came_down));
+        match (operation, self.api_key) {
+            (Describe | Read, _) | (Write, PRODUCE) if name == STATE_TOPIC => true,
+            (Describe | DescribeConfigs, _) | (_, AlterMirrorsRequest::KEY | ContinueCopyRequest::KEY) => is_meant,
+            _ => false,
+        }
+    }
+
     /// Allows producing, and the steps of a failback.
     fn core_may_change(&self, operation: Operation, topic: &str, mirror: Option<&TopicMirror>) -> bool {
         match (operation, self.api_key) {
-            _ if topic.starts_with("__") && topic != STATE_TOPIC => false,
+            _ if is_reserved(topic) && topic != STATE_TOPIC => false,
             (Write, PRODUCE | MirrorAppendRequest::KEY) | (Create, METADATA | CREATE_TOPICS) => true,
-            (_, AlterMirrorsRequest::KEY) => true,
+            (_, AlterMirrorsRequest::KEY | ContinueCopyRequest::KEY) => true,
             (Alter, CREATE_PARTITIONS) | (AlterConfigs, ALTER_SETTINGS) | (Delete, DELETE_RECORDS) => {
                 mirror.is_some_and(TopicMirror::is_read_only)
             }
@@ -133,7 +155,11 @@ impl RequestContext {
 
     /// Refuses an edge the steps that are an operator's, and removes the settings that it may not choose from a claim.
     pub(super) fn confine_mirror_change(&self, change: &mut MirrorChange) -> Result<(), ResponseError> {
-        if !self.is_of_edge() {
+        if self.connection.principal.link_role() == Some(LinkRole::CoreMirror) {
+            let resumes =
+                matches!(change.step, MirrorStep::Claim(_) | MirrorStep::Stop { .. } | MirrorStep::Recreate(_));
+            return if resumes { Ok(()) } else { Err(ResponseError::TopicAuthorizationFailed) };
+        } else if !self.is_of_edge() {
             return Ok(());
         }
         let image = self.broker.controller.image();

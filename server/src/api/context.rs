@@ -7,7 +7,7 @@ use std::{
 };
 
 use kafka_protocol::protocol::StrBytes;
-use tidemark_wire::broker::{BrokerProblem, kind};
+use tidemark_wire::broker::BrokerProblem;
 use tokio::sync::mpsc;
 
 use super::{
@@ -47,6 +47,8 @@ pub struct BrokerServices {
     pub fetch_sessions: FetchSessions,
     /// The routes that run on this broker.
     pub routes: super::RunningRoutes,
+    /// The other parts that report their health.
+    pub health: super::HealthSources,
     /// Takes the streams of OpenStream, once this broker is a core or an edge.
     pub link: OnceLock<mpsc::Sender<super::LinkRequest>>,
     /// Takes the requests for the registry of devices.
@@ -60,29 +62,6 @@ pub struct BrokerServices {
 }
 
 impl BrokerServices {
-    /// Returns what an operator of this broker should know.
-    pub fn problems(&self) -> Vec<BrokerProblem> {
-        let mut problems =
-            [self.config.problems.clone(), self.controller.setting_problems(), self.partitions.problems()].concat();
-        for (kind, message) in [
-            (kind::RESTORE, self.controller.image().restore().problem()),
-            (
-                kind::ROUTE,
-                (self.failing_routes() > 0).then_some("a route is not copying; `tidemark route list` shows the cause"),
-            ),
-            (
-                kind::CERTIFICATE,
-                self.metrics
-                    .has_expiring_certificate()
-                    .then_some("a certificate has less than 14 days left; `tidemark cert renew` replaces it"),
-            ),
-        ] {
-            problems
-                .extend(message.map(|message| BrokerProblem { kind: kind.to_owned(), message: message.to_owned() }));
-        }
-        problems
-    }
-
     /// The current value of the dynamic setting `transaction.partition.verification.enable`.
     pub fn verifies_transactions(&self) -> bool {
         let image = self.controller.image();
@@ -103,6 +82,8 @@ pub struct ApiConfig {
     pub auto_create_topics: bool,
     /// `delete.topic.enable`.
     pub delete_topics: bool,
+    /// Whether the broker has a port for edges.
+    pub accepts_edges: bool,
     /// `transaction.partition.verification.enable`: whether the coordinator must confirm that a partition is part of a
     /// transaction before the partition accepts its first batch (KIP-890).
     pub verify_transactions: bool,
@@ -129,6 +110,7 @@ impl Default for ApiConfig {
         Self {
             auto_create_topics: true,
             delete_topics: true,
+            accepts_edges: false,
             verify_transactions: true,
             described_partitions_max: 2000,
             rack_aware: false,

@@ -12,7 +12,9 @@ use kafka_protocol::{
 };
 use tidemark_wire::{
     backup::{AlterRestoreResponse, ExportMetadataResponse},
+    continuation::ContinueCopyResponse,
     edge::AlterNamespaceResponse,
+    health::AlterLossesResponse,
     mirror::{AlterMirrorsResponse, ReportMirroredResponse},
     route::AlterRouteResponse,
 };
@@ -63,6 +65,8 @@ responses! {
     ExportMetadataResponse: |response, is| is(response.error_code);
     AlterNamespaceResponse: |response, is| is(response.error_code);
     AlterRouteResponse: |response, is| is(response.error_code);
+    AlterLossesResponse: |response, is| is(response.error_code);
+    ContinueCopyResponse: |response, is| is(response.error_code);
     ReportMirroredResponse: |response, is| is(response.error_code);
     AddRaftVoterResponse: |response, is| is(response.error_code);
     RemoveRaftVoterResponse: |response, is| is(response.error_code);

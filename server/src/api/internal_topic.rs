@@ -1,6 +1,8 @@
 //! The internal topics `__consumer_offsets` and `__transaction_state`, and the settings with which they are created.
 //! Clients can see them but not write to them.
 
+use tidemark_wire::own_topics::{OFFSETS, REPLICAS, TRANSACTIONS};
+
 use super::context::BrokerServices;
 use crate::{
     controller::NewTopic, coordinator::partition_for, group::OFFSETS_TOPIC, metadata::Image, txn::TRANSACTIONS_TOPIC,
@@ -8,8 +10,6 @@ use crate::{
 
 /// The default `min.insync.replicas` of the transaction topic.
 const INSYNC_MIN: i32 = 2;
-/// The default replication factor, if the cluster has enough brokers.
-const REPLICAS_MAX: usize = 3;
 
 /// The settings of an internal topic, from `offsets.topic.…` or `transaction.state.log.…`.
 #[derive(Debug, Clone)]
@@ -27,13 +27,8 @@ pub struct InternalTopic {
 
 impl Default for InternalTopic {
     fn default() -> Self {
-        Self { partitions: 8, replication_factor: None, segment_bytes: 100 << 20, insync_min: None }
+        Self { partitions: OFFSETS.partitions, replication_factor: None, segment_bytes: 100 << 20, insync_min: None }
     }
-}
-
-/// Whether this is the name of an internal topic.
-pub(super) fn is_internal(name: &str) -> bool {
-    matches!(name, OFFSETS_TOPIC | TRANSACTIONS_TOPIC)
 }
 
 /// The partition whose leader coordinates a consumer group or transactional id. A running coordinator keeps its initial
@@ -52,9 +47,9 @@ pub(super) fn coordinated_by(broker: &BrokerServices, topic: &str, key: &str) ->
 
 /// The definition of an automatically created topic. An ordinary topic gets the broker's defaults.
 pub(super) fn automatic(broker: &BrokerServices, name: &str) -> NewTopic {
-    let topic = match name {
-        OFFSETS_TOPIC => &broker.config.offsets_topic,
-        TRANSACTIONS_TOPIC => &broker.config.transactions_topic,
+    let (own, topic) = match name {
+        OFFSETS_TOPIC => (OFFSETS, &broker.config.offsets_topic),
+        TRANSACTIONS_TOPIC => (TRANSACTIONS, &broker.config.transactions_topic),
         _ => {
             // As in Kafka, what is set on this broker counts. -1 leaves the choice to the controller.
             let (partitions, factor) = broker.controller.topic_defaults();
@@ -64,15 +59,11 @@ pub(super) fn automatic(broker: &BrokerServices, name: &str) -> NewTopic {
         }
     };
     let replication_factor = topic.replication_factor.unwrap_or_else(|| replicas(broker, &broker.controller.image()));
-    let mut configs =
-        vec![("cleanup.policy", "compact".to_owned()), ("segment.bytes", topic.segment_bytes.to_string())];
-    if name == OFFSETS_TOPIC {
-        configs.push(("compression.type", "producer".to_owned()));
-    } else {
+    let mut configs: Vec<_> = own.settings().map(|(key, value)| (key, value.to_owned())).collect();
+    configs.push(("segment.bytes", topic.segment_bytes.to_string()));
+    if own == TRANSACTIONS {
         let insync_min = topic.insync_min.unwrap_or_else(|| INSYNC_MIN.min(replication_factor.into()));
-        configs.push(("compression.type", "uncompressed".to_owned()));
         configs.push(("min.insync.replicas", insync_min.to_string()));
-        configs.push(("unclean.leader.election.enable", "false".to_owned()));
     }
     NewTopic {
         name: name.to_owned(),
@@ -83,8 +74,8 @@ pub(super) fn automatic(broker: &BrokerServices, name: &str) -> NewTopic {
     }
 }
 
-/// Counts stopped brokers and voters that have never started too, because the factor is not adjusted later.
+/// Counts stopped brokers and voters that have never started too, so that the first records are replicated.
 fn replicas(broker: &BrokerServices, image: &Image) -> i16 {
     let brokers = image.replicas_max(broker.controller.quorum().voters.len());
-    brokers.clamp(1, REPLICAS_MAX) as i16
+    brokers.clamp(1, REPLICAS) as i16
 }

@@ -3,6 +3,10 @@
 use std::{collections::BTreeMap, fmt, net::Ipv4Addr, sync::Arc};
 
 use tidemark_system::Mutex;
+use tidemark_wire::{
+    broker::{BrokerProblem, kind},
+    health::{HealthSource, Loss},
+};
 
 use super::context::BrokerServices;
 use crate::{
@@ -44,6 +48,33 @@ pub(super) fn permissions_of(route: &Route) -> impl Iterator<Item = (Operation, 
     read.chain([(Operation::Write, route.target.0.as_str())])
 }
 
+/// The routes as a source of problems and losses.
+pub(super) struct RouteHealth<'a>(pub &'a BrokerServices);
+
+impl HealthSource for RouteHealth<'_> {
+    fn problems(&self) -> Vec<BrokerProblem> {
+        let image = self.0.controller.image();
+        let failing = image.routes().iter().filter_map(|(name, route)| {
+            let (_, RouteReport { stopped, problem, .. }) = self.0.report_of_route(&image, route);
+            Some(BrokerProblem::new(kind::ROUTE, format!("the route {name} is not copying: {}", stopped.or(problem)?)))
+        });
+        failing.collect()
+    }
+
+    fn losses(&self) -> Vec<Loss> {
+        let image = self.0.controller.image();
+        let losing = image.routes().iter().filter_map(|(name, route)| {
+            let missed = Some(self.0.report_of_route(&image, route).1.missed_offsets).filter(|missed| *missed > 0)?;
+            let message = format!(
+                "the route {name} has missed {missed} offsets, which {} deleted before they were read",
+                route.source.0
+            );
+            Some(Loss::counted(format!("route/{}", route.state.1), missed, message))
+        });
+        losing.collect()
+    }
+}
+
 impl BrokerServices {
     /// Returns the broker that must run a route, and what this broker knows of its state.
     pub(crate) fn report_of_route(&self, image: &Image, route: &Route) -> (Option<i32>, RouteReport) {
@@ -61,9 +92,7 @@ impl BrokerServices {
 
     /// Counts the routes of which this broker knows that they have stopped or are retrying.
     pub(crate) fn failing_routes(&self) -> usize {
-        let image = self.controller.image();
-        let reports = image.routes().values().map(|route| self.report_of_route(&image, route).1);
-        reports.filter(|report| report.stopped.is_some() || report.problem.is_some()).count()
+        RouteHealth(self).problems().len()
     }
 
     /// Returns the broker that must run a route, which is `None` while its state topic has no leader.

@@ -126,6 +126,7 @@ fn broker_over(
         crate::queue::Queues::new(partitions.clone(), groups.clone(), clock.clone(), random.clone(), &Registry::new());
     let fetch_sessions = FetchSessions::new(random);
     BrokerServices {
+        health: Default::default(),
         node_id,
         partitions,
         controller,

@@ -3,11 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use kafka_protocol::error::ResponseError;
+use tidemark_wire::own_topics::is_coordinated;
 use tokio::time::timeout;
 
-use super::{
-    context::RequestContext, error_code::ErrorCode, internal_topic::is_internal, partition_lookup::partition_of,
-};
+use super::{context::RequestContext, error_code::ErrorCode, partition_lookup::partition_of};
 use crate::{
     metadata::Operation,
     partition::{AppendError, Deduplicator, Partition},
@@ -43,7 +42,7 @@ pub(super) fn find(context: &RequestContext, name: &str, index: i32) -> Result<A
     let image = context.broker.controller.image();
     let topic = image.topic(name);
     let partition = partition_of(&context.broker, topic, index)?;
-    if is_internal(name) || image.is_route_state(name) {
+    if is_coordinated(name) || image.is_route_state(name) {
         return Err(ResponseError::InvalidTopicException.into());
     }
     if let Some(Err(why)) = topic.map(|topic| context.check_disk_quota(&image, topic)) {

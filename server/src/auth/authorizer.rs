@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, net::IpAddr};
 
-use tidemark_wire::edge::PROTECTED_MARK;
+use tidemark_wire::own_topics::is_protected;
 
 use super::Principal;
 use crate::metadata::{
@@ -45,7 +45,7 @@ impl Permissions<'_> {
         if self.principal.is_broker() || self.authorizer.super_users.contains(self.principal.as_str()) {
             return true;
         }
-        if resource_type == ResourceType::Topic && name.contains(PROTECTED_MARK) {
+        if resource_type == ResourceType::Topic && is_protected(name) {
             // An ACL on `*` must not reveal keys and password hashes.
             return self.allows(Operation::Alter, ResourceType::Cluster, CLUSTER_NAME);
         }

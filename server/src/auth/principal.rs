@@ -7,8 +7,12 @@ const USER_PREFIX: &str = "User:";
 const BROKER: &str = "Broker:internal";
 
 /// The types of the principals that arrive over the edge link.
-const LINKED: [(&str, LinkRole); 3] =
-    [("Edge:", LinkRole::Edge), ("Core:", LinkRole::CoreReader), ("CoreWriter:", LinkRole::CoreWriter)];
+const LINKED: [(&str, LinkRole); 4] = [
+    ("CoreMirror:", LinkRole::CoreMirror),
+    ("Edge:", LinkRole::Edge),
+    ("Core:", LinkRole::CoreReader),
+    ("CoreWriter:", LinkRole::CoreWriter),
+];
 
 /// Who is at the other end of the edge link. A fixed rule takes the place of the ACLs for each role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,6 +23,8 @@ pub enum LinkRole {
     CoreReader,
     /// The same with `--expose kafka=write`, such as `CoreWriter:alice`.
     CoreWriter,
+    /// A user of the core who repairs the copies that have come down to any edge, such as `CoreMirror:alice`.
+    CoreMirror,
 }
 
 /// A principal such as `User:alice`. Clones share the text.

@@ -181,6 +181,7 @@ fn api_config(settings: &Settings<'_>) -> Result<ApiConfig, ConfigError> {
     Ok(ApiConfig {
         auto_create_topics: settings.value("auto.create.topics.enable")?,
         delete_topics: settings.value("delete.topic.enable")?,
+        accepts_edges: !settings.text("tidemark.edge.listener").is_empty(),
         verify_transactions: settings.value("transaction.partition.verification.enable")?,
         described_partitions_max: settings.value("max.request.partition.size.limit")?,
         rack_aware: settings.rack_aware()?,

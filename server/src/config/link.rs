@@ -23,6 +23,8 @@ pub struct LinkSettings {
     pub proxy: Option<Secret>,
     /// The time without a byte after which the connection to the core is given up.
     pub timeout: Duration,
+    /// Whether the copies of the link continue when their sources begin again.
+    pub continues_copies: bool,
     /// The entries of `tidemark.expose`.
     pub exposed: Vec<String>,
     /// The services, each with the local address that leads to it.
@@ -51,6 +53,7 @@ impl LinkSettings {
             advertised: advertised.collect::<Result<_, _>>()?,
             token: given("tidemark.join.token").map(Secret::from),
             proxy: given("tidemark.join.proxy").map(Secret::from),
+            continues_copies: settings.value("tidemark.edge.copies.continue")?,
             timeout: Duration::from_millis(settings.value("tidemark.join.timeout.ms")?),
             exposed: settings.list("tidemark.expose").map(str::to_owned).collect(),
             imports: imports.collect::<Result<_, ConfigError>>()?,

@@ -3,7 +3,10 @@
 use std::{
     collections::BTreeSet,
     fmt,
-    sync::{Arc, atomic::AtomicU64},
+    sync::{
+        Arc,
+        atomic::{AtomicI64, AtomicU64},
+    },
 };
 
 use tidemark_system::Mutex as StdMutex;
@@ -26,7 +29,7 @@ use super::{
 };
 use crate::{
     metadata::{Image, MetadataRecord, topic_config::BrokerDefaults},
-    os::random::Random,
+    os::{clock::Clock, random::Random},
 };
 
 /// The settings of the controller.
@@ -76,6 +79,10 @@ pub struct Controller {
     pub(super) since_snapshot: AtomicU64,
     sessions: StdMutex<Sessions>,
     started: Instant,
+    /// Dates losses and breaks.
+    clock: Option<Clock>,
+    /// The offset of the metadata at which Tidemark's own topics needed no change.
+    pub(super) grown_at: AtomicI64,
 }
 
 impl fmt::Debug for Controller {
@@ -104,6 +111,8 @@ impl Controller {
             in_flight: Arc::default(),
             since_snapshot: AtomicU64::new(log.size_bytes()),
             started: Instant::now(),
+            clock: None,
+            grown_at: AtomicI64::new(-1),
             config,
             image,
             random,
@@ -176,6 +185,15 @@ impl Controller {
     /// Returns false if the batch was not applied because earlier batches are missing.
     pub fn apply_committed(&self, base_offset: i64, records: &[MetadataRecord], next_offset: i64) -> bool {
         self.publisher.apply(base_offset, records, next_offset)
+    }
+
+    /// Sets the clock that dates losses and breaks.
+    pub(crate) fn with_clock(self, clock: Clock) -> Self {
+        Self { clock: Some(clock), ..self }
+    }
+
+    pub(super) fn wall_ms(&self) -> i64 {
+        self.clock.as_ref().map_or(0, Clock::wall_ms)
     }
 
     /// Returns the milliseconds since the controller was created. Sessions must not depend on the wall clock.

@@ -2,10 +2,11 @@
 //!
 //! ```text
 //! claim ──> Mirroring ──> Promoting ──> Promoted ──> Reversing ──> Waiting ──> Mirroring
-//!               └──> Stopped ──> Promoting, or recreated as Waiting
+//!               └──> Stopped ──> Promoting, or Waiting after it is recreated or `continuation` has declared a break
 //! ```
 //! A step that hands the topic to a new writer increases its epoch, which fences the previous writer.
 
+use tidemark_wire::own_topics::is_reserved;
 use uuid::Uuid;
 
 use super::{
@@ -70,6 +71,8 @@ pub struct MirrorClaim {
     pub configs: Vec<(String, String)>,
     /// The epoch that an existing copy must have. `None` accepts any.
     pub known_epoch: Option<i32>,
+    /// Whether the process can feed a copy whose offsets differ from those of its source.
+    pub translates_offsets: bool,
 }
 
 impl MirrorClaim {
@@ -235,6 +238,10 @@ fn claimed(topic: &Topic, mirror: &TopicMirror, claim: &MirrorClaim) -> Result<T
     }
     check_epoch(&topic.name, mirror, claim.known_epoch.unwrap_or(*epoch))?;
     let epoch = epoch.saturating_add(1);
+    if !topic.breaks.is_empty() && !claim.translates_offsets {
+        let reason = "the copy has continued after a break, and its mirror is too old for that; upgrade it to Tidemark 0.2.0 or later";
+        return Ok(TopicMirror { epoch, state: MirrorState::Stopped(reason.to_owned()), ..mirror.clone() });
+    }
     // A copy that `mirror resume` created learns the id of its source topic from the first claim.
     if source_topic_id.is_nil() || *source_topic_id == claim.source_topic_id {
         return Ok(claim.to_mirror(epoch, MirrorState::Mirroring));
@@ -253,7 +260,7 @@ fn promoted(mirror: &TopicMirror) -> TopicMirror {
 
 fn reversing(topic: &Topic, source: &MirrorClaim) -> Result<TopicMirror, ControllerError> {
     let (epoch, state) = topic.mirror.as_ref().map_or((0, None), |mirror| (mirror.epoch, Some(&mirror.state)));
-    if topic.name.starts_with("__") || !matches!(state, None | Some(MirrorState::Promoted | MirrorState::Reversing)) {
+    if is_reserved(&topic.name) || !matches!(state, None | Some(MirrorState::Promoted | MirrorState::Reversing)) {
         return Err(PolicyViolation(format!("topic {} is an internal topic or already a copy", topic.name)));
     }
     Ok(source.to_mirror(epoch.saturating_add(1), MirrorState::Reversing))
@@ -274,7 +281,7 @@ fn transition(
     Ok(TopicMirror { state: to, ..mirror.clone() })
 }
 
-fn check_epoch(topic: &str, mirror: &TopicMirror, epoch: i32) -> Result<(), ControllerError> {
+pub(super) fn check_epoch(topic: &str, mirror: &TopicMirror, epoch: i32) -> Result<(), ControllerError> {
     if mirror.epoch == epoch {
         return Ok(());
     }
@@ -293,6 +300,7 @@ mod tests {
             ("segment.bytes".to_owned(), "none".to_owned()),
         ];
         MirrorStep::Claim(MirrorClaim {
+            translates_offsets: false,
             source_cluster_id: cluster.to_owned(),
             source_topic_id: Uuid::from_u128(topic_id),
             source_topic: "sensors".to_owned(),

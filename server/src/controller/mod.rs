@@ -15,12 +15,15 @@ mod broker_configs;
 mod capacity;
 mod client_quotas;
 mod configs;
+mod continuation;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod controller;
 mod error;
 mod features;
+mod growth;
 mod handle;
 mod log;
+mod losses;
 mod message;
 mod mirrored_offsets;
 mod mirrors;

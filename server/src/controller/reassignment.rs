@@ -44,7 +44,8 @@ impl Controller {
                 self.check_files(&image, wanted.brokers.iter().flatten().copied().filter(|id| !held.contains(id)))?;
                 check_replicas(&image, new, self.config.replicas_per_broker_max).map(|()| planned)
             });
-            responses.push(planned.map(|planned| {
+            responses.push(planned.map(|mut planned| {
+                planned.extend(super::growth::plan_choice(&image, wanted));
                 planned.iter().for_each(|record| image.apply(record));
                 records.extend(planned);
             }));
@@ -145,8 +146,8 @@ fn on_brokers(info: &PartitionInfo, ids: &[i32]) -> Vec<Replica> {
     ids.iter().map(replica).collect()
 }
 
-/// Plans replacements for all replicas of a broker. Partitions without another replica are only logged. As in Kafka,
-/// the broker creates them again as empty logs.
+/// Plans replacements for all replicas of a broker. As in Kafka, the broker creates the partitions without another
+/// replica again as empty logs, and `losses` records that.
 pub(super) fn plan_refill(image: &Image, broker_id: i32) -> Vec<MetadataRecord> {
     let (mut records, mut replaced, mut alone) = (Vec::new(), 0, 0);
     for topic in image.topics() {

@@ -101,6 +101,10 @@ impl Controller {
         if image.directory_of(broker_id).is_some_and(|known| known != directory_id) {
             // These records share a batch with the registration, because the broker must see both or neither.
             records.extend(reassignment::plan_refill(&image, broker_id));
+            records.extend(self.plan_wipe(&image, broker_id, directory_id));
+        }
+        if image.broker(broker_id).is_none() {
+            records.extend(super::growth::plan_new_broker(&image));
         }
         let (host, port, raft, fenced) = (client.host, client.port, Some(raft), true);
         let record = MetadataRecord::RegisterBroker {

@@ -1,7 +1,10 @@
 //! Takes the metadata of a backup into a new cluster. Topics keep their ids, because sessions, routes, claims and mirrors
 //! refer to them. Their replicas are placed anew.
 
-use tidemark_wire::backup::RestoredTopic;
+use tidemark_wire::{
+    backup::RestoredTopic,
+    own_topics::{InBackup, OwnTopic, is_backed_up},
+};
 use uuid::Uuid;
 
 use super::{
@@ -18,8 +21,63 @@ use crate::metadata::{
 
 /// The producers that the old cluster has admitted after the backup may still be running.
 const SKIPPED_PRODUCER_IDS: i64 = 1 << 32;
-/// The new cluster has its own coordinators.
-pub(super) const NOT_RESTORED: [&str; 3] = ["__cluster_metadata", "__consumer_offsets", "__transaction_state"];
+
+/// When a restore applies a record of the backup.
+#[derive(PartialEq, Eq)]
+enum Moment {
+    /// The record comes before those of the topics.
+    Beginning,
+    /// The record would hinder the restore, or act on incomplete topics.
+    End,
+    Never,
+}
+
+/// Decides about every kind of record. A new kind must get its own decision, so there is no wildcard.
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+fn moment_of(record: &MetadataRecord) -> Moment {
+    use MetadataRecord as Record;
+    match record {
+        Record::FeatureLevel { name, .. } if [GROUP_VERSION, TRANSACTION_VERSION].contains(&&**name) => {
+            Moment::Beginning
+        }
+        Record::TopicConfig { .. }
+        | Record::TopicMirror { .. }
+        | Record::CopyBreaks { .. }
+        | Record::CopyOffsets { .. }
+        | Record::MirroredOffsets { .. }
+        | Record::BrokerConfig { broker_id: -1, .. }
+        | Record::OwnerConfig { .. }
+        | Record::Loss(_)
+        | Record::Security(SecurityRecord::LoginSecret(_)) => Moment::Beginning,
+        Record::Security(
+            SecurityRecord::CreateAcl(_) | SecurityRecord::DeleteAcl(_) | SecurityRecord::Credential { .. },
+        )
+        | Record::ClientQuota { .. }
+        | Record::Route { .. }
+        | Record::Namespace { .. } => Moment::End,
+        // The restore plans these anew.
+        Record::CreateTopic { .. }
+        | Record::CreatePartition { .. }
+        | Record::ProducerIds { .. }
+        | Record::RestoredEnds { .. }
+        | Record::Restore(_) => Moment::Never,
+        // These describe the old cluster, its brokers and its log.
+        Record::Cluster { .. }
+        | Record::FeatureLevel { .. }
+        | Record::RegisterBroker { .. }
+        | Record::FenceBroker { .. }
+        | Record::UnfenceBroker { .. }
+        | Record::UnregisterBroker { .. }
+        | Record::BrokerCapacity { .. }
+        | Record::BrokerConfig { .. }
+        | Record::PartitionState { .. }
+        | Record::PartitionReplicas { .. }
+        | Record::PartitionTarget { .. }
+        | Record::FewerReplicas { .. }
+        | Record::DeleteTopic { .. }
+        | Record::Snapshot => Moment::Never,
+    }
+}
 
 impl ControllerError {
     pub(crate) fn incomplete_restore() -> Self {
@@ -63,8 +121,8 @@ impl Backup {
             ))
         };
         let mut records = Vec::new();
-        for topic in image.topics().filter(|topic| !NOT_RESTORED.contains(&&*topic.name)) {
-            let is_of_link = [tidemark_wire::edge::CORE_TOPIC, tidemark_wire::edge::EDGE_TOPIC].contains(&&*topic.name);
+        for topic in image.topics().filter(|topic| is_backed_up(&topic.name)) {
+            let is_of_link = OwnTopic::of(&topic.name).is_some_and(|own| own.backup == InBackup::ReplacesNew);
             match self.image.topic(&topic.name) {
                 Some(own) if is_of_link && own.id != topic.id => {
                     records.push(MetadataRecord::DeleteTopic { topic_id: topic.id })
@@ -138,18 +196,7 @@ impl Controller {
             MetadataRecord::ProducerIds { next_producer_id },
         ]);
         records.extend(self.plan_restored_topics(&image, backup, topics, factor, now_ms)?);
-        records.extend(backup.image.to_records().into_iter().filter(|record| match record {
-            MetadataRecord::FeatureLevel { name, .. } => [GROUP_VERSION, TRANSACTION_VERSION].contains(&&**name),
-            _ => matches!(
-                record,
-                MetadataRecord::TopicConfig { .. }
-                    | MetadataRecord::TopicMirror { .. }
-                    | MetadataRecord::MirroredOffsets { .. }
-                    | MetadataRecord::BrokerConfig { broker_id: -1, .. }
-                    | MetadataRecord::OwnerConfig { .. }
-                    | MetadataRecord::Security(SecurityRecord::LoginSecret(_))
-            ),
-        }));
+        records.extend(backup.image.to_records().into_iter().filter(|record| moment_of(record) == Moment::Beginning));
         self.commit(&records).await
     }
 
@@ -165,7 +212,7 @@ impl Controller {
         let (leaving, brokers) = (self.leaving(), image.replicas_max(self.quorum().voters.len()));
         let (placer, mut records, mut placed) = (Placer::new(image, &leaving), Vec::new(), Vec::new());
         let mut listed = topics.iter();
-        for old in backup.image.topics().filter(|topic| !NOT_RESTORED.contains(&&*topic.name)) {
+        for old in backup.image.topics().filter(|topic| is_backed_up(&topic.name)) {
             let is_same = |new: &&RestoredTopic| {
                 new.id == old.id && new.ends.len() == old.partitions.len() && check_topic_name(&old.name).is_ok()
             };
@@ -199,15 +246,7 @@ impl Controller {
         let (image, finished) = (self.image.load(), Restore::Unconfirmed(backup.id));
         if image.restore() == Restore::Loading(backup.id) {
             let mut records = backup.image.to_records();
-            records.retain(|record| {
-                matches!(
-                    record,
-                    MetadataRecord::Security(_)
-                        | MetadataRecord::ClientQuota { .. }
-                        | MetadataRecord::Route { .. }
-                        | MetadataRecord::Namespace { .. }
-                )
-            });
+            records.retain(|record| moment_of(record) == Moment::End);
             records.push(MetadataRecord::Restore(finished));
             self.commit(&records).await?;
         } else if image.restore() != finished {

@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use tidemark_wire::own_topics::{ROUTE_STATE, is_reserved};
+
 use super::{
     controller::Controller,
     error::ControllerError::{self, InvalidRequest, PolicyViolation},
@@ -14,10 +16,6 @@ use crate::metadata::{Image, MetadataRecord, MirrorState, ROUTE_STATE_PREFIX, Ro
 const ROUTES_MAX: usize = 256;
 const NAME_BYTES_MAX: usize = 100;
 const TEXT_BYTES_MAX: usize = 4096;
-
-/// A route reads its positions at every start, so small segments let compaction remove the old ones early.
-const STATE_SETTINGS: [(&str, &str); 3] =
-    [("cleanup.policy", "compact"), ("segment.bytes", "1048576"), ("segment.ms", "600000")];
 
 impl Controller {
     /// Adds a route. The controller fills in the ids of its topics and its state topic.
@@ -49,7 +47,7 @@ impl Controller {
             partitions: 1,
             replication_factor: replicas(source).max(replicas(target)) as i16,
             assignments: Vec::new(),
-            configs: STATE_SETTINGS.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).into(),
+            configs: ROUTE_STATE.settings().map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).collect(),
         };
         let (created, mut records) = self.plan_topic(&image, &state)?;
         (route.source.1, route.target.1, route.state) = (source.id, target.id, (state.name, created.id));
@@ -79,7 +77,7 @@ fn check(image: &Image, name: &str, route: &Route) -> Result<(), ControllerError
         "A route with this name exists. To change it, remove it and add it again.".to_owned()
     } else if [&route.condition, &route.columns].into_iter().flatten().any(|text| text.len() > TEXT_BYTES_MAX) {
         format!("The condition and the columns have at most {TEXT_BYTES_MAX} bytes each.")
-    } else if source.starts_with("__") || target.starts_with("__") {
+    } else if is_reserved(source) || is_reserved(target) {
         "A route cannot read or write a topic whose name begins with two underscores.".to_owned()
     } else if let Some(back) = path(image, target, source) {
         format!("The route would close the cycle {source} -> {}.", back.join(" -> "))

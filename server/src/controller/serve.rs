@@ -89,8 +89,9 @@ impl Controller {
         Ok(ControllerReply::Done)
     }
 
-    /// Fences brokers with expired sessions, and periodically moves leaderships to the preferred replicas. The brokers
-    /// of a cluster call it about twice a second. It has an effect only on the active controller.
+    /// Fences brokers with expired sessions, replicates Tidemark's own topics, and periodically moves leaderships to the
+    /// preferred replicas. The brokers of a cluster call it about twice a second. It has an effect only on the active
+    /// controller.
     pub async fn tick(&self) {
         if !matches!(self.role(), Role::Active { .. }) {
             return;
@@ -99,6 +100,7 @@ impl Controller {
             tracing::warn!(%error, "cannot fence the brokers whose sessions have expired");
         }
         self.balance();
+        self.grow_own_topics().await;
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use tidemark_wire::own_topics::{METADATA, is_backed_up, is_coordinated};
 use uuid::Uuid;
 
 use super::{
@@ -95,7 +96,7 @@ impl Controller {
         for topic in topics {
             let judged = if doubled.contains(topic.name.as_str()) {
                 Err(InvalidRequest("Duplicate topic name.".into()))
-            } else if image.restore().is_loading() && !super::restore::NOT_RESTORED.contains(&&*topic.name) {
+            } else if image.restore().is_loading() && is_backed_up(&topic.name) {
                 Err(ControllerError::incomplete_restore())
             } else {
                 self.plan_topic(&image, topic)
@@ -130,7 +131,7 @@ impl Controller {
         topic: &NewTopic,
     ) -> Result<(CreatedTopic, Vec<MetadataRecord>), ControllerError> {
         let name = &topic.name;
-        if name == "__cluster_metadata" {
+        if name == METADATA.name {
             return Err(InvalidRequest(format!("Creation of internal topic {name} is prohibited.")));
         }
         check_topic_name(name).map_err(|error| InvalidTopic(error.to_string()))?;
@@ -146,7 +147,7 @@ impl Controller {
         check_partitions(image, assignments.len(), self.config.partitions_max)?;
         check_replicas(image, of_groups(&assignments), self.config.replicas_per_broker_max)?;
         // The files that remain for other uses also cover these two topics, without which no group could work.
-        if !["__consumer_offsets", "__transaction_state"].contains(&name.as_str()) {
+        if !is_coordinated(name) {
             self.check_files(image, assignments.iter().flatten().copied())?;
         }
         let configs = check_topic_configs(&topic.configs)?;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tidemark_wire::own_topics::OFFSETS;
 use tokio::sync::{oneshot, watch};
 
 use super::{
@@ -26,7 +27,7 @@ use crate::{
 };
 
 /// The topic that holds groups and offsets.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub const OFFSETS_TOPIC: &str = OFFSETS.name;
 
 /// Groups and their offsets, for those partitions of [`OFFSETS_TOPIC`] that this broker leads. Every operation on a
 /// group whose partition is led elsewhere is refused with [`GroupError::NotCoordinator`], and while it is loaded with

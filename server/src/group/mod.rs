@@ -11,6 +11,7 @@
 //! Besides the limits of `coordinator`, a group has at most `group.max.size` members and 10,000 pending member ids.
 //! `api` handles the wire format and creates the topic.
 
+mod advance;
 mod by_partition;
 mod classic;
 mod config;

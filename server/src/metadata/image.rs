@@ -16,7 +16,7 @@ use tidemark_wire::{
 use uuid::Uuid;
 
 use super::{
-    CONTROLLER_ONLY, Namespace, Restore,
+    CONTROLLER_ONLY, Losses, MirrorState, Namespace, Restore,
     acl_index::AclIndex,
     broker::Broker,
     client_quota::{QuotaEntity, QuotaValue},
@@ -52,6 +52,7 @@ pub struct Image {
     routes: BTreeMap<String, Arc<Route>>,
     namespaces: Arc<BTreeMap<String, Namespace>>,
     restore: Restore,
+    losses: Losses,
     next_producer_id: i64,
     partitions: usize,
 }
@@ -94,9 +95,25 @@ impl Image {
                     .for_each(|topic| (topic.restored_ends, topic.restored_epoch) = (offsets.clone(), *epoch));
             }
             MetadataRecord::Restore(restore) => self.restore = *restore,
+            MetadataRecord::CopyBreaks { topic_id, breaks } => {
+                self.topic_mut(topic_id).into_iter().for_each(|topic| topic.breaks.clone_from(breaks));
+            }
+            MetadataRecord::CopyOffsets { topic_id, map } => {
+                if let Some(topic) = self.topic_mut(topic_id) {
+                    topic.offset_maps.insert(map.partition, map.clone());
+                }
+            }
+            MetadataRecord::Loss(loss) => self.losses.set(loss),
+            MetadataRecord::FewerReplicas { topic_id, is_chosen } => {
+                self.topic_mut(topic_id).into_iter().for_each(|topic| topic.keeps_fewer_replicas = *is_chosen);
+            }
             MetadataRecord::TopicMirror { topic_id, mirror } => {
                 if let Some(topic) = self.topic_mut(topic_id) {
                     topic.mirror = Some(mirror.clone());
+                    // A failback gives the topic the offsets of its new source.
+                    if mirror.state == MirrorState::Reversing {
+                        (topic.breaks, topic.offset_maps) = Default::default();
+                    }
                 }
             }
             MetadataRecord::ClientQuota { entity, key, value } => self.set_quota(entity, key, *value),
@@ -216,6 +233,9 @@ impl Image {
             mirrored_offsets: Vec::new(),
             restored_ends: Vec::new(),
             restored_epoch: 0,
+            breaks: Vec::new(),
+            offset_maps: BTreeMap::new(),
+            keeps_fewer_replicas: false,
         };
         self.names.insert(topic_id, name.to_owned());
         if let Some(metric_name) = metric_name(name) {
@@ -432,6 +452,21 @@ impl Image {
     /// The first producer id that is not part of an allocated block.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
+    }
+
+    /// Whether the cluster's level allows a record.
+    pub fn allows_record(&self, record: &MetadataRecord) -> bool {
+        record.first_level() <= self.level()
+    }
+
+    /// Whether the cluster's level allows it to record losses.
+    pub fn records_losses(&self) -> bool {
+        self.allows_record(&MetadataRecord::Loss(Default::default()))
+    }
+
+    /// Returns the recorded losses.
+    pub fn losses(&self) -> &Losses {
+        &self.losses
     }
 
     /// How far a restore has come.

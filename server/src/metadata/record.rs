@@ -4,6 +4,10 @@ mod encoding;
 
 use std::sync::Arc;
 
+use tidemark_wire::{
+    continuation::{Break, OffsetMap},
+    health::Loss,
+};
 use uuid::Uuid;
 
 pub use encoding::RecordError;
@@ -218,6 +222,29 @@ pub enum MetadataRecord {
     },
     /// Changes an ACL, a credential or the login secret.
     Security(SecurityRecord),
+    /// Sets the latest breaks in the history of a copy's source.
+    CopyBreaks {
+        /// The copy.
+        topic_id: Uuid,
+        /// The breaks, the oldest first.
+        breaks: Vec<Break>,
+    },
+    /// Sets where a partition of a copy has the records of its source.
+    CopyOffsets {
+        /// The copy.
+        topic_id: Uuid,
+        /// The partition and its offsets.
+        map: OffsetMap,
+    },
+    /// Records or acknowledges a loss.
+    Loss(Loss),
+    /// States whether an operator has given one of Tidemark's own topics fewer replicas than it would take.
+    FewerReplicas {
+        /// The topic.
+        topic_id: Uuid,
+        /// Whether the topic keeps them.
+        is_chosen: bool,
+    },
 }
 
 #[cfg(test)]

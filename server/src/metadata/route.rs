@@ -1,11 +1,12 @@
 //! A route, which copies the matching records of one topic into another. The program that assembles the process runs it.
 
+use tidemark_wire::own_topics::ROUTE_STATE;
 use uuid::Uuid;
 
 use super::{FieldReader, FieldWriter};
 
 /// The beginning of the name of each route's state topic.
-pub const ROUTE_STATE_PREFIX: &str = "__route.";
+pub const ROUTE_STATE_PREFIX: &str = ROUTE_STATE.name;
 
 /// The name of a topic, and the id that it had when the route was added.
 pub type RouteTopic = (String, Uuid);

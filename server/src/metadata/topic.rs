@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use tidemark_wire::continuation::{Break, Continuation, OffsetMap};
 use uuid::Uuid;
 
 use super::topic_mirror::TopicMirror;
@@ -198,9 +199,24 @@ pub struct Topic {
     pub restored_ends: Vec<i64>,
     /// The leader epochs of a restored topic are above this one. It is 0 for other topics.
     pub restored_epoch: i32,
+    /// For a copy: the latest breaks in the history of its source.
+    pub breaks: Vec<Break>,
+    /// For a copy: where its partitions have the source's records, unless that is at the same offsets.
+    pub offset_maps: BTreeMap<i32, OffsetMap>,
+    /// For one of Tidemark's own topics: whether an operator has reduced its replicas.
+    pub keeps_fewer_replicas: bool,
 }
 
 impl Topic {
+    /// Returns the breaks and the offset maps of a copy.
+    pub fn continuation(&self) -> Continuation {
+        Continuation {
+            topic: self.name.clone(),
+            mirror_epoch: self.mirror.as_ref().map_or(0, |mirror| mirror.epoch),
+            breaks: self.breaks.clone(),
+            maps: self.offset_maps.values().cloned().collect(),
+        }
+    }
     /// Finds a partition by its index.
     pub fn partition(&self, index: i32) -> Option<&PartitionInfo> {
         self.partitions.get(usize::try_from(index).ok()?)

@@ -1,7 +1,11 @@
 //! What the probes and the metrics by name need to know about this broker. They ask other brokers for the rest.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
+use tidemark_wire::{
+    broker::BrokerProblem,
+    health::{HealthSource, Loss},
+};
 use uuid::Uuid;
 
 use super::Node;
@@ -13,7 +17,7 @@ use crate::{
 };
 
 /// Reads the broker's state without waiting.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct LocalState(Arc<BrokerServices>);
 
 impl Node {
@@ -32,6 +36,31 @@ impl LocalState {
     /// Returns the metadata.
     pub fn image(&self) -> Arc<Image> {
         self.0.controller.image()
+    }
+
+    /// Subscribes to the changes of the metadata.
+    pub fn changes(&self) -> tokio::sync::watch::Receiver<i64> {
+        self.0.controller.image_handle().follow()
+    }
+
+    /// Lets a part of the process report its health through this broker, until the part is dropped.
+    pub fn add_health_source(&self, source: Weak<dyn HealthSource>) {
+        self.0.health.add(source);
+    }
+
+    /// Returns the problems of this broker and its parts.
+    pub fn problems(&self) -> Vec<BrokerProblem> {
+        self.0.problems()
+    }
+
+    /// Returns the losses that the parts report and that the metadata lacks.
+    pub fn unrecorded_losses(&self) -> Vec<Loss> {
+        self.0.unrecorded_losses()
+    }
+
+    /// Returns the losses that nobody has acknowledged.
+    pub fn open_losses(&self) -> Vec<Loss> {
+        self.0.open_losses()
     }
 
     /// Returns this broker's replica of a partition.

@@ -117,7 +117,8 @@ impl Node {
         let log = Box::new(PartitionLog { partition: metadata_log, clock: clock.clone(), node_id });
         let (handle, advertised) = (ImageHandle::new(image, applied), advertised_endpoints(config, &listeners));
         let config_of_controller = controller_config(config, &advertised);
-        let controller = Controller::new(config_of_controller, handle, random.clone(), log, Box::new(follower.clone()));
+        let controller = Controller::new(config_of_controller, handle, random.clone(), log, Box::new(follower.clone()))
+            .with_clock(clock.clone());
         let controller = Arc::new(match links.clone() {
             Some(links) => controller.in_cluster(Box::new(links)),
             None => controller,
@@ -126,6 +127,7 @@ impl Node {
         register(cluster.as_ref(), config, &storage, modules, &advertised, (&random, stop.subscribe())).await?;
 
         let broker = Arc::new(BrokerServices {
+            health: Default::default(),
             node_id,
             partitions: partitions.clone(),
             controller,

@@ -265,6 +265,18 @@ impl Partition {
             Err(ReadError::OutOfRange { log_end_offset, .. }) if !role.leads() && params.offset > log_end_offset => {
                 return Err(FetchError::OffsetNotAvailable { log_end_offset });
             }
+            Err(ReadError::OutOfRange { log_end_offset, .. })
+                if (log_end_offset..=self.announced_end()).contains(&params.offset) =>
+            {
+                let records = FetchedRecords { slices: Vec::new(), bytes: 0 };
+                return Ok(FetchResult {
+                    high_watermark,
+                    last_stable_offset,
+                    log_start_offset,
+                    aborted: None,
+                    records,
+                });
+            }
             Err(ReadError::OutOfRange { log_start_offset, log_end_offset }) => {
                 return Err(FetchError::OffsetOutOfRange { log_start_offset, log_end_offset, high_watermark });
             }

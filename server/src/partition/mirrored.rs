@@ -49,6 +49,13 @@ impl Partition {
         Ok(appended)
     }
 
+    /// Returns the offset that a copy is known to reach. Groups and queues that have moved here from another machine can
+    /// have positions up to it before the records arrive.
+    pub(crate) fn announced_end(&self) -> i64 {
+        let settings = self.settings.load();
+        settings.announced_ends.iter().find(|(index, _)| *index == self.partition_index()).map_or(0, |(_, end)| *end)
+    }
+
     /// Returns the current log end offset, once everything before it is committed.
     ///
     /// # Errors

@@ -8,6 +8,7 @@ use std::{
 };
 
 use tidemark_system::{Mutex, RwLock};
+use tidemark_wire::own_topics::is_reserved;
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
@@ -304,9 +305,11 @@ impl Partitions {
         let expiration_ms = expiration_ms.and_then(|text| text.trim().parse().ok());
         let mut settings =
             PartitionSettings::of(&resolved, expiration_ms.unwrap_or(self.config.producer_id_expiration_ms));
-        settings.is_internal = topic.name.starts_with("__");
+        settings.is_internal = is_reserved(&topic.name);
         settings.follow_restore(topic, image.restore());
         settings.is_copy = topic.is_read_only();
+        let announced = topic.offset_maps.values().filter(|map| settings.is_copy && map.announced_end > 0);
+        settings.announced_ends = announced.map(|map| (map.partition, map.announced_end)).collect();
         settings.was_copy = topic.mirror.is_some() && !settings.is_copy;
         if let Some(hold) = &mut settings.hold {
             hold.apply_metadata(topic);

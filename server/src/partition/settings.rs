@@ -86,6 +86,8 @@ pub struct PartitionSettings {
     pub restored_ends: Vec<i64>,
     /// The leader epochs of a restored topic are above this one. It is 0 for other topics.
     pub restored_epoch: i32,
+    /// For a copy: the offset up to which readers may wait beyond the end, by partition.
+    pub announced_ends: Vec<(i32, i64)>,
     /// The topic was such a copy, so its log has producer ids of another cluster.
     pub was_copy: bool,
     /// The settings of the log.
@@ -151,6 +153,7 @@ impl PartitionSettings {
             is_retention_paused: false,
             restored_ends: Vec::new(),
             restored_epoch: 0,
+            announced_ends: Vec::new(),
             was_copy: false,
             min_insync_replicas: settings.min_insync_replicas,
             write_caching: settings.write_caching && !settings.volatile,

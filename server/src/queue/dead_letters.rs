@@ -5,7 +5,7 @@ use std::{convert::Infallible, ops::Range};
 
 use bytes::Bytes;
 use tidemark_record::{BatchBuilder, BatchDecoder, BatchHeader, Compression, Records};
-use tidemark_wire::queue::{ID_HEADER, OFFSET_HEADER};
+use tidemark_wire::queue::{ID_HEADER, OFFSET_HEADER, TOPIC_HEADER};
 use tokio::time::sleep;
 
 use super::{
@@ -22,7 +22,6 @@ const BATCH_BYTES_MAX: usize = 256 << 10;
 /// The size of the headers that a letter adds, without the group id.
 const HEADERS_BYTES_MAX: usize = 1024;
 
-const TOPIC_HEADER: &str = "__dlq.errors.topic";
 const NO_TOPIC: &str = "the group has no topic for them; `tidemark queue set GROUP --dead-letters none` gives them up";
 
 /// The letters that were unwritten at one moment.

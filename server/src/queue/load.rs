@@ -62,13 +62,18 @@ impl SharePartition {
             false => RecordStates::decode(&stored.records, self.now_ms(), self.queues.clock.wall_ms())
                 .ok_or(QueueError::Damaged)?,
         };
+        // An imported state may have no id yet.
+        if states.queue_id == 0 {
+            states.queue_id = RecordStates::new(self.queues.random.u64()).queue_id;
+            states.sequence += 1;
+        }
         let (log_start_offset, high_watermark) = (self.partition.log_start_offset(), self.partition.high_watermark());
         if stored.is_reset {
             states.reset(stored.start_offset.min(high_watermark).max(log_start_offset));
         }
         let of_epoch = states.batch_epoch.map(|epoch| self.partition.end_offset_for_epoch(epoch, -1)).transpose();
         let of_epoch = of_epoch.map_err(|_| QueueError::NotLeader)?.map_or(i64::MAX, |(_, end_offset)| end_offset);
-        let end_offset = of_epoch.min(high_watermark).max(log_start_offset);
+        let end_offset = of_epoch.min(high_watermark).max(log_start_offset).max(self.partition.announced_end());
         if end_offset < states.next_offset {
             let (group, topic, partition, delivered_until) =
                 (&self.group_id, &self.topic, self.id().1, states.next_offset);

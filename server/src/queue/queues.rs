@@ -8,7 +8,11 @@ use std::{
 };
 
 use tidemark_system::{Mutex, Random};
-use tidemark_wire::queue::QueueCounts;
+use tidemark_wire::{
+    broker::{BrokerProblem, kind},
+    health::{HealthSource, Loss},
+    queue::{QueueCounts, QueueStatus},
+};
 use tokio::sync::watch;
 
 use super::{PendingStore, QueueError, QueueServices, SharePartition, sessions::Sessions};
@@ -129,14 +133,44 @@ impl Queues {
         }
     }
 
+    fn statuses(&self) -> impl Iterator<Item = (Arc<SharePartition>, QueueStatus)> {
+        let all: Vec<_> = self.loaded.lock().values().flatten().cloned().collect();
+        all.into_iter().filter_map(|queue| queue.status().ok().map(|status| (queue, status)))
+    }
+
     /// Updates the gauges.
     pub(crate) fn sample(&self) {
-        let (all, mut sums): (Vec<_>, _) = (self.loaded.lock().values().flatten().cloned().collect(), [0; 4]);
-        for status in all.iter().filter_map(|queue| queue.status().ok()) {
+        let mut sums = [0; 4];
+        for (_, status) in self.statuses() {
             let counts = [status.waiting, status.in_progress, status.delayed, status.unwritten_letters];
             sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
         }
         self.unfinished.iter().zip(sums).for_each(|(gauge, sum)| gauge.set(sum));
+    }
+}
+
+impl HealthSource for Queues {
+    fn problems(&self) -> Vec<BrokerProblem> {
+        let stuck = self.statuses().filter_map(|(queue, status)| {
+            Some(format!(
+                "the queue {:?} cannot write its dead letters, and stops when too many wait: {}",
+                queue.group_id, status.problem?
+            ))
+        });
+        stuck
+            .collect::<std::collections::BTreeSet<_>>()
+            .into_iter()
+            .map(|message| BrokerProblem::new(kind::QUEUE, message))
+            .collect()
+    }
+
+    fn losses(&self) -> Vec<Loss> {
+        let losing = self.statuses().filter(|(_, status)| status.counts.removed > 0).map(|(queue, status)| {
+            let (group, topic, partition, removed) = (&queue.group_id, &queue.topic, queue.id().1, status.counts.removed);
+            let message = format!("{removed} offsets of {topic}-{partition} have left the log before the queue {group:?} had finished them");
+            Loss::counted(format!("queue/{}", status.queue_id), removed, message)
+        });
+        losing.collect()
     }
 }
 

@@ -10,6 +10,7 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
+use tidemark_wire::own_topics::TRANSACTIONS;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -35,7 +36,7 @@ use crate::{
 };
 
 /// The topic that holds transactions.
-pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+pub const TRANSACTIONS_TOPIC: &str = TRANSACTIONS.name;
 
 /// The initial and maximum pause between attempts to write a marker or record.
 const RETRY: Duration = Duration::from_millis(50);

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use tidemark_client::{ProducerRecord, Rows, StampedRecord};
+use tidemark_client::{ProducerRecord, Rows, StampedRecord, wire::own_topics::MQTT_SESSIONS};
 use tidemark_gateway::embedded::{StateTable, digest, rows_under};
 use tidemark_record::{
     FieldReader,
@@ -28,7 +28,7 @@ use crate::{
     signal::{OWNER_CHANGED, STOPPING, Signal, TAKEN_OVER, WORK},
 };
 
-const TOPIC: &str = "__tidemark_mqtt_sessions";
+const TOPIC: &str = MQTT_SESSIONS.name;
 const OWNER: &str = "o/";
 const STATE: &str = "s/";
 /// A client that has just left another broker gives it this time to store the last positions.

@@ -12,13 +12,15 @@ use kafka_protocol::{
         },
     },
 };
-use tidemark_wire::shape::{Kind, Shape, field};
+use tidemark_wire::{
+    own_topics::is_coordinated,
+    shape::{Kind, Shape, field},
+};
 
 use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE, fenced_since},
-        internal_topic::is_internal,
         reply::{HandlerAction, Reply},
     },
     metadata::Operation,
@@ -133,7 +135,7 @@ async fn added(context: &RequestContext, transaction: AddPartitionsToTxnTransact
 /// The reason why a partition cannot join a transaction, if any.
 fn unknown(context: &RequestContext, topic: &str, partition: i32) -> Option<ResponseError> {
     if context.version < BROKERS_SINCE
-        && (is_internal(topic) || context.authorize_topic(Operation::Write, topic).is_err())
+        && (is_coordinated(topic) || context.authorize_topic(Operation::Write, topic).is_err())
     {
         return Some(ResponseError::TopicAuthorizationFailed);
     }

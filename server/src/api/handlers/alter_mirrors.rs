@@ -3,6 +3,7 @@
 
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
+    continuation::TRANSLATES,
     mirror::{
         AlterMirror, AlterMirrorsRequest, AlterMirrorsResponse, CLAIM, MirroredTopic, Name, PROMOTE, PROMOTED,
         RECREATE, REVERSE, REVERSED, STOP,
@@ -111,6 +112,7 @@ fn change(requested: AlterMirror) -> Option<MirrorChange> {
         source_topic: requested.source_topic,
         partitions: requested.partitions,
         configs: requested.configs.into_iter().map(|config| (config.name, config.value)).collect(),
+        translates_offsets: requested.reason.as_deref() == Some(TRANSLATES),
         known_epoch: Some(requested.mirror_epoch).filter(|epoch| *epoch >= 0),
     };
     let step = match requested.action {

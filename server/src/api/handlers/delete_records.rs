@@ -11,14 +11,16 @@ use kafka_protocol::{
         delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult},
     },
 };
-use tidemark_wire::shape::{Kind, Shape, field};
+use tidemark_wire::{
+    own_topics::is_coordinated,
+    shape::{Kind, Shape, field},
+};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
     api::{
         context::RequestContext,
         error_code::ErrorCode,
-        internal_topic::is_internal,
         partition_lookup::partition_of,
         reply::{HandlerAction, Reply},
     },
@@ -94,7 +96,7 @@ fn start(
 ) -> Result<DeletedRecords, ResponseError> {
     context.authorize_topic(Operation::Delete, topic)?;
     let partition = partition_of(&context.broker, image.topic(topic), requested.partition_index)?;
-    if is_internal(topic) {
+    if is_coordinated(topic) {
         return Err(ResponseError::InvalidTopicException);
     }
     let deleted = partition.delete_records(requested.offset).map_err(|error| error.response_error())?;

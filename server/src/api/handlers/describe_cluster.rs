@@ -81,6 +81,9 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
                     &tidemark_wire::devices::VERSIONS,
                     &tidemark_wire::backup::VERSIONS,
                     &tidemark_wire::queue::VERSIONS,
+                    &tidemark_wire::health::VERSIONS,
+                    &tidemark_wire::continuation::VERSIONS,
+                    &tidemark_wire::progress::VERSIONS,
                 ]
                 .concat(),
             )

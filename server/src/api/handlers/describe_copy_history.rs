@@ -48,7 +48,9 @@ async fn describe(
     let Some(mirror) = &topic.mirror else {
         return Ok(DescribeCopyHistoryResponse { topic_id: topic.id, ..Default::default() });
     };
-    let mut collector = HistoryCollector::new(topic.id, &mirror.source_cluster_id, mirror.source_topic_id);
+    // A position in the source is one in the copy only while both have the same offsets.
+    let source_topic_id = if topic.breaks.is_empty() { mirror.source_topic_id } else { Default::default() };
+    let mut collector = HistoryCollector::new(topic.id, &mirror.source_cluster_id, source_topic_id);
     let (own, shared) = (own_state_topics(name).find_map(|own| image.topic(&own)), image.topic(STATE_TOPIC));
     let (state, index) = if own.is_some() { (own, 0) } else { (shared, state_partition(&mirror.source_cluster_id)) };
     if state.is_some_and(|state| state.partition(index).is_some()) {

@@ -7,7 +7,10 @@ use kafka_protocol::{
         describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData},
     },
 };
-use tidemark_wire::shape::{Kind, Shape, field};
+use tidemark_wire::{
+    own_topics::METADATA,
+    shape::{Kind, Shape, field},
+};
 
 use crate::{
     api::{
@@ -32,7 +35,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 /// The only topic that this API describes.
-const TOPIC: &str = "__cluster_metadata";
+const TOPIC: &str = METADATA.name;
 /// The listener name under which the Raft port is reported.
 const LISTENER: &str = "CONTROLLER";
 

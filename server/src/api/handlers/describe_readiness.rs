@@ -4,6 +4,7 @@
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
     append::{DescribeReadinessRequest, DescribeReadinessResponse},
+    own_topics::is_coordinated,
     shape::Shape,
 };
 
@@ -11,7 +12,6 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
-        internal_topic::is_internal,
         reply::HandlerAction,
         topic::describe,
     },
@@ -32,7 +32,7 @@ fn check(context: &RequestContext, acks: i16) -> Result<(), ResponseError> {
     let acks = AckLevel::from_acks(acks).ok_or(ResponseError::InvalidRequiredAcks)?;
     // The client may lack the permission to see these topics in its own metadata.
     let image = context.broker.controller.image();
-    for topic in image.topics().filter(|topic| !is_internal(&topic.name)) {
+    for topic in image.topics().filter(|topic| !is_coordinated(&topic.name)) {
         let mut partitions = (0..).zip(topic.partitions.iter());
         if partitions.any(|(index, info)| describe(&context.broker, &image, (topic.id, index), info).leader.is_none()) {
             return Err(ResponseError::LeaderNotAvailable);

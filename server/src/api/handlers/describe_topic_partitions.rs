@@ -12,12 +12,14 @@ use kafka_protocol::{
         },
     },
 };
-use tidemark_wire::shape::{Kind, Shape, field};
+use tidemark_wire::{
+    own_topics::is_coordinated,
+    shape::{Kind, Shape, field},
+};
 
 use crate::{
     api::{
         context::RequestContext,
-        internal_topic::is_internal,
         reply::HandlerAction,
         topic::{describe, text},
     },
@@ -112,7 +114,7 @@ impl Page<'_> {
             DescribeTopicPartitionsResponseTopic::default()
                 .with_name(Some(TopicName(text(name))))
                 .with_topic_id(topic.id)
-                .with_is_internal(is_internal(name) || self.image.is_route_state(name))
+                .with_is_internal(is_coordinated(name) || self.image.is_route_state(name))
                 .with_partitions(partitions)
                 .with_topic_authorized_operations(operations),
         );
@@ -147,5 +149,5 @@ fn unknown(name: &str) -> DescribeTopicPartitionsResponseTopic {
     DescribeTopicPartitionsResponseTopic::default()
         .with_error_code(error.code())
         .with_name(Some(TopicName(text(name))))
-        .with_is_internal(is_internal(name))
+        .with_is_internal(is_coordinated(name))
 }

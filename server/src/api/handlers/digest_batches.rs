@@ -45,7 +45,7 @@ async fn digest(partition: &Partition, request: &DigestBatchesRequest) -> Result
     if request.next_offset > partition.high_watermark() {
         return Err(ResponseError::OffsetOutOfRange);
     }
-    let mut digester = BatchDigester::new(request.first_offset..request.next_offset);
+    let mut digester = BatchDigester::new(request.first_offset..request.next_offset).shifted(request.shift);
     while let Some(offset) = digester.next_read() {
         match partition.read_batches(offset, READ_BYTES, -1).await {
             Ok(batches) => digester.update(&batches),

@@ -11,7 +11,10 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
-use tidemark_wire::shape::{Kind, Shape, field};
+use tidemark_wire::{
+    own_topics::is_coordinated,
+    shape::{Kind, Shape, field},
+};
 use uuid::Uuid;
 
 use crate::{
@@ -19,7 +22,7 @@ use crate::{
         access::OPERATIONS_NOT_REQUESTED,
         auto_create,
         context::{BrokerServices, RequestContext},
-        internal_topic::{automatic, is_internal},
+        internal_topic::automatic,
         reply::HandlerAction,
         topic::{Endpoint, PartitionDescription, brokers, controller_id, describe, text},
     },
@@ -192,7 +195,7 @@ fn unknown_name(name: &TopicName, operations: i32) -> MetadataResponseTopic {
     MetadataResponseTopic::default()
         .with_error_code(error.code())
         .with_name(Some(name.clone()))
-        .with_is_internal(is_internal(name))
+        .with_is_internal(is_coordinated(name))
         .with_topic_authorized_operations(operations)
 }
 
@@ -223,7 +226,7 @@ fn described(context: &RequestContext, image: &Image, topic: &Topic, operations:
     MetadataResponseTopic::default()
         .with_name(Some(TopicName(StrBytes::from(topic.name.clone()))))
         .with_topic_id(topic.id)
-        .with_is_internal(is_internal(&topic.name) || image.is_route_state(&topic.name))
+        .with_is_internal(is_coordinated(&topic.name) || image.is_route_state(&topic.name))
         .with_partitions(partitions.collect())
         .with_topic_authorized_operations(operations)
 }

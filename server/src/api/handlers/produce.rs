@@ -20,7 +20,10 @@ use kafka_protocol::{
     protocol::StrBytes,
 };
 use tidemark_record::{BatchHeader, batch::BatchError};
-use tidemark_wire::shape::{Kind, Shape, field};
+use tidemark_wire::{
+    own_topics::is_coordinated,
+    shape::{Kind, Shape, field},
+};
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
@@ -29,7 +32,6 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::ErrorCode,
-        internal_topic::is_internal,
         partition_lookup::{leader_of, partition_of},
         reply::{HandlerAction, Reply},
         topic::{Endpoint, Leader, brokers},
@@ -397,7 +399,7 @@ impl Work<'_> {
         let partition = partition_of(&self.context.broker, topic, data.index)?;
         let options = self.options.as_ref().map_err(|error| *error)?;
         let admin = self.context.client_id.as_deref() == Some(ADMIN_CLIENT_ID);
-        if !admin && topic.is_some_and(|topic| is_internal(&topic.name)) {
+        if !admin && topic.is_some_and(|topic| is_coordinated(&topic.name)) {
             return Err(ResponseError::InvalidTopicException.into());
         }
         // Only a route may write its positions.

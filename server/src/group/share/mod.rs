@@ -10,6 +10,7 @@ mod members;
 mod record;
 mod requests;
 mod settings;
+mod transfer;
 
 pub(super) use group::Group;
 pub(crate) use group::{PartitionId, StoredStart};

@@ -99,13 +99,13 @@ impl GroupShard {
 }
 
 impl GroupCoordinator {
-    async fn change_share(&self, id: &str, creates: bool, step: Step<'_>) -> Result<(), GroupError> {
+    pub(super) async fn change_share(&self, id: &str, creates: bool, step: Step<'_>) -> Result<(), GroupError> {
         let shard = self.named(id)?;
         let done = shard.with(|active, at| active.step_share(id, creates, step, at))??;
         Self::once_written(&shard, done).await
     }
 
-    fn read_share<T>(&self, id: &str, read: fn(&Group) -> T) -> Result<T, GroupError> {
+    pub(super) fn read_share<T>(&self, id: &str, read: fn(&Group) -> T) -> Result<T, GroupError> {
         self.named(id)?.with(|active, _| match active.groups.get(id) {
             Some(GroupEntry { group: GroupKind::Share(group), .. }) => Ok(read(group)),
             _ => Err(GroupError::GroupIdNotFound),

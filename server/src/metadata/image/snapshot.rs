@@ -82,6 +82,7 @@ impl Image {
         records.extend(self.routes.iter().map(route_record).chain(self.namespaces.iter().map(namespace_record)));
         records.extend(self.security.to_records().map(MetadataRecord::Security));
         self.topics.values().for_each(|topic| topic_records(topic, &mut records));
+        records.extend(self.losses.all().cloned().map(MetadataRecord::Loss));
         records.extend((self.restore != Default::default()).then_some(MetadataRecord::Restore(self.restore)));
         if self.next_producer_id > 0 {
             records.push(MetadataRecord::ProducerIds { next_producer_id: self.next_producer_id });
@@ -118,6 +119,11 @@ fn topic_records(topic: &Topic, records: &mut Vec<MetadataRecord>) {
     }
     let mirror = topic.mirror.iter().cloned();
     records.extend(mirror.map(|mirror| MetadataRecord::TopicMirror { topic_id, mirror }));
+    records.extend(
+        (!topic.breaks.is_empty()).then(|| MetadataRecord::CopyBreaks { topic_id, breaks: topic.breaks.clone() }),
+    );
+    records.extend(topic.offset_maps.values().map(|map| MetadataRecord::CopyOffsets { topic_id, map: map.clone() }));
+    records.extend(topic.keeps_fewer_replicas.then_some(MetadataRecord::FewerReplicas { topic_id, is_chosen: true }));
     for (partition, info) in (0..).zip(&topic.partitions) {
         let replicas = info.replicas.clone();
         let mut created = PartitionInfo::new(replicas.clone());

@@ -9,7 +9,9 @@ use crate::metadata::{
     broker::{Endpoint, ListenerEndpoint},
     client_quota::{EntityType, QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
+    continuation,
     format::Format,
+    losses,
     security::{ACL, LOGIN_SECRET, SecurityRecord},
     topic::{Replica, first_replicas},
     topic_mirror::{MirrorState, TopicMirror},
@@ -47,7 +49,11 @@ const ROUTE: u8 = 25;
 const NAMESPACE: u8 = 26;
 const RESTORE: u8 = 27;
 const RESTORED_ENDS: u8 = 28;
-const KINDS: std::ops::RangeInclusive<u8> = 1..=RESTORED_ENDS;
+const COPY_BREAKS: u8 = 29;
+const COPY_OFFSETS: u8 = 30;
+const LOSS: u8 = 31;
+const FEWER_REPLICAS: u8 = 32;
+const KINDS: std::ops::RangeInclusive<u8> = 1..=FEWER_REPLICAS;
 
 /// Newest version of a kind.
 const fn version_of(kind: u8) -> u8 {
@@ -94,6 +100,10 @@ impl MetadataRecord {
             Self::Route { .. } => ROUTE,
             Self::Namespace { .. } => NAMESPACE,
             Self::Restore(_) => RESTORE,
+            Self::CopyBreaks { .. } => COPY_BREAKS,
+            Self::CopyOffsets { .. } => COPY_OFFSETS,
+            Self::Loss(_) => LOSS,
+            Self::FewerReplicas { .. } => FEWER_REPLICAS,
             Self::RestoredEnds { .. } => RESTORED_ENDS,
             Self::Security(record) => record.kind(),
         }
@@ -162,6 +172,19 @@ impl MetadataRecord {
                 out.optional_text(value.as_deref());
             }
             Self::Restore(restore) => restore.write(&mut out),
+            Self::CopyBreaks { topic_id, breaks } => {
+                out.uuid(topic_id);
+                continuation::write_breaks(&mut out, breaks);
+            }
+            Self::CopyOffsets { topic_id, map } => {
+                out.uuid(topic_id);
+                continuation::write_map(&mut out, map);
+            }
+            Self::Loss(loss) => losses::write(&mut out, loss),
+            Self::FewerReplicas { topic_id, is_chosen } => {
+                out.uuid(topic_id);
+                out.flag(*is_chosen);
+            }
             Self::RestoredEnds { topic_id, offsets, epoch } => {
                 out.uuid(topic_id);
                 out.list(offsets, |out, offset| out.long(*offset));
@@ -323,6 +346,10 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
             offsets: body.list(8, FieldReader::long)?,
             epoch: body.int()?,
         },
+        COPY_BREAKS => MetadataRecord::CopyBreaks { topic_id: body.uuid()?, breaks: continuation::read_breaks(body)? },
+        COPY_OFFSETS => MetadataRecord::CopyOffsets { topic_id: body.uuid()?, map: continuation::read_map(body)? },
+        LOSS => MetadataRecord::Loss(losses::read(body)?),
+        FEWER_REPLICAS => MetadataRecord::FewerReplicas { topic_id: body.uuid()?, is_chosen: body.flag()? },
         TOPIC_MIRROR => MetadataRecord::TopicMirror { topic_id: body.uuid()?, mirror: read_mirror(body)? },
         BROKER_CAPACITY => MetadataRecord::BrokerCapacity { broker_id: body.int()?, replicas_max: body.uint()? },
         NAMESPACE => MetadataRecord::Namespace { name: body.text()?, namespace: Namespace::read(body)? },

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use tidemark_wire::queue::{DEAD_LETTER_TOPIC, TAKES_DEAD_LETTERS};
+use tidemark_wire::{
+    own_topics::is_reserved,
+    queue::{DEAD_LETTER_TOPIC, TAKES_DEAD_LETTERS},
+};
 
 use super::{BrokerDefaults, TopicSettings};
 use crate::metadata::{Image, Topic, check_topic_name};
@@ -58,7 +61,7 @@ pub(crate) fn check_share_value(key: &str, value: &str, broker: &BrokerDefaults)
         }
         DEAD_LETTER_TOPIC if !value.is_empty() => match check_topic_name(value) {
             Err(error) => error.to_string(),
-            Ok(()) if value.starts_with("__") => "The name must not begin with __".to_owned(),
+            Ok(()) if is_reserved(value) => "The name must not begin with __".to_owned(),
             Ok(()) if value.starts_with(prefix) => return Ok(()),
             Ok(()) => format!("The name must begin with \"{prefix}\", which is the broker's {PREFIX_KEY}"),
         },

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use tidemark_record::BatchBuilder;
 use tidemark_system::SharedSort;
+use tidemark_wire::own_topics::METADATA;
 
 use super::{
     error::RecoverError,
@@ -19,7 +20,7 @@ use crate::{
     raft::{MetaProperties, NodeId, ReplicaKey, ReplicaSummary, SoleVoter, Storage, StorageConfig, random_incarnation},
 };
 
-const METADATA_TOPIC: &str = "__cluster_metadata";
+const METADATA_TOPIC: &str = METADATA.name;
 
 /// One directory.
 #[derive(Debug)]

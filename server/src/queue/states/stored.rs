@@ -1,15 +1,12 @@
-//! The stored form of the states. It consists of varints, because each write repeats all ranges. A lock is stored as an
-//! available record, so a new leader repeats the attempt without counting it.
+//! Converts the states to and from their stored form. A lock is stored as an available record, so a new leader repeats
+//! the attempt without counting it.
 
-use std::ops::Range;
+use tidemark_wire::{
+    queue::DELAY_MS_MAX,
+    stored_queue::{NUMBER_MAX, StoredQueue, Unfinished, UnwrittenLetters},
+};
 
-use tidemark_record::varint;
-use tidemark_wire::queue::{DELAY_MS_MAX, QueueCounts};
-
-use super::states::{Cause, Letters, RecordStates, Run, State, len};
-
-/// No stored offset or count is larger, so their sums cannot overflow.
-const NUMBER_MAX: i64 = 1 << 61;
+use super::states::{Cause, Letters, RecordStates, Run, State};
 
 impl RecordStates {
     /// `now_ms` is the monotonic time, and `wall_ms` the same moment on the wall clock.
@@ -20,60 +17,52 @@ impl RecordStates {
         };
         let mut runs: Vec<Run> = self.runs.iter().map(unlocked).collect();
         runs.dedup_by(|next, run| run.join(next));
-        let mut out = Vec::with_capacity(64 + 6 * runs.len());
-        let mut write = |numbers: &[i64]| numbers.iter().for_each(|number| varint::write_i64(&mut out, *number));
-        let batch_epoch = self.batch_epoch.map_or(0, |epoch| i64::from(epoch) + 1);
-        write(&[self.queue_id, self.next_offset, batch_epoch, self.letter_number, self.redrive_number, wall_ms.max(0)]);
-        write(&self.counts.values());
-        write(&[self.lost.below_number, self.lost.from_offset]);
-        write(&[runs.len() as i64, self.letters.len() as i64]);
-        let mut end = 0;
-        for run in runs {
-            let delay_ms =
-                if let State::Delayed { until_ms } = run.state { until_ms.saturating_sub(now_ms) } else { 0 };
-            let failures = i64::from(run.failures) << 1 | i64::from(run.is_redriven);
-            write(&[run.offsets.start - end, len(&run.offsets), failures, delay_ms as i64]);
-            end = run.offsets.end;
-        }
-        for letters in &self.letters {
-            write(&[letters.offsets.start, len(&letters.offsets), letters.attempts.into(), letters.cause as i64]);
-        }
-        out
+        let unfinished = runs.into_iter().map(|Run { offsets, failures, is_redriven, state }| {
+            let delay_ms = if let State::Delayed { until_ms } = state { until_ms.saturating_sub(now_ms) } else { 0 };
+            Unfinished { offsets, failures, is_redriven, delay_ms: delay_ms as i64 }
+        });
+        let unwritten = |one: &Letters| UnwrittenLetters {
+            offsets: one.offsets.clone(),
+            attempts: one.attempts,
+            cause: one.cause as u8,
+        };
+        let stored = StoredQueue {
+            queue_id: self.queue_id,
+            next_offset: self.next_offset,
+            batch_epoch: self.batch_epoch,
+            letter_number: self.letter_number,
+            redrive_number: self.redrive_number,
+            written_ms: wall_ms.max(0),
+            counts: self.counts.clone(),
+            lost_originals: [self.lost.below_number, self.lost.from_offset],
+            unfinished: unfinished.collect(),
+            letters: self.letters.iter().map(unwritten).collect(),
+        };
+        stored.encode()
     }
 
     /// Returns `None` if the bytes are damaged. A wrong wall clock can shorten a delay, and never makes it longer than
     /// it was at the write.
-    pub fn decode(mut bytes: &[u8], now_ms: u64, wall_ms: i64) -> Option<Self> {
-        let rest = &mut bytes;
-        let [queue_id, next_offset, batch_epoch, letter_number, redrive_number, written_ms] = read(rest)?;
-        let batch_epoch = Some(i32::try_from(batch_epoch - 1).ok()?).filter(|epoch| *epoch >= 0);
-        let counts = QueueCounts::of_values(read(rest)?);
+    pub fn decode(bytes: &[u8], now_ms: u64, wall_ms: i64) -> Option<Self> {
+        let stored = StoredQueue::decode(bytes)?;
+        let StoredQueue { queue_id, next_offset, batch_epoch, letter_number, redrive_number, counts, .. } = stored;
         let mut states =
             Self { queue_id, next_offset, batch_epoch, letter_number, redrive_number, counts, ..Self::default() };
-        [states.lost.below_number, states.lost.from_offset] = read(rest)?;
-        let ([runs, letters], passed_ms, mut end) = (read(rest)?, (wall_ms.max(0) - written_ms).max(0), 0);
-        let range = |start: i64, len: i64, end_max: i64| -> Option<Range<i64>> {
-            (len > 0 && start + len <= end_max).then_some(start..start + len)
-        };
-        for _ in 0..runs {
-            let [gap, len, failures, delay_ms] = read(rest)?;
+        [states.lost.below_number, states.lost.from_offset] = stored.lost_originals;
+        let passed_ms = (wall_ms.max(0) - stored.written_ms).max(0);
+        for Unfinished { offsets, failures, is_redriven, delay_ms } in stored.unfinished {
             let state = match delay_ms.min(DELAY_MS_MAX.into()) - passed_ms {
                 ..=0 => State::Available,
                 left_ms => State::Delayed { until_ms: now_ms + left_ms as u64 },
             };
-            let (offsets, is_redriven) = (range(end + gap, len, next_offset)?, failures & 1 == 1);
-            end = offsets.end;
-            let failures = i16::try_from(failures >> 1).ok().filter(|failures| *failures < i16::MAX)?;
             states.runs.push(Run { offsets, failures, is_redriven, state });
         }
-        for _ in 0..letters {
-            let [start, len, attempts, cause] = read(rest)?;
-            let cause = *[Cause::Rejected, Cause::Exhausted, Cause::Expired].get(cause as usize)?;
-            let offsets = range(start, len, start + i64::from(i32::MAX))?;
-            states.letters.push(Letters { offsets, attempts: attempts.try_into().ok()?, cause });
+        for UnwrittenLetters { offsets, attempts, cause } in stored.letters {
+            let cause = *[Cause::Rejected, Cause::Exhausted, Cause::Expired].get(usize::from(cause))?;
+            states.letters.push(Letters { offsets, attempts, cause });
         }
         states.tidy();
-        rest.is_empty().then_some(states)
+        Some(states)
     }
 
     /// Creates the states of a new queue from a random number.
@@ -98,12 +87,4 @@ impl RecordStates {
             (self.letter_number + self.unwritten_letters(), end_offset.min(earlier));
         self.keep_only(&(0..end_offset));
     }
-}
-
-fn read<const N: usize>(bytes: &mut &[u8]) -> Option<[i64; N]> {
-    let mut numbers = [0; N];
-    for number in &mut numbers {
-        *number = varint::read_i64(bytes).filter(|number| (0..=NUMBER_MAX).contains(number))?;
-    }
-    Some(numbers)
 }

@@ -126,6 +126,9 @@ pub(super) const LINK: &[BrokerSetting] = &[
         "Both sides give up an edge's connection after this time without a byte. Each sends a heartbeat after 45 % \
          of it.")
         .valid(Range(1000, 3_600_000)),
+    setting("tidemark.edge.copies.continue", Boolean, Some("true"),
+        "Whether the copies of the link continue when their sources begin again. With `false` on either side, the copies \
+         of users' topics stop until `mirror resume` decides."),
     setting("tidemark.expose", String, Some(""),
         "The services that this site offers, separated by commas: `NAME=HOST:PORT`, `kafka` or `kafka=write`.")
         .flag("--expose SERVICE"),

@@ -1,0 +1,67 @@
+//! ImportProgress, a Tidemark request: gives a group the progress that it has made in another cluster.
+
+use kafka_protocol::ResponseError;
+use tidemark_wire::{
+    progress::{ADVANCE_GROUP, ADVANCE_QUEUE, ImportProgressRequest, ImportProgressResponse, REPLACE_QUEUE},
+    shape::Shape,
+    stored_queue::StoredQueue,
+};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        reply::{HandlerAction, Reply},
+        share::{self, ShareError},
+    },
+    metadata::Operation,
+};
+
+pub(in crate::api) static REQUEST: Shape = ImportProgressRequest::SHAPE;
+
+/// A state must fit into a record of `__consumer_offsets`.
+const STATE_BYTES_MAX: usize = 1 << 20;
+
+pub(in crate::api) fn handle(context: &RequestContext, request: ImportProgressRequest) -> HandlerAction {
+    let context = context.clone();
+    HandlerAction::now_or_exclusive(async move {
+        let response = match import(&context, &request).await {
+            Ok(removed) => ImportProgressResponse { removed_members: removed as i32, ..Default::default() },
+            Err(ShareError { error_code, .. }) => ImportProgressResponse { error_code, removed_members: 0 },
+        };
+        Reply::encode(&response, context.version)
+    })
+}
+
+async fn import(context: &RequestContext, request: &ImportProgressRequest) -> Result<usize, ShareError> {
+    let (ImportProgressRequest { group_id, action, partitions }, groups) = (request, &context.broker.groups);
+    context.authorize_group(Operation::Read, group_id)?;
+    let (image, mut ids) = (context.broker.controller.image(), Vec::new());
+    for one in partitions {
+        context.authorize_topic(Operation::Read, &one.topic)?;
+        let topic = image.topic(&one.topic).filter(|topic| topic.partition(one.partition).is_some());
+        ids.push((topic.ok_or(ResponseError::UnknownTopicOrPartition)?.id, one.partition));
+    }
+    let removed = match *action {
+        ADVANCE_GROUP => {
+            groups
+                .advance_offsets(group_id, ids.iter().map(|(topic_id, _)| *topic_id).zip(partitions).collect())
+                .await?
+        }
+        REPLACE_QUEUE | ADVANCE_QUEUE => {
+            share::authorize(context, Operation::Read, group_id)?;
+            for (id, one) in ids.iter().zip(partitions) {
+                let state = Some(&one.state)
+                    .filter(|state| state.len() <= STATE_BYTES_MAX)
+                    .and_then(|state| StoredQueue::decode(state));
+                groups
+                    .import_queue(group_id, *id, &state.ok_or(ResponseError::InvalidRequest)?, *action == ADVANCE_QUEUE)
+                    .await?;
+            }
+            share::ask_leaders(&context.broker, group_id, &ids, false).await;
+            0
+        }
+        _ => return Err(ResponseError::InvalidRequest.into()),
+    };
+    context.audit("progress of group imported", group_id);
+    Ok(removed)
+}

@@ -1,0 +1,96 @@
+//! Collects the problems and the losses of this broker and of the parts in its process.
+
+use std::{
+    fmt,
+    sync::{Arc, Weak},
+};
+
+use tidemark_system::Mutex;
+use tidemark_wire::{
+    broker::{BrokerProblem, kind},
+    edge::CORE_TOPIC,
+    health::{HealthSource, Loss},
+};
+
+use super::BrokerServices;
+
+/// The list of problems names no more losses.
+const LOSSES_SHOWN_MAX: usize = 20;
+
+/// The parts outside the broker. A part reports until it is dropped.
+#[derive(Default)]
+pub struct HealthSources(Mutex<Vec<Weak<dyn HealthSource>>>);
+
+impl fmt::Debug for HealthSources {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("HealthSources").finish_non_exhaustive()
+    }
+}
+
+impl HealthSources {
+    pub(crate) fn add(&self, source: Weak<dyn HealthSource>) {
+        self.0.lock().push(source);
+    }
+}
+
+impl BrokerServices {
+    fn ask_sources<T>(&self, ask: fn(&dyn HealthSource) -> Vec<T>) -> Vec<T> {
+        let added: Vec<Arc<_>> = self.health.0.lock().iter().filter_map(Weak::upgrade).collect();
+        let own: [&dyn HealthSource; 2] = [&super::routes::RouteHealth(self), &*self.queues];
+        own.into_iter().chain(added.iter().map(|source| &**source as _)).flat_map(ask).collect()
+    }
+
+    /// Returns what an operator of this broker should know.
+    pub fn problems(&self) -> Vec<BrokerProblem> {
+        let (controller, image) = (&self.controller, self.controller.image());
+        let mut problems = [
+            self.config.problems.clone(),
+            controller.setting_problems(),
+            controller.replica_problems(),
+            self.partitions.problems(),
+            self.ask_sources(|source| source.problems()),
+        ]
+        .concat();
+        problems.extend(image.restore().problem().map(|message| BrokerProblem::new(kind::RESTORE, message)));
+        if self.metrics.has_expiring_certificate() {
+            let message = "a certificate has less than 14 days left; `tidemark cert renew` replaces it";
+            problems.push(BrokerProblem::new(kind::CERTIFICATE, message));
+        }
+        if image.has_namespaces() && image.topic(CORE_TOPIC).is_some() && !self.config.accepts_edges {
+            let message =
+                "the cluster has edges, but this broker accepts none; restart it with --edge-listen HOST:PORT";
+            problems.push(BrokerProblem::new(kind::EDGE_PORT, message));
+        }
+        let (losses, first_step) =
+            (self.open_losses(), if image.records_losses() { "" } else { "`tidemark cluster upgrade` and then " });
+        for loss in losses.iter().take(LOSSES_SHOWN_MAX) {
+            let message = format!(
+                "{}; to end this report, run {first_step}`tidemark cluster acknowledge {}`",
+                loss.describe(),
+                loss.code()
+            );
+            problems.push(BrokerProblem::new(kind::LOSS, message));
+        }
+        if let more @ 1.. = losses.len().saturating_sub(LOSSES_SHOWN_MAX) {
+            problems
+                .push(BrokerProblem::new(kind::LOSS, format!("`tidemark cluster losses` lists {more} more losses")));
+        }
+        problems
+    }
+
+    /// Returns the losses that the parts report and that the metadata lacks.
+    pub(crate) fn unrecorded_losses(&self) -> Vec<Loss> {
+        let (mut losses, image) = (self.ask_sources(|source| source.losses()), self.controller.image());
+        losses.retain(|loss| image.losses().stored(loss).is_none());
+        losses
+    }
+
+    /// Returns the losses that nobody has acknowledged.
+    pub(crate) fn open_losses(&self) -> Vec<Loss> {
+        let (newer, image) = (self.unrecorded_losses(), self.controller.image());
+        let is_open = |loss: &&Loss| {
+            !loss.is_acknowledged && !newer.iter().any(|one| (&one.site, &one.id) == (&loss.site, &loss.id))
+        };
+        image.losses().all().filter(is_open).chain(&newer).cloned().collect()
+    }
+}
