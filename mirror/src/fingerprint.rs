@@ -37,6 +37,15 @@ impl Fingerprint {
         self.last_offset.saturating_sub(self.base_offset) < self.records
     }
 
+    pub fn is_marker(&self) -> bool {
+        self.attributes & CONTROL != 0
+    }
+
+    /// Returns what is equal for the same bytes at any offset.
+    pub fn content(&self) -> [i64; 5] {
+        [self.crc, self.bytes, self.max_timestamp, self.producer_id, self.last_offset - self.base_offset]
+    }
+
     /// Whether both can be the same batch. Compaction keeps a batch's offsets and producer, and only removes records.
     pub fn may_be(&self, other: &Self) -> bool {
         let identity = |one: &Self| (one.base_offset, one.last_offset, one.producer_id);
@@ -83,6 +92,7 @@ impl Fingerprint {
 
 /// The attribute bit of a batch whose tombstones or marker have a delete horizon.
 const DELETE_HORIZON: i64 = 0x40;
+const CONTROL: i64 = 0x20;
 
 impl From<[i64; 8]> for Fingerprint {
     fn from([base_offset, last_offset, max_timestamp, bytes, records, producer_id, attributes, crc]: [i64; 8]) -> Self {

@@ -1,6 +1,8 @@
 //! The leader epochs in which the source wrote a partition's copied records, and the partition's gaps. The epochs show
 //! whether the source still has the log that was copied. `store` persists the history.
 
+use std::ops::Range;
+
 use serde_json::{Value, json};
 
 /// The number of epochs that are kept. Older ones reveal nothing that the newer ones do not.
@@ -25,6 +27,8 @@ pub struct History {
     /// The source's leader epochs with the offset of their first copied batch, in ascending order.
     epochs: Vec<(i32, i64)>,
     gaps: Vec<Gap>,
+    /// Gaps below this offset are no loss, because the site has had the records or is younger than they are.
+    pub not_owed_end: i64,
 }
 
 /// A source whose log is not the one that was copied.
@@ -58,6 +62,21 @@ impl History {
     /// Removes epochs that were recorded but whose batches never reached the copy.
     pub fn cut_to(&mut self, copied: i64) {
         self.epochs.retain(|(_, first)| *first < copied);
+    }
+
+    /// Also removes the epochs from before the last break, and the gaps that a restored copy has not reached.
+    pub fn keep_within(&mut self, since_break: Range<i64>) {
+        self.cut_to(since_break.end);
+        self.epochs.retain(|(_, first)| *first >= since_break.start);
+        self.gaps.retain(|gap| gap.from <= since_break.end);
+    }
+
+    /// Returns the gaps that are losses.
+    pub fn lost(&self) -> impl Iterator<Item = Gap> {
+        self.gaps
+            .iter()
+            .map(|gap| Gap { from: gap.from.max(self.not_owed_end), ..*gap })
+            .filter(|gap| gap.from < gap.to)
     }
 
     /// Returns the last copied epoch and its first offset.
@@ -113,7 +132,11 @@ impl History {
     pub fn to_json(&self) -> Value {
         let gaps: Vec<Value> = self.gaps.iter().map(|gap| json!([gap.from, gap.to, gap.found_ms])).collect();
         let epochs: Vec<Value> = self.epochs.iter().map(|(epoch, offset)| json!([epoch, offset])).collect();
-        json!({ "epochs": epochs, "gaps": gaps })
+        let mut value = json!({ "epochs": epochs, "gaps": gaps });
+        if self.not_owed_end > 0 {
+            value["not_owed_end"] = self.not_owed_end.into();
+        }
+        value
     }
 
     /// Parses the stored form. Returns `None` if it is malformed.
@@ -124,6 +147,7 @@ impl History {
         let gap =
             |entry: &Value| Some(Gap { from: number(entry, 0)?, to: number(entry, 1)?, found_ms: number(entry, 2)? });
         Some(Self {
+            not_owed_end: value["not_owed_end"].as_i64().unwrap_or(0),
             epochs: list("epochs")?.iter().map(epoch).collect::<Option<_>>()?,
             gaps: list("gaps")?.iter().map(gap).collect::<Option<_>>()?,
         })

@@ -17,6 +17,7 @@
 //! | `discovery`, `selection`, `settings`, `hold` | for both modes: the topics, their settings, and held records |
 //! | `pace`, `fetch_size`, `backoff` | the size of requests and the frequency of polls, by the speed of the link |
 //! | `fingerprint`, `retention` | recognise a restored source, and records that the target will not keep |
+//! | `log_view`, `health` | read a copy with the offsets of its source; the problems and losses of this process |
 //! | `history`, `report`, `bandwidth`, `metrics` | gaps, reports, the bandwidth limit and the metrics |
 
 mod backoff;
@@ -28,8 +29,10 @@ mod failover;
 mod fetch_size;
 mod fingerprint;
 mod flow;
+mod health;
 mod history;
 mod hold;
+mod log_view;
 mod lookup;
 mod metrics;
 mod mm2;
@@ -48,15 +51,19 @@ mod verify;
 pub use backoff::pause as reconnect_pause;
 pub use bandwidth::Bandwidth;
 pub use config::{MirrorConfig, Mode};
-pub use exact::{MirrorError, Summary, Supervision, await_separate_state, run, run_supervised};
+pub use exact::{
+    CommandLedger, MirrorError, Recovery, Summary, Supervision, WorkReports, await_separate_state, run, run_recovering,
+    run_supervised,
+};
 pub use failover::{
     FailoverError, GroupOutcome, Promotion, PromotionReport, PromotionRules, Resumption, Reversal, promote,
-    promote_with, resume, reverse,
+    promote_with, resume, resume_continuing, reverse,
 };
 pub use flow::{
     mode::{run_filtered, run_with_mode},
     plan::{Plan, TopicAction, TopicPlan, plan},
 };
+pub use health::Findings;
 pub use history::Gap;
 pub use metrics::{FlowMetrics, Metrics, PartitionMetrics};
 pub use mm2::{
@@ -71,10 +78,10 @@ pub use relay::{
     filter::CopyFilter,
     seek::{SeekOffset, seek},
 };
-pub use report::{Condition, Report};
+pub use report::{Condition, Report, shown_time};
 pub use route::{RouteConfig, RouteProgress, RouteStatus, run_route};
 pub use selection::{PatternError, Selection, TopicRule};
-pub use status::{CopyDetails, CopyStatus, status, status_details};
+pub use status::{CopyDetails, CopyStatus, findings, status, status_details};
 pub use store::{
     StoreError,
     limit::{Limit, set_limit},

@@ -6,6 +6,7 @@ use tidemark_client::{
     Admin, Client, ClientError, Isolation, KafkaError, ReadError, Stored, StoredLimits, StoredPlace,
     admin::{MirrorState, MirroredTopic, OffsetSpec},
     cluster::TopicMetadata,
+    wire::continuation::Continuation,
 };
 
 /// Returns fresh metadata of a topic, or `None` if it does not exist.
@@ -95,6 +96,11 @@ pub(crate) async fn exact_copies(cluster: &Admin, names: &[&str]) -> Result<Opti
     };
     copies.retain(|copy| copy.state != MirrorState::Writable || !copy.source.topic.is_empty());
     Ok(Some(copies))
+}
+
+/// Returns the breaks and the offset maps of a copy.
+pub(crate) async fn continuation_of(cluster: &Client, copy: &str) -> Result<Continuation, ClientError> {
+    Ok(cluster.admin().describe_continuations(&[copy]).await?.and_then(|mut all| all.pop()).unwrap_or_default())
 }
 
 pub(crate) fn is_out_of_range(error: &ReadError) -> bool {

@@ -11,6 +11,11 @@ pub(crate) const SILENCE: Duration = Duration::from_secs(180);
 pub(crate) const STORED_MS: &str = "stored_ms";
 pub(crate) const SOURCE_MISSING: &str = "the source topic was deleted, or the mirror may not describe it";
 
+/// Writes milliseconds since 1970 as a time in UTC.
+pub fn shown_time(ms: i64) -> String {
+    jiff::Timestamp::from_second(ms / 1000).map_or_else(|_| "an unknown time".to_owned(), |time| time.to_string())
+}
+
 /// Whether a copy follows its source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
@@ -91,6 +96,10 @@ pub(crate) struct StoredReport {
     pub warning: Option<String>,
     /// With this name, the next process of exact mode notices that the topic was deleted while no mirror ran.
     pub source_topic: Option<String>,
+    /// Whether the edge link reports the problems and the losses of the copy.
+    pub is_of_link: bool,
+    /// Whether the copy continues by itself once its source topic exists.
+    pub awaits_source: bool,
     /// Whether a report that was read has these fields.
     pub is_detailed: bool,
     /// When a report that was read was stored. It is the target's time if the state topic has `LogAppendTime`.
@@ -130,6 +139,11 @@ impl StoredReport {
         if let Some(warning) = &self.warning {
             value["warning"] = json!(warning);
         }
+        for (name, is_set) in [("link", self.is_of_link), ("awaits_source", self.awaits_source)] {
+            if is_set {
+                value[name] = true.into();
+            }
+        }
         if let Some(topic) = &self.source_topic {
             value["topic"] = json!(topic);
         }
@@ -145,6 +159,8 @@ impl StoredReport {
             condition: named.unwrap_or(if is_stalled { Condition::Stalled } else { Condition::Following }),
             warning: value["warning"].as_str().map(str::to_owned),
             source_topic: value["topic"].as_str().map(str::to_owned),
+            is_of_link: value["link"] == true,
+            awaits_source: value["awaits_source"] == true,
             is_detailed: value.get("condition").is_some(),
             stored_ms: value[STORED_MS].as_i64().unwrap_or(report.at_ms),
             report,

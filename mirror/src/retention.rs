@@ -25,6 +25,11 @@ impl Retention {
         Self { ms: limit("retention.ms"), bytes: limit("retention.bytes") }
     }
 
+    /// Returns the timestamp before which the copy deletes records, if it goes by time.
+    pub fn oldest_kept_ms(self, now_ms: i64) -> Option<i64> {
+        Some(now_ms.saturating_sub(self.ms?).max(0))
+    }
+
     /// Reads the limits of a copy. Without a response there are none, because a warning must not hold up records.
     pub async fn read(target: &Admin, copy: &str) -> Self {
         Self::of(&TopicSettings::only(target, copy, &SETTINGS).await)

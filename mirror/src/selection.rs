@@ -3,6 +3,7 @@
 use std::{fmt::Debug, sync::Arc};
 
 use regex::{Regex, RegexBuilder};
+use tidemark_client::wire::own_topics::is_reserved;
 
 /// The memory limit for a compiled pattern.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
@@ -27,7 +28,7 @@ struct PrefixRule {
 
 impl TopicRule for PrefixRule {
     fn contains(&self, topic: &str) -> bool {
-        !topic.starts_with("__") && self.pattern.is_match(topic)
+        !is_reserved(topic) && self.pattern.is_match(topic)
     }
 
     fn copy_of(&self, topic: &str) -> String {

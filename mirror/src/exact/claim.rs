@@ -3,10 +3,13 @@
 
 use std::sync::Arc;
 
-use tidemark_client::admin::{MirrorClaim, MirrorSource, MirrorState, MirroredTopic, TopicListing};
+use tidemark_client::{
+    admin::{MirrorClaim, MirrorSource, MirrorState, MirroredTopic, TopicListing},
+    wire::continuation::FOLLOWING,
+};
 
 use super::{
-    empty_topic,
+    breaks, empty_topic,
     error::{CopyError, POLICY_VIOLATION},
     links::CopyHandle,
     refusal::Refusal,
@@ -30,6 +33,24 @@ pub(super) async fn resolve(
     previous: Option<&Refusal>,
 ) -> Result<Claim, CopyError> {
     let Some(copy) = copy else { return claim(clusters, topic, name, None).await };
+    let source = MirrorSource { cluster_id: clusters.source_id.clone(), topic_id: topic.id, topic: topic.name.clone() };
+    let (copy, obstacle) = breaks::recover(clusters, &source, Some(topic.partitions), copy).await?;
+    Ok(match (resolve_existing(clusters, topic, &copy, own, previous).await?, obstacle) {
+        (Err(Refusal::Stopped(reason, name)), Some(obstacle)) => {
+            Err(Refusal::Stopped(format!("{reason}; it does not continue by itself: {obstacle}"), name))
+        }
+        (claim, _) => claim,
+    })
+}
+
+async fn resolve_existing(
+    clusters: &Clusters,
+    topic: &TopicListing,
+    copy: &MirroredTopic,
+    own: Option<&Topic>,
+    previous: Option<&Refusal>,
+) -> Result<Claim, CopyError> {
+    let name = &copy.topic;
     if copy.source.cluster_id != clusters.source_id && copy.state != MirrorState::Writable {
         return refuse_foreign_copy(clusters, copy, previous).await.map(Err);
     }
@@ -44,7 +65,7 @@ pub(super) async fn resolve(
     {
         if own.copy.epoch < copy.epoch {
             return Ok(Err(Refusal::TakenOver(CopyHandle::of(copy))));
-        } else if own.source.id == topic.id {
+        } else if own.copy.epoch == copy.epoch && own.source.id == topic.id {
             return add_partitions(clusters, topic, own.clone(), copy.partitions).await.map(Ok);
         }
     }
@@ -63,12 +84,11 @@ async fn refuse_foreign_copy(
          use another prefix unless the source's disk was replaced",
         copy.topic, clusters.source_id
     );
-    let refusal = Refusal::Stopped(reason, copy.topic.clone());
-    if previous != Some(&refusal) {
+    if !matches!(previous, Some(Refusal::Stopped(known, _)) if known.starts_with(&reason)) {
         let report = Report { at_ms: clusters.environment().now_ms(), ..Report::default() };
         clusters.store.write(clusters.store.keys(copy.topic_id).report(), report.to_json()).await?;
     }
-    Ok(refusal)
+    Ok(Refusal::Stopped(reason, copy.topic.clone()))
 }
 
 fn refusal_by_state(copy: &MirroredTopic) -> Option<Refusal> {
@@ -96,7 +116,7 @@ async fn claim(
         known_epoch: existing.map_or(0, |copy| copy.epoch),
     };
     let copy = loop {
-        let claimed = clusters.target.admin().claim_mirrors(std::slice::from_ref(&claim)).await?.pop();
+        let claimed = clusters.target.admin().claim_continued_mirrors(std::slice::from_ref(&claim)).await?.pop();
         let (_, copy) = claimed.ok_or(CopyError::Stale)?;
         if claim.known_epoch > 0 || !copy.as_ref().is_err_and(|error| has_code(error, POLICY_VIOLATION)) {
             break copy;
@@ -120,10 +140,33 @@ async fn claim(
         let (partitions, source_partitions) = (copy.partitions, topic.partitions);
         tracing::warn!(copy = name, partitions, source_partitions, "the copy has more partitions than its source");
     }
+    let is_continued = claim.known_epoch > 0 && has_breaks(clusters, &copy).await?;
+    if is_continued {
+        // The source may have had these partitions before its break.
+        let maps = breaks::exchange_maps(&clusters.target, &CopyHandle::of(&copy), Vec::new()).await?;
+        let end = (topic.partitions..copy.partitions).find(|index| maps.map(*index).stage == FOLLOWING);
+        breaks::abort_in_partitions(
+            &clusters.links,
+            &CopyHandle::of(&copy),
+            topic.partitions..end.unwrap_or(copy.partitions),
+        )
+        .await?;
+    }
     let source = describe_topic(&clusters.source, &topic.name).await?;
     let claimed_settings = has_settings.then(|| settings.clone());
-    let claimed = Topic { source, settings, settings_error: None, claimed_settings, copy: CopyHandle::of(&copy) };
+    let claimed =
+        Topic { source, settings, settings_error: None, claimed_settings, copy: CopyHandle::of(&copy), is_continued };
     add_partitions(clusters, topic, claimed, copy.partitions).await.map(Ok)
+}
+
+/// Asks whether a copy that was just claimed has had a break.
+async fn has_breaks(clusters: &Clusters, copy: &MirroredTopic) -> Result<bool, CopyError> {
+    match clusters.target.admin().describe_continuations(&[&copy.topic]).await?.as_deref() {
+        None => Ok(false),
+        // A break ends with a claim, so it has an earlier epoch.
+        Some([known]) if known.mirror_epoch >= copy.epoch - 1 => Ok(!known.breaks.is_empty()),
+        Some(_) => Err(CopyError::Stale),
+    }
 }
 
 /// Gives the copy as many partitions as the source has.

@@ -11,6 +11,8 @@ use tidemark_client::{
 };
 
 use super::{
+    backlog::Backlog,
+    breaks,
     claim::resolve,
     error::CopyError,
     refusal::{Refusal, Refused},
@@ -74,7 +76,7 @@ pub(super) async fn discover(clusters: &Clusters, mut known: KnownTopics) -> Res
     known.refused.retain(|name, _| names.contains(name));
     if known.is_first {
         let is_missing = |name: &String| known.config.selection.contains(name) && listing.lacks(name);
-        found.farewells = farewells(&clusters.store.read().await?, is_missing, clusters.environment().now_ms());
+        found.farewells = farewells(clusters, &clusters.store.read().await?, is_missing);
     }
     known.watch_source(clusters, &selected).await;
     selected.retain(|topic| known.needs_target(topic));
@@ -90,16 +92,26 @@ pub(super) async fn discover(clusters: &Clusters, mut known: KnownTopics) -> Res
     if found.topics.iter().any(|topic| known.topics.get(&topic.source.name).is_none_or(|old| old.copy != topic.copy)) {
         found.stored = clusters.store.read().await?;
     }
+    // A target that was restored has the orphans again, and makes the mirror claim its other copies again.
+    if clusters.recovery.is_some() && (known.is_first || !found.stored.is_empty()) {
+        match breaks::adopt_orphans(clusters, &known.config.selection, &listing, &found.farewells).await {
+            Ok(reports) => found.farewells.extend(reports),
+            Err(error @ CopyError::Unreachable(_)) => return Err(error),
+            Err(error) => {
+                tracing::warn!(%error, "the copies of topics that the source no longer has cannot be checked")
+            }
+        }
+    }
     Ok(Discovery { refused: known.refused, ..found })
 }
 
 /// Replaces the stored reports whose source topic is missing.
-fn farewells(stored: &Values, is_missing: impl Fn(&String) -> bool, now_ms: i64) -> Values {
+fn farewells(clusters: &Clusters, stored: &Values, is_missing: impl Fn(&String) -> bool) -> Values {
     let reports = stored.iter().filter_map(|(key, value)| Some((key, StoredReport::from_json(value)?)));
     let orphans = reports.filter(|(_, last)| last.source_topic.as_ref().is_some_and(&is_missing));
     let farewell = |(key, last): (&String, StoredReport)| {
         tracing::warn!(topic = last.source_topic, "the topic is gone from the source; its copy is kept");
-        (key.clone(), StoredReport::of_missing_source(&last.report, now_ms).to_json())
+        (key.clone(), clusters.report_of_missing_source(&last.report))
     };
     orphans.map(farewell).collect()
 }
@@ -145,6 +157,10 @@ impl KnownTopics {
             let previous = previous.filter(|refused| refused.reason == reason && refused.source_id == topic.id);
             let mut refused = previous.unwrap_or_else(|| Refused::new(reason, topic.id));
             refused.postpone(self.config.refresh, self.is_supervised);
+            let is_stopped = matches!(refused.reason, Refusal::Stopped(..));
+            if refused.backlog.is_none() && (is_stopped || (copy.is_none() && !circular.contains(&topic.name))) {
+                refused.backlog = Backlog::find(clusters, topic, copy).await.ok();
+            }
             self.refused.insert(topic.name.clone(), refused);
         }
         Ok(())

@@ -8,6 +8,7 @@ use crate::{
 };
 
 pub(super) const POLICY_VIOLATION: i16 = 44;
+const UNKNOWN_LEADER_EPOCH: i16 = 75;
 const PRODUCER_FENCED: i16 = 90;
 
 /// Why a partition or topic cannot continue at the moment.
@@ -31,9 +32,23 @@ pub(crate) enum CopyError {
     /// The source is not the log that was copied. The topic stops.
     #[error("{0}")]
     Diverged(String),
+    /// The target does not allow a change of its metadata, for example at its feature level.
+    #[error("{0}")]
+    Refused(String),
+    /// The source is itself a copy, and has got records again that this copy has. The next alignment passes them.
+    #[error("the copy has the source's next records already")]
+    AlreadyCopied,
 }
 
 impl CopyError {
+    /// Classifies the error of a change of the target's metadata.
+    pub fn of_change(error: ClientError) -> Self {
+        match error.kafka_error() {
+            Some(code) if code.code == PRODUCER_FENCED => Self::Unclaimed,
+            Some(_) if !error.retryable() => Self::Refused(error.to_string()),
+            _ => error.into(),
+        }
+    }
     /// Classifies the error of a fetch from the source.
     pub fn of_fetch(error: ReadError, topic: &str) -> Self {
         match error.kafka_error() {
@@ -50,6 +65,8 @@ pub(super) fn appended(response: &MirrorAppendedPartition, copy: &str) -> Result
     Err(match error.code {
         KafkaError::OFFSET_OUT_OF_RANGE => CopyError::Stale,
         POLICY_VIOLATION | PRODUCER_FENCED | KafkaError::UNKNOWN_TOPIC_ID => CopyError::Unclaimed,
+        // A target that was restored never learns of the epoch.
+        UNKNOWN_LEADER_EPOCH => CopyError::Unclaimed,
         _ if is_denied(&error) => CopyError::Retry(denied(Side::Target, "Write", format_args!("topic {copy}"))),
         _ => CopyError::Retry(error.with_message(response.error_message.clone()).to_string()),
     })

@@ -2,17 +2,27 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use tidemark_client::{ClientError, ReadError, Stored, StoredLimits, StoredPlace};
+use tidemark_client::{
+    ClientError, ReadError, Stored, StoredLimits, StoredPlace,
+    wire::continuation::{FOLLOWING, OffsetMap},
+};
 use tidemark_record::BatchHeader;
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
+    CopyHandle,
+    breaks::{ScanBudget, Search},
     error::CopyError,
     lost_markers::restore_markers,
     mirror::{Event, Key, Mirror},
     partition::{Batches, Generation, Stage},
+    topic::Clusters,
 };
-use crate::pace::fetch_wait;
+use crate::{
+    log_view::{LogView, moved, split_batches},
+    lookup::describe_topic,
+    pace::fetch_wait,
+};
 
 /// Concurrent fetches per source broker: one that waits on idle partitions, and one for the busy ones.
 const FETCHES_MAX: usize = 2;
@@ -34,14 +44,15 @@ pub(super) struct Fetch {
 impl Mirror {
     pub fn start_fetches(&mut self) {
         let mut by_leader: BTreeMap<i32, Vec<_>> = BTreeMap::new();
-        let (mut lagging, mut crowded) = (0, None);
+        let (mut lagging, mut has_error, mut crowded) = (0, false, None);
         for (key, partition) in self.partitions.iter_mut().filter(|(_, partition)| partition.stage == Stage::Ready) {
             let (leader, offset) = (partition.source_leader, partition.fetch_offset());
             let Some(topic) = partition.source.clone() else { continue };
             if self.fetches.get(&leader).copied().unwrap_or(0) < FETCHES_MAX {
                 partition.stage = Stage::Busy;
                 lagging += i32::from(partition.source_end > offset);
-                let position = StoredPlace { topic, partition: key.1, offset };
+                has_error |= partition.error.is_some();
+                let position = StoredPlace { topic, partition: key.1, offset: offset - partition.map.shift() };
                 by_leader.entry(leader).or_default().push(((key.clone(), partition.generation), position));
             } else {
                 crowded = Some(leader);
@@ -53,7 +64,8 @@ impl Mirror {
         }
         let bytes_max = self.window.fetch_bytes(self.config.bandwidth.get());
         let share = (bytes_max / lagging.max(1)).max(PARTITION_FETCH_BYTES_MIN);
-        let waits_long = self.is_source_remote() && lagging == 0;
+        // Only the response to a fetch shows that an error has passed.
+        let waits_long = self.is_source_remote() && lagging == 0 && !has_error;
         let shortest = if waits_long { REMOTE_FETCH_WAIT } else { FETCH_WAIT };
         let wait = fetch_wait(shortest, self.source_round_trip, self.config.bandwidth.is_idle());
         for (leader, mut wanted) in by_leader {
@@ -107,15 +119,28 @@ impl Mirror {
         }
         let results = response.unwrap_or_else(|error| vec![Err(error.into()); partitions.len()]);
         let mut by_leader: BTreeMap<i32, Vec<(Key, Batches)>> = BTreeMap::new();
+        let mut had_error = false;
         for ((key, generation), result) in partitions.into_iter().zip(results) {
             // An empty topic of an edge can become a downward copy between two discoveries.
             let is_dropped = self.supervision.is_some() && !self.config.selection.contains(&key.0);
             let Some(partition) = self.current(&key, generation) else { continue };
-            let stored = result.map_err(|error| CopyError::of_fetch(error, &key.0));
+            if partition.map.stage != FOLLOWING && result.as_ref().is_ok_and(|stored| !stored.headers.is_empty()) {
+                // The alignment finds out whether these records are new.
+                partition.realign();
+                continue;
+            }
+            had_error |= partition.error.is_some();
+            let is_old =
+                |header: &BatchHeader| partition.map.newest_ms > 0 && header.max_timestamp <= partition.map.newest_ms;
+            let may_be_known =
+                !partition.budget.is_spent() && result.as_ref().is_ok_and(|stored| stored.headers.iter().any(is_old));
+            let stored = result
+                .map(|stored| moved(stored, partition.map.shift()))
+                .map_err(|error| CopyError::of_fetch(error, &key.0));
             let stored = if is_dropped { Err(CopyError::Unclaimed) } else { stored };
             match stored.and_then(|stored| partition.take(&stored).map_err(|error| CopyError::Diverged(error.0))) {
                 Ok(None) => partition.stage = Stage::Ready,
-                Ok(Some(batches)) if partition.is_unsaved || batches.may_lack_markers => {
+                Ok(Some(batches)) if partition.is_unsaved || batches.may_lack_markers || may_be_known => {
                     self.check_retention(&key, &batches);
                     self.prepare(key, generation, batches);
                 }
@@ -129,6 +154,9 @@ impl Mirror {
             }
         }
         by_leader.into_iter().for_each(|(leader, batches)| self.send(leader, batches));
+        if had_error {
+            self.survey_soon();
+        }
     }
 
     /// Warns at most once per alignment, because the retention is read only then.
@@ -147,22 +175,54 @@ impl Mirror {
         let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get(&key)) else { return };
         let (clusters, copy, bytes) = (self.clusters.clone(), topic.copy.clone(), batches.progress.bytes);
         let history = partition.is_unsaved.then(|| partition.history.to_json());
-        let (source, start) = (partition.source.clone().filter(|_| batches.may_lack_markers), partition.log_start);
+        let (source, start) = (partition.source.clone(), partition.log_start.unwrap_or(0));
+        let (map, budget) = (partition.map.clone(), partition.budget.clone());
         self.window.add(bytes);
         self.start(async move {
             let prepared = async {
                 if let Some(history) = history {
                     clusters.store.write(clusters.store.keys(copy.id).history(key.1), history).await?;
                 }
-                match &source {
-                    Some(source) => {
-                        restore_markers(&clusters, (source, start.unwrap_or(0)), &copy, key.1, &mut batches).await
+                let source = LogView::new(&clusters.source, source.as_ref().ok_or(CopyError::Stale)?, key.1);
+                if map.newest_ms > 0 {
+                    stop_at_known(&clusters, source, &copy, &map, &budget, &batches).await?;
+                }
+                match batches.may_lack_markers {
+                    true => {
+                        restore_markers(
+                            &clusters,
+                            source.shifted(-map.shift()),
+                            start,
+                            map.copy_offset,
+                            &copy,
+                            &mut batches,
+                        )
+                        .await
                     }
-                    None => Ok(false),
+                    false => Ok(false),
                 }
             };
             let had_open_transactions = prepared.await;
             Event::Prepared { key, generation, batches, had_open_transactions }
         });
     }
+}
+
+/// Fails if the copy had one of the batches before its break, after it has appended those before that one.
+async fn stop_at_known(
+    clusters: &Clusters,
+    source: LogView<'_>,
+    copy: &CopyHandle,
+    map: &OffsetMap,
+    budget: &ScanBudget,
+    batches: &Batches,
+) -> Result<(), CopyError> {
+    let headers: Vec<_> = split_batches(&batches.records).map(|(header, _)| header).collect();
+    let topic = describe_topic(&clusters.target, &copy.name).await?;
+    let search = Search::new(source, LogView::new(&clusters.target, &topic, map.partition)).await?;
+    let Some(known) = search.look_up(map, &headers, budget).await? else { return Ok(()) };
+    let new = headers.iter().take_while(|header| header.base_offset < known.source_offset);
+    let records = batches.records.slice(..new.map(BatchHeader::size_in_bytes).sum::<usize>());
+    clusters.links.append(copy, map.partition, batches.expected_end, records).await?;
+    Err(CopyError::AlreadyCopied)
 }

@@ -18,7 +18,7 @@ impl Mirror {
     /// Queues a report if the topic has a hold and its offsets have changed.
     pub fn queue_release(&mut self, name: &str) {
         let Some(id) = self.topics.get(name).and_then(Topic::held_id) else { return self.holds.remove(name) };
-        if let Some(offsets) = self.partitions_of(name).map(|(_, partition)| partition.copied_end()).collect() {
+        if let Some(offsets) = self.partitions_of(name).map(|(_, partition)| partition.copied_source_end()).collect() {
             self.holds.report(name, id, offsets);
         }
     }

@@ -5,15 +5,15 @@
 //! they were aborted or replaced by later ones, so an abort marker is right in both cases. It takes an offset that
 //! compaction has freed. `gap` does the same for offsets that retention has deleted.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
-use tidemark_client::{admin::ProducerState, cluster::TopicMetadata};
+use tidemark_client::admin::ProducerState;
 use tidemark_record::{BatchHeader, EndTransactionMarker, TransactionResult};
 use tidemark_system::SharedSort;
 
 use super::{error::CopyError, links::CopyHandle, marker::abort, partition::Batches, topic::Clusters};
-use crate::lookup::fetch_at;
+use crate::log_view::{LogView, split_batches};
 
 /// The size of the fetches that look for a transaction's records after the first one.
 const SEARCH_BYTES: i32 = 256 << 10;
@@ -26,22 +26,25 @@ pub(super) fn is_emptied_marker(header: &BatchHeader) -> bool {
 /// Adds the missing abort markers to batches that lack offsets. Returns whether the copy had open transactions.
 pub(super) async fn restore_markers(
     clusters: &Clusters,
-    (source, source_start): (&Arc<TopicMetadata>, i64),
+    source: LogView<'_>,
+    source_start: i64,
+    since_break: i64,
     copy: &CopyHandle,
-    partition: i32,
     batches: &mut Batches,
 ) -> Result<bool, CopyError> {
+    let partition = source.partition;
     // The empty append follows those in flight, so the producers below are as of this offset.
     if clusters.links.log_end(copy, partition).await? != batches.expected_end {
         return Err(CopyError::Stale);
     }
     let mut open = clusters.links.producers(copy, partition).await?;
-    open.retain(|producer| producer.transaction_start.is_some());
+    // A transaction that was copied again after a break has its first records before the source's offsets.
+    open.retain(|producer| producer.transaction_start.is_some_and(|first| first >= since_break));
     let Some(first) = open.iter().filter_map(|producer| producer.transaction_start).min() else { return Ok(false) };
     let (mut offset, mut bytes_max) = (first.max(source_start), 1);
     while offset < batches.expected_end && !open.is_empty() {
-        let fetched = fetch_at(&clusters.source, source, partition, offset, bytes_max).await;
-        let headers = fetched.map_err(|error| CopyError::of_fetch(error, &source.name))?.headers;
+        let fetched = source.fetch(offset, bytes_max).await;
+        let headers = fetched.map_err(|error| CopyError::of_fetch(error, &source.topic.name))?.headers;
         let has_records = |header: &&BatchHeader| header.records_count > 0 && !header.attributes.is_control();
         for header in headers.iter().filter(has_records).filter(|header| header.base_offset < batches.expected_end) {
             open.retain(|one| {
@@ -60,10 +63,7 @@ pub(super) async fn restore_markers(
 
 /// Inserts an abort marker for each of the producers before its next batch.
 fn with_aborts(records: &Bytes, mut next_offset: i64, producers: &[ProducerState]) -> Result<Bytes, CopyError> {
-    let (mut batches, mut rest) = (Vec::new(), records.clone());
-    while let Ok(header) = BatchHeader::parse(&rest) {
-        batches.push((header, rest.split_to(header.size_in_bytes().min(rest.len()))));
-    }
+    let batches: Vec<_> = split_batches(records).collect();
     let mut waiting = in_need_of_offsets(&batches, next_offset, producers);
     let mut open = producers.to_vec();
     let mut output = BytesMut::with_capacity(records.len());

@@ -11,7 +11,7 @@ use tidemark_client::{ClientError, MirrorAppendedPartition};
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
-    align::{Alignment, align},
+    align::{Alignment, Unaligned, align},
     discovery::{Discovery, KnownTopics, discover},
     error::CopyError,
     fetching::{FETCH_WAIT, Fetch},
@@ -25,7 +25,7 @@ use super::{
     window::Window,
 };
 use crate::{
-    backoff, config::MirrorConfig, fetch_size::FetchSize, hold::Holds, metrics::FlowMetrics,
+    backoff, config::MirrorConfig, fetch_size::FetchSize, health::HealthSlot, hold::Holds, metrics::FlowMetrics,
     retention::RetentionWarnings, store::Values,
 };
 
@@ -61,6 +61,7 @@ pub(super) struct Mirror {
     pub config: MirrorConfig,
     pub supervision: Option<Supervision>,
     pub metrics: FlowMetrics,
+    pub health: HealthSlot,
     pub topics: BTreeMap<String, Topic>,
     pub partitions: BTreeMap<Key, Partition>,
     /// The topics whose claim the next discovery checks.
@@ -78,7 +79,7 @@ pub(super) struct Mirror {
     pub source_connections_lost: u64,
     pub holds: Holds,
     pub retention_warnings: RetentionWarnings,
-    /// The last reports about topics that the source no longer has, until the reporter takes them.
+    /// The reports about topics that are not being copied, until the reporter takes them.
     pub farewells: Values,
     /// `None` while reports are being stored.
     pub reporter: Option<Reporter>,
@@ -96,6 +97,8 @@ pub(super) struct Mirror {
     /// `None` while the settings are being read.
     pub settings_due: Option<Instant>,
     pub check_due: Instant,
+    /// When the first discovery succeeded.
+    pub first_discovery: Option<Instant>,
     requests: FuturesUnordered<BoxFuture<'static, Event>>,
     /// Rotates the partitions in a fetch, because a broker fills the response in order.
     pub rotation: usize,
@@ -115,6 +118,7 @@ impl Mirror {
         Self {
             clusters,
             metrics,
+            health: config.metrics.health.slot(),
             topics: BTreeMap::new(),
             partitions: BTreeMap::new(),
             unconfirmed: BTreeSet::new(),
@@ -134,6 +138,7 @@ impl Mirror {
             waiting_fetches: Vec::new(),
             supervision,
             aligning: 0,
+            first_discovery: None,
             discovery_due: Some(now),
             discovery_error: None,
             survey_due: Some(now + FETCH_WAIT),
@@ -219,7 +224,7 @@ impl Mirror {
             config: self.config.clone(),
             takeovers: self.takeovers.clone(),
             is_supervised: self.supervision.is_some(),
-            is_first: self.source_round_trip.is_zero(),
+            is_first: self.first_discovery.is_none(),
             topics: self.topics.clone(),
             unconfirmed: self.unconfirmed.clone(),
             refused: self.refused.clone(),
@@ -232,17 +237,23 @@ impl Mirror {
         while self.aligning < ALIGNING_MAX {
             let next = self.partitions.iter().find(|(_, partition)| is_due(partition));
             let Some(topic) = next.and_then(|((name, _), _)| self.topics.get(name)).cloned() else { return };
-            let (mut partitions, mut histories) = (Vec::new(), Vec::new());
+            let (mut partitions, mut unaligned) = (Vec::new(), Vec::new());
             for (key, partition) in &mut self.partitions {
                 if key.0 == topic.source.name && is_due(partition) {
                     partition.stage = Stage::Busy;
                     partitions.push((key.clone(), partition.generation));
-                    histories.push((key.1, partition.history.clone()));
+                    let (history, budget) = (partition.history.clone(), partition.budget.clone());
+                    unaligned.push(Unaligned {
+                        index: key.1,
+                        history,
+                        has_known_records: partition.has_known_records,
+                        budget,
+                    });
                 }
             }
             self.aligning += 1;
             let clusters = self.clusters.clone();
-            self.start(async move { Event::Aligned { partitions, result: align(&clusters, &topic, histories).await } });
+            self.start(async move { Event::Aligned { partitions, result: align(&clusters, &topic, unaligned).await } });
         }
     }
 

@@ -5,7 +5,8 @@
 //! * Each mirror process gets an epoch from the target, which fences older processes. They stand by until it ends.
 //!   Producers are refused.
 //! * Records that the source deleted before they were copied are reported as gaps.
-//! * A source whose log is no longer the one that was copied stops the copy until an operator decides.
+//! * A source whose log is no longer the one that was copied stops the copy until the edge link or an operator
+//!   declares a break. The offsets then differ by a constant, and `partition` counts in those of the copy.
 //!
 //! ```text
 //! run ── mirror        the event loop, which starts requests      outcome       handles their results
@@ -18,11 +19,15 @@
 //!          ├─ fetching    reads batches                              lost_markers  aborts them after compaction
 //!          ├─ partition   the progress of one partition              window        limits the bytes in flight
 //!          ├─ survey      reads ends, settings and group offsets     reporting     stores them at the target
+//!          ├─ breaks      continues after a source has begun again   backlog       counts what waits for a stopped copy
+//!          ├─ work        reports what an edge has finished
 //!          └─ hold        reports copied offsets to the source       supervision   follows the edge link
 //! ```
 //! A single task does all of this. All state is kept at the target, so a mirror can be started on any machine.
 
 mod align;
+mod backlog;
+mod breaks;
 mod claim;
 mod continuity;
 mod discovery;
@@ -46,10 +51,13 @@ mod supervision;
 mod survey;
 mod topic;
 mod window;
+mod work;
 
+pub(crate) use breaks::{REPLACED_BY, declare};
 pub(crate) use continuity::find_fork;
 pub(crate) use error::CopyError;
 pub(crate) use links::{CopyHandle, Links, leader_of};
 pub(crate) use marker::abort_marker;
-pub use run::{MirrorError, await_separate_state, run, run_supervised};
-pub use supervision::{Summary, Supervision};
+pub use run::{MirrorError, await_separate_state, run, run_recovering, run_supervised};
+pub use supervision::{Recovery, Summary, Supervision};
+pub use work::{CommandLedger, WorkReports};

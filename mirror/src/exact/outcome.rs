@@ -18,7 +18,6 @@ use super::{
 use crate::{
     history::History,
     pace::{POLL_PAUSE_MAX, poll_pause},
-    report::StoredReport,
     store::Values,
 };
 
@@ -33,7 +32,12 @@ impl Mirror {
                 self.summarise();
             }
             Event::FetchEnded { leader, partitions } => self.on_fetch_ended(leader, partitions),
-            Event::Aligned { partitions, result } => self.on_aligned(partitions, result),
+            Event::Aligned { partitions, result } => {
+                self.on_aligned(partitions, result);
+                if self.aligning == 0 {
+                    self.summarise();
+                }
+            }
             Event::Fetched(fetch) => self.on_fetched(fetch),
             Event::Prepared { key, generation, batches, had_open_transactions } => {
                 self.window.cancel(batches.progress.bytes);
@@ -58,8 +62,13 @@ impl Mirror {
             Event::SettingsSurveyed(survey) => self.on_settings_surveyed(survey),
             Event::Reported(reporter) => self.on_reported(reporter),
             Event::Released((topic, result)) => self.holds.on_released(&topic, result),
-            Event::Stopped { result: Ok(()), .. } => {}
+            Event::Stopped { topic, result: Ok(()) } => {
+                // The discovery declares the break, or counts the records that wait.
+                self.refused.get_mut(&topic).map(Refused::wake);
+                self.discovery_due = self.discovery_due.map(|_| Instant::now());
+            }
             Event::Stopped { topic, result: Err(error) } => {
+                self.discovery_due = self.discovery_due.map(|due| due.min(Instant::now() + RETRY_PAUSE));
                 tracing::warn!(topic, %error, "the copy could not be marked as stopped; the mirror will retry");
             }
         }
@@ -86,6 +95,7 @@ impl Mirror {
         let pause = poll_pause(self.config.refresh, found.took, self.config.bandwidth.is_idle(), POLL_PAUSE_MAX);
         (self.discovery_due, self.source_round_trip) = (Some(now + pause), found.took);
         self.farewells.extend(found.farewells);
+        self.first_discovery.get_or_insert(now);
         for name in found.removed {
             self.refused.remove(&name);
             self.takeovers.remove(&name);
@@ -108,6 +118,9 @@ impl Mirror {
             self.unconfirmed.remove(name);
         }
         let stopped = std::mem::take(&mut self.stopped);
+        if !stopped.is_empty() {
+            self.discovery_due = self.discovery_due.map(|due| due.min(now + RETRY_PAUSE / 5));
+        }
         for topic in found.topics.into_iter().filter(|topic| !stopped.contains(&topic.copy)) {
             self.end_backoff();
             self.add_topic(topic, &found.stored, now);
@@ -118,10 +131,10 @@ impl Mirror {
     fn report_missing(&mut self, name: &str) {
         let Some(topic) = self.topics.get(name) else { return };
         tracing::warn!(topic = name, "the topic is gone from the source; its copy is kept");
-        let now_ms = self.clusters.environment().now_ms();
-        let report = StoredReport::of_missing_source(&self.report_of(name, now_ms), now_ms);
+        let report =
+            self.clusters.report_of_missing_source(&self.report_of(name, self.clusters.environment().now_ms()));
         let keys = self.clusters.store.keys(topic.copy.id);
-        self.farewells.insert(keys.report(), report.to_json());
+        self.farewells.insert(keys.report(), report);
         self.farewells.insert(keys.starts(), serde_json::Value::Null);
         self.survey_due = self.survey_due.map(|_| Instant::now());
     }
@@ -138,12 +151,17 @@ impl Mirror {
         for index in 0..topic.source.partitions.len() as i32 {
             self.partitions.entry((name.clone(), index)).or_insert_with(|| {
                 let history = stored.get(&keys.history(index)).and_then(History::from_json).unwrap_or_default();
-                Partition::new(
+                let mut partition = Partition::new(
                     history,
                     self.metrics.partition(&topic.copy.name, index),
                     self.clusters.environment().clone(),
                     now,
-                )
+                );
+                // A break that was declared by mistake repeats no record, so it needs less patience than a stop.
+                if self.clusters.continues(&topic.copy.name) {
+                    partition.behind_max /= 2;
+                }
+                partition
             });
         }
         self.topics.insert(name, topic);
@@ -152,6 +170,7 @@ impl Mirror {
     fn remove_topic(&mut self, name: &str) {
         if let Some(topic) = self.topics.remove(name) {
             self.metrics.remove_topic(&topic.copy.name);
+            self.clusters.work.iter().for_each(|work| work.forget(&topic.copy.name));
             self.partitions.retain(|(topic, _), _| topic != name);
         }
         self.holds.remove(name);
@@ -253,11 +272,13 @@ impl Mirror {
         }
     }
 
-    /// Stops a topic until an operator runs `mirror resume`.
+    /// Stops a topic until a break is declared, or an operator runs `mirror resume`.
     fn stop(&mut self, name: &str, reason: String) {
         let Some(topic) = self.topics.get(name).cloned() else { return };
         let refusal = Refusal::Stopped(reason.clone(), topic.copy.name.clone());
-        tracing::error!(topic = name, reason = %refusal, "mirroring has stopped");
+        if !self.clusters.continues(&topic.copy.name) {
+            tracing::error!(topic = name, reason = %refusal, "mirroring has stopped");
+        }
         self.remove_topic(name);
         self.reset_hold(&topic);
         self.refused.insert(name.to_owned(), Refused::new(refusal, topic.source.id));

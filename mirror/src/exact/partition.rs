@@ -1,4 +1,5 @@
 //! The progress of one partition: what was sent, what was acknowledged, and when to retry. This module does no I/O.
+//! All offsets are those of the copy, also the bounds of the source.
 
 use std::sync::{
     Arc,
@@ -6,10 +7,10 @@ use std::sync::{
 };
 
 use bytes::Bytes;
-use tidemark_client::{Environment, Stored, cluster::TopicMetadata};
+use tidemark_client::{Environment, Stored, cluster::TopicMetadata, wire::continuation::OffsetMap};
 use tokio::time::Instant;
 
-use super::{align::Start, error::CopyError, lost_markers::is_emptied_marker};
+use super::{align::Start, breaks::ScanBudget, error::CopyError, lost_markers::is_emptied_marker};
 use crate::{
     backoff,
     history::{Gap, History, SourceDivergence},
@@ -48,6 +49,13 @@ pub(super) struct Partition {
     pub stage: Stage,
     pub generation: Generation,
     pub history: History,
+    /// Where the source's records are in the copy, as of the last alignment.
+    pub map: OffsetMap,
+    /// The source's next records were found in the copy.
+    pub has_known_records: bool,
+    pub budget: ScanBudget,
+    /// How often the source may be found behind the copy before that counts as a loss.
+    pub behind_max: u32,
     /// The history has changes that must be stored at the target before more batches are sent.
     pub is_unsaved: bool,
     /// The source's metadata as of the last alignment, or `None` before the first.
@@ -113,6 +121,10 @@ impl Partition {
             generation: Generation::next(),
             history,
             is_unsaved: false,
+            map: OffsetMap::default(),
+            has_known_records: false,
+            budget: ScanBudget::default(),
+            behind_max: BEHIND_MAX,
             source: None,
             source_leader: -1,
             target_leader: -1,
@@ -136,7 +148,9 @@ impl Partition {
 
     /// Continues from an alignment. If the source starts beyond the copy's end, returns the gap and whether it is new.
     pub fn start(&mut self, start: &Start) -> Option<(Gap, bool)> {
-        self.history.cut_to(start.copied);
+        self.history.keep_within(start.map.copy_offset..start.copied);
+        self.history.not_owed_end = self.history.not_owed_end.max(start.not_owed_end);
+        (self.map, self.has_known_records) = (start.map.clone(), false);
         (self.stage, self.behind) = (Stage::Ready, 0);
         self.error.take_if(|_| self.was_unreachable);
         self.source.clone_from(&start.source);
@@ -254,7 +268,11 @@ impl Partition {
         let now = Instant::now();
         match error {
             CopyError::Diverged(reason) => return Err(reason.clone()),
-            CopyError::SourceBehind(problem) if self.behind >= BEHIND_MAX => {
+            CopyError::AlreadyCopied => {
+                (self.has_known_records, self.stage) = (true, Stage::Due(now + backoff::pause(1, &self.environment)));
+                return Ok(());
+            }
+            CopyError::SourceBehind(problem) if self.behind >= self.behind_max => {
                 return Err(format!("the source has lost the end of its log: {problem}"));
             }
             // An earlier outage must not shorten the time that the source gets to catch up.
@@ -278,6 +296,11 @@ impl Partition {
     /// Returns the committed end of the copy, or `None` before the first alignment.
     pub fn copied_end(&self) -> Option<i64> {
         self.source.as_ref().map(|_| self.copied)
+    }
+
+    /// Returns the same end as an offset of the source.
+    pub fn copied_source_end(&self) -> Option<i64> {
+        self.copied_end().map(|end| self.map.last_span(end).at_source().end)
     }
 
     /// Returns the number of offsets that remain to be copied.

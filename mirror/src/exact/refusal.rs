@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{
+    backlog::Backlog,
     links::CopyHandle,
     standby::Standby,
     supervision::{QUIET_INTERVAL, RETRY_PAUSE},
@@ -23,7 +24,9 @@ pub(super) enum Refusal {
     TakenOver(CopyHandle),
     #[error("it was promoted")]
     Promoted(CopyHandle),
-    #[error("{0}; run `tidemark mirror resume {1}` with --overwrite or --new-name")]
+    #[error(
+        "{0}; run `tidemark mirror resume {1}` with --overwrite or --new-name, or with --continue to keep both the records and the name"
+    )]
     Stopped(String, String),
     #[error("{0}")]
     Other(String),
@@ -38,6 +41,8 @@ pub(super) struct Refused {
     /// What the source last showed of the topic: its end offsets on standby, and its mirror epoch after a promotion.
     pub source_sign: Vec<i64>,
     pub standby: Standby,
+    /// The records that wait, unless another process copies them or the copy was promoted.
+    pub backlog: Option<Backlog>,
     pub due: Instant,
     pause: Duration,
 }
@@ -45,7 +50,7 @@ pub(super) struct Refused {
 impl Refused {
     pub fn new(reason: Refusal, source_id: Option<Uuid>) -> Self {
         let (due, pause) = (Instant::now(), Duration::ZERO);
-        Self { reason, source_id, source_sign: Vec::new(), standby: Standby::new(), due, pause }
+        Self { reason, source_id, source_sign: Vec::new(), standby: Standby::new(), backlog: None, due, pause }
     }
 
     pub fn is_due(&self) -> bool {

@@ -2,18 +2,23 @@
 
 use std::{future::Future, sync::Arc, time::Duration};
 
-use futures_util::{FutureExt, future::BoxFuture};
+use futures_util::{
+    FutureExt,
+    future::{BoxFuture, OptionFuture},
+};
 use tidemark_client::{Client, ClientConfig, ClientError};
 
 use super::{
     links::Links,
     mirror::Mirror,
-    supervision::{Supervision, next_change},
+    supervision::{Recovery, Supervision, next_change},
     topic::Clusters,
+    work::Work,
 };
 use crate::{
     backoff,
     config::MirrorConfig,
+    health::HealthSlot,
     store::{Store, StoreError, TOPIC, limit::follow_limit, separate_state},
 };
 
@@ -65,7 +70,22 @@ pub fn run_supervised(
     supervision: Option<Supervision>,
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, Result<(), MirrorError>> {
-    mirror(source, target, config, supervision, shutdown).boxed()
+    mirror(source, target, config, supervision, None, shutdown).boxed()
+}
+
+/// Like [`run_supervised`], and copies continue when their sources begin again.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_recovering(
+    source: ClientConfig,
+    target: ClientConfig,
+    config: MirrorConfig,
+    supervision: Supervision,
+    recovery: Recovery,
+    shutdown: BoxFuture<'static, ()>,
+) -> BoxFuture<'static, Result<(), MirrorError>> {
+    mirror(source, target, config, Some(supervision), Some(recovery), shutdown).boxed()
 }
 
 /// Repeats [`separate_state`] until it succeeds. Each new error is logged.
@@ -85,6 +105,7 @@ async fn mirror(
     target: ClientConfig,
     config: MirrorConfig,
     mut supervision: Option<Supervision>,
+    recovery: Option<Recovery>,
     mut shutdown: BoxFuture<'static, ()>,
 ) -> Result<(), MirrorError> {
     // The source's topics are listed before they are used, so one that is unknown has been deleted.
@@ -93,15 +114,22 @@ async fn mirror(
     loop {
         let clusters = tokio::select! {
             () = &mut shutdown => return Ok(()),
-            connected = connect(&source, &target, &prefix, &mut supervision) => Arc::new(connected?),
+            connected = connect(&source, &target, &prefix, &mut supervision, config.metrics.health.slot()) => connected?,
         };
+        let work =
+            recovery.as_ref().and_then(|own| own.work.clone()).map(|reports| Work::new(&clusters.source, reports));
+        let clusters = Arc::new(Clusters { recovery: recovery.clone(), work, ..clusters });
+        let reporting = OptionFuture::from(clusters.work.as_ref().map(|work| work.keep_reporting(&clusters)));
         tracing::info!(source = clusters.source_id, target = clusters.target_id, "the mirror has begun");
         let mut mirror = Mirror::new(clusters.clone(), config.clone(), supervision.clone());
         tokio::select! {
             () = &mut shutdown => {
+                let last_report = OptionFuture::from(clusters.work.as_ref().map(|work| work.report(&clusters)));
+                _ = tokio::time::timeout(EXIT_TIMEOUT, last_report).await;
                 _ = tokio::time::timeout(EXIT_TIMEOUT, mirror.record_exit()).await;
                 return Ok(());
             }
+            Some(()) = reporting => {}
             () = follow_limit(&clusters.store, &config.bandwidth) => {}
             () = mirror.run() => tracing::warn!("a cluster has a new id; the mirror starts over"),
         }
@@ -139,6 +167,7 @@ async fn connect(
     target: &ClientConfig,
     prefix: &str,
     supervision: &mut Option<Supervision>,
+    health: HealthSlot,
 ) -> Result<Clusters, MirrorError> {
     let mut retry = Retry::default();
     loop {
@@ -146,8 +175,10 @@ async fn connect(
             Ok(result) => return result,
             Err(error) => error,
         };
+        let problems = vec![format!("the mirror cannot start: {error}")];
+        health.set(problems.clone(), Vec::new());
         if let Some(supervision) = supervision {
-            supervision.summary.send_modify(|all| all.problems = vec![format!("the mirror cannot start: {error}")]);
+            supervision.summary.send_modify(|all| all.problems = problems);
         }
         tokio::select! {
             () = retry.pause(&error, source) => {}
@@ -173,5 +204,14 @@ async fn connect_once(
         described => drop(described?),
     }
     let store = Store::open(&target, prefix, &source_id).await?;
-    Ok(Ok(Clusters { source, source_id, links: Links::new(target.clone()), target, target_id, store }))
+    Ok(Ok(Clusters {
+        source,
+        source_id,
+        links: Links::new(target.clone()),
+        target,
+        target_id,
+        store,
+        recovery: None,
+        work: None,
+    }))
 }

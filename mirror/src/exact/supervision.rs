@@ -1,15 +1,26 @@
 //! A mirror whose owner knows when a cluster has changed, as the edge link does. Such a mirror asks rarely.
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use tokio::{sync::watch, time::Instant};
 
-use super::{mirror::Mirror, partition::Stage, refusal::Refused};
+use super::{
+    mirror::Mirror,
+    partition::Stage,
+    refusal::{Refusal, Refused},
+    work::WorkReports,
+};
+use crate::health::{gap_loss, repeat_loss};
 
 /// How often a supervised mirror asks without a reason. Brokers close a connection after twice this time.
 pub(super) const QUIET_INTERVAL: Duration = Duration::from_secs(300);
 /// The first pause after a refusal or an error, which may pass without any change.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// A topic of commands that is refused holds up the commands of other topics for this time after the start.
+const REFUSED_COMMANDS_WAIT: Duration = Duration::from_secs(60);
 /// The time between an event and the survey of a remote source.
 const SURVEY_DELAY: Duration = Duration::from_secs(3);
 
@@ -24,16 +35,27 @@ pub struct Supervision {
     pub is_source_remote: bool,
 }
 
+/// What a mirror of the edge link does when a machine on either side was replaced.
+#[derive(Debug, Clone, Default)]
+pub struct Recovery {
+    /// While this is true, the copies of users' topics stop at a break instead of continuing.
+    pub stops: Arc<AtomicBool>,
+    /// Where the mirror reports the work that is finished at its target, and takes it over from.
+    pub work: Option<WorkReports>,
+}
+
 /// The state of all topics of a mirror.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Summary {
     /// The number of topics that are being copied.
     pub topics: usize,
-    /// The offsets that remain to be copied in these.
+    /// The offsets that remain to be copied, also in stopped copies.
     pub lag_records: i64,
     /// A sentence for each topic that is refused or held up.
     pub problems: Vec<String>,
+    /// Whether the target has taken over which commands are finished. It stays true.
+    pub knows_finished_commands: bool,
 }
 
 /// Resolves at the next change. Without an owner, it never does.
@@ -70,12 +92,25 @@ impl Mirror {
         }
     }
 
+    fn knows_finished_commands(&self) -> bool {
+        let Some((work, since)) = self.clusters.work.as_ref().zip(self.first_discovery) else { return false };
+        let has_commands = |topic: &String| work.commands_of(&self.config.selection.copy_of(topic)).is_some();
+        self.partitions.iter().all(|((topic, _), one)| one.source.is_some() || !has_commands(topic))
+            && (since.elapsed() > REFUSED_COMMANDS_WAIT || !self.refused.keys().any(has_commands))
+    }
+
+    /// Publishes the state, the problems and the losses.
     pub fn summarise(&self) {
-        let Some(supervision) = &self.supervision else { return };
         let mut summary = Summary { topics: self.topics.len(), ..Summary::default() };
         summary.problems.extend(self.discovery_error.iter().map(|error| format!("new topics are not found: {error}")));
-        for (name, Refused { reason, .. }) in &self.refused {
-            summary.problems.push(format!("topic {name} is not mirrored: {reason}"));
+        summary.problems.extend(self.clusters.work.iter().filter_map(|work| work.problem()));
+        let (mut losses, is_supervised) = (Vec::new(), self.supervision.is_some());
+        for (name, Refused { reason, backlog, .. }) in &self.refused {
+            summary.lag_records += backlog.as_ref().map_or(0, |backlog| backlog.records);
+            // A classic mirror also stands by, and leaves promoted topics and loops alone, on purpose.
+            if is_supervised || backlog.is_some() || matches!(reason, Refusal::Stopped(..)) {
+                summary.problems.push(format!("topic {name} is not mirrored: {reason}"));
+            }
         }
         for (name, topic) in &self.topics {
             let warnings = self
@@ -85,10 +120,21 @@ impl Mirror {
                 .into_iter()
                 .chain(self.holds.error_of(name));
             summary.problems.extend(warnings.map(|warning| format!("topic {name}: {warning}")));
+            let gaps =
+                self.partitions_of(name).flat_map(|(index, one)| one.history.lost().map(move |gap| (index, gap)));
+            losses.extend(gap_loss(&topic.copy.name, topic.copy.id, &gaps.collect::<Vec<_>>()));
+            losses.extend(
+                self.partitions_of(name).filter_map(|(_, one)| repeat_loss(&topic.copy.name, topic.copy.id, &one.map)),
+            );
             let report = self.report_of(name, 0);
             summary.lag_records += report.lag_records;
             summary.problems.extend(report.trouble.map(|trouble| format!("topic {name} is held up: {trouble}")));
         }
-        supervision.summary.send_replace(summary);
+        self.health.set(summary.problems.clone(), losses);
+        if let Some(supervision) = &self.supervision {
+            summary.knows_finished_commands =
+                supervision.summary.borrow().knows_finished_commands || self.knows_finished_commands();
+            supervision.summary.send_replace(summary);
+        }
     }
 }

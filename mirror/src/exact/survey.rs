@@ -27,6 +27,8 @@ use crate::{
 /// The settings of a topic take 1.5 kB, so those of many topics are read less often than the offsets.
 const SETTINGS_PAUSE_MAX: Duration = Duration::from_secs(600);
 
+const TROUBLED_PAUSE_MAX: Duration = Duration::from_secs(30);
+
 /// The offsets that were read from the source.
 #[derive(Debug)]
 pub(super) struct Survey {
@@ -35,6 +37,8 @@ pub(super) struct Survey {
     topics: Vec<Topic>,
     ends: PartitionOutcomes<i64>,
     groups: Result<BTreeMap<String, GroupOffsets>, ClientError>,
+    /// The offsets that wait in the topics which are not copied.
+    backlogs: BTreeMap<String, i64>,
 }
 
 /// The settings that were read from the source.
@@ -53,7 +57,7 @@ async fn survey(source: &Client, topics: Vec<Topic>, groups: Option<&Selection>,
     let ends = listed.map(|(name, index, listed)| (name, index, listed.map(|one| one.offset.unwrap_or(0)))).collect();
     let groups =
         if topics.is_empty() || !has_groups { Ok(BTreeMap::new()) } else { group_offsets::fetch(source, groups).await };
-    Survey { started_ms, took: begun.elapsed(), topics, ends, groups }
+    Survey { started_ms, took: begun.elapsed(), topics, ends, groups, backlogs: BTreeMap::new() }
 }
 
 async fn survey_settings(source: &Client, topics: Vec<Topic>) -> SettingsSurvey {
@@ -76,7 +80,17 @@ impl Mirror {
         if self.survey_due.take_if(|due| *due <= now).is_some() {
             let (source, topics) = (self.clusters.source.clone(), self.topics.values().cloned().collect());
             let (groups, has_groups) = (self.config.groups.clone(), !self.is_source_remote());
-            self.start(async move { Event::Surveyed(survey(&source, topics, groups.as_ref(), has_groups).await) });
+            let waiting =
+                self.refused.iter().filter_map(|(name, refused)| Some((name.clone(), refused.backlog.clone()?)));
+            let (clusters, waiting): (_, Vec<_>) = (self.clusters.clone(), waiting.collect());
+            self.start(async move {
+                let mut survey = survey(&source, topics, groups.as_ref(), has_groups).await;
+                for (name, backlog) in waiting {
+                    let Some(records) = backlog.count(&clusters, &name).await else { continue };
+                    survey.backlogs.insert(name, records);
+                }
+                Event::Surveyed(survey)
+            });
         }
     }
 
@@ -95,17 +109,24 @@ impl Mirror {
         }
     }
 
-    pub fn on_surveyed(&mut self, Survey { started_ms, took, topics, ends, mut groups }: Survey) {
+    pub fn on_surveyed(&mut self, Survey { started_ms, took, topics, ends, mut groups, backlogs }: Survey) {
+        self.on_backlogs_counted(backlogs);
         // A survey that fails has waited for a timeout, which says nothing about the link.
         let took = if groups.is_ok() && ends.iter().all(|(.., end)| end.is_ok()) { took } else { Duration::ZERO };
         let pause = poll_pause(self.config.report, took, self.config.bandwidth.is_idle(), POLL_PAUSE_MAX);
         self.survey_due = Some(Instant::now() + pause);
+        // Nothing announces the end of an error, or a record in a topic that is not copied.
+        if took.is_zero() || self.refused.values().any(|refused| refused.backlog.is_some()) {
+            self.survey_due = Some(Instant::now() + pause.min(TROUBLED_PAUSE_MAX));
+        }
         let mut errors = BTreeMap::new();
         for (name, index, end) in ends {
             match end {
-                Ok(end) => {
-                    drop(self.partitions.entry((name, index)).and_modify(|one| one.observe_source_end(end, started_ms)))
-                }
+                Ok(end) => drop(
+                    self.partitions
+                        .entry((name, index))
+                        .and_modify(|one| one.observe_source_end(end.saturating_add(one.map.shift()), started_ms)),
+                ),
                 Err(error) => drop(errors.entry(name).or_insert_with(|| error.to_string())),
             }
         }
@@ -123,9 +144,18 @@ impl Mirror {
                 .or_else(|| groups.as_ref().err().map(|error| format!("cannot read group offsets: {error}")))
                 .or_else(|| self.holds.error_of(name));
             let report = StoredReport::new(report, condition, self.retention_warnings.of(&topic.copy.name));
-            let report = StoredReport { source_topic: Some(name.clone()), ..report };
+            let report = StoredReport {
+                source_topic: Some(name.clone()),
+                is_of_link: self.clusters.recovery.is_some(),
+                ..report
+            };
             let copied = self.partitions_of(name).filter_map(|(index, one)| Some((index, one.copied_end()?))).collect();
-            let groups = groups.as_mut().ok().map(|groups| groups.remove(name).unwrap_or_default());
+            let has_maps = !topic.is_continued || self.partitions_of(name).all(|(_, one)| one.source.is_some());
+            let mut groups =
+                groups.as_mut().ok().filter(|_| has_maps).map(|groups| groups.remove(name).unwrap_or_default());
+            if let Some(groups) = groups.as_mut().filter(|_| topic.is_continued) {
+                self.partitions_of(name).for_each(|(_, one)| group_offsets::translate(groups, &one.map));
+            }
             let starts = self.partitions_of(name).map(|(_, partition)| partition.log_start).collect();
             self.queue_release(name);
             updates.push(Update { topic, groups, starts, copied, report });

@@ -1,12 +1,22 @@
 //! The two clusters of a mirror, and a topic with its copy.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
-use tidemark_client::{Client, Environment, admin::TopicListing, cluster::TopicMetadata};
+use tidemark_client::{
+    Client, Environment, admin::TopicListing, cluster::TopicMetadata, wire::own_topics::is_carried_table,
+};
 use uuid::Uuid;
 
-use super::links::{CopyHandle, Links};
-use crate::{settings::TopicSettings, store::Store};
+use super::{
+    links::{CopyHandle, Links},
+    supervision::Recovery,
+    work::Work,
+};
+use crate::{
+    report::{Report, StoredReport},
+    settings::TopicSettings,
+    store::Store,
+};
 
 /// The clients of both clusters.
 #[derive(Debug)]
@@ -17,9 +27,26 @@ pub(super) struct Clusters {
     pub target_id: String,
     pub links: Links,
     pub store: Store,
+    pub recovery: Option<Recovery>,
+    pub work: Option<Work>,
 }
 
 impl Clusters {
+    /// Whether the mirror declares the breaks of a copy by itself.
+    pub fn continues(&self, copy: &str) -> bool {
+        self.recovery.as_ref().is_some_and(|own| !own.stops.load(Ordering::Relaxed) || is_carried_table(copy))
+    }
+
+    /// Returns the last report about a copy whose source topic does not exist.
+    pub fn report_of_missing_source(&self, last: &Report) -> serde_json::Value {
+        let mut stored = StoredReport::of_missing_source(last, self.environment().now_ms());
+        (stored.is_of_link, stored.awaits_source) = (self.recovery.is_some(), self.continues(""));
+        if stored.awaits_source {
+            stored.report.trouble =
+                Some("its source topic does not exist, and the copy continues once it does".to_owned());
+        }
+        stored.to_json()
+    }
     pub fn environment(&self) -> &Environment {
         self.source.environment()
     }
@@ -36,6 +63,8 @@ pub(super) struct Topic {
     /// The settings that the copy got with the claim.
     pub claimed_settings: Option<Arc<TopicSettings>>,
     pub copy: CopyHandle,
+    /// Whether the copy has had a break, so that the target has maps of its offsets.
+    pub is_continued: bool,
 }
 
 impl Topic {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tidemark_client::{
     Client, Isolation,
     admin::{MirrorState, MirroredTopic, OffsetSpec},
+    wire::continuation::BROKEN,
 };
 use tokio::time::{Instant, sleep};
 
@@ -13,7 +14,8 @@ use super::{error::FailoverError, promote::Promotion};
 use crate::{
     Condition, Progress,
     exact::find_fork,
-    lookup::{describe_topic, first_record_in, offsets_of, readable_offsets},
+    log_view::LogView,
+    lookup::{continuation_of, describe_topic, first_record_in, offsets_of, readable_offsets},
     permission::Side,
     report::Report,
     settings::TopicSettings,
@@ -82,9 +84,14 @@ impl Candidate<'_> {
         if copied.partitions.len() < topic.partitions.len() {
             return Ok(Some("the source has more partitions".to_owned()));
         }
-        let mut logs = Vec::new();
+        let (mut logs, continuation) = (Vec::new(), continuation_of(target, &copy.topic).await?);
         for partition in 0..topic.partitions.len() as i32 {
-            let end = readable_offsets(target, &copy.topic, partition, Isolation::ReadUncommitted).await?.end;
+            let map = continuation.map(partition);
+            if map.stage == BROKEN {
+                return Ok(Some(format!("partition {partition} has not continued after its break yet")));
+            }
+            let end =
+                readable_offsets(target, &copy.topic, partition, Isolation::ReadUncommitted).await?.end - map.shift();
             let wanted = readable_offsets(source, &topic.name, partition, Isolation::ReadUncommitted).await?;
             if end.max(wanted.start) < wanted.end {
                 return Ok(Some(format!(
@@ -95,9 +102,13 @@ impl Candidate<'_> {
             logs.push((partition, wanted, end));
         }
         for (partition, wanted, end) in logs {
+            let (original, map) = (LogView::new(source, &topic, partition), continuation.map(partition));
             let fork = match end > wanted.end {
                 true => Some(wanted.end),
-                false => find_fork((source, &topic), (target, &copied), partition, wanted.start..end).await?,
+                false => {
+                    find_fork(original, LogView::new(target, &copied, partition), &map, wanted.start, end + map.shift())
+                        .await?
+                }
             };
             if let Some(offset) = fork {
                 return Err(FailoverError::Refused(format!(
@@ -116,13 +127,17 @@ impl Candidate<'_> {
         let (name, mut missing) = (&copy.topic, Missing::default());
         let details = exact_details(copy.clone(), &store.read().await?, target.environment().now_ms());
         let mut gaps: Vec<_> = details.status.gaps.iter().map(|(index, gap)| (*index, gap.from..gap.to)).collect();
-        let mut starts = details.source_starts;
+        let (mut starts, continuation) = (details.source_starts, continuation_of(target, name).await?);
         let copied = |spec| async move { offsets_of(&target.admin(), name, copy.partitions, spec).await };
         if let Some(source) = &options.source {
             let partitions = describe_topic(source, &copy.source.topic).await?.partitions.len() as i32;
             starts = (0..)
                 .zip(offsets_of(&source.admin(), &copy.source.topic, partitions, OffsetSpec::Earliest).await?)
                 .collect();
+            for (index, start) in &mut starts {
+                let map = continuation.map(*index);
+                *start = map.source_offset.max(*start) + map.shift();
+            }
             // The mirror declares a gap only when it runs.
             let undeclared =
                 starts.iter().zip(copied(OffsetSpec::Latest).await?).map(|((index, start), end)| (*index, end..*start));
@@ -147,7 +162,12 @@ impl Candidate<'_> {
         }
         for (index, offsets) in deleted(target, name, &starts).await {
             let from = match &options.source {
-                Some(source) => first_record_in(source, &copy.source.topic, index, offsets.clone()).await?,
+                Some(source) => {
+                    let shift = continuation.map(index).shift();
+                    first_record_in(source, &copy.source.topic, index, offsets.start - shift..offsets.end - shift)
+                        .await?
+                        .map(|first| first + shift)
+                }
                 None => Some(offsets.start),
             };
             missing.deleted.extend(from.map(|from| {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use serde_json::json;
-use tidemark_client::{Client, ClientError, KafkaError, admin::MirroredTopic};
+use tidemark_client::{Client, ClientError, KafkaError, admin::MirroredTopic, wire::progress::PartitionProgress};
 
 use super::error::FailoverError;
 use crate::{
@@ -34,7 +34,8 @@ pub struct GroupOutcome {
 
 /// Limits the offsets to the copied ends: a group that was further ahead must not skip new records.
 pub(super) fn limit(groups: &mut GroupOffsets, copy: &MirroredTopic, fork: &ForkPoint) {
-    for Offsets { offsets, .. } in groups.values_mut() {
+    for Offsets { offsets, states, .. } in groups.values_mut() {
+        states.iter_mut().for_each(|(partition, state)| state.0.limit(fork.end_of(*partition)));
         offsets.retain(|(partition, _)| (0..copy.partitions).contains(partition));
         offsets.iter_mut().for_each(|(partition, offset)| *offset = fork.end_of(*partition).min(*offset));
     }
@@ -71,11 +72,22 @@ pub(super) async fn commit(
     target: &Client,
     topic: &str,
     group: &str,
-    Offsets { is_share_group, offsets }: &Offsets,
+    all @ Offsets { is_share_group, offsets, states }: &Offsets,
 ) -> Result<Option<bool>, FailoverError> {
     let wanted: Vec<_> = offsets.iter().map(|(index, offset)| (topic, *index, *offset)).collect();
     let committed = match is_share_group {
-        true => target.admin().set_share_group_offsets(group, &wanted).await,
+        true => {
+            let progress = offsets.iter().map(|&(partition, offset)| {
+                let state = all.state_of(partition).filter(|_| !states.is_empty()).map(|state| state.encode());
+                PartitionProgress {
+                    topic: topic.to_owned(),
+                    partition,
+                    offset,
+                    state: state.unwrap_or_default().into(),
+                }
+            });
+            target.admin().replace_queue(group, &progress.collect::<Vec<_>>()).await.map(|_| Vec::new())
+        }
         false => target.admin().set_group_offsets(group, &wanted).await,
     };
     let active = [

@@ -11,5 +11,5 @@ mod reverse;
 pub use error::FailoverError;
 pub use groups::GroupOutcome;
 pub use promote::{Promotion, PromotionReport, PromotionRules, promote, promote_with};
-pub use resume::{Resumption, resume};
+pub use resume::{Resumption, resume, resume_continuing};
 pub use reverse::{Reversal, reverse};

@@ -22,6 +22,7 @@ use super::{
 use crate::{
     Progress,
     exact::{CopyError, CopyHandle, Links, abort_marker},
+    lookup::continuation_of,
     permission::{PermissionContext, Side},
     store::{
         ForkPoint, Keys, Store,
@@ -123,9 +124,13 @@ pub async fn promote_with(
     Ok(PromotionReport { warnings: [missing.deleted, missing.other, report.warnings].concat(), ..report })
 }
 
-async fn source_groups(Candidate { copy, options, .. }: &Candidate<'_>) -> Result<Option<GroupOffsets>, FailoverError> {
+async fn source_groups(
+    Candidate { target, copy, options, .. }: &Candidate<'_>,
+) -> Result<Option<GroupOffsets>, FailoverError> {
     let Some(source) = &options.source else { return Ok(None) };
-    Ok(Some(group_offsets::fetch(source, None).await?.remove(&copy.source.topic).unwrap_or_default()))
+    let mut groups = group_offsets::fetch(source, None).await?.remove(&copy.source.topic).unwrap_or_default();
+    continuation_of(target, &copy.topic).await?.maps.iter().for_each(|map| group_offsets::translate(&mut groups, map));
+    Ok(Some(groups))
 }
 
 /// Moves the groups that the promotion of a topic has left alone, if the rules ask for that.
@@ -154,6 +159,13 @@ async fn move_groups(
     rules: &PromotionRules,
 ) -> Result<PromotionReport, FailoverError> {
     groups::limit(&mut groups, copy, &fork);
+    // A redrive tells the dead letters that have the source's offsets by the source's name.
+    if copy.topic == copy.source.topic && !continuation_of(target, &copy.topic).await?.breaks.is_empty() {
+        groups
+            .values_mut()
+            .flat_map(|group| &mut group.states)
+            .for_each(|(_, state)| state.0.lost_originals = [state.0.letter_number, 0]);
+    }
     let mut report = PromotionReport::default();
     if !rules.overwrites_group_offsets {
         report.own_offsets = groups::with_own_offsets(target, copy, &groups, &store.read().await?).await?;

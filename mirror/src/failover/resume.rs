@@ -1,19 +1,22 @@
-//! Lets a stopped topic be mirrored again, from the beginning of the log that the source has now.
+//! Lets a stopped topic be mirrored again.
 //!
-//! The command needs only the target. It prepares an empty copy with one partition and the old copy's settings; the
-//! mirror then claims it and gives it the source's partitions and settings.
+//! The command needs only the target. It declares a break, or it prepares an empty copy with one partition and the old
+//! copy's settings. The mirror then claims the copy, and gives it the source's partitions and settings.
 
 use tidemark_client::{
     Client,
     admin::{MirrorClaim, MirrorSource, MirrorState, MirroredTopic},
+    wire::continuation::RESUME,
 };
 
 use super::error::{FailoverError, describe_copy};
 use crate::{
-    lookup::find_topic,
+    Condition,
+    exact::{REPLACED_BY, declare},
+    lookup::{continuation_of, find_topic},
     permission::{PermissionContext, Side},
     settings::TopicSettings,
-    status::new_source,
+    status::{exact_details, new_source},
     store::{StateTopic, Store, copy_names::CopyNames},
 };
 
@@ -26,23 +29,60 @@ pub enum Resumption {
     NewName(String),
 }
 
-/// Resumes the mirroring of a stopped copy.
-///
-/// # Errors
-/// The copy is not stopped, the new name is in use, or a request failed.
-pub async fn resume(target: &Client, topic: &str, resumption: &Resumption) -> Result<(), FailoverError> {
+/// A copy whose source has begun again.
+struct Resumable {
+    copy: MirroredTopic,
+    store: Store,
+    source: MirrorSource,
+    /// Why it has stopped, or `None` if it has continued already.
+    reason: Option<String>,
+}
+
+async fn resumable(target: &Client, topic: &str) -> Result<Resumable, FailoverError> {
     let copy = describe_copy(target, topic).await?;
     let store = Store::open(target, topic, &copy.source.cluster_id).await?;
     if let Some(name) = CopyNames::read(&store).await?.replacement(topic) {
         return Err(FailoverError::Refused(format!("topic {topic} was already resumed as {name}")));
     }
     let values = store.topic.read_all(target).await?;
-    let cluster_id = match (&copy.state, new_source(&copy, &values)) {
-        (MirrorState::Mirroring | MirrorState::Waiting | MirrorState::Stopped(_), Some(cluster)) => cluster,
-        (MirrorState::Stopped(_), None) => &copy.source.cluster_id,
+    let details = exact_details(copy.clone(), &values, target.environment().now_ms());
+    let reason = match details.status.copy.state {
+        MirrorState::Stopped(reason) => Some(reason),
+        _ if details.condition == Condition::SourceMissing => None,
+        MirrorState::Mirroring | MirrorState::Waiting if !continuation_of(target, topic).await?.breaks.is_empty() => {
+            None
+        }
         _ => return Err(FailoverError::Refused(format!("topic {topic} is not stopped, so nothing was changed"))),
     };
-    let source = MirrorSource { cluster_id: cluster_id.to_owned(), topic_id: None, topic: copy.source.topic.clone() };
+    let cluster_id = new_source(&copy, &values).unwrap_or(&copy.source.cluster_id).to_owned();
+    let source = MirrorSource { cluster_id, topic_id: None, topic: copy.source.topic.clone() };
+    Ok(Resumable { copy, store, source, reason })
+}
+
+/// Lets a stopped copy keep its name and its records, and get those of its present source after them. Returns false if it
+/// does that already.
+///
+/// # Errors
+/// The copy is not stopped, the target's release or feature level is too low, or a request failed.
+pub async fn resume_continuing(target: &Client, topic: &str) -> Result<bool, FailoverError> {
+    let Resumable { copy, store, source, reason: Some(reason) } = resumable(target, topic).await? else {
+        return Ok(false);
+    };
+    if target.admin().describe_continuations(&[topic]).await?.is_none() {
+        return Err(FailoverError::Refused(format!(
+            "topic {topic} cannot continue before its cluster runs Tidemark 0.2.0; upgrade it, or use --new-name or --overwrite"
+        )));
+    }
+    declare(target, &store.topic, &copy, &source.cluster_id, RESUME, &reason).await?;
+    Ok(true)
+}
+
+/// Copies the source from its beginning, in place of a copy that has stopped or has continued after a break.
+///
+/// # Errors
+/// The copy has done neither, the new name is in use, or a request failed.
+pub async fn resume(target: &Client, topic: &str, resumption: &Resumption) -> Result<(), FailoverError> {
+    let Resumable { copy, store, source, .. } = resumable(target, topic).await?;
     match resumption {
         Resumption::Overwrite => {
             let recreated = target.admin().recreate_mirror(&copy, &source, 1).await;
@@ -58,6 +98,11 @@ pub async fn resume(target: &Client, topic: &str, resumption: &Resumption) -> Re
         Resumption::NewName(name) => {
             create_replacement(target, &copy, name, source).await?;
             CopyNames::replace(&store, topic, name).await?;
+            // The mirror looks for the new name only when it loses the old copy.
+            let copy = describe_copy(target, topic).await?;
+            if copy.state == MirrorState::Mirroring {
+                target.admin().stop_mirror(topic, copy.epoch, &format!("{REPLACED_BY}{name}")).await?;
+            }
         }
     }
     Ok(())

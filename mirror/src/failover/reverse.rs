@@ -19,7 +19,8 @@ use super::{
 use crate::{
     Progress,
     exact::{CopyHandle, Links},
-    lookup::{describe_topic, find_topic, readable_offsets},
+    log_view::LogView,
+    lookup::{continuation_of, describe_topic, find_topic, readable_offsets},
     permission::{PermissionContext, Side},
     selection::{Selection, TopicRule},
     settings::TopicSettings,
@@ -127,14 +128,21 @@ async fn verified(
     progress: Progress<'_>,
 ) -> Result<ForkPoint, FailoverError> {
     let mut ends = Vec::new();
-    let is_same_topic = promoted.source.topic_id == Some(original.topic_id);
+    // After a break, the two logs have their common records at different offsets.
+    let has_same_offsets = continuation_of(source, &promoted.topic).await?.breaks.is_empty();
+    let is_same_topic = has_same_offsets && promoted.source.topic_id == Some(original.topic_id);
     let partitions = if is_same_topic { promoted.partitions.min(original.partitions) } else { 0 };
     let (new, old) = (describe_topic(source, &promoted.topic).await?, describe_topic(target, &original.topic).await?);
     for partition in 0..partitions {
         let in_new = readable_offsets(source, &new.name, partition, Isolation::ReadUncommitted).await?;
         let in_old = readable_offsets(target, &old.name, partition, Isolation::ReadUncommitted).await?;
         let common = in_new.start.max(in_old.start)..fork.end_of(partition).min(in_old.end);
-        let pair = PartitionPair { source: (source, &new), copy: (target, &old), partition, is_compacted, progress };
+        let pair = PartitionPair {
+            source: LogView::new(source, &new, partition),
+            copy: LogView::new(target, &old, partition),
+            is_compacted,
+            progress,
+        };
         ends.push(match pair.compare(common.clone()).await? {
             None => common.end,
             Some((offset, _)) if offset > common.start && !is_compacted => offset,

@@ -32,7 +32,8 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
         let mut partitions = session.table.lock();
         for ((key, _), (.., listed)) in stale.iter().zip(listed) {
             if let (Some(partition), Some(end)) = (partitions.get_mut(key), listed.ok().and_then(|one| one.offset)) {
-                partition.source_end = partition.source_end.max(end);
+                partition.source_end =
+                    if partition.position.stopped.is_some() { end } else { partition.source_end.max(end) };
                 partition.publish_lag();
             }
         }

@@ -182,6 +182,10 @@ impl Router {
                 tracing::warn!(%error, "cannot look for topics to relay; retrying");
             }
             failures = failures.saturating_add(1);
+            let health = self.config.metrics.health.slot();
+            if self.mode == Mode::Relay {
+                health.set(vec![format!("the mirror cannot look for topics: {error}")], Vec::new());
+            }
             sleep(backoff::pause(failures, self.source.environment())).await;
         }
     }

@@ -65,6 +65,7 @@ pub(crate) async fn run(config: &FlowConfig, stop: &Stop, mut may_fail: bool) ->
     let new_schedule = || Schedule::new("copy records", Duration::ZERO, &config.target);
     let (mut previous, mut schedule, memory) = (None, new_schedule(), Arc::new(Memory::new(config)));
     let (mut failed, mut pause): (Option<Session<'_>>, _) = (None, Duration::ZERO);
+    let health = config.metrics.health.slot();
     loop {
         let reopen = async {
             sleep(pause).await;
@@ -89,6 +90,7 @@ pub(crate) async fn run(config: &FlowConfig, stop: &Stop, mut may_fail: bool) ->
                     target = config.target.alias,
                     "the flow is running in relay mode"
                 );
+                health.set(Vec::new(), Vec::new());
                 let (began, session) = (Instant::now(), failed.insert(session));
                 let Err(error) = run_jobs(session, producer, stop).await else { return Ok(()) };
                 if began.elapsed() > HEALTHY_AFTER {
@@ -101,6 +103,7 @@ pub(crate) async fn run(config: &FlowConfig, stop: &Stop, mut may_fail: bool) ->
             Err(error) if may_fail && !error.is_retryable() => return Err(error),
             Err(error) => error,
         };
+        health.set(vec![format!("the mirror cannot copy records: {error}")], Vec::new());
         pause = schedule.pause_after(Err(error));
     }
 }

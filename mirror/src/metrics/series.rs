@@ -2,9 +2,11 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use tidemark_client::wire::health::HealthSource;
 use tidemark_system::{Environment, Mutex};
 
 use super::samples::Samples;
+use crate::health::HealthSlots;
 
 /// Partitions and checkpoints beyond this number are mirrored without metrics.
 const SERIES_MAX: usize = 50_000;
@@ -17,6 +19,7 @@ pub(super) type Labels = Vec<(&'static str, String)>;
 pub struct Metrics {
     pub(super) partitions: Arc<Mutex<BTreeMap<Labels, PartitionMetrics>>>,
     pub(super) checkpoints: Arc<Mutex<BTreeMap<Labels, Samples>>>,
+    pub(crate) health: Arc<HealthSlots>,
 }
 
 /// The metrics of one pair of source and target cluster.
@@ -42,6 +45,10 @@ pub(super) struct PartitionValues {
 }
 
 impl Metrics {
+    /// Returns the problems and the losses of the mirrors that use these metrics.
+    pub fn health(&self) -> Arc<dyn HealthSource> {
+        self.health.clone()
+    }
     /// Returns the metrics that have these values for the labels `source` and `target`.
     pub fn flow(&self, source: &str, target: &str) -> FlowMetrics {
         FlowMetrics {

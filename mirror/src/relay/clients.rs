@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tidemark_client::{
     Admin, Client, ClientConfig, ClientError, KafkaError, ProduceError, Producer, ProducerConfig, ProducerRecord,
-    admin::NewTopic, cluster::TopicMetadata,
+    admin::NewTopic, cluster::TopicMetadata, wire::own_topics::RELAY_STATE,
 };
 use tokio::time::Instant;
 
@@ -13,7 +13,7 @@ use super::{
     error::FlowError,
     state::is_state_topic,
 };
-use crate::{Selection, discovery::Listing, lookup::has_code, store::STATE_SETTINGS};
+use crate::{Selection, discovery::Listing, lookup::has_code};
 
 /// Topics by name.
 pub(crate) type Topics = BTreeMap<String, Arc<TopicMetadata>>;
@@ -132,9 +132,8 @@ impl Clients {
             return Ok(());
         }
         let new = NewTopic::new(&topic.name).partitions(1).config("cleanup.policy", "compact");
-        let tuned = new.clone().config("segment.bytes", INTERNAL_SEGMENT_BYTES);
-        let of_state = STATE_SETTINGS.iter().filter(|_| is_state_topic(&topic.name));
-        let tuned = of_state.fold(tuned, |tuned, (name, value)| tuned.config(*name, *value));
+        let declared = if is_state_topic(&topic.name) { NewTopic::own(&topic.name, &RELAY_STATE) } else { new.clone() };
+        let tuned = declared.config("segment.bytes", INTERNAL_SEGMENT_BYTES);
         match self.create(tuned, topic.replicas, false).await {
             // Some hosted clusters restrict the segment size.
             Err(error) if !error.retryable() => self.create(new, topic.replicas, false).await,

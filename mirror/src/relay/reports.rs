@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 use tokio::time::{Instant, sleep_until};
 
 use super::{clients::send_all, session::Session, state::State, table::Partition};
-use crate::report::{Condition, Report, SOURCE_MISSING, StoredReport};
+use crate::{
+    health::HealthSlot,
+    report::{Condition, Report, SOURCE_MISSING, StoredReport},
+};
 
 /// The shortest and the longest time between two reports of a topic.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -21,11 +24,12 @@ pub(super) struct Reporter {
     pub reported: Reports,
     pub report_due: Instant,
     pub lease_due: Instant,
+    health: Option<HealthSlot>,
 }
 
 impl Reporter {
     pub fn new() -> Self {
-        Self { reported: Reports::new(), report_due: Instant::now(), lease_due: Instant::now() }
+        Self { reported: Reports::new(), report_due: Instant::now(), lease_due: Instant::now(), health: None }
     }
 
     /// Returns the reports that are due. `offset` gives the source offset up to which a partition counts as copied.
@@ -40,6 +44,10 @@ impl Reporter {
         }
         self.report_due = Instant::now() + INTERVAL;
         let mut reports = all(session, offset);
+        let stalled = reports.iter().filter(|(_, one)| one.condition == Condition::Stalled);
+        let problems = stalled
+            .filter_map(|(copy, one)| Some(format!("the copy {copy} is held up: {}", one.report.trouble.as_ref()?)));
+        self.health.get_or_insert_with(|| session.config.metrics.health.slot()).set(problems.collect(), Vec::new());
         reports.retain(|copy, report| self.reported.get(copy).is_none_or(|last| report.is_due_after(last, REPEAT)));
         reports
     }
@@ -74,7 +82,9 @@ pub(super) fn all(session: &Session<'_>, offset: fn(&Partition) -> i64) -> Repor
         let StoredReport { report, condition, .. } = reports.entry(copy.clone()).or_insert_with(|| {
             StoredReport::new(Report { at_ms, ..Report::default() }, Condition::Following, session.warnings().of(copy))
         });
-        let lag = partition.source_end.saturating_sub(offset(partition)).max(0);
+        // The position of a stopped partition belongs to another log.
+        let copied = if partition.position.stopped.is_some() { 0 } else { offset(partition) };
+        let lag = partition.source_end.saturating_sub(copied).max(0);
         report.lag_records += lag;
         report.lag_bytes = report.lag_bytes.saturating_add(lag.saturating_mul(partition.record_bytes));
         if lag > 0 && partition.timestamp_ms >= 0 {

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use tidemark_client::{
     BatchProducer, Client, ClientError, Isolation, PartitionBatches, ProducerRecord, ReadError, Record,
-    admin::TopicListing,
+    admin::TopicListing, wire::own_topics::RELAY_STATE,
 };
 use tidemark_record::BatchBuilder;
 use uuid::Uuid;
@@ -24,7 +24,7 @@ use crate::{
     report::StoredReport,
 };
 
-const PREFIX: &str = "mm2-positions.";
+const PREFIX: &str = RELAY_STATE.name;
 const SUFFIX: &str = ".internal";
 const LEASE_KEY: &str = "/lease";
 const BATCH_BYTES: usize = 256 << 10;

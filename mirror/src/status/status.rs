@@ -6,6 +6,7 @@ use serde::Deserialize;
 use tidemark_client::{
     Client,
     admin::{MirrorState, MirroredTopic, OffsetSpec},
+    wire::continuation::Continuation,
 };
 
 use super::relay;
@@ -46,6 +47,9 @@ pub struct CopyDetails {
     pub(crate) source_starts: Vec<(i32, i64)>,
     /// Whether the copy counts as stopped only because the mirror of another cluster has tried to feed it.
     pub(crate) is_contested: bool,
+    /// The breaks of its source, and where the present source's records are. Only [`status_details`] fills this in.
+    pub continuation: Continuation,
+    pub(crate) is_of_link: bool,
 }
 
 impl CopyDetails {
@@ -57,14 +61,26 @@ impl CopyDetails {
             (MirrorState::Mirroring, Some(stored)) => stored.condition_at(now_ms),
             _ => Condition::Following,
         };
+        let (is_of_link, awaits_source) =
+            stored.as_ref().map_or((false, false), |stored| (stored.is_of_link, stored.awaits_source));
         match condition {
+            Condition::SourceMissing if awaits_source => status.copy.state = MirrorState::Waiting,
             Condition::SourceMissing => status.copy.state = MirrorState::Stopped(SOURCE_MISSING.to_owned()),
             Condition::Exited | Condition::Silent => status.copy.state = MirrorState::Waiting,
             Condition::Following | Condition::Stalled => {}
         }
         let (report, warning) = stored.map(|stored| (stored.report, stored.warning)).unzip();
         let (status, warning) = (CopyStatus { report, ..status }, warning.flatten());
-        Self { status, condition, warning, deleted: Vec::new(), source_starts: Vec::new(), is_contested: false }
+        Self {
+            status,
+            condition,
+            warning,
+            deleted: Vec::new(),
+            source_starts: Vec::new(),
+            is_contested: false,
+            continuation: Continuation::default(),
+            is_of_link,
+        }
     }
 }
 
@@ -84,6 +100,11 @@ pub async fn status_details(target: &Client, topics: &[&str]) -> Result<Vec<Copy
     let mut copies = reported(target, topics).await?;
     for details in copies.iter_mut().filter(|details| details.status.copy.state != MirrorState::Writable) {
         details.deleted = deleted(target, &details.status.copy.topic, &details.source_starts).await;
+    }
+    for continuation in target.admin().describe_continuations(topics).await?.unwrap_or_default() {
+        if let Some(details) = copies.iter_mut().find(|details| details.status.copy.topic == continuation.topic) {
+            details.continuation = continuation;
+        }
     }
     Ok(copies)
 }
@@ -136,7 +157,15 @@ pub(crate) fn exact_details(mut copy: MirroredTopic, values: &Values, now_ms: i6
             "the mirror now reads from cluster {cluster}: the source's disk was replaced, or two sources share a prefix"
         ));
     }
-    let report = values.get(&keys.report()).and_then(StoredReport::from_json);
+    let mut report = values.get(&keys.report()).and_then(StoredReport::from_json);
+    // The records that wait are those of the new cluster.
+    let waiting = new_source(&copy, values)
+        .and_then(|cluster| Report::from_json(values.get(&Keys::new(copy.topic_id, cluster).report())?));
+    if let Some(waiting) =
+        waiting.filter(|waiting| waiting.lag_records > 0 && matches!(copy.state, MirrorState::Stopped(_)))
+    {
+        report.get_or_insert_default().report = waiting;
+    }
     let has_exited = keys.has_exited(values, copy.epoch);
     // A mirror of an earlier release does not update the starts, so they count only beside a report of this one.
     let starts = values.get(&keys.starts()).filter(|_| report.as_ref().is_some_and(|report| report.is_detailed));

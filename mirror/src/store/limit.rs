@@ -49,6 +49,15 @@ pub async fn set_limit(target: &Client, source_cluster: &str, limit: Limit) -> R
     Ok(())
 }
 
+/// Gives a new source cluster the limit of the one that it replaces, unless it has its own.
+pub(crate) async fn carry_over(old: &Store, new: &Store) -> Result<(), StoreError> {
+    let mut values = old.read_operator_values().await?;
+    match values.remove(&key(&old.source_cluster)).filter(|_| !values.contains_key(&key(&new.source_cluster))) {
+        Some(limit) => new.write_to(OPERATOR_PARTITION, key(&new.source_cluster), limit).await,
+        None => Ok(()),
+    }
+}
+
 /// Applies the stored limit to `bandwidth` and never returns. It sends no requests while the mirror is idle.
 pub(crate) async fn follow_limit(store: &Store, bandwidth: &Bandwidth) {
     let Store { topic, target, source_cluster, .. } = store;

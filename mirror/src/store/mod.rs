@@ -7,6 +7,9 @@
 //! COPY ID/SOURCE CLUSTER/history/PARTITION  leader epochs and gaps (`history`)
 //! COPY ID/SOURCE CLUSTER/group/GROUP        a consumer group's offsets (`group_offsets`)
 //! COPY ID/SOURCE CLUSTER/share-group/GROUP  a share group's start offsets (`group_offsets`)
+//! COPY ID/SOURCE CLUSTER/queue/GROUP        a share group's whole states (`group_offsets`)
+//! COPY ID/SOURCE CLUSTER/work/PARTITION     at an edge: the number of its last report of work (`exact::work`)
+//! work/TOPIC ID/PARTITION                   in a core: that report
 //! COPY ID/SOURCE CLUSTER/promotion          where the copied records end (`failover`)
 //! COPY ID/SOURCE CLUSTER/inherited          the group offsets from before a failback (`failover`)
 //! limit/SOURCE CLUSTER                      an operator's bandwidth limit (`limit`)
@@ -30,4 +33,4 @@ pub(crate) use state_topic::StateTopic;
 pub use state_topic::separate_state;
 use store::OPERATOR_PARTITION;
 pub use store::StoreError;
-pub(crate) use store::{Keys, STATE_SETTINGS, Store, TOPIC, Values, with_prefix};
+pub(crate) use store::{Keys, Store, TOPIC, Values, with_prefix};

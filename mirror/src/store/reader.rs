@@ -24,6 +24,8 @@ pub(crate) struct StoreReader {
     next_offset: i64,
     topic_id: Option<Uuid>,
     read_at: Option<Instant>,
+    /// The connections that were lost before the last read. A cluster that was restored has used its offsets again.
+    connections_lost: u64,
 }
 
 impl StoreReader {
@@ -37,9 +39,17 @@ impl StoreReader {
     ) -> Result<Values, StoreError> {
         let topic_id = describe_topic(target, topic.name()).await?.id;
         let log = readable_offsets(target, topic.name(), partition, Isolation::ReadUncommitted).await?;
-        let is_recent = self.read_at.is_some_and(|at| at.elapsed() < AGE_MAX);
+        let connections_lost = target.other_connections_lost();
+        let is_recent =
+            self.read_at.is_some_and(|at| at.elapsed() < AGE_MAX) && connections_lost == self.connections_lost;
         if !is_recent || topic_id != self.topic_id || !(log.start..=log.end).contains(&self.next_offset) {
-            *self = Self { values: Values::new(), next_offset: log.start, topic_id, read_at: Some(Instant::now()) };
+            *self = Self {
+                values: Values::new(),
+                next_offset: log.start,
+                topic_id,
+                read_at: Some(Instant::now()),
+                connections_lost,
+            };
         }
         if self.next_offset < log.end {
             self.read_until(target, topic, partition, log.end, source_cluster)

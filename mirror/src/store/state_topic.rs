@@ -6,20 +6,20 @@ use futures_util::future::BoxFuture;
 use tidemark_client::{
     Client, ClientError, KafkaError, ProducerRecord,
     admin::{NewTopic, OffsetSpec},
-    wire::copy_history::{own_state_topics, prefix_of_state_topic, state_partition},
+    wire::{
+        copy_history::{own_state_topics, prefix_of_state_topic, state_partition},
+        own_topics::{MIRROR_STATE, PREFIX_STATE},
+    },
 };
 
-use super::{OPERATOR_PARTITION, STATE_SETTINGS, StoreError, TOPIC, Values, reader::StoreReader};
+use super::{OPERATOR_PARTITION, StoreError, TOPIC, Values, reader::StoreReader};
 use crate::{
     lookup::{exact_copies, find_topic, has_code},
     permission::{PermissionContext, Side},
 };
 
 /// Fixed, so that adding partitions to the shared topic does not move any key.
-const SHARED_PARTITIONS: i32 = 8;
-const SHARED_SEGMENT_BYTES: &str = "1048576";
-/// The state moves into a topic of its own as one batch, which must fit into a segment.
-const OWN_BATCH_BYTES_MAX: &str = "8388608";
+const SHARED_PARTITIONS: i32 = MIRROR_STATE.partitions;
 
 /// The name of a state topic.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,10 +31,13 @@ pub(crate) struct StateTopic(String);
 /// # Errors
 /// A request failed, or a permission is missing.
 pub async fn separate_state(target: &Client, prefix: &str) -> Result<(), StoreError> {
-    StateTopic(format!("{prefix}{TOPIC}")).prepare(target).await
+    StateTopic::of_prefix(prefix).prepare(target).await
 }
 
 impl StateTopic {
+    pub fn of_prefix(prefix: &str) -> Self {
+        Self(format!("{prefix}{TOPIC}"))
+    }
     pub fn shared() -> Self {
         Self(TOPIC.to_owned())
     }
@@ -74,15 +77,7 @@ impl StateTopic {
         Box::pin(async move {
             let name = self.name();
             if find_topic(target, name).await.requires(Side::Target, "Create, Read and Write", name)?.is_none() {
-                let topic = NewTopic::new(name).config("cleanup.policy", "compact");
-                let topic = STATE_SETTINGS.iter().fold(topic, |topic, (name, value)| topic.config(*name, *value));
-                let topic = match self.prefix() {
-                    Some(_) => topic
-                        .partitions(1)
-                        .config("segment.bytes", OWN_BATCH_BYTES_MAX)
-                        .config("max.message.bytes", OWN_BATCH_BYTES_MAX),
-                    None => topic.partitions(SHARED_PARTITIONS).config("segment.bytes", SHARED_SEGMENT_BYTES),
-                };
+                let topic = NewTopic::own(name, if self.prefix().is_some() { &PREFIX_STATE } else { &MIRROR_STATE });
                 for (_, created) in target.admin().create_topics(&[topic], false).await? {
                     if !created.as_ref().is_err_and(|error| has_code(error, KafkaError::TOPIC_ALREADY_EXISTS)) {
                         created.requires(Side::Target, "Create", name)?;

@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use serde_json::Value;
 use tidemark_client::{
     Client, ClientError, Compression, KafkaError, ProduceError, Producer, ProducerConfig, ProducerRecord, ReadError,
-    admin::MirroredTopic,
+    admin::MirroredTopic, wire::own_topics::MIRROR_STATE,
 };
 use tokio::sync::Mutex;
 use uuid::Uuid;
@@ -14,13 +14,10 @@ use uuid::Uuid;
 use super::{StateTopic, reader::StoreReader};
 use crate::permission::{Side, denied, is_denied};
 
-pub(crate) const TOPIC: &str = "__mirror_state";
+pub(crate) const TOPIC: &str = MIRROR_STATE.name;
 /// The partition for the decisions of operators.
 pub(crate) const OPERATOR_PARTITION: i32 = 0;
-/// The settings of the topics in which both modes keep their state. A mirror reads its state at every start, so short
-/// segments let compaction remove old values early. The target's clock dates the reports, because a site's may be wrong.
-pub(crate) const STATE_SETTINGS: [(&str, &str); 2] =
-    [("segment.ms", "600000"), ("message.timestamp.type", "LogAppendTime")];
+
 const LINGER: Duration = Duration::from_millis(2);
 const BUFFER_BYTES: usize = 1 << 20;
 
@@ -82,6 +79,14 @@ impl Keys {
         format!("{}{}/{group}", self.0, if is_share_group { "share-group" } else { "group" })
     }
 
+    pub fn queue(&self, group: &str) -> String {
+        format!("{}queue/{group}", self.0)
+    }
+
+    pub fn work(&self, partition: i32) -> String {
+        format!("{}work/{partition}", self.0)
+    }
+
     pub fn promotion(&self) -> String {
         format!("{}promotion", self.0)
     }
@@ -132,11 +137,17 @@ impl Store {
 
     /// Opens a store whose topic exists.
     pub fn existing(target: &Client, topic: StateTopic, source_cluster: &str) -> Self {
+        Self::with_timeout(target, topic, source_cluster, ProducerConfig::default().delivery_timeout)
+    }
+
+    /// Like [`Self::existing`], and a write is given up after this time.
+    pub fn with_timeout(target: &Client, topic: StateTopic, source_cluster: &str, delivery_timeout: Duration) -> Self {
         // The reports of several topics are much alike, and they are most of what an idle mirror sends.
         let config = ProducerConfig {
             buffer_bytes: BUFFER_BYTES,
             compression: Compression::Lz4,
             linger: LINGER,
+            delivery_timeout,
             waits_while_acknowledged: true,
             ..ProducerConfig::default()
         };

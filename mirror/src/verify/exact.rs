@@ -1,8 +1,16 @@
-//! Compares a topic with a copy that has the same offsets, and accounts for the offsets that only one side has.
+//! Compares a topic with its exact copy, and accounts for the offsets that only one side has. It counts in the offsets
+//! of the copy.
 
 use std::ops::Range;
 
-use tidemark_client::{Client, Isolation, ReadError, admin::MirrorState, wire::TOPIC_NAME_LEN_MAX};
+use tidemark_client::{
+    Client, Isolation, ReadError,
+    admin::MirrorState,
+    wire::{
+        TOPIC_NAME_LEN_MAX,
+        continuation::{BROKEN, OffsetMap},
+    },
+};
 
 use super::{
     digests::PartitionPair,
@@ -12,7 +20,8 @@ use super::{
 use crate::{
     CopyDetails, Progress,
     history::Gap,
-    lookup::{describe_topic, find_topic, first_record_in, is_out_of_range, readable_offsets},
+    log_view::LogView,
+    lookup::{continuation_of, describe_topic, find_topic, first_record_in, is_out_of_range},
     permission::{PermissionContext, Side},
     settings::TopicSettings,
     store::{ForkPoint, Keys, StateTopic, Store},
@@ -28,6 +37,7 @@ type Finding = Option<(i64, String)>;
 struct Comparison<'a> {
     pair: PartitionPair<'a>,
     gaps: Vec<Gap>,
+    map: OffsetMap,
     is_promoted: bool,
     /// Where the copied records of a promoted partition end, until a failback begins.
     fork: Option<i64>,
@@ -65,7 +75,13 @@ impl Verification {
             }
             None => None,
         };
+        let continuation = continuation_of(target, copy_name).await?;
         for partition in 0..topic.partitions.len() as i32 {
+            let map = continuation.map(partition);
+            if map.stage == BROKEN {
+                self.add_difference(copy_name, Some(partition), None, "the copy has not continued after its break yet");
+                continue;
+            }
             if copy.partition(partition).is_none() {
                 self.add_difference(copy_name, Some(partition), None, "the copy has no such partition");
                 continue;
@@ -73,12 +89,12 @@ impl Verification {
             let gaps = details.iter().flat_map(|details| &details.status.gaps).filter(|(index, _)| *index == partition);
             let comparison = Comparison {
                 pair: PartitionPair {
-                    source: (source, &topic),
-                    copy: (target, &copy),
-                    partition,
+                    source: LogView::new(source, &topic, partition),
+                    copy: LogView::new(target, &copy, partition),
                     is_compacted,
                     progress,
                 },
+                map,
                 gaps: gaps.map(|(_, gap)| *gap).collect(),
                 is_promoted: promoted.is_some(),
                 fork: fork.as_ref().map(|fork| fork.end_of(partition)),
@@ -114,13 +130,54 @@ impl Comparison<'_> {
                 result => return Ok(result?),
             }
         }
-        Err(VerifyError::Moving { topic: self.pair.source.1.name.clone(), partition: self.pair.partition })
+        Err(VerifyError::Moving { topic: self.pair.source.topic.name.clone(), partition: self.map.partition })
+    }
+
+    /// Compares offsets of the copy whose records the source has at offsets that are lower by `shift`.
+    async fn compare(&self, offsets: &Range<i64>, shift: i64) -> Result<Finding, ReadError> {
+        let pair = PartitionPair { copy: self.pair.copy.shifted(shift), ..self.pair };
+        Ok(pair.compare(offsets.start - shift..offsets.end - shift).await?.map(|(offset, what)| (offset + shift, what)))
+    }
+
+    /// Returns the offsets of the source after its last break.
+    async fn of_source(&self, isolation: Isolation) -> Result<Range<i64>, ReadError> {
+        let all = self.pair.source.shifted(-self.map.shift()).offsets(isolation).await?;
+        Ok(all.start.max(self.map.copy_offset)..all.end)
+    }
+
+    async fn first_source_record(&self, offsets: Range<i64>) -> Result<Option<i64>, ReadError> {
+        let (LogView { client, topic, partition, .. }, shift) = (self.pair.source, self.map.shift());
+        Ok(first_record_in(client, &topic.name, partition, offsets.start - shift..offsets.end - shift)
+            .await?
+            .map(|first| first + shift))
+    }
+
+    /// Compares what the source still has of the records before the last break. In a compacted copy, records that the source
+    /// has lost may have replaced them.
+    async fn compare_earlier(&self, copy_start: i64, verified: &mut Verification) -> Result<Finding, ReadError> {
+        let (name, partition, mut from) = (&self.pair.copy.topic.name, self.map.partition, copy_start);
+        for span in self.map.spans.iter().filter(|span| span.is_current && !self.pair.is_compacted) {
+            let source = self.pair.source.shifted(-span.shift()).offsets(Isolation::ReadUncommitted).await?;
+            let mut common = span.copy_offset.max(from).max(source.start)..span.in_copy().end.min(source.end);
+            // An older image can have records that were lost in a gap.
+            common.start =
+                self.gaps.iter().filter(|gap| gap.from < common.end).fold(common.start, |start, gap| start.max(gap.to));
+            if let finding @ Some(_) = self.compare(&common, span.shift()).await? {
+                return Ok(finding);
+            } else if !common.is_empty() {
+                verified.add_one_sided(name, partition, from..common.start, Cause::BeforeBreak);
+                verified.report.offsets += common.end - common.start;
+                from = common.end;
+            }
+        }
+        verified.add_one_sided(name, partition, from..self.map.copy_offset, Cause::BeforeBreak);
+        Ok(None)
     }
 
     async fn attempt(&self, verified: &mut Verification) -> Result<(), ReadError> {
-        let PartitionPair { source: (edge, topic), copy: (core, copied), partition, is_compacted, .. } = self.pair;
-        let of_source = |isolation| readable_offsets(edge, &topic.name, partition, isolation);
-        let of_copy = |isolation| readable_offsets(core, &copied.name, partition, isolation);
+        let PartitionPair { copy: LogView { client, topic: copied, partition, .. }, is_compacted, .. } = self.pair;
+        let (of_source, of_copy) =
+            (|isolation| self.of_source(isolation), |isolation| self.pair.copy.offsets(isolation));
         // In this order, records that arrive or expire meanwhile look neither like a gap nor like a longer copy.
         let earlier = of_source(Isolation::ReadCommitted).await?;
         let (copy, source) = (of_copy(Isolation::ReadUncommitted).await?, of_source(Isolation::ReadUncommitted).await?);
@@ -132,31 +189,45 @@ impl Comparison<'_> {
             let what = "the copy has an open transaction that the source has ended";
             open = (stable_end < earlier.end && copy.end >= source.end).then(|| (stable_end, what.to_owned()));
         }
-        let findings = [self.pair.compare(common.clone()).await?, open, self.find_excess(&source, &copy).await?];
+        let findings = [self.compare(&common, self.map.shift()).await?, open, self.find_excess(&source, &copy).await?];
         let deleted_end = copy.start.min(source.end);
-        let deleted = first_record_in(edge, &topic.name, partition, source.start..deleted_end).await?;
+        let deleted = self.first_source_record(source.start..deleted_end).await?;
+        let before_break = self.compare_earlier(copy.start, verified).await?;
         let name = copied.name.as_str();
         verified.report.partitions += 1;
         verified.report.offsets += (common.end - common.start).max(0);
-        if let Some((offset, what)) = findings.into_iter().flatten().min_by_key(|(offset, _)| *offset) {
+        if let Some((offset, what)) =
+            findings.into_iter().flatten().chain(before_break).min_by_key(|(offset, _)| *offset)
+        {
             verified.add_difference(name, Some(partition), Some(offset), &what);
         }
-        verified.add_one_sided(name, partition, deleted.unwrap_or(deleted_end)..deleted_end, Cause::DeletedAtTarget);
-        let (mut from, to) = (copy.start, source.start.min(self.fork.unwrap_or(copy.end)));
+        let at_source = |offsets: Range<i64>| offsets.start - self.map.shift()..offsets.end - self.map.shift();
+        verified.add_one_sided(
+            name,
+            partition,
+            at_source(deleted.unwrap_or(deleted_end)..deleted_end),
+            Cause::DeletedAtTarget,
+        );
+        let (mut from, to) = (copy.start.max(self.map.copy_offset), source.start.min(self.fork.unwrap_or(copy.end)));
         for gap in &self.gaps {
             verified.add_one_sided(name, partition, from..gap.from.min(to), Cause::DeletedAtSource);
             from = from.max(gap.to);
         }
         verified.add_one_sided(name, partition, from..to, Cause::DeletedAtSource);
         if !self.is_promoted {
-            verified.add_one_sided(name, partition, copy.end.max(source.start)..source.end, Cause::NotCopiedYet);
+            verified.add_one_sided(
+                name,
+                partition,
+                at_source(copy.end.max(source.start)..source.end),
+                Cause::NotCopiedYet,
+            );
         }
         let copied_end = self.fork.unwrap_or(copy.end);
         if earlier.start > copied_end {
             verified.add_gap(
                 name,
                 partition,
-                Gap { from: copied_end, to: earlier.start, found_ms: edge.environment().now_ms() },
+                Gap { from: copied_end, to: earlier.start, found_ms: client.environment().now_ms() },
             );
         }
         Ok(())
@@ -164,7 +235,7 @@ impl Comparison<'_> {
 
     /// Finds a record beyond the common offsets that will never be on both sides.
     async fn find_excess(&self, source: &Range<i64>, copy: &Range<i64>) -> Result<Finding, ReadError> {
-        let PartitionPair { source: (edge, topic), copy: (core, copied), partition, .. } = self.pair;
+        let LogView { client: core, topic: copied, partition, .. } = self.pair.copy;
         if !self.is_promoted {
             return Ok((copy.end > source.end)
                 .then(|| (source.end, "the source ends here, but the copy continues".to_owned())));
@@ -173,7 +244,7 @@ impl Comparison<'_> {
         let copied_end = self.fork.unwrap_or(source.end.min(copy.end));
         let own = first_record_in(core, &copied.name, partition, copied_end.max(copy.start)..copy.end).await?;
         let own = own.map(|offset| (offset, format!("the copy has records of its own, up to offset {}", copy.end - 1)));
-        let left = first_record_in(edge, &topic.name, partition, copied_end.max(source.start)..source.end).await?;
+        let left = self.first_source_record(copied_end.max(source.start)..source.end).await?;
         let what =
             format!("the source has records up to offset {} that the promoted copy will never get", source.end - 1);
         Ok(own.into_iter().chain(left.map(|offset| (offset, what))).min())

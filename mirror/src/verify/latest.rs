@@ -7,9 +7,9 @@ use std::{
     time::Duration,
 };
 
-use tidemark_client::{Client, FetchLimits, Isolation, ReadError};
+use tidemark_client::{FetchLimits, Isolation, ReadError};
 
-use crate::lookup::readable_offsets;
+use crate::{log_view::LogView, lookup::readable_offsets};
 
 const FETCH_BYTES: i32 = 4 << 20;
 
@@ -19,14 +19,13 @@ type Latest = HashMap<u64, (i64, Option<u64>)>;
 
 /// The first offset in `from..to` where a key's latest record differs.
 pub(crate) async fn compare(
-    (source, source_topic): (&Client, &str),
-    (target, target_topic): (&Client, &str),
-    partition: i32,
+    source: LogView<'_>,
+    copy: LogView<'_>,
     (from, to): (i64, i64),
 ) -> Result<Option<(i64, String)>, ReadError> {
     // Read the copy first, so that anything the source compacts in the meantime is replaced by a newer record.
-    let in_copy = read(target, target_topic, partition, from, Some(to)).await?;
-    let in_source = read(source, source_topic, partition, from, None).await?;
+    let in_copy = read(copy, from, Some(to)).await?;
+    let in_source = read(source, from, None).await?;
     let mut differences = Vec::new();
     for (key, &(offset, hash)) in &in_copy {
         match in_source.get(key) {
@@ -46,7 +45,12 @@ pub(crate) async fn compare(
 }
 
 /// Reads up to `to`, or up to the current end.
-async fn read(client: &Client, topic: &str, partition: i32, from: i64, to: Option<i64>) -> Result<Latest, ReadError> {
+async fn read(
+    LogView { client, topic, partition, shift }: LogView<'_>,
+    from: i64,
+    to: Option<i64>,
+) -> Result<Latest, ReadError> {
+    let (topic, from, to) = (&topic.name, from + shift, to.map(|to| to + shift));
     let limits = FetchLimits {
         bytes_max: FETCH_BYTES,
         wait_max: Duration::ZERO,
@@ -71,7 +75,7 @@ async fn read(client: &Client, topic: &str, partition: i32, from: i64, to: Optio
                 let headers: Vec<_> = record.headers.iter().map(|header| (&header.name, &header.value)).collect();
                 hash(&(value, headers, record.timestamp_ms))
             });
-            latest.insert(hash(&record.key), (record.offset, content));
+            latest.insert(hash(&record.key), (record.offset - shift, content));
         }
         if fetched.is_empty() || to.is_some_and(|to| fetched.next_offset >= to) {
             return Ok(latest);

@@ -55,6 +55,8 @@ pub enum Cause {
     BeforeStartAtSource,
     /// The copy had them before relay mode began, or before its last `seek`.
     BeforeStartInCopy,
+    /// The copy had them before its source began again.
+    BeforeBreak,
 }
 
 impl Cause {

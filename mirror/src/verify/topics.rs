@@ -1,6 +1,10 @@
 //! Compares all selected topics with their copies.
 
-use tidemark_client::{Client, ClientError, Isolation, ReadError, admin::TopicListing, wire::edge::DOWN_PREFIX};
+use tidemark_client::{
+    Client, ClientError, Isolation, ReadError,
+    admin::TopicListing,
+    wire::{continuation::FOLLOWING, edge::DOWN_PREFIX},
+};
 use tidemark_system::SharedSort;
 
 use super::{
@@ -10,7 +14,7 @@ use super::{
 use crate::{
     CopyStatus, Mode, Progress,
     discovery::{Listing, copies_from},
-    lookup::{find_topic, first_record_in, readable_offsets},
+    lookup::{continuation_of, find_topic, first_record_in, readable_offsets},
     selection::Selection,
     status::reported,
     store::{StateTopic, Store, StoreError, copy_names::CopyNames},
@@ -151,10 +155,13 @@ impl Verification {
         if in_copy <= topic.partitions {
             return Ok(());
         }
+        let continuation = continuation_of(target, name).await?;
         // The source may have got more partitions since it was listed.
         for partition in partitions(source, &topic.name).await?..in_copy {
             let log = readable_offsets(target, name, partition, Isolation::ReadUncommitted).await?;
-            if let Some(offset) = first_record_in(target, name, partition, log).await? {
+            if continuation.map(partition).stage != FOLLOWING {
+                self.add_one_sided(name, partition, log, Cause::BeforeBreak);
+            } else if let Some(offset) = first_record_in(target, name, partition, log).await? {
                 self.add_difference(name, Some(partition), Some(offset), "the source has no such partition");
             }
         }

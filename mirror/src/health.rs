@@ -1,0 +1,87 @@
+//! The problems and the losses of the mirrors in this process. `status::findings` has those that a target sees.
+
+use std::sync::{Arc, Weak};
+
+use tidemark_client::wire::{
+    broker::{BrokerProblem, kind},
+    continuation::{FOLLOWING, OffsetMap},
+    health::{HealthSource, Loss},
+};
+use tidemark_system::Mutex;
+use uuid::Uuid;
+
+use crate::Gap;
+
+/// Problems in sentences, and losses.
+#[derive(Debug, Clone, Default)]
+pub struct Findings {
+    /// What does not work at the moment.
+    pub problems: Vec<String>,
+    /// What is lost.
+    pub losses: Vec<Loss>,
+}
+
+impl HealthSource for Findings {
+    fn problems(&self) -> Vec<BrokerProblem> {
+        self.problems.iter().map(|problem| BrokerProblem::new(kind::MIRROR, problem)).collect()
+    }
+
+    fn losses(&self) -> Vec<Loss> {
+        self.losses.clone()
+    }
+}
+
+/// The findings of all parts that are running.
+#[derive(Debug, Default)]
+pub(crate) struct HealthSlots(Mutex<Vec<Weak<Mutex<Findings>>>>);
+
+/// The findings of one part, which end when this is dropped.
+#[derive(Debug, Default)]
+pub(crate) struct HealthSlot(Arc<Mutex<Findings>>);
+
+impl HealthSlots {
+    pub fn slot(&self) -> HealthSlot {
+        let (slot, mut all) = (HealthSlot::default(), self.0.lock());
+        all.retain(|other| other.strong_count() > 0);
+        all.push(Arc::downgrade(&slot.0));
+        slot
+    }
+}
+
+impl HealthSource for HealthSlots {
+    fn problems(&self) -> Vec<BrokerProblem> {
+        self.0.lock().iter().filter_map(Weak::upgrade).flat_map(|slot| slot.lock().problems()).collect()
+    }
+
+    fn losses(&self) -> Vec<Loss> {
+        self.0.lock().iter().filter_map(Weak::upgrade).flat_map(|slot| slot.lock().losses()).collect()
+    }
+}
+
+impl HealthSlot {
+    pub fn set(&self, problems: Vec<String>, losses: Vec<Loss>) {
+        *self.0.lock() = Findings { problems, losses };
+    }
+}
+
+/// Returns the gaps of a copy as one loss.
+pub(crate) fn gap_loss(copy: &str, copy_id: Uuid, gaps: &[(i32, Gap)]) -> Option<Loss> {
+    let (partition, Gap { from, to, found_ms }) = gaps.iter().max_by_key(|(_, gap)| gap.found_ms)?;
+    let records = gaps.iter().map(|(_, gap)| gap.to.saturating_sub(gap.from)).fold(0, i64::saturating_add);
+    let message = format!(
+        "{copy} lacks {records} offsets that its source deleted before they were copied, last {from} to {} of partition {partition}",
+        to.saturating_sub(1)
+    );
+    Some(Loss { version: found_ms.wrapping_add(records), ..Loss::counted(format!("gap/{copy_id}"), records, message) })
+}
+
+/// Reports the records after a break of which it is unknown whether the copy had them before.
+pub(crate) fn repeat_loss(copy: &str, copy_id: Uuid, map: &OffsetMap) -> Option<Loss> {
+    let OffsetMap { partition, copy_offset, uncertain_len, .. } =
+        Some(map).filter(|map| map.stage == FOLLOWING && map.uncertain_len > 0)?;
+    let message = format!(
+        "offsets {copy_offset} to {} of {copy}-{partition} may repeat records from before its break, which could not be compared",
+        copy_offset + uncertain_len - 1
+    );
+    Some(Loss::new(format!("repeat/{copy_id}/{partition}/{copy_offset}"), message))
+}
