@@ -10,6 +10,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use serde_json::Value;
+use tidemark_client::wire::own_topics::DEVICE_ACTIVITY;
 use tidemark_gateway::embedded::{StateTable, rows_under};
 use tidemark_system::Mutex;
 use tokio::{
@@ -23,7 +24,7 @@ use crate::{
     schema::{parse, text, time_ms},
 };
 
-const TOPIC: &str = "__tidemark_device_activity";
+const TOPIC: &str = DEVICE_ACTIVITY.name;
 const USAGE: &str = "u/";
 const TICK: Duration = Duration::from_secs(1);
 /// A device that keeps sending causes one row in this time.

@@ -22,7 +22,7 @@ pub struct Devices {
     pub(crate) registry: Arc<Registry>,
     pub(crate) activity: Arc<Activity>,
     pub(crate) passwords: Passwords,
-    router: Arc<Router>,
+    pub(crate) router: Arc<Router>,
     pub(crate) stored: Metric,
     pub(crate) lost: Metric,
     pub(crate) failed_logins: Metric,

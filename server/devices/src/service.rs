@@ -6,18 +6,22 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use tidemark_client::wire::devices::{
-    CORE_REGISTRY_TOPIC, ManageDevicesRequest, ManageDevicesResponse, REGISTRY_TOPIC,
+use tidemark_client::wire::{
+    broker::{BrokerProblem, kind},
+    devices::{CORE_REGISTRY_TOPIC, ManageDevicesRequest, ManageDevicesResponse, REGISTRY_TOPIC},
+    health::HealthSource,
+    stored_queue::StoredQueue,
 };
 use tidemark_gateway::embedded::{Actor, LocalBroker, LocalCluster};
 use tokio::{
     sync::{OnceCell, watch},
     time::{sleep, timeout},
 };
+use uuid::Uuid;
 
 use crate::{
     activity::Activity,
-    config::DevicesConfig,
+    config::{DevicesConfig, REMOTE_COMMAND},
     devices::Devices,
     error::{Cause, Result},
     management,
@@ -36,6 +40,16 @@ pub struct DeviceService {
     cluster: OnceCell<Arc<LocalCluster>>,
     tables: OnceLock<(Arc<Registry>, Arc<Activity>)>,
     devices: OnceLock<Result<Arc<Devices>>>,
+}
+
+impl HealthSource for DeviceService {
+    fn problems(&self) -> Vec<BrokerProblem> {
+        let running = self.devices.get().into_iter().flatten();
+        running
+            .flat_map(|devices| devices.router.problems())
+            .map(|problem| BrokerProblem::new(kind::DEVICES, problem))
+            .collect()
+    }
 }
 
 impl DeviceService {
@@ -96,6 +110,28 @@ impl DeviceService {
         }
         Cause::Unauthorized.unless(self.has_registry(), WRONG_LOGIN)?;
         self.start().await
+    }
+
+    /// Whether a topic of an edge has commands from its core.
+    pub fn has_core_commands(&self, topic: &str) -> bool {
+        let topics = &self.config.topics;
+        topic.strip_prefix(&topics.name(REMOTE_COMMAND, "")).is_some_and(|tenant| tenant.is_empty() == topics.is_shared)
+    }
+
+    /// Returns the finished commands of a partition. `written_ms` is the timestamp of the newest command.
+    ///
+    /// # Errors
+    /// The claims cannot be read.
+    pub async fn finished_commands(&self, topic_id: Uuid, partition: i32) -> Result<StoredQueue> {
+        self.start().await?.router.finished(&format!("{}/{partition}", topic_id.simple())).await
+    }
+
+    /// Stores that a former machine of this site has finished these commands.
+    ///
+    /// # Errors
+    /// The claims cannot be written.
+    pub async fn finish_commands(&self, topic_id: Uuid, partition: i32, finished: &StoredQueue) -> Result {
+        self.start().await?.router.finish(&format!("{}/{partition}", topic_id.simple()), finished).await
     }
 
     /// Handles a call of the management API.

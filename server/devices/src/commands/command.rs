@@ -119,6 +119,27 @@ impl Command {
         (command, validity)
     }
 
+    /// Returns the record that passes the command on to an edge, with what is left of its lifetime.
+    pub(super) fn for_edge(&self, tenant: &str, left_ms: u128) -> ProducerRecord {
+        let headers = [
+            ("device_id", Some(self.device.clone())),
+            ("tenant_id", Some(tenant.to_owned())),
+            ("subject", Some(self.name.clone())),
+            ("content-type", Some(self.content_type.clone()).filter(|text| !text.is_empty())),
+            ("ttl", Some(self.lifetime_ms.map_or(0, |_| left_ms).to_string())),
+            ("correlation-id", self.correlation_id.clone()),
+            ("response-required", (!self.request_id.is_empty()).then(|| "true".to_owned())),
+        ];
+        let headers = headers
+            .into_iter()
+            .filter_map(|(name, value)| Some(Header::new(name, value?)))
+            .chain(self.metadata.clone());
+        ProducerRecord {
+            headers: headers.collect(),
+            ..ProducerRecord::default().key(self.device.clone()).value(self.payload.clone())
+        }
+    }
+
     /// Returns the failure notification, if the application can get one.
     pub(super) fn failure(
         &self,

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, future::BoxFuture};
-use tidemark_client::Record;
+use tidemark_client::{Record, wire::edge::DOWN_PREFIX};
 use tokio::{
     sync::{Notify, oneshot},
     time::{Instant, sleep, timeout, timeout_at},
@@ -19,6 +19,7 @@ use super::{
     waits::{Waiter, keys_for},
 };
 use crate::{
+    config::{COMMAND_SETTINGS, REMOTE_COMMAND, RESPONSE},
     error::{Cause, DeviceError, Result},
     registry::{DEVICE, Tenant},
     schema::time_ms,
@@ -71,6 +72,8 @@ enum Plan {
     Pause,
     AskCore,
     Deliver(Arc<Waiter>),
+    /// The device is at this edge, and the command has this time left.
+    PassOn(String, Duration),
     Refuse(DeviceError),
 }
 
@@ -140,13 +143,17 @@ impl Courier {
                 Plan::Pause => sleep(ASK_EVERY + RETRY_AFTER).map(|()| Ok(true)).boxed(),
                 Plan::AskCore => sleep(ASK_EVERY).then(|()| router.clock.ask_core()).map(|()| Ok(true)).boxed(),
                 Plan::Deliver(waiter) => self.deliver(waiter).boxed(),
+                Plan::PassOn(edge, left) => self.pass_on(edge, left).boxed(),
                 Plan::Refuse(error) => self.refuse(self.seen.0, error),
             };
             match acting.await {
                 Ok(true) => {}
                 // The winner's step arrives soon.
                 Ok(false) => drop(timeout(RETRY_AFTER, self.wake.notified()).await),
-                Err(_) => sleep(10 * RETRY_AFTER).await,
+                Err(error) => {
+                    router.note_failure("commands cannot be handled", &error);
+                    sleep(10 * RETRY_AFTER).await;
+                }
             }
         }
     }
@@ -245,6 +252,9 @@ impl Courier {
             // Older commands whose age was unknown join the line meanwhile.
             return Plan::Pause;
         }
+        if let Some(edge) = self.router.registry.tenant(&self.tenant.id).as_ref().and_then(|tenant| tenant.edge()) {
+            return if keys.is_empty() { Plan::Sleep(left.min(WAIT_MAX)) } else { Plan::PassOn(edge.to_owned(), left) };
+        }
         let grace = GRACE[usize::from(!self.router.cluster.broker.is_alone())];
         match self.choose(keys) {
             Some((delay, _)) if self.seen.1.elapsed() < delay => Plan::Sleep(GATEWAY_DELAY),
@@ -332,6 +342,21 @@ impl Courier {
         };
         self.busy_until(Some(Duration::ZERO));
         result
+    }
+
+    /// Writes the command into the topic that goes down to the edge, which delivers or refuses it from then on.
+    async fn pass_on(&self, edge: String, left: Duration) -> Result<bool> {
+        let (step, topics, tenant) = (self.seen.0.then(State::Delivering), &self.router.config.topics, &self.tenant.id);
+        self.router.cluster.create(&topics.name(RESPONSE, tenant), None, &[]).await?;
+        if !self.take(step).await? {
+            return Ok(false);
+        }
+        let (topic, record) = (
+            format!("{DOWN_PREFIX}{edge}.{}", topics.name(REMOTE_COMMAND, tenant)),
+            self.command.for_edge(tenant, left.as_millis()),
+        );
+        self.router.append_once(&topic, COMMAND_SETTINGS, vec![(self.id.key(), record)]).await?;
+        self.take(step.then(State::Delivered)).await
     }
 
     fn refuse(&self, last: Step, error: DeviceError) -> BoxFuture<'_, Result<bool>> {

@@ -99,7 +99,7 @@ impl Router {
 
     fn sources(&self) -> Vec<Source> {
         let (topics, mut sources) = (&self.config.topics, Vec::<Source>::new());
-        for tenant in self.registry.tenants().iter().filter(|tenant| tenant.edge().is_none()) {
+        for tenant in self.registry.tenants() {
             for (kind, is_from_core) in [(COMMAND, false), (REMOTE_COMMAND, true)] {
                 let (topic, tenant) = (topics.name(kind, &tenant.id), (!topics.is_shared).then(|| tenant.id.clone()));
                 let view = self.cluster.broker.topic(&topic).map(|view| TopicView { is_led_here: false, ..view });
@@ -187,7 +187,7 @@ impl Router {
             }
             BatchEvent::Missed(missed) if missed.offsets.start > 0 => tracing::warn!("commands may be lost: {missed}"),
             BatchEvent::Failed { error, .. } => {
-                tracing::warn!(%error, "commands cannot be read at the moment");
+                self.note_failure("commands cannot be read", error);
                 return false;
             }
             _ => {}

@@ -7,8 +7,10 @@ mod claim;
 mod clock;
 mod command;
 mod courier;
+mod finished;
 mod intake;
 mod progress;
+mod responses;
 mod router;
 mod waits;
 

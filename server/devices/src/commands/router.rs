@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures_util::{FutureExt, future::BoxFuture};
-use tidemark_client::{ProducerRecord, StampedRecord};
+use tidemark_client::{ProducerRecord, StampedRecord, partition_by_key, wire::own_topics::CLAIMS};
 use tidemark_gateway::embedded::{LocalCluster, Metric, StateTable};
 use tidemark_record::dedup::Verdict;
 use tidemark_system::Mutex;
@@ -24,10 +24,16 @@ use super::{
 };
 use crate::{activity::Activity, config::DevicesConfig, error::Result, listeners::Listeners, registry::Registry};
 
-const TOPIC: &str = "__tidemark_claims";
+const TOPIC: &str = CLAIMS.name;
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 
+/// A job that keeps failing is tried again well within this time.
+const FAILURE_AGE_MAX: Duration = Duration::from_secs(30);
+const BATCH_BYTES: usize = 256 << 10;
+
 pub(crate) struct Router {
+    /// The last error of each job, and its time.
+    failures: Mutex<BTreeMap<&'static str, (String, Instant)>>,
     pub(super) cluster: Arc<LocalCluster>,
     pub(super) config: DevicesConfig,
     pub(super) registry: Arc<Registry>,
@@ -77,6 +83,7 @@ impl Router {
             refused: metric("tidemark_devices_commands_refused_total", "commands that this broker has given up"),
             clock: Clock::new(cluster.clone()),
             waits: Arc::default(),
+            failures: Mutex::default(),
             pending: Mutex::default(),
             has_room: Notify::new(),
             cluster,
@@ -87,6 +94,7 @@ impl Router {
         });
         router.cluster.spawn(router.clone().take_in().boxed());
         router.cluster.spawn(router.clone().keep_progress().boxed());
+        router.cluster.spawn(router.clone().copy_responses().boxed());
         router
     }
 
@@ -101,6 +109,47 @@ impl Router {
             self.claims.refresh().await?;
             Ok(matches!(verdicts[..], [Verdict::Written(_) | Verdict::Duplicate(_)]))
         })
+    }
+
+    /// Appends each record to the partition of its key, unless that has one with the same name already.
+    pub(super) async fn append_once(
+        &self,
+        topic: &str,
+        settings: &[(&str, &str)],
+        records: Vec<(String, ProducerRecord)>,
+    ) -> Result {
+        let (partitions, mut batches) =
+            (self.cluster.create(topic, None, settings).await?.partitions, BTreeMap::<_, Vec<_>>::new());
+        let mut bytes = 0;
+        for (name, record) in records {
+            bytes += 512 + record.value.as_ref().map_or(0, |value| value.len());
+            let place = (bytes / BATCH_BYTES, record.key.as_ref().map_or(0, |key| partition_by_key(key, partitions)));
+            batches
+                .entry(place)
+                .or_default()
+                .push(StampedRecord { record, stamp: stamp(&name, 0, 0, self.cluster.now_ms()) });
+        }
+        for ((_, partition), batch) in batches {
+            self.cluster.append_stamped(topic, partition, &batch).await?;
+        }
+        Ok(())
+    }
+
+    /// Logs an error, and reports it as a problem for a while.
+    pub(super) fn note_failure(&self, job: &'static str, error: &dyn std::fmt::Display) {
+        let earlier = self.failures.lock().insert(job, (error.to_string(), Instant::now()));
+        if earlier.is_none_or(|(known, at)| known != error.to_string() || at.elapsed() > FAILURE_AGE_MAX) {
+            tracing::warn!(%error, "{job} at the moment");
+        }
+    }
+
+    pub fn problems(&self) -> Vec<String> {
+        let failures = self.failures.lock();
+        failures
+            .iter()
+            .filter(|(_, (_, at))| at.elapsed() < FAILURE_AGE_MAX)
+            .map(|(job, (error, _))| format!("{job}: {error}"))
+            .collect()
     }
 
     async fn keep_progress(self: Arc<Self>) {

@@ -75,6 +75,14 @@ impl Call<'_> {
                 self.topic(&tenant.id, tenant.edge(), kind),
                 operations(kind == COMMAND),
             );
+            if tenant.edge().is_some() && [COMMAND, RESPONSE].contains(&kind) {
+                allow(
+                    ResourceType::Topic,
+                    PatternType::Literal,
+                    self.topic(&tenant.id, None, kind),
+                    operations(kind == COMMAND),
+                );
+            }
         }
         if tenant.has_plain_mqtt() || self.request.method == "DELETE" {
             let prefix = tenant.edge().map(|edge| format!("{edge}.")).unwrap_or_default();
@@ -143,6 +151,10 @@ impl Call<'_> {
         }
         if let Some(edge) = tenant.edge() {
             cluster.create_table(&format!("{DOWN_PREFIX}{edge}.{CORE_REGISTRY_TOPIC}")).await?;
+            // Hono's applications use these names, wherever the devices are.
+            for (kind, settings) in [(COMMAND, COMMAND_SETTINGS), (RESPONSE, &[])] {
+                cluster.create(&self.topic(&tenant.id, None, kind), None, settings).await?;
+            }
         }
         Ok(())
     }

@@ -6,7 +6,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use bytes::Bytes;
 use tidemark_client::{
     CompactedTable, RowChanges, Rows,
-    wire::{Secret, devices::CORE_REGISTRY_TOPIC, edge::DOWN_PREFIX},
+    admin::{ConfigChange, ConfigOp, ConfigResource},
+    wire::{Secret, devices::CORE_REGISTRY_TOPIC, edge::DOWN_PREFIX, own_topics::LASTING_TOMBSTONES},
 };
 use tidemark_gateway::embedded::rows_under;
 use tokio::time::sleep;
@@ -73,6 +74,9 @@ impl Registry {
         for (topic, _) in self.cluster.broker.topics_under(DOWN_PREFIX) {
             let edge = topic[DOWN_PREFIX.len()..].split_once('.').filter(|(_, name)| *name == CORE_REGISTRY_TOPIC);
             if let Some((edge, _)) = edge {
+                if !copies.contains_key(&topic) {
+                    result = result.and(self.keep_tombstones(&topic).await);
+                }
                 let copy = copies
                     .entry(topic.clone())
                     .or_insert_with(|| CompactedTable::new(self.cluster.client.clone(), &topic, 0));
@@ -83,6 +87,17 @@ impl Registry {
             self.own.update(&mut |_| rows.to_vec()).await?;
         }
         result
+    }
+
+    /// Release 0.1.1 has created the copies without this setting.
+    async fn keep_tombstones(&self, topic: &str) -> Result {
+        let (admin, (name, value)) = (self.cluster.client.admin(), LASTING_TOMBSTONES);
+        if admin.describe_topic_configs(topic, &[name]).await?.iter().any(|entry| entry.value.as_deref() != Some(value))
+        {
+            let change = ConfigChange { name: name.to_owned(), op: ConfigOp::Set(value.to_owned()) };
+            admin.alter_configs(&ConfigResource::Topic(topic.to_owned()), &[change], false).await?;
+        }
+        Ok(())
     }
 
     async fn copy(&self, edge: &str, copy: &CompactedTable) -> Result {
