@@ -6,7 +6,10 @@ use clap::{Args, Subcommand};
 use futures_util::FutureExt;
 use indicatif::{DecimalBytes, ProgressBar};
 use serde_json::json;
-use tidemark_client::wire::edge::{CORE_TOPIC, EDGE_TOPIC};
+use tidemark_client::wire::{
+    edge::{CORE_TOPIC, EDGE_TOPIC},
+    own_topics::{CLAIMS, DEVICES},
+};
 use tidemark_operations::backup::{self, Created, Directory, Manifest};
 use tidemark_system::Mutex;
 use tokio::time::Instant;
@@ -134,11 +137,35 @@ impl BackupCommand {
             Self::Create(create) => create.run().boxed_local(),
             Self::Restore(restore) => restore.run().boxed_local(),
             Self::Confirm { json, bootstrap } => Box::pin(async move {
-                backup::confirm(&bootstrap.client().await?.admin()).await?;
+                let admin = bootstrap.client().await?.admin();
+                let topics = admin.list_topics().await?;
+                backup::confirm(&admin).await?;
+                note_risks(&|name| topics.iter().any(|topic| topic.name == name));
                 Ok(output::result(json, &json!({"confirmed": true}), "retention is in force")?)
             }),
         })
     }
+}
+
+/// Says what a restore has taken back besides records.
+fn note_risks(has_topic: &dyn Fn(&str) -> bool) {
+    const RISKS: [(&str, &str); 4] = [
+        (
+            CORE_TOPIC,
+            "an edge that was revoked or replaced after the backup can connect again; check `tidemark edge list`, and revoke it again",
+        ),
+        (
+            CORE_TOPIC,
+            "an edge that has joined or got a new key after the backup is refused; `tidemark edge list --refused` shows it, and `tidemark edge admit` lets it in",
+        ),
+        (
+            DEVICES.name,
+            "a device that was disabled or deleted after the backup can log in again, also at its edge, and one that was added cannot; repeat those changes",
+        ),
+        (CLAIMS.name, "a command that this cluster has delivered after the backup can arrive again"),
+    ];
+    output::note("warning: users, passwords and ACLs are those of the backup; repeat what was withdrawn after it");
+    RISKS.iter().filter(|(topic, _)| has_topic(topic)).for_each(|(_, risk)| output::note(&format!("warning: {risk}")));
 }
 
 /// The bar, and the current step with the time of its last line.
@@ -260,9 +287,11 @@ impl Restore {
         let notes =
             backup::restore(&admin, &directory, &manifest, factor, &move |step, bytes| meter.add(step, bytes)).await?;
         self.choice.report(&manifest, "restored")?;
+        note_risks(&|name| manifest.has_topic(name));
         let own = [
-            has_other_id
-                .then_some("the cluster has a new id, so a mirror that copies from it needs `tidemark mirror resume`"),
+            has_other_id.then_some(
+                "the cluster has a new id, so a mirror that copies from it needs `tidemark mirror resume --continue`",
+            ),
             is_edge.then_some("the site connects to its core when its brokers have been restarted"),
             Some("retention is paused, so that old records stay; `tidemark backup confirm` resumes it"),
         ];

@@ -137,6 +137,22 @@ groups:
           summary: 'The group "{{ $labels.group }}" of {{ $labels.job }} falls further behind.'
           runbook: docs/alerts.md#tidemarkconsumerlaggrowing
 
+      - alert: TidemarkRecordsLost
+        expr: max by (job) (tidemark_losses) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.job }} or one of its edges may have lost records.'
+          runbook: docs/alerts.md#tidemarkrecordslost
+
+      - alert: TidemarkNeedsAttention
+        expr: max by (job, kind) (tidemark_problems{kind!~"loss|route|restore|certificate|damage|disk|clock"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.job }} has a problem of the kind {{ $labels.kind }}.'
+          runbook: docs/alerts.md#tidemarkneedsattention
+
       - alert: TidemarkRouteFailing
         expr: max by (job) (tidemark_routes_failing) > 0
         for: 10m

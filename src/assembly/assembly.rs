@@ -21,7 +21,7 @@ use super::{
     Machine, Settings,
     bound::{self, BoundPorts},
     connector::LocalClients,
-    devices,
+    devices, health,
     http::{self, StartingPort},
     http_host,
     link::EmbeddedLink,
@@ -50,6 +50,7 @@ pub struct Assembly {
     link: BoxFuture<'static, ()>,
     edges: Option<SocketAddr>,
     metrics_page: MetricsPage,
+    probe: Arc<Probe>,
     stopped: watch::Receiver<bool>,
 }
 
@@ -89,7 +90,17 @@ pub async fn assemble(
     let clients = LocalClients { brokers: node.local_connector(), environment: machine.environment() };
     let this = ThisBroker::new(&node, &config, clients.clone(), machine.clock.clone(), link.running.clone());
     let devices = (DeviceService::new(Arc::new(this), of_devices), node.device_requests());
-    let host = LinkHost { broker: node.local_link(), clients: clients.clone(), machine };
+    let probe = Arc::new(Probe::new(node.local_state(), clients.clone(), config.metrics_names_max));
+    probe.state.add_health_source(Arc::downgrade(&devices.0) as _);
+    let host = LinkHost {
+        broker: node.local_link(),
+        clients: clients.clone(),
+        machine,
+        probe: probe.clone(),
+        devices: Arc::downgrade(&devices.0),
+        continues_copies: config.link.continues_copies,
+        forwarding: Default::default(),
+    };
     if let Err(failure) = link.check_role(&settings, host.has_joined()) {
         return node.run(async {}.boxed()).await.map_err(ended).and(Err(failure));
     }
@@ -128,6 +139,7 @@ pub async fn assemble(
         devices,
         metrics_page,
         stopped,
+        probe,
     }))
 }
 
@@ -183,15 +195,16 @@ impl Assembly {
     pub async fn run(self) -> Result<(), Failure> {
         let Self { config, clients, node, http, bridge, login_required, mirror, link, metrics_page, stopped, .. } =
             self;
+        let link = join(link, health::run(self.probe.clone(), mirror.is_some(), stopped.clone()));
         if let Some(mirror) = mirror {
-            mirror.begin(&clients, stopped.clone());
+            mirror.begin(&clients, node.local_state(), stopped.clone());
         }
         // Without HTTP the host is dropped, which closes the connections that other bridges open to this one.
         let host = http_host::host(&node, &config, clients.clone(), login_required);
         let routes = routes::run(node.local_routes(), &clients, stopped.clone());
         let (service, requests) = self.devices;
         let shared = DeviceRoutes { service: service.clone(), is_exclusive: false };
-        let probe = Arc::new(Probe::new(node.local_state(), clients.clone(), config.metrics_names_max));
+        let probe = self.probe;
         let http = http.map(|(listener, _)| (listener, Embedding { host, devices: Some(shared), probe: Some(probe) }));
         let served = join3(http::run(http, clients.clone(), bridge, metrics_page, stopped).boxed(), routes, link);
         node.run(devices::run(&service, requests, served.map(drop).boxed()).boxed()).await.map_err(ended)

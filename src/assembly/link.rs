@@ -182,7 +182,9 @@ impl EmbeddedLink {
             clients: poll_fn(move |cx| clients.poll_recv(cx)).map(client).boxed(),
             peers: poll_fn(move |cx| peers.poll_recv(cx)).map(|stream| Box::new(stream) as Wire).boxed(),
         };
+        let state = host.probe.state.clone();
         let link = Link::new(Arc::new(host), config, stopped.clone()).await?;
+        state.add_health_source(Arc::downgrade(&link) as _);
         running.get_or_init(|| link.clone());
         let task = tasks::spawn(TaskKind::Link, link.clone().run(ports));
         tokio::select! {

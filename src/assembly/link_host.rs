@@ -4,11 +4,18 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
     io,
     net::{IpAddr, Ipv4Addr},
+    sync::{Arc, OnceLock, Weak},
 };
 
 use futures_util::future::BoxFuture;
-use tidemark_client::{ClientConfig, wire::Secret};
+use tidemark_client::{
+    Admin, ClientConfig,
+    wire::{Secret, broker::kind, health::Loss, stored_queue::StoredQueue},
+};
+use tidemark_devices::DeviceService;
 use tidemark_link::{BrokerView, Caller, ClusterView, Host, Limits, TopicView, Wire};
+use tidemark_mirror::CommandLedger;
+use tidemark_operations::health::ClusterState;
 use tidemark_server::{
     api::ForwardedPort,
     auth::{Principal, audit},
@@ -16,8 +23,9 @@ use tidemark_server::{
     node::{LOCAL_BOOTSTRAP, LocalLink},
 };
 use tokio::sync::watch;
+use uuid::Uuid;
 
-use super::{Machine, connector::LocalClients};
+use super::{Machine, connector::LocalClients, probe::Probe};
 use crate::address;
 
 const CLIENT_ID: &str = "tidemark-link";
@@ -26,6 +34,30 @@ pub(super) struct LinkHost {
     pub broker: LocalLink,
     pub clients: LocalClients,
     pub machine: Machine,
+    pub probe: Arc<Probe>,
+    /// The devices hold the link, because they ask it for the core's time.
+    pub devices: Weak<DeviceService>,
+    pub continues_copies: bool,
+    /// The second client that the check needs.
+    pub forwarding: OnceLock<Admin>,
+}
+
+struct Commands(Arc<DeviceService>);
+
+impl CommandLedger for Commands {
+    fn has_commands(&self, topic: &str) -> bool {
+        self.0.has_core_commands(topic)
+    }
+
+    fn finished(&self, topic_id: Uuid, partition: i32) -> BoxFuture<'_, Result<StoredQueue, String>> {
+        Box::pin(async move { self.0.finished_commands(topic_id, partition).await.map_err(|error| error.to_string()) })
+    }
+
+    fn finish(&self, topic_id: Uuid, partition: i32, finished: StoredQueue) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            self.0.finish_commands(topic_id, partition, &finished).await.map_err(|error| error.to_string())
+        })
+    }
 }
 
 impl Host for LinkHost {
@@ -123,6 +155,49 @@ impl Host for LinkHost {
             event,
             &subject,
         );
+    }
+
+    fn check(&self) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(async {
+            let Some(client) = self.probe.client().await else { return Vec::new() };
+            match ClusterState::settled(
+                &client.admin(),
+                self.forwarding.get_or_init(|| client.with_own_connections().admin()),
+            )
+            .await
+            {
+                Ok(state) => state
+                    .concerns()
+                    .into_iter()
+                    .filter(|one| ![kind::EDGE, kind::LOSS].contains(&&*one.kind))
+                    .map(|one| one.message)
+                    .collect(),
+                Err(error) => vec![format!("the brokers cannot be checked: {error}")],
+            }
+        })
+    }
+
+    fn open_losses(&self) -> Vec<Loss> {
+        self.probe.state.open_losses()
+    }
+
+    fn open_losses_of(&self, edge: &str) -> Option<Vec<Loss>> {
+        let image = self.broker.image();
+        image
+            .records_losses()
+            .then(|| image.losses().of_edge(edge).iter().filter(|loss| !loss.is_acknowledged).cloned().collect())
+    }
+
+    fn continues_copies(&self) -> bool {
+        self.continues_copies
+    }
+
+    fn commands(&self) -> Option<Arc<dyn CommandLedger>> {
+        Some(Arc::new(Commands(self.devices.upgrade()?)))
+    }
+
+    fn restore_of(&self, topic: &str) -> i32 {
+        self.broker.image().topic(topic).map_or(0, |topic| topic.restored_epoch)
     }
 
     fn audit_refusal(&self, address: IpAddr, reason: &str) {

@@ -5,11 +5,12 @@ use std::{net::Ipv4Addr, sync::Arc};
 use futures_util::{FutureExt, future::OptionFuture};
 use tidemark_bridge_http::MetricsPage;
 use tidemark_client::ClientConfig;
-use tidemark_mirror::{CopyFilter, MirrorConfig, Mode, await_separate_state, run_filtered, run_with_mode};
+use tidemark_mirror::{CopyFilter, Findings, MirrorConfig, Mode, await_separate_state, run_filtered, run_with_mode};
 use tidemark_query::{Query, SchemaLocation};
 use tidemark_server::{
     auth::Principal,
     config::MirrorSettings,
+    node::LocalState,
     tasks::{self, TaskKind},
 };
 use tokio::sync::watch;
@@ -93,7 +94,9 @@ impl EmbeddedMirror {
     }
 
     /// Starts the mirror, which runs until `stopped` turns true. Its failure does not stop the broker.
-    pub fn begin(self, clients: &LocalClients, mut stopped: watch::Receiver<bool>) {
+    pub fn begin(self, clients: &LocalClients, state: LocalState, mut stopped: watch::Receiver<bool>) {
+        state.add_health_source(Arc::downgrade(&self.config.metrics.health()));
+        let mut until = stopped.clone();
         let source = clients.config(CLIENT_ID, Principal::broker(), Ipv4Addr::LOCALHOST.into());
         let Self { target, config, mode, filter, has_own_state } = self;
         let separated = has_own_state.then(|| await_separate_state(target.clone(), config.selection.copy_of("")));
@@ -104,11 +107,16 @@ impl EmbeddedMirror {
         };
         let mirroring = tasks::spawn(TaskKind::Mirror, OptionFuture::from(separated).then(|_| mirroring));
         tasks::spawn(TaskKind::Signals, async move {
-            match mirroring.await {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::error!(%error, "the mirror has stopped, so nothing is mirrored"),
-                Err(error) => tracing::error!(%error, "the mirror has failed: restart the broker to mirror again"),
-            }
+            let (problem, error) = match mirroring.await {
+                Ok(Ok(())) => return,
+                Ok(Err(error)) => ("the mirror has stopped, so nothing is mirrored", error.to_string()),
+                Err(error) => ("the mirror has failed: restart the broker to mirror again", error.to_string()),
+            };
+            tracing::error!(%error, "{problem}");
+            let findings = Arc::new(Findings { problems: vec![format!("{problem}: {error}")], ..Findings::default() });
+            state.add_health_source(Arc::downgrade(&findings) as _);
+            drop(state);
+            drop(until.wait_for(|stopped| *stopped).await);
         });
     }
 }

@@ -12,6 +12,7 @@ pub(crate) mod bound;
 mod bridge;
 mod connector;
 mod devices;
+mod health;
 pub(crate) mod http;
 pub(crate) mod http_host;
 pub(crate) mod link;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use tidemark_client::admin::OffsetSpec;
+use tidemark_client::{admin::OffsetSpec, wire::broker::kind};
 use tidemark_server::metrics::Registry;
 use tidemark_system::SharedSort;
 use tokio::time::timeout;
@@ -13,6 +13,7 @@ use super::probe::{ANSWER_WITHIN, Probe};
 pub(super) async fn page(probe: &Probe) -> String {
     let registry = Registry::new();
     add_topics(probe, &registry);
+    add_health(probe, &registry);
     let mut lags = lags(probe).await;
     lags.shared_sort_by_key(|(_, lag)| -lag);
     let (named, others) = lags.split_at(probe.names_max.min(lags.len()));
@@ -28,6 +29,20 @@ pub(super) async fn page(probe: &Probe) -> String {
             .set(*lag);
     }
     registry.render()
+}
+
+fn add_health(Probe { state, .. }: &Probe, registry: &Registry) {
+    let (losses, mut counts) = (state.open_losses(), BTreeMap::new());
+    state.problems().into_iter().for_each(|problem| *counts.entry(problem.kind).or_default() += 1);
+    counts.insert(kind::LOSS.to_owned(), losses.len() as i64);
+    for (kind, count) in counts {
+        registry
+            .gauge("tidemark_problems", "the problems that this broker reports to `cluster status`", &[("kind", &kind)])
+            .set(count);
+    }
+    registry.gauge("tidemark_losses", "the losses that nobody has acknowledged", &[]).set(losses.len() as i64);
+    let records = losses.iter().map(|loss| loss.records).fold(0, i64::saturating_add);
+    registry.gauge("tidemark_lost_records", "offsets in the losses that nobody has acknowledged", &[]).set(records);
 }
 
 fn add_topics(Probe { state, names_max, .. }: &Probe, registry: &Registry) {

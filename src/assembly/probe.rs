@@ -46,10 +46,14 @@ impl Probe {
     }
 
     pub async fn admin(&self) -> Option<Admin> {
+        self.client().await.map(Client::admin)
+    }
+
+    pub async fn client(&self) -> Option<&Client> {
         let connect = || {
             Client::connect_once(self.clients.config("tidemark-probe", Principal::broker(), Ipv4Addr::LOCALHOST.into()))
         };
-        self.client.get_or_try_init(connect).await.ok().map(Client::admin)
+        self.client.get_or_try_init(connect).await.ok()
     }
 
     /// Returns the partitions that this broker follows, and whether the metadata has it in sync there. A replica that a move

@@ -1,4 +1,4 @@
-//! `tidemark cluster balance`, and the execution of its plans, which `drain` shares.
+//! `tidemark cluster balance`, and the execution of its plans, which `drain` and `replicate` share.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +34,7 @@ With --json, a line per partition when its move is complete; `done` is false wit
   {\"topic\":\"orders\",\"partition\":0,\"replicas\":[1,2,4],\"done\":true}";
 
 /// A broker holds a partition's old and new replicas during its move, so only this many move at once.
-const MOVES_MAX: usize = 50;
+pub(super) const MOVES_MAX: usize = 50;
 
 /// Spreads replicas and leaders evenly over the brokers
 #[derive(Debug, Args)]
@@ -163,7 +163,7 @@ async fn elect(admin: &Admin) -> Result<(), Failure> {
 }
 
 impl MoveOptions {
-    fn print(&self, plan: &Plan, will_apply: bool) -> Result<(), Failure> {
+    pub fn print(&self, plan: &Plan, will_apply: bool) -> Result<(), Failure> {
         let print_line = output::progress_printer(self.json);
         for one @ Placement { topic, partition, from, to, .. } in plan.changes() {
             let effort = match BTreeSet::from_iter(from) == BTreeSet::from_iter(to) {

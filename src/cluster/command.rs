@@ -3,8 +3,21 @@
 use clap::Subcommand;
 
 use super::{
-    add::Add, balance::Balance, down::Down, drain::Drain, kill::Kill, recover::Recover, remove::Remove, scale::Scale,
-    start::Start, status::Status, up::Up, upgrade::Upgrade, voters::Voters,
+    add::Add,
+    balance::Balance,
+    down::Down,
+    drain::Drain,
+    kill::Kill,
+    losses::{Acknowledge, Losses},
+    recover::Recover,
+    remove::Remove,
+    replicate::Replicate,
+    scale::Scale,
+    start::Start,
+    status::Status,
+    up::Up,
+    upgrade::Upgrade,
+    voters::Voters,
 };
 use crate::{connect, failure::Failure};
 
@@ -12,7 +25,10 @@ use crate::{connect, failure::Failure};
 pub(crate) enum ClusterCommand {
     Up(Up),
     Status(Status),
+    Losses(Losses),
+    Acknowledge(Acknowledge),
     Add(Add),
+    Replicate(Replicate),
     Voters(Voters),
     Upgrade(Upgrade),
     Balance(Balance),
@@ -30,6 +46,9 @@ impl ClusterCommand {
         match self {
             Self::Up(up) => connect::run(up.run()),
             Self::Status(status) => connect::run(status.run()),
+            Self::Losses(losses) => connect::run(losses.run()),
+            Self::Acknowledge(acknowledge) => connect::run(acknowledge.run()),
+            Self::Replicate(replicate) => connect::run(replicate.run()),
             Self::Add(add) => connect::run(add.run()),
             Self::Voters(voters) => connect::run(voters.run()),
             Self::Upgrade(upgrade) => connect::run(upgrade.run()),

@@ -4,7 +4,11 @@ use std::io::Write;
 
 use clap::Args;
 use serde_json::json;
-use tidemark_client::{Client, admin::FollowerLag, wire::broker::kind::UNSAFE_SETTING};
+use tidemark_client::{
+    Client,
+    admin::FollowerLag,
+    wire::broker::kind::{LOSS, UNSAFE_SETTING},
+};
 use tidemark_link::{ErrorKind, Operator};
 use tidemark_operations::health::{ClusterState, Concern, PartitionState};
 
@@ -78,8 +82,11 @@ impl Status {
         Ok(out.flush()?)
     }
 
-    fn report(&self, state: &ClusterState, of_link: Vec<Concern>) -> Result<(), Failure> {
-        let mut concerns = [state.concerns(), of_link].concat();
+    fn report(&self, state: &ClusterState, mut of_link: Vec<Concern>) -> Result<(), Failure> {
+        let mut concerns = state.concerns();
+        // The brokers have reported most of these, unless they run release 0.1.1.
+        of_link.retain(|one| !concerns.contains(one));
+        concerns.extend(of_link);
         concerns.retain(|one| !self.ignore.contains(&one.kind));
         for one in &concerns {
             let severity = if one.urgent { "error" } else { "warning" };
@@ -132,9 +139,8 @@ fn move_cell(row: &PartitionState) -> String {
 }
 
 fn print_problems(state: &ClusterState, out: &mut impl Write) -> std::io::Result<()> {
-    for (broker, problem) in state.descriptions.problems() {
-        let severity = if problem.kind == UNSAFE_SETTING { "error" } else { "warning" };
-        writeln!(out, "{severity}: broker {broker}: {}", problem.message)?;
+    for (kind, line) in state.descriptions.problem_lines() {
+        writeln!(out, "{}: {line}", if [UNSAFE_SETTING, LOSS].contains(&kind) { "error" } else { "warning" })?;
     }
     for id in state.brokers.iter().map(|one| one.broker.id).filter(|id| state.is_drained(*id)) {
         writeln!(

@@ -1,4 +1,4 @@
-//! `tidemark edge invite`, `set`, `rotate`, `revoke` and `remove`.
+//! `tidemark edge invite`, `admit`, `set`, `rotate`, `revoke` and `remove`.
 
 use std::{
     fs::File,
@@ -73,6 +73,50 @@ impl LimitOptions {
 
 pub(super) fn shown_limits(limits: Limits) -> String {
     format!("{} partitions, and {} on each broker", limits.partitions, DecimalBytes(limits.disk_bytes as u64))
+}
+
+const ADMIT_EXAMPLES: &str = "\
+Examples:
+  tidemark edge list --refused
+  tidemark edge admit plant-8 FINGERPRINT
+
+Anybody can knock under any name. Compare the fingerprint with one that you have from elsewhere: `tidemark edge status` \
+shows it on both sides, and the core logs each new one. With --json:
+  {\"edge\":\"plant-8\",\"admitted\":true}";
+
+/// Admits an edge that the core refuses, by the fingerprint of its key
+#[derive(Debug, Args)]
+#[command(after_help = ADMIT_EXAMPLES)]
+pub(crate) struct Admit {
+    #[command(flatten)]
+    edge: OneEdge,
+    /// The fingerprint, as `tidemark edge list --refused` shows it
+    #[arg(allow_hyphen_values = true)]
+    fingerprint: String,
+    #[command(flatten)]
+    limits: LimitOptions,
+    /// Let the key replace the one that the core knows for this edge
+    #[arg(long)]
+    replace: bool,
+    /// Give the edge the topics that already have its prefix
+    #[arg(long)]
+    adopt: bool,
+}
+
+impl Admit {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let OneEdge { name, shared } = self.edge;
+        let invitation = Invitation {
+            name: name.clone(),
+            valid_ms: 0,
+            limits: self.limits.limits(),
+            replaces: self.replace,
+            adopts: self.adopt,
+        };
+        shared.operator().await?.admit(invitation, self.fingerprint).await?;
+        let text = format!("the edge {name} is admitted, and connects with its next attempt, within 10 minutes");
+        Ok(output::result(shared.json, &json!({ "edge": name, "admitted": true }), &text)?)
+    }
 }
 
 /// Prints a token with which one edge joins this core

@@ -5,7 +5,7 @@ use futures_util::FutureExt;
 use tidemark_link::{Change, Operator, Overview};
 
 use super::{
-    change::{self, Invite, Set},
+    change::{self, Admit, Invite, Set},
     forward::Forward,
     list,
     service::ServiceCommand,
@@ -21,7 +21,8 @@ pub(crate) enum EdgeCommand {
     Invite(Invite),
     /// Lists the edges with their state, version, lag, free disk and clock skew
     #[command(after_help = list::LIST_EXAMPLES)]
-    List(Shared),
+    List(list::List),
+    Admit(Admit),
     /// Shows everything about one edge; at an edge, its own link
     #[command(after_help = list::STATUS_EXAMPLES, alias = "describe")]
     Status(AnyEdge),
@@ -70,7 +71,8 @@ impl EdgeCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
         connect::run(match self {
             Self::Invite(invite) => invite.run().boxed_local(),
-            Self::List(shared) => list::list(shared).boxed_local(),
+            Self::List(options) => list::list(options).boxed_local(),
+            Self::Admit(admit) => admit.run().boxed_local(),
             Self::Status(edge) => list::status(edge).boxed_local(),
             Self::Forward(forward) => forward.run().boxed_local(),
             Self::Service(service) => service.run().boxed_local(),

@@ -2,9 +2,10 @@
 
 use std::io::Write;
 
+use clap::Args;
 use indicatif::DecimalBytes;
 use serde_json::json;
-use tidemark_link::{EdgeDescription, EdgeState, Health, Uplink};
+use tidemark_link::{EdgeDescription, EdgeState, Health, Knock, Overview, Uplink};
 
 use super::{
     change::shown_limits,
@@ -15,6 +16,7 @@ use crate::{failure::Failure, output, time};
 pub(super) const LIST_EXAMPLES: &str = "\
 Examples:
   tidemark edge list
+  tidemark edge list --refused
 
 An edge is invited, expired, online, offline or revoked. The lag counts the records that wait to go up or down. The \
 figures of an edge that is not online are those of its last report, in brackets. Problems follow the table.
@@ -23,15 +25,18 @@ With --json, a line per edge; values are null before its first report:
   {\"name\":\"plant-7\",\"state\":\"online\",\"last_seen_ms\":1790000000000,\"version\":\"0.1.1\",\"address\":\"192.0.2.7\",\
 \"broker\":1,\"clock_skew_ms\":-3,\"services\":[\"hmi\"],\"limits\":{\"partitions\":100,\"disk_bytes\":100000000000},\
 \"key_since_ms\":1789000000000,\"renewal_pending\":false,\"token_expires_ms\":null,\"health\":{\"brokers\":1,\"brokers_up\":1,\
-\"free_bytes\":9000000000,\"topics_up\":5,\"topics_down\":2,\"lag_up\":0,\"lag_down\":0,\"problems\":[]},\"warnings\":[]}";
+\"free_bytes\":9000000000,\"topics_up\":5,\"topics_down\":2,\"lag_up\":0,\"lag_down\":0,\"problems\":[]},\"warnings\":[]}
+
+With --refused and --json, a line per key:
+  {\"name\":\"plant-8\",\"fingerprint\":\"…\",\"address\":\"192.0.2.8\",\"at_ms\":1790000000000,\"reason\":\"…\"}";
 
 pub(super) const STATUS_EXAMPLES: &str = "\
 Examples:
   tidemark edge status plant-7     in the core
   tidemark edge status             at an edge
 
-With --json, one object as in `tidemark edge list`. At an edge, it is:
-  {\"name\":\"plant-7\",\"connected_to\":\"core.example:7443\",\"error\":null,\"health\":{\"brokers\":1,\"brokers_up\":1,\
+With --json, one object as in `tidemark edge list`, with the `fingerprint` of the key. At an edge, it is:
+  {\"name\":\"plant-7\",\"connected_to\":\"core.example:7443\",\"error\":null,\"fingerprint\":\"…\",\"health\":{\"brokers\":1,\"brokers_up\":1,\
 \"free_bytes\":9000000000,\"topics_up\":5,\"topics_down\":2,\"lag_up\":0,\"lag_down\":0,\"problems\":[]}}";
 
 fn or_dash(text: Option<String>) -> String {
@@ -54,8 +59,33 @@ fn free_disk(health: &Health) -> Option<String> {
     health.free_bytes.map(|bytes| DecimalBytes(bytes).to_string())
 }
 
-pub(super) async fn list(shared: Shared) -> Result<(), Failure> {
-    let edges = shared.core().await?.edges;
+#[derive(Debug, Args)]
+pub(crate) struct List {
+    /// List the keys that were refused in the last 25 minutes instead
+    #[arg(long)]
+    refused: bool,
+    #[command(flatten)]
+    shared: Shared,
+}
+
+/// Describes a refused key, and the command that admits it.
+fn refusal(Knock { name, fingerprint, address, reason, .. }: &Knock, edges: &[EdgeDescription]) -> String {
+    let has_joined =
+        edges.iter().any(|edge| edge.name == *name && matches!(edge.state, EdgeState::Online | EdgeState::Offline));
+    let replace = if has_joined { " --replace" } else { "" };
+    format!(
+        "a key from {address} is refused: {reason}; if it is yours, `tidemark edge admit {name} {fingerprint}{replace}` admits it"
+    )
+}
+
+pub(super) async fn list(List { refused, shared }: List) -> Result<(), Failure> {
+    let Overview { edges, knocks, .. } = shared.core().await?;
+    if refused {
+        let rows = knocks
+            .into_iter()
+            .map(|one| (json!(one), [one.name, one.fingerprint, one.address, time::format(one.at_ms), one.reason]));
+        return Ok(output::list(shared.json, ["EDGE", "FINGERPRINT", "ADDRESS", "LAST ATTEMPT", "REASON"], rows)?);
+    }
     let item = |edge: &EdgeDescription| {
         let dated = |text: Option<String>| {
             or_dash(text.map(|text| if edge.state == EdgeState::Online { text } else { format!("({text})") }))
@@ -85,6 +115,9 @@ pub(super) async fn list(shared: Shared) -> Result<(), Failure> {
     for edge in edges.iter().filter(|_| !shared.json) {
         edge.problems().try_for_each(|problem| output::print_line(&format!("{}: {problem}", edge.name)))?;
     }
+    for knock in knocks.iter().filter(|_| !shared.json) {
+        output::print_line(&format!("{}: {}", knock.name, refusal(knock, &edges)))?;
+    }
     Ok(())
 }
 
@@ -93,7 +126,12 @@ type Facts = Vec<(&'static str, Option<String>)>;
 pub(super) async fn status(AnyEdge { name, shared }: AnyEdge) -> Result<(), Failure> {
     let overview = shared.operator().await?.describe(name.clone()).await?;
     let (object, facts) = match (name.and(overview.edges.first()), &overview.uplink) {
-        (Some(edge), _) => (json!(edge), facts_of_edge(edge)),
+        (Some(edge), _) => {
+            let (mut object, fingerprint) = (json!(edge), overview.fingerprints.get(&edge.name).cloned());
+            object["fingerprint"] = json!(fingerprint);
+            let refused = overview.knocks.iter().map(|knock| ("problem", Some(refusal(knock, &overview.edges))));
+            (object, facts_of_edge(edge, fingerprint).into_iter().chain(refused).collect())
+        }
         (None, Some(uplink)) => (json!(uplink), facts_of_uplink(uplink)),
         (None, None) => {
             return Err(Failure::new("this site has not joined a core")
@@ -109,7 +147,7 @@ pub(super) async fn status(AnyEdge { name, shared }: AnyEdge) -> Result<(), Fail
     Ok(out.flush()?)
 }
 
-fn facts_of_edge(edge: &EdgeDescription) -> Facts {
+fn facts_of_edge(edge: &EdgeDescription, fingerprint: Option<String>) -> Facts {
     let renewal = if edge.renewal_pending { ", and a renewal is pending" } else { "" };
     let mut facts = vec![
         ("edge", Some(edge.name.clone())),
@@ -122,6 +160,7 @@ fn facts_of_edge(edge: &EdgeDescription) -> Facts {
         ("services", Some(edge.services.join(", ")).filter(|names| !names.is_empty())),
         ("limits", Some(shown_limits(edge.limits))),
         ("key", edge.key_since_ms.map(|ms| format!("in use since {}{renewal}", time::format(ms)))),
+        ("fingerprint", fingerprint),
         ("token valid until", edge.token_expires_ms.map(time::format)),
     ];
     facts.extend(edge.health.iter().flat_map(facts_of_health));
@@ -129,9 +168,14 @@ fn facts_of_edge(edge: &EdgeDescription) -> Facts {
     facts
 }
 
-fn facts_of_uplink(Uplink { name, connected_to, error, health }: &Uplink) -> Facts {
+fn facts_of_uplink(Uplink { name, connected_to, error, health, fingerprint }: &Uplink) -> Facts {
     let state = if connected_to.is_some() { "online" } else { "offline" };
-    let own = vec![("edge", Some(name.clone())), ("state", Some(state.to_owned())), ("core", connected_to.clone())];
+    let own = vec![
+        ("edge", Some(name.clone())),
+        ("state", Some(state.to_owned())),
+        ("core", connected_to.clone()),
+        ("fingerprint", Some(fingerprint.clone()).filter(|text| !text.is_empty())),
+    ];
     // The mirrors know their topics only once they have reached the core.
     let known = facts_of_health(health).into_iter().filter(|_| connected_to.is_some() || health.topics_up > 0);
     own.into_iter().chain(known).chain([("problem", error.clone())]).collect()

@@ -81,10 +81,11 @@ pub(super) struct Target {
 
 impl Target {
     pub async fn client(&self) -> Result<Client, Failure> {
-        let config = Bootstrap::of(self.to.clone()).with_file(self.to_config.clone()).config();
+        let named =
+            connect_to(Bootstrap::of(self.to.clone()).with_file(self.to_config.clone()).config(), "--to").await?;
         match &self.edge {
-            Some(edge) => connect_to(through_core(config, "--to", &format!("{edge}/{KAFKA}")).await?, "--to").await,
-            None => connect_to(config, "--to").await,
+            Some(edge) => connect_to(Operator(named).client_config_for_copies(edge).await?, "--to").await,
+            None => Ok(named),
         }
     }
 }

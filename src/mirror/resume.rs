@@ -2,28 +2,33 @@
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
-use tidemark_mirror::{Resumption, resume};
+use tidemark_mirror::{Resumption, resume, resume_continuing};
 
 use super::options::Target;
 use crate::{failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
+  tidemark mirror resume plant-7.sensors --continue --to core.example:9092
   tidemark mirror resume plant-7.sensors --new-name plant-7.sensors-2 --to core.example:9092
   tidemark mirror resume plant-7.sensors --overwrite --to core.example:9092
 
 A copy stops if its source topic was created again, lost the end of its log, or is on a replaced disk. \
-After this command, the mirror copies the source from its beginning.
+With --continue, the records that the copy lacks follow its old ones; the edge link does that by itself. Otherwise the \
+mirror copies the source from its beginning, also in place of a copy that has continued.
 
 With --json, one object:
   {\"topic\":\"plant-7.sensors\",\"copy\":\"plant-7.sensors-2\"}";
 
-/// Mirrors a stopped topic again, into an empty copy
+/// Mirrors a stopped topic again
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, group = ArgGroup::new("decision").required(true))]
 pub(crate) struct Resume {
     /// The stopped copy
     topic: String,
+    /// Keep the name and the records of the copy, and append those of the source
+    #[arg(long = "continue", group = "decision")]
+    continues: bool,
     /// Delete all records of the copy, and keep its name
     #[arg(long, group = "decision")]
     overwrite: bool,
@@ -39,6 +44,16 @@ pub(crate) struct Resume {
 
 impl Resume {
     pub(super) async fn run(self) -> Result<(), Failure> {
+        if self.continues {
+            let text = match resume_continuing(&self.target.client().await?, &self.topic).await? {
+                true => format!(
+                    "topic {} keeps its records; a running mirror appends the source's within a minute",
+                    self.topic
+                ),
+                false => format!("topic {} continues already, so nothing was changed", self.topic),
+            };
+            return Ok(output::result(self.json, &json!({ "topic": self.topic, "copy": self.topic }), &text)?);
+        }
         let resumption = self.new_name.clone().map_or(Resumption::Overwrite, Resumption::NewName);
         resume(&self.target.client().await?, &self.topic, &resumption).await?;
         let copy = self.new_name.as_ref().unwrap_or(&self.topic);

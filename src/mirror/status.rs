@@ -4,7 +4,12 @@ use std::{io::Write, time::Duration};
 
 use clap::Args;
 use serde_json::json;
-use tidemark_client::{Client, admin::MirrorState};
+use tidemark_client::{
+    Client,
+    admin::MirrorState,
+    wire::continuation::{BROKEN, OffsetMap},
+};
+use tidemark_link::{EdgeDescription, EdgeState, Operator};
 use tidemark_mirror::{Condition, CopyDetails, Mode, Report, status_details};
 
 use super::options::Target;
@@ -23,7 +28,10 @@ Examples:
 The figures are from the mirror's last report, and LAST CONTACT is the time of that report.
 
 With --json, a line per copy; values are null before the first report:
-  {\"topic\":\"plant-7.sensors\",\"mode\":\"exact\",\"state\":\"mirroring\",\"reason\":null,\"source_cluster\":\"abc\",\"source_topic\":\"sensors\",\"partitions\":1,\"lag_records\":0,\"lag_bytes\":0,\"lag_ms\":0,\"last_contact_ms\":1790000000000,\"trouble\":null,\"gaps\":[],\"deleted\":[],\"warning\":null}";
+  {\"topic\":\"plant-7.sensors\",\"mode\":\"exact\",\"state\":\"mirroring\",\"reason\":null,\"source_cluster\":\"abc\",\"source_topic\":\"sensors\",\"partitions\":1,\"lag_records\":0,\"lag_bytes\":0,\"lag_ms\":0,\"last_contact_ms\":1790000000000,\"trouble\":null,\"gaps\":[],\"deleted\":[],\"warning\":null}
+
+A copy that has continued after a break also has these members:
+  \"breaks\":[{\"at_ms\":1790000000000,\"cause\":\"…\"}],\"continues\":[{\"partition\":0,\"source_offset\":0,\"offset\":1500}]";
 
 /// The refresh interval of --watch.
 const WATCH_EVERY: Duration = Duration::from_secs(2);
@@ -64,10 +72,16 @@ impl Status {
             return Err(Failure::new(format!("topic {missing} is not a mirrored copy"))
                 .next("`tidemark mirror status` without a topic lists all copies"));
         }
+        // A mirror that has lost its link cannot report that. Without an answer, its silence shows it later.
+        let (operator, has_prefix) =
+            (Operator(target.clone()), copies.iter().any(|one| one.status.copy.topic.contains('.')));
+        let described =
+            if has_prefix { tokio::time::timeout(WATCH_EVERY, operator.describe(None)).await.ok() } else { None };
+        let edges = described.and_then(Result::ok).unwrap_or_default().edges;
         let mut out = output::stdout();
         if self.json {
             for status in &copies {
-                writeln!(out, "{}", line(status))?;
+                writeln!(out, "{}", line(status, &edges))?;
             }
             return Ok(out.flush()?);
         }
@@ -76,9 +90,25 @@ impl Status {
         }
         let head = ["TOPIC", "STATE", "SOURCE", "RECORDS BEHIND", "BYTES", "SECONDS", "LAST CONTACT", "MODE"];
         let mut rows = vec![head.map(str::to_owned).to_vec()];
-        rows.extend(copies.iter().map(row));
+        rows.extend(copies.iter().map(|details| row(details, &edges)));
         table(&mut out, if copies.is_empty() { &[] } else { &rows })?;
-        for CopyDetails { status, deleted, warning, .. } in &copies {
+        for details @ CopyDetails { status, deleted, warning, continuation, .. } in &copies {
+            if let Some(last) = continuation.breaks.last() {
+                writeln!(
+                    out,
+                    "{} had its last break at {}: {}",
+                    status.copy.topic,
+                    time::format(last.at_ms),
+                    last.cause
+                )?;
+            }
+            for OffsetMap { partition, source_offset, copy_offset, .. } in continued(details) {
+                writeln!(
+                    out,
+                    "{}-{partition} continues at offset {copy_offset} with offset {source_offset} of the source",
+                    status.copy.topic
+                )?;
+            }
             for (partition, offsets) in deleted {
                 let (topic, first, last) = (&status.copy.topic, offsets.start, offsets.end - 1);
                 writeln!(
@@ -94,7 +124,13 @@ impl Status {
                     gap.from
                 )?;
             }
-            for trouble in status.report.iter().flat_map(|report| &report.trouble).chain(warning) {
+            for trouble in status
+                .report
+                .iter()
+                .flat_map(|report| &report.trouble)
+                .chain(warning)
+                .filter(|_| !awaits_source(details))
+            {
                 writeln!(out, "{} has a problem: {trouble}", status.copy.topic)?;
             }
         }
@@ -106,8 +142,23 @@ fn mode(details: &CopyDetails) -> &'static str {
     if details.status.mode == Mode::Relay { "relay" } else { "exact" }
 }
 
-fn state(details: &CopyDetails) -> (&'static str, Option<&str>) {
+fn continued(CopyDetails { continuation, .. }: &CopyDetails) -> impl Iterator<Item = &OffsetMap> {
+    continuation.maps.iter().filter(|map| !continuation.breaks.is_empty() && map.stage != BROKEN)
+}
+
+fn awaits_source(details: &CopyDetails) -> bool {
+    details.condition == Condition::SourceMissing && details.status.copy.state == MirrorState::Waiting
+}
+
+fn state<'a>(details: &'a CopyDetails, edges: &[EdgeDescription]) -> (&'static str, Option<&'a str>) {
+    let prefix = details.status.copy.topic.split_once('.').map(|(prefix, _)| prefix);
+    let edge = edges.iter().find(|edge| Some(&*edge.name) == prefix).map(|edge| edge.state);
     match &details.status.copy.state {
+        MirrorState::Mirroring | MirrorState::Waiting if edge == Some(EdgeState::Revoked) => {
+            ("waiting", Some("its edge was revoked"))
+        }
+        MirrorState::Mirroring if edge == Some(EdgeState::Offline) => ("silent", Some("its edge is offline")),
+        _ if awaits_source(details) => ("waiting", Some("its source topic does not exist")),
         _ if details.condition == Condition::Stalled => ("stalled", None),
         _ if details.condition == Condition::Exited => ("waiting", Some("its mirror has exited")),
         _ if details.condition == Condition::Silent => ("silent", Some("its mirror has not reported for 3 minutes")),
@@ -120,9 +171,9 @@ fn state(details: &CopyDetails) -> (&'static str, Option<&str>) {
     }
 }
 
-fn row(details: &CopyDetails) -> Vec<String> {
+fn row(details: &CopyDetails, edges: &[EdgeDescription]) -> Vec<String> {
     let (status, source) = (&details.status, &details.status.copy.source);
-    let (state, why) = state(details);
+    let (state, why) = state(details, edges);
     let state = why.map_or_else(|| state.to_owned(), |why| format!("{state}: {why}"));
     let number =
         |value: fn(&Report) -> i64| status.report.as_ref().map_or("-".to_owned(), |report| value(report).to_string());
@@ -139,8 +190,8 @@ fn row(details: &CopyDetails) -> Vec<String> {
     ]
 }
 
-fn line(details: &CopyDetails) -> serde_json::Value {
-    let (state, why) = state(details);
+fn line(details: &CopyDetails, edges: &[EdgeDescription]) -> serde_json::Value {
+    let (state, why) = state(details, edges);
     let (status, source) = (&details.status, &details.status.copy.source);
     let deleted = details.deleted.iter();
     let deleted =
@@ -151,7 +202,7 @@ fn line(details: &CopyDetails) -> serde_json::Value {
         .iter()
         .map(|(partition, gap)| json!({ "partition": partition, "from": gap.from, "to": gap.to, "found_ms": gap.found_ms }))
         .collect();
-    json!({
+    let mut line = json!({
         "topic": status.copy.topic,
         "mode": mode(details),
         "state": state,
@@ -167,5 +218,12 @@ fn line(details: &CopyDetails) -> serde_json::Value {
         "gaps": gaps,
         "deleted": deleted.collect::<Vec<_>>(),
         "warning": details.warning,
-    })
+    });
+    if !details.continuation.breaks.is_empty() {
+        line["breaks"] =
+            details.continuation.breaks.iter().map(|one| json!({ "at_ms": one.at_ms, "cause": one.cause })).collect();
+        let place = |map: &OffsetMap| json!({ "partition": map.partition, "source_offset": map.source_offset, "offset": map.copy_offset });
+        line["continues"] = continued(details).map(place).collect();
+    }
+    line
 }

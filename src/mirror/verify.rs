@@ -76,6 +76,7 @@ fn explain(cause: Cause) -> (&'static str, &'static str) {
     match cause {
         Cause::NotCopiedYet => ("not_copied_yet", "they are not copied yet"),
         Cause::DeletedAtTarget => ("deleted_at_target", "the target has deleted them"),
+        Cause::BeforeBreak => ("before_break", "they are from before the source began again"),
         Cause::DeletedAtSource => ("deleted_at_source", "the source has deleted them"),
         _ => ("before_start", "they are from before the flow's start, `adopt` or `seek`"),
     }

@@ -39,6 +39,9 @@ pub(crate) struct Redrive {
     /// Only the records of this topic; may be repeated
     #[arg(long, short, value_name = "TOPIC")]
     topic: Vec<String>,
+    /// Read the letters from this topic, such as the copy of the source's letters after a promotion
+    #[arg(long, value_name = "TOPIC")]
+    dead_letters: Option<String>,
     /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
@@ -52,10 +55,10 @@ impl Redrive {
         let admin = client.admin();
         members(&admin, group).await?.ok_or_else(|| missing(group))?;
         let (settings, read) = (Settings::read(&admin, group).await?, topics(&admin, group).await?);
-        let letters = settings.text(DEAD_LETTER_TOPIC);
+        let letters = self.dead_letters.as_deref().unwrap_or_else(|| settings.text(DEAD_LETTER_TOPIC));
         if letters.is_empty() {
             return Err(Failure::new(format!("queue {group} keeps no dead letters, so it has only counted its dead records"))
-                .next(format!("`tidemark queue set {group} --dead-letters dlq.NAME` keeps later ones; `tidemark group reset` delivers all records again")));
+                .next(format!("`tidemark queue set {group} --dead-letters dlq.NAME` keeps later ones; `tidemark group reset` delivers all records again; after a promotion, --dead-letters TOPIC names the copy of the letters")));
         } else if let Some(other) = self.topic.iter().find(|topic| !read.contains(topic)) {
             return Err(Failure::new(format!("queue {group} has not read topic {other}")));
         }

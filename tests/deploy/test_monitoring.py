@@ -55,6 +55,8 @@ FAULTS = [
     ("CertificateExpiring", "certificate_expiry_days", "5+0"),
     ("ConsumerLagGrowing", "group_lag_records", "0+100"),
     ("RouteFailing", "routes_failing", "1+0"),
+    ("NeedsAttention", "problems", "1+0"),
+    ("RecordsLost", "losses", "1+0"),
     ("RestoreUnconfirmed", "retention_paused", "1+0"),
     ("EdgeOffline", "edge_online", "0+0"),
     ("EdgeProblem", "edge_problems", "1+0"),

@@ -32,6 +32,7 @@ pub(super) async fn list(call: &Call) -> Result<Value, Problem> {
     Ok(json!({
         "is_core": overview.is_core, "now_ms": call.bridge.now_ms(), "edges": overview.edges, "uplink": overview.uplink,
         "concerns": overview.concerns(),
+        "refused": overview.knocks,
     }))
 }
 

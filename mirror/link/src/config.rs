@@ -3,12 +3,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use tidemark_client::wire::{
-    copy_history::prefix_of_state_topic,
     edge::{DOWN_PREFIX, DOWN_TO_ALL_PREFIX, is_label},
+    own_topics::{OnLink, may_travel},
 };
 use tidemark_mirror::MirrorConfig;
-
-use tidemark_client::wire::devices::CORE_REGISTRY_TOPIC;
 
 use crate::{
     error::{Result, printable, refused},
@@ -115,7 +113,5 @@ pub(crate) fn name_at_edge<'a>(edge: &str, topic: &'a str) -> Option<&'a str> {
         true => topic,
         false => topic.strip_prefix(DOWN_PREFIX)?.strip_prefix(edge)?.strip_prefix('.')?,
     };
-    Some(name).filter(|name| {
-        (!name.starts_with("__") || *name == CORE_REGISTRY_TOPIC) && prefix_of_state_topic(name).is_none()
-    })
+    Some(name).filter(|name| may_travel(name, OnLink::Down))
 }

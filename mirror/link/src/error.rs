@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tidemark_client::{ClientError, ReadError};
 
 /// A text from another site is cut after this many bytes.
-const TEXT_BYTES_MAX: usize = 500;
+const TEXT_BYTES_MAX: usize = 800;
 
 /// What the receiver of an error should do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

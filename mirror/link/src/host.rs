@@ -1,10 +1,14 @@
 //! Everything that the link needs from its broker and its machine.
 
-use std::{io, net::IpAddr};
+use std::{io, net::IpAddr, sync::Arc};
 
 use futures_util::{future::BoxFuture, stream::BoxStream};
 use serde::{Deserialize, Serialize};
-use tidemark_client::{ClientConfig, Stream, wire::Secret};
+use tidemark_client::{
+    ClientConfig, Stream,
+    wire::{Secret, health::Loss},
+};
+use tidemark_mirror::CommandLedger;
 use tokio::sync::watch;
 
 /// A connection. One that is dropped before its shutdown counts as broken.
@@ -112,6 +116,36 @@ pub trait Host: Send + Sync {
 
     /// Writes a refused edge to the audit log.
     fn audit_refusal(&self, address: IpAddr, reason: &str);
+
+    /// Returns what `cluster status --check` finds in this cluster, without the link's own problems and without losses.
+    fn check(&self) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(async { Vec::new() })
+    }
+
+    /// Returns the losses that nobody has acknowledged.
+    fn open_losses(&self) -> Vec<Loss> {
+        Vec::new()
+    }
+
+    /// Returns the recorded losses of an edge that nobody has acknowledged, or `None` if the cluster records none.
+    fn open_losses_of(&self, _edge: &str) -> Option<Vec<Loss>> {
+        None
+    }
+
+    /// Whether the settings let copies continue when their sources begin again.
+    fn continues_copies(&self) -> bool {
+        true
+    }
+
+    /// Returns what knows the finished commands of this site's devices.
+    fn commands(&self) -> Option<Arc<dyn CommandLedger>> {
+        None
+    }
+
+    /// Returns a number that is new after each restore of a topic, and 0 before the first.
+    fn restore_of(&self, _topic: &str) -> i32 {
+        0
+    }
 }
 
 /// Splits `HOST:PORT`, and removes the brackets of an IPv6 address.

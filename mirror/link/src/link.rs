@@ -5,7 +5,11 @@ use std::{sync::Arc, time::Duration};
 use futures_util::{StreamExt, future::BoxFuture, stream::BoxStream};
 use tidemark_client::{
     Client,
-    wire::edge::{OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
+    wire::{
+        broker::{BrokerProblem, kind},
+        edge::{OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
+        health::{HealthSource, Loss},
+    },
 };
 use tokio::sync::watch;
 
@@ -46,7 +50,25 @@ pub struct Link {
     edge: Arc<Edge>,
 }
 
+impl HealthSource for Link {
+    fn problems(&self) -> Vec<BrokerProblem> {
+        let uplink = self.edge.uplink().filter(|_| self.edge.other_holder().is_none());
+        Overview { uplink, ..self.of_core() }
+            .concerns()
+            .into_iter()
+            .map(|concern| BrokerProblem::new(kind::EDGE, concern))
+            .collect()
+    }
+
+    fn losses(&self) -> Vec<Loss> {
+        self.edge.metrics.health().losses()
+    }
+}
+
 impl Link {
+    fn of_core(&self) -> Overview {
+        self.core.as_ref().map(|core| core.overview(None)).unwrap_or_default()
+    }
     /// Connects to the broker. Nothing else happens before [`Self::run`], which ends when `stopped` turns true.
     ///
     /// # Errors
@@ -84,8 +106,7 @@ impl Link {
 
     /// Returns the metrics as Prometheus text.
     pub fn metrics(&self) -> String {
-        let of_core = self.core.as_ref().map(|core| core.overview(None)).unwrap_or_default();
-        let overview = Overview { uplink: self.edge.uplink(), ..of_core };
+        let overview = Overview { uplink: self.edge.uplink(), ..self.of_core() };
         overview.metrics() + &overview.uplink.map(|_| self.edge.metrics.encode()).unwrap_or_default()
     }
 
@@ -111,7 +132,8 @@ impl Link {
                     core.run(edges).await;
                 }
             };
-            tokio::join!(streams, core, self.edge.run());
+            let of_own_edges = || self.of_core().concerns();
+            tokio::join!(streams, core, self.edge.run(&of_own_edges));
         })
     }
 
@@ -150,6 +172,9 @@ impl Link {
                     if self.core.is_some() { self.core().await?.describe(None).await? } else { Overview::default() };
                 Overview { uplink: self.edge.uplink_of_site().await, ..of_core }
             }
+            (Request::Admit(invitation, pin), TO_ALTER) => {
+                self.core().await?.admit_knock(&invitation, &pin, &caller).await?
+            }
             (Request::Change(change), TO_ALTER) => self.core().await?.change(change, &caller).await?,
             _ => return Err(refused("the stream was opened for another purpose")),
         };
@@ -159,12 +184,15 @@ impl Link {
     async fn serve_peer(&self, request: Request) -> Result<Opened> {
         match request {
             Request::Upward(request) => return self.edge.open(&Request::Service(request)).await,
-            Request::TimeAndSecret => return self.edge.open(&request).await,
+            Request::TimeAndSecret => return self.edge.open_time_and_secret().await,
+            Request::Knocks => return Ok(Opened::with(encode(&self.core().await?.knocks_here()))),
             Request::Describe(_) => return Ok(Opened::with(encode(&self.edge.uplink()))),
             Request::Service(request) => return self.core().await?.open_here(request).await,
             Request::Probe(name, clone) => self.core().await?.probe_here(&name, clone).await?,
             Request::Refresh => self.core().await?.refresh().await?,
-            Request::Kafka(_) | Request::Change(_) => return Err(refused("a broker must not send this request")),
+            Request::Kafka(_) | Request::Change(_) | Request::Admit(..) | Request::Losses(_) => {
+                return Err(refused("a broker must not send this request"));
+            }
         }
         Ok(Opened::with(Vec::new()))
     }

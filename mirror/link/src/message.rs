@@ -7,8 +7,7 @@
 //! ```
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use tidemark_client::wire::edge::is_label;
-use tidemark_client::wire::splice;
+use tidemark_client::wire::{edge::is_label, health::Loss, splice};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::{
@@ -42,6 +41,42 @@ pub(crate) struct Hello {
     pub release: String,
     pub timeout_ms: u64,
     pub services: Vec<String>,
+    /// Release 0.1.1 does not send this, and cannot continue copies.
+    pub past: Option<Past>,
+}
+
+/// What shows the core that an edge has lost some of its past.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Past {
+    /// The number of connections that the edge has stored. An older image of it has fewer.
+    pub links: u64,
+    /// A number that is new after each restore.
+    pub restore: i32,
+    /// Whether it has a copy of the core's registry of devices.
+    pub has_registry: bool,
+}
+
+/// A loss on its way to the core.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct SentLoss {
+    site: String,
+    id: String,
+    version: i64,
+    records: i64,
+    message: String,
+}
+
+impl SentLoss {
+    pub fn of(Loss { site, id, version, records, message, .. }: Loss) -> Self {
+        Self { site, id, version, records, message }
+    }
+
+    /// An edge can name neither another edge nor a loss that the core has found.
+    pub fn received_from(self, edge: &str) -> Loss {
+        let site = if self.site.is_empty() { edge.to_owned() } else { format!("{edge}/{}", self.site) };
+        Loss { site, version: self.version, records: self.records, ..Loss::new(format!("/{}", self.id), self.message) }
+    }
 }
 
 impl Hello {
@@ -89,6 +124,10 @@ pub(crate) struct Notice {
     pub next_pin: Option<String>,
     /// A number that the edge must repeat.
     pub ping: u64,
+    /// Whether the core's settings make copies stop when their sources begin again.
+    pub stops_copies: bool,
+    /// The fingerprint of the edge's losses that nobody has acknowledged, if the core records losses.
+    pub losses: Option<u64>,
     pub now_ms: i64,
 }
 
@@ -99,6 +138,8 @@ pub(crate) struct Report {
     pub health: Health,
     pub next_pin: Option<String>,
     pub pong: u64,
+    /// The number of connections that the edge has stored, with this one.
+    pub links: u64,
     pub now_ms: i64,
 }
 
@@ -120,7 +161,7 @@ pub struct Health {
     pub lag_up: i64,
     /// The offsets that wait to come down.
     pub lag_down: i64,
-    /// A sentence for each topic that is refused or held up.
+    /// A sentence for each topic that is refused or held up. A report also has what the edge's own check finds.
     pub problems: Vec<String>,
 }
 
@@ -141,6 +182,12 @@ pub(crate) enum Request {
     /// An operator asks about one edge, or about all.
     Describe(Option<String>),
     Change(Change),
+    /// An operator admits the key with this pin, which has knocked.
+    Admit(Invitation, String),
+    /// A broker asks another one which edges it has refused.
+    Knocks,
+    /// An edge reports its losses, and learns for each whether the core's operator has acknowledged it.
+    Losses(Vec<SentLoss>),
 }
 
 /// Asks for a stream to a service.
@@ -158,6 +205,8 @@ pub(crate) struct ServiceRequest {
     pub broker_address: String,
     /// For `kafka`: the ids, hosts and ports under which the client reaches the brokers.
     pub ports: Vec<(i32, String, u16)>,
+    /// For `kafka`: whether access to the copies that have come down is enough. Every edge allows that.
+    pub is_for_copies: bool,
 }
 
 /// What an operator can change in a core.

@@ -9,8 +9,9 @@ use tidemark_client::{
 };
 
 use crate::{
+    config::KAFKA,
     error::{ErrorKind, LinkError, Result, within},
-    message::{Change, Opened, Request, ServiceRequest, ask, encode, receive},
+    message::{Change, Invitation, Opened, Request, ServiceRequest, ask, encode, receive},
     mux,
     overview::Overview,
     port::ServicePort,
@@ -69,6 +70,25 @@ impl Operator {
         self.overview(TO_ALTER, Request::Change(change)).await
     }
 
+    /// Admits the key with a fingerprint from [`Overview::knocks`] as an edge. The invitation's validity has no effect.
+    ///
+    /// # Errors
+    /// As [`Self::change`].
+    pub async fn admit(&self, invitation: Invitation, fingerprint: String) -> Result<Overview> {
+        self.overview(TO_ALTER, Request::Admit(invitation, fingerprint)).await
+    }
+
+    /// Returns the settings of a client that can show and resume the copies which have gone down to an edge. The edge need not
+    /// expose its log.
+    ///
+    /// # Errors
+    /// As [`Self::check`].
+    pub async fn client_config_for_copies(&self, edge: &str) -> Result<ClientConfig> {
+        let request = ServiceRequest { service: format!("{edge}/{KAFKA}"), is_for_copies: true, ..Default::default() };
+        self.open(ServiceRequest { is_check: true, ..request.clone() }).await?;
+        Ok(self.client_config_by(request))
+    }
+
     /// Checks that a site offers a service now, without connecting to the service.
     ///
     /// # Errors
@@ -84,11 +104,14 @@ impl Operator {
 
     /// Returns the settings of a client of the service `SITE/kafka`.
     pub fn client_config(&self, service: &str) -> ClientConfig {
-        let (operator, name) = (self.clone(), service.to_owned());
+        self.client_config_by(ServiceRequest { service: service.to_owned(), ..Default::default() })
+    }
+
+    fn client_config_by(&self, request: ServiceRequest) -> ClientConfig {
+        let (operator, service) = (self.clone(), request.service.clone());
         let connector = Connector::new(move |address| {
-            let broker_address = if address == name { String::new() } else { address };
-            let (operator, request) =
-                (operator.clone(), ServiceRequest { service: name.clone(), broker_address, ..Default::default() });
+            let broker_address = if address == request.service { String::new() } else { address };
+            let (operator, request) = (operator.clone(), ServiceRequest { broker_address, ..request.clone() });
             async move { operator.open(request).await.map(|opened| opened.wire).map_err(io::Error::other) }
         });
         ClientConfig { connector, connect_timeout: STEP_MAX, ..ClientConfig::new([service]) }

@@ -1,6 +1,6 @@
 //! What a broker knows about its edges and its core, for commands and for metrics.
 
-use std::fmt::Write;
+use std::{collections::BTreeMap, fmt::Write};
 
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +29,29 @@ pub struct Overview {
     pub token: Option<String>,
     /// The brokers that have not confirmed a change. They apply it when they can read it.
     pub unconfirmed: Vec<i32>,
+    /// The keys that were refused lately, sorted by name.
+    pub knocks: Vec<Knock>,
+    /// The fingerprints of the keys of the edges, by name.
+    pub fingerprints: BTreeMap<String, String>,
+}
+
+/// The beginning of a warning about a loss.
+pub(crate) const LOSS: &str = "loss ";
+
+/// A key that was refused. Anybody who reaches the port can knock under any name.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Knock {
+    /// The name that it has given.
+    pub name: String,
+    /// The fingerprint of the key.
+    pub fingerprint: String,
+    /// The address from which it has connected.
+    pub address: String,
+    /// When it last tried.
+    pub at_ms: i64,
+    /// Why it was refused.
+    pub reason: String,
 }
 
 /// Where an edge stands.
@@ -103,6 +126,9 @@ pub struct Uplink {
     pub error: Option<String>,
     /// Its state.
     pub health: Health,
+    /// The fingerprint of its key.
+    #[serde(default)]
+    pub fingerprint: String,
 }
 
 /// A metric's name, its help, and its value for an edge.
@@ -136,11 +162,26 @@ impl Overview {
         for edge @ EdgeDescription { name, state, .. } in &self.edges {
             match state {
                 EdgeState::Offline => {
-                    all.push(format!("the edge {name} is offline; `tidemark edge status` there shows the cause"))
+                    all.push(format!("the edge {name} is offline; `tidemark edge status {name}` shows its last report"))
                 }
-                EdgeState::Online => all.extend(edge.problems().map(|problem| format!("the edge {name}: {problem}"))),
+                // The brokers list the losses.
+                EdgeState::Online => all.extend(
+                    edge.problems()
+                        .filter(|problem| !problem.starts_with(LOSS))
+                        .map(|problem| format!("the edge {name}: {problem}")),
+                ),
                 _ => {}
             }
+        }
+        let is_settled = |name: &str| {
+            self.edges
+                .iter()
+                .any(|edge| edge.name == name && matches!(edge.state, EdgeState::Online | EdgeState::Revoked))
+        };
+        if let Some(Knock { name, .. }) = self.knocks.iter().find(|knock| !is_settled(&knock.name)) {
+            all.push(format!(
+        "an edge that calls itself {name} is refused; `tidemark edge list` shows how to admit it, and `tidemark edge revoke {name}` keeps it out"
+    ));
         }
         all
     }
@@ -154,6 +195,13 @@ impl Overview {
             for (edge, value) in joined.clone().filter_map(|edge| Some((&edge.name, value(edge)?))) {
                 let _ = writeln!(page, "tidemark_edge_{name}{{edge=\"{edge}\"}} {value}");
             }
+        }
+        if self.is_core {
+            let (name, value) = ("tidemark_edges_refused", self.knocks.len());
+            let _ = writeln!(
+                page,
+                "# HELP {name} keys that this broker has refused lately\n# TYPE {name} gauge\n{name} {value}"
+            );
         }
         if let Some(uplink) = &self.uplink {
             let (name, value) = ("tidemark_link_up", u8::from(uplink.connected_to.is_some()));

@@ -6,7 +6,10 @@ use futures_util::future::BoxFuture;
 use tidemark_client::{
     Client, KafkaError,
     admin::NewTopic,
-    wire::edge::{AlterNamespaceRequest, PREPARE},
+    wire::{
+        edge::{AlterNamespaceRequest, PREPARE},
+        own_topics::{OwnTopic, REPLICAS},
+    },
 };
 use tokio::{
     sync::watch,
@@ -15,7 +18,7 @@ use tokio::{
 };
 
 use crate::{
-    config::{LinkConfig, Target, check_service},
+    config::{KAFKA, LinkConfig, Target, check_service},
     error::{ErrorKind, Result, printable, refused, temporary, within},
     host::{Caller, Host, Wire},
     key::Sealer,
@@ -29,7 +32,7 @@ pub(crate) const STEP_MAX: Duration = Duration::from_secs(30);
 pub(crate) const LOCAL_STEP_MAX: Duration = Duration::from_secs(5);
 /// Clocks that differ by more are worth a warning.
 pub(crate) const SKEW_MS_MAX: u64 = 60_000;
-const REPLICAS: usize = 3;
+
 const PREPARATION_PAUSE: Duration = Duration::from_millis(500);
 
 pub(crate) struct Site {
@@ -68,22 +71,14 @@ impl Site {
     }
 
     /// Creates the topic of a role, once the cluster's level allows the link.
-    pub async fn prepare_topic(&self, name: &str, partitions: i32) -> Result<()> {
+    pub async fn prepare_topic(&self, name: &str, declaration: &OwnTopic) -> Result<()> {
         let admin = self.client.admin();
         admin.alter_namespace(&AlterNamespaceRequest { action: PREPARE, ..Default::default() }).await?;
         if self.host.topic(name).is_some() {
             return Ok(());
         }
         let replicas = self.host.cluster().brokers.len().max(self.config.voters).clamp(1, REPLICAS);
-        let topic = NewTopic::new(name).partitions(partitions).replication_factor(replicas as i16);
-        let settings = [
-            ("cleanup.policy", "compact"),
-            ("segment.bytes", "4194304"),
-            ("max.message.bytes", "2097152"),
-            ("write.caching", "false"),
-            ("message.timestamp.type", "LogAppendTime"),
-        ];
-        let topic = settings.into_iter().fold(topic, |topic, (key, value)| topic.config(key, value));
+        let topic = NewTopic::own(name, declaration).replication_factor(replicas as i16);
         match admin.create_topics(&[topic], false).await?.pop() {
             Some((_, Err(error)))
                 if error.kafka_error().is_none_or(|error| error.code != KafkaError::TOPIC_ALREADY_EXISTS) =>
@@ -106,11 +101,17 @@ impl Site {
 
     /// Connects to one of this site's own services. Only its settings give the address.
     pub async fn open_exposed(&self, request: ServiceRequest) -> Result<Opened> {
-        let ServiceRequest { service, caller, is_check, broker_id, broker_address, ports } = request;
+        let ServiceRequest { service, caller, is_check, broker_id, broker_address, ports, is_for_copies } = request;
         let unknown = || refused(format!("the service {service} is not exposed; its site offers it with --expose"));
-        let target = self.config.exposed.0.get(check_service(&service)?.1).ok_or_else(unknown)?;
+        let (_, name) = check_service(&service)?;
+        let of_copies = (is_for_copies && name == KAFKA).then_some(&Target::Log { is_writable: false });
+        let target = self.config.exposed.0.get(name).or(of_copies).ok_or_else(unknown)?;
         let Caller { principal, address } = caller.ok_or_else(|| refused("the request names no caller"))?;
-        let kind = if *target == (Target::Log { is_writable: true }) { "CoreWriter" } else { "Core" };
+        let kind = match target {
+            Target::Log { is_writable: true } => "CoreWriter",
+            _ if of_copies.is_some() => "CoreMirror",
+            _ => "Core",
+        };
         let name = printable(principal.strip_prefix("User:").unwrap_or(&principal));
         let (caller, cluster) = (Caller { principal: format!("{kind}:{name}"), address }, self.host.cluster());
         let is_log = matches!(target, Target::Log { .. });

@@ -106,13 +106,11 @@ export function overviewPage(view) {
       .catch((error) => ({ edges: [], concerns: [`The edges cannot be checked. ${error.message}`] }));
     const edges = sites.edges.filter(({ state }) => state !== 'revoked');
     const map = edges.length > 0 && card('Edges', siteMap(edges, sites.now_ms), link(href('edges'), 'All edges'));
+    const further = sites.concerns.filter((concern) => cluster.concerns.every(({ message }) => message !== concern));
     const numbers = totals(cluster);
     chart.draw(traffic());
     return [
-      attention(
-        [...cluster.concerns, ...sites.concerns.map((message) => ({ urgent: false, message }))],
-        cluster.moving,
-      ),
+      attention([...cluster.concerns, ...further.map((message) => ({ urgent: false, message }))], cluster.moving),
       numbers,
       card('Brokers', table('Brokers', BROKERS, cluster.brokers), `Cluster ${cluster.cluster_id}`),
       throughput,

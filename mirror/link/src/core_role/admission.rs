@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, net::IpAddr, sync::Arc};
 
 use futures_util::StreamExt;
-use tidemark_client::wire::copy_history::STATE_TOPIC;
+use tidemark_client::wire::{copy_history::STATE_TOPIC, edge::DOWN_PREFIX, own_topics::CORE_DEVICES};
 use tokio::{task::JoinHandle, time::timeout};
 
 use super::{
@@ -46,7 +46,12 @@ impl Core {
         // Every handshake sees the latest keys, tokens and revocations, or is refused.
         let current = self.catch_up().await;
         let keys = CoreKeys::of(&self.registry.rows());
-        let key = keys.keys.iter().find(|key| key.pin == handshake.core_pin).map_or_else(|| keys.newest(), Ok)?;
+        let key = keys
+            .keys
+            .iter()
+            .chain(&keys.next)
+            .find(|key| key.pin == handshake.core_pin)
+            .map_or_else(|| keys.newest(), Ok)?;
         let (mut wire, pin) = handshake.finish(key.open(&self.site.sealer()?)?).await?;
         let hello: Hello = receive(&mut wire, SMALL_BYTES_MAX).await?;
         let (applicant, caller) = (
@@ -76,8 +81,9 @@ impl Core {
     async fn admit(&self, applicant: &Applicant<'_>, caller: &Caller) -> Result<()> {
         let (hello, now_ms, ancestors) = (applicant.hello, self.site.now_ms(), self.ancestors());
         let (name, prefix) = (&hello.name, format!("{}.", hello.name));
-        let before = EdgeRow::of(&self.registry.rows(), name)?;
-        let after = before.admit(applicant, now_ms)?;
+        let judged =
+            EdgeRow::of(&self.registry.rows(), name).and_then(|before| Ok((before.admit(applicant, now_ms)?, before)));
+        let (after, before) = judged.inspect_err(|error| self.note_knock(applicant, caller, error))?;
         if ancestors.contains(&hello.cluster) || ancestors.len() > ANCESTORS_MAX {
             return Err(refused("the link would close a cycle, because this site is the core itself or lies above it"));
         }
@@ -92,6 +98,7 @@ impl Core {
             rows::update(&self.registry, &mut decide).await?;
         }
         if after.pin != before.pin {
+            tracing::info!(edge = name, fingerprint = applicant.pin, "the edge has a new key");
             self.site.host.audit(
                 caller,
                 if hello.secret.is_some() { "edge joined" } else { "key of edge renewed" },
@@ -104,7 +111,12 @@ impl Core {
             separated
                 .map_err(|error| temporary(format!("the core cannot prepare the state topic of the edge: {error}")))?;
         }
-        Ok(())
+        // A restored core may lack the registry. The edge would keep its copy, with devices that nobody could lock out.
+        let registry = format!("{DOWN_PREFIX}{prefix}{}", CORE_DEVICES.name);
+        if hello.past.is_some_and(|past| past.has_registry) && self.site.host.topic(&registry).is_none() {
+            self.site.prepare_topic(&registry, &CORE_DEVICES).await?;
+        }
+        self.note_lost_past(hello).await
     }
 
     /// A new link replaces the current one, unless that belongs to another process which still responds. Two clones that

@@ -34,6 +34,11 @@ impl Core {
                 ("limits of edge changed", name.as_str(), Some(name))
             }
             Change::Revoke(name) => {
+                if self.all_knocks().await.iter().any(|knock| knock.name == *name) {
+                    let mut add =
+                        |rows: &_| vec![rows::put(EdgeRow::key(name), &EdgeRow::of(rows, name).unwrap_or_default())];
+                    self.registry.update(&mut add).await?;
+                }
                 self.edit(name, &|row| Ok(Some(EdgeRow { is_revoked: true, token: None, ..row }))).await?;
                 ("edge revoked", name.as_str(), Some(name))
             }
@@ -59,7 +64,7 @@ impl Core {
     }
 
     /// Returns the brokers that have not confirmed.
-    async fn refresh_all(&self) -> Vec<i32> {
+    pub(super) async fn refresh_all(&self) -> Vec<i32> {
         let running = self.brokers().into_iter().filter(|(.., is_up)| *is_up);
         let failures =
             running.map(|(id, ..)| async move { self.site.ask_peer(id, &Request::Refresh).await.err().map(|_| id) });
@@ -85,21 +90,20 @@ impl Core {
         rows::update(&self.registry, &mut decide).await
     }
 
-    async fn invite(&self, Invitation { name, valid_ms, limits, replaces, adopts }: &Invitation) -> Result<Token> {
-        let open_row = |rows: &_| match EdgeRow::of(rows, name).unwrap_or_default() {
-            row if row.is_member() && !replaces => Err(refused(format!(
-                "the edge {name} has already joined; add --replace to let new hardware take its place"
-            ))),
-            row => Ok(row),
-        };
-        open_row(&self.registry.rows())?;
-        self.alter_namespace(if *adopts { ADOPT } else { CLAIM }, name, *limits).await?;
+    /// Gives an edge its prefix and its limits.
+    pub(super) async fn claim_name(&self, invitation: &Invitation) -> Result<()> {
+        EdgeRow::open_for(&self.registry.rows(), invitation)?;
+        self.alter_namespace(if invitation.adopts { ADOPT } else { CLAIM }, &invitation.name, invitation.limits).await
+    }
+
+    async fn invite(&self, invitation @ Invitation { name, valid_ms, .. }: &Invitation) -> Result<Token> {
+        self.claim_name(invitation).await?;
         let (secret, mut core_pin) = (to_text(&random_bytes::<SECRET_BYTES>()?), String::new());
         let expires_ms = self.site.now_ms().saturating_add(*valid_ms);
         let mut decide = |rows: &_| {
             core_pin.clone_from(&CoreKeys::of(rows).newest()?.pin);
             let token = Some(OpenToken { digest: digest(secret.as_bytes()), expires_ms, core_pin: core_pin.clone() });
-            Ok(vec![rows::put(EdgeRow::key(name), &EdgeRow { token, ..open_row(rows)? })])
+            Ok(vec![rows::put(EdgeRow::key(name), &EdgeRow { token, ..EdgeRow::open_for(rows, invitation)? })])
         };
         rows::update(&self.registry, &mut decide).await?;
         Ok(Token { name: name.clone(), addresses: self.addresses(), core_pin, secret: secret.into() })

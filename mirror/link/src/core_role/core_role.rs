@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tidemark_client::{CompactedTable, wire::edge::CORE_TOPIC};
+use tidemark_client::{
+    CompactedTable,
+    wire::{edge::CORE_TOPIC, own_topics::EDGES},
+};
 use tidemark_system::Mutex;
 use tokio::{
     sync::Notify,
@@ -19,6 +22,7 @@ use crate::{
     host::Incoming,
     key::StoredKey,
     mux::UnreadBudget,
+    overview::Knock,
     rows,
     site::{Readiness, Site},
 };
@@ -42,15 +46,17 @@ pub(crate) struct Core {
     /// By `SITE/NAME`: each open stream that this broker has routed there holds a clone.
     pub(super) loads: Mutex<BTreeMap<String, Arc<()>>>,
     pub(super) budget: Arc<UnreadBudget>,
+    /// The keys that this broker has refused, the latest last.
+    pub(super) knocks: Mutex<Vec<Knock>>,
 }
 
 impl Core {
     pub fn new(site: Arc<Site>) -> Arc<Self> {
         let [registry, presences] =
             [0, 1].map(|partition| CompactedTable::new(site.client.clone(), CORE_TOPIC, partition));
-        let (unstored, has_unstored, sessions, loads) = Default::default();
+        let (unstored, has_unstored, sessions, loads, knocks) = Default::default();
         let (readiness, budget) = (Readiness::new(), UnreadBudget::new(UNREAD_BYTES_MAX));
-        Arc::new(Self { site, readiness, registry, presences, unstored, has_unstored, sessions, loads, budget })
+        Arc::new(Self { site, readiness, registry, presences, unstored, has_unstored, sessions, loads, budget, knocks })
     }
 
     /// Serves until the broker stops.
@@ -98,7 +104,7 @@ impl Core {
 
     async fn prepare(&self) -> Result<()> {
         let Site { config, process, .. } = &*self.site;
-        self.site.prepare_topic(CORE_TOPIC, 2).await?;
+        self.site.prepare_topic(CORE_TOPIC, &EDGES).await?;
         self.renew_key(false).await?;
         let own =
             BrokerRow { process: *process, addresses: config.advertised.clone(), services: config.exposed.names() };
@@ -109,12 +115,15 @@ impl Core {
     /// Makes a new key if one is due or demanded, and removes those that no edge needs.
     pub(super) async fn renew_key(&self, is_demanded: bool) -> Result<()> {
         let (key, now_ms) = (StoredKey::generate(&self.site.sealer()?)?, self.site.now_ms());
+        let spare = StoredKey::generate(&self.site.sealer()?)?;
         let mut decide = |rows: &_| {
             let mut keys = CoreKeys::of(rows);
             if is_demanded || keys.is_due(now_ms) {
-                keys.keys.push(key.clone());
+                // Whoever has stolen the current key has the next one, too.
+                keys.keys.push(keys.next.take().filter(|_| !is_demanded).unwrap_or_else(|| key.clone()));
                 keys.renewed_ms = now_ms;
             }
+            keys.next.get_or_insert_with(|| spare.clone());
             keys.prune(rows);
             vec![rows::put(KEYS, &keys)]
         };

@@ -10,17 +10,22 @@ use super::{
 use crate::{
     config::{KAFKA, name_at_edge},
     error::Result,
-    overview::{EdgeDescription, EdgeState, Overview},
+    overview::{EdgeDescription, EdgeState, LOSS, Overview},
     rows,
     site::SKEW_MS_MAX,
 };
+
+/// The warnings about an edge name no more losses.
+const LOSSES_SHOWN_MAX: usize = 5;
 
 impl Core {
     /// Describes one edge or all, from the latest rows.
     pub async fn describe(&self, edge: Option<&str>) -> Result<Overview> {
         self.catch_up().await?;
         edge.map(|name| EdgeRow::of(&self.registry.rows(), name)).transpose()?;
-        Ok(self.overview(edge))
+        let mut knocks = self.all_knocks().await;
+        knocks.retain(|knock| edge.is_none_or(|name| knock.name == name));
+        Ok(Overview { knocks, ..self.overview(edge) })
     }
 
     /// Describes one edge or all, from the rows that this broker has read.
@@ -61,16 +66,38 @@ impl Core {
                 name,
             }
         };
+        let fingerprints = edges.iter().filter_map(|(name, row)| Some((name.clone(), row.pin.clone()?))).collect();
         let edges = edges.into_iter().map(describe).collect();
         let mut services: Vec<String> =
             brokers.into_iter().flat_map(|(_, row, _)| row.services).filter(|name| name != KAFKA).collect();
         services.sort();
         services.dedup();
-        Overview { is_core: true, now_ms, edges, rules, services, ..Overview::default() }
+        Overview {
+            is_core: true,
+            now_ms,
+            edges,
+            rules,
+            services,
+            fingerprints,
+            knocks: self.knocks_here(),
+            ..Overview::default()
+        }
     }
 
     fn warnings(&self, name: &str, last: Option<&Presence>) -> Vec<String> {
-        let mut warnings = Vec::new();
+        let losses = self.site.host.open_losses_of(name).unwrap_or_default();
+        let shown = losses.iter().take(LOSSES_SHOWN_MAX).map(|loss| {
+            format!("{LOSS}{}: {}", loss.code(), if loss.site == name { loss.message.clone() } else { loss.describe() })
+        });
+        let mut warnings: Vec<String> = shown.collect();
+        if let (Some(last), more @ 1..) = (warnings.last_mut(), losses.len().saturating_sub(LOSSES_SHOWN_MAX)) {
+            *last += &format!("; `tidemark cluster losses --edge {name}` lists {more} more");
+        }
+        let of_old_release = last.filter(|last| last.hello.past.is_none()).and_then(|last| last.health.as_ref());
+        if of_old_release.is_some_and(|health| health.problems.iter().any(|problem| problem.contains("mirror resume")))
+        {
+            warnings.push("its release cannot continue a stopped copy; after an upgrade to Tidemark 0.2.0 or later, it does so by itself".to_owned());
+        }
         if let Some(address) = last.and_then(|last| last.clone.as_ref()) {
             warnings.push(format!(
                 "a process at {address} with a cloned data directory was refused; give it a token of its own"

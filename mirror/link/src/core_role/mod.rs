@@ -9,6 +9,8 @@ mod changes;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod core_role;
 mod description;
+mod knocks;
+mod losses;
 mod presence;
 mod registry;
 mod routing;

@@ -11,7 +11,7 @@ use tidemark_client::Rows;
 use crate::{
     error::{ErrorKind, LinkError, Result, printable, refused, temporary},
     key::{StoredKey, digest},
-    message::Hello,
+    message::{Hello, Invitation},
     rows,
 };
 
@@ -28,6 +28,9 @@ const CORE_KEY_AGE_MS_MAX: u64 = 365 * DAY_MS;
 pub(super) struct CoreKeys {
     pub keys: Vec<StoredKey>,
     pub renewed_ms: i64,
+    /// The key of the next yearly renewal. It is made a year ahead, so that the backups from before the renewal have it.
+    #[serde(default)]
+    pub next: Option<StoredKey>,
 }
 
 impl CoreKeys {
@@ -107,6 +110,16 @@ impl EdgeRow {
         let name = printable(name);
         rows::get(rows, &Self::key(&name))
             .ok_or_else(|| refused(format!("the core has no edge named {name}; `tidemark edge invite {name}` adds it")))
+    }
+
+    /// Returns the row that an invitation may change.
+    pub fn open_for(rows: &Rows, Invitation { name, replaces, .. }: &Invitation) -> Result<Self> {
+        match Self::of(rows, name).unwrap_or_default() {
+            row if row.is_member() && !replaces => Err(refused(format!(
+                "the edge {name} has already joined; add --replace to let new hardware take its place"
+            ))),
+            row => Ok(row),
+        }
     }
 
     pub fn is_member(&self) -> bool {

@@ -78,7 +78,7 @@ impl Core {
     }
 
     /// Returns the brokers through which a site's service can be reached now.
-    fn brokers_for(&self, site: &str, name: &str) -> Result<Vec<i32>> {
+    fn brokers_for(&self, site: &str, name: &str, is_for_copies: bool) -> Result<Vec<i32>> {
         let (brokers, name) = (self.brokers(), &name.to_owned());
         let form = if name == KAFKA { "" } else { "=HOST:PORT" };
         let hidden = || refused(format!("the site {site} does not expose {name}; start it with --expose {name}{form}"));
@@ -91,6 +91,9 @@ impl Core {
         }
         match self.presence(site).filter(|presence| presence.is_online(&brokers)) {
             Some(presence) if presence.hello.services.contains(name) => Ok(vec![presence.broker]),
+            Some(presence) if is_for_copies && name == KAFKA && presence.hello.past.is_some() => {
+                Ok(vec![presence.broker])
+            }
             Some(_) => Err(hidden()),
             None => Err(temporary(format!("the edge {site} is offline"))),
         }
@@ -117,7 +120,7 @@ impl Core {
             let (mut ways, mut failure) =
                 (Vec::new(), temporary(format!("no provider of {name} is online and exposes it")));
             for site in sites {
-                match self.brokers_for(&site, name) {
+                match self.brokers_for(&site, name, request.is_for_copies) {
                     Ok(brokers) => ways.extend(brokers.into_iter().map(|broker| (format!("{site}/{name}"), broker))),
                     Err(error) if named_site.is_some() => return Err(error),
                     Err(_) => {}

@@ -44,6 +44,8 @@ pub(super) struct Session {
     /// The last number that the edge was asked to repeat, and the last that it has repeated.
     ping: watch::Sender<u64>,
     pong: watch::Sender<u64>,
+    /// It is held while losses are recorded, which limits how often an edge changes the metadata.
+    recording: tokio::sync::Mutex<()>,
 }
 
 impl Core {
@@ -57,8 +59,16 @@ impl Core {
         (presence.is_connected, presence.seen_ms) = (true, self.site.now_ms());
         self.publish(&presence);
         tracing::info!(edge = name, address = presence.address, "the edge is connected");
-        let (ping, pong) = Default::default();
-        let session = Arc::new(Session { name: name.clone(), caller, mux, presence: Mutex::new(presence), ping, pong });
+        let (ping, pong, recording) = Default::default();
+        let session = Arc::new(Session {
+            name: name.clone(),
+            caller,
+            mux,
+            presence: Mutex::new(presence),
+            ping,
+            pong,
+            recording,
+        });
         if let Some(older) = sessions.insert(name, session.clone()) {
             older.mux.close("a newer link has replaced it");
         }
@@ -146,6 +156,11 @@ impl Core {
             down: host.fingerprint(&format!("{DOWN_PREFIX}{name}.")) ^ host.fingerprint(DOWN_TO_ALL_PREFIX),
             renews: row.is_renewal_due(self.site.now_ms()),
             next_pin: row.next_pin,
+            stops_copies: !host.continues_copies(),
+            losses: host.open_losses_of(name).map(|open| {
+                BuildHasherDefault::<DefaultHasher>::default()
+                    .hash_one(Vec::from_iter(open.iter().map(|loss| (&loss.id, loss.version))))
+            }),
             ping: *session.ping.borrow(),
             now_ms: 0,
         })
@@ -175,12 +190,14 @@ impl Core {
 
     async fn read_reports(&self, session: &Session, mut reader: ReadHalf<Wire>) -> Result<Infallible> {
         loop {
-            let Report { mut health, next_pin, pong, now_ms: their_ms } = receive(&mut reader, SMALL_BYTES_MAX).await?;
+            let Report { mut health, next_pin, pong, links, now_ms: their_ms } =
+                receive(&mut reader, SMALL_BYTES_MAX).await?;
             session.pong.send_replace(pong);
             health.problems.iter_mut().for_each(|problem| *problem = printable(problem));
             let (now_ms, row) = (self.site.now_ms(), self.row_of(session)?);
             let pin = {
                 let mut presence = session.presence.lock();
+                presence.hello.past.iter_mut().for_each(|past| past.links = links);
                 (presence.health, presence.skew_ms, presence.seen_ms) =
                     (Some(health), Some(their_ms.saturating_sub(now_ms)), now_ms);
                 self.publish(&presence);
@@ -216,7 +233,7 @@ impl Core {
         }
     }
 
-    async fn serve_stream(&self, Session { name, caller, .. }: &Session, mut wire: Wire) {
+    async fn serve_stream(&self, Session { name, caller, recording, .. }: &Session, mut wire: Wire) {
         let outcome = match read_request(&mut wire).await {
             Ok(Request::Kafka(address)) => {
                 let connecting = self.site.host.connect_broker(&address, caller, Vec::new());
@@ -226,6 +243,11 @@ impl Core {
                 .site
                 .sealer()
                 .map(|sealer| Opened::with(encode(&(self.site.now_ms(), sealer.0.for_edge(name).expose())))),
+            Ok(Request::Losses(losses)) => {
+                let _recording = recording.lock().await;
+                let (taken, ()) = tokio::join!(self.take_losses(name, losses), sleep(PAUSE));
+                taken.map(|acknowledged| Opened::with(encode(&acknowledged)))
+            }
             Ok(Request::Service(request)) => {
                 match self.open_service(ServiceRequest { caller: Some(caller.clone()), ..request }, Some(name)).await {
                     Ok((opened, service)) => {

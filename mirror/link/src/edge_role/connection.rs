@@ -42,6 +42,7 @@ impl Edge {
             ended = self.read_notices(reader, membership, &answers) => ended,
             ended = self.send_reports(writer, to_send) => ended,
             () = self.follow_own_topics() => Ok(()),
+            () = async { self.count_link().await; self.keep_sending_losses().await } => Ok(()),
             () = self.await_token() => Ok(()),
         }
     }
@@ -90,9 +91,10 @@ impl Edge {
                     "this machine's clock differs from the core's, whose retention goes by the timestamps of the records"
                 );
             }
+            self.site_health.lock().core_losses = notice.losses;
             let mut mirrors = self.mirrors.lock();
             mirrors.take_if(|running| !running.are_for(&own));
-            mirrors.get_or_insert_with(|| Mirrors::start(self, &own)).follow(self, last.as_ref(), &notice);
+            mirrors.get_or_insert_with(|| Mirrors::start(self, &own, &notice)).follow(self, last.as_ref(), &notice);
             last = Some(notice);
         }
     }
@@ -118,7 +120,13 @@ impl Edge {
         let mut last: Option<(Report, Instant)> = None;
         loop {
             let (pong, next_pin) = answers.borrow_and_update().clone();
-            let report = Report { health: self.health(), next_pin, pong, now_ms: self.site.host.machine_ms() };
+            let report = Report {
+                health: self.health_for_core(),
+                next_pin,
+                pong,
+                links: self.past().links,
+                now_ms: self.site.host.machine_ms(),
+            };
             if last.as_ref().is_none_or(|(last, at)| is_news(&report, last, at.elapsed())) {
                 send(&mut writer, encode(&report)).await?;
                 last = Some((report, Instant::now()));
@@ -146,12 +154,17 @@ impl Edge {
     }
 }
 
-/// The free space counts as changed by a twentieth or more.
+/// The free space counts as changed by a twentieth or more, and a problem if more than its figures has changed.
 fn is_news(report: &Report, last: &Report, elapsed: Duration) -> bool {
     let (free, free_before) = (report.health.free_bytes.unwrap_or(0), last.health.free_bytes.unwrap_or(0));
+    let outline = |health: &Health| {
+        let problems =
+            health.problems.iter().map(|problem| problem.replace(|one: char| one.is_ascii_digit(), "")).collect();
+        Health { free_bytes: None, problems, ..*health }
+    };
     elapsed >= REPEAT_INTERVAL
-        || (report.pong, &report.next_pin) != (last.pong, &last.next_pin)
-        || Health { free_bytes: last.health.free_bytes, ..report.health.clone() } != last.health
+        || (report.pong, report.links, &report.next_pin) != (last.pong, last.links, &last.next_pin)
+        || outline(&report.health) != outline(&last.health)
         || free.abs_diff(free_before) > free_before / 20
         || report.now_ms.abs_diff(last.now_ms.saturating_add(elapsed.as_millis() as i64)) > JUMP_MS_MIN
 }

@@ -16,8 +16,9 @@ use crate::{
 
 /// How long one address may take up to the end of TLS.
 const CONNECT_MAX: Duration = Duration::from_secs(20);
-/// A refusal lasts until somebody acts, and each attempt costs a few kilobytes.
-const REFUSAL_PAUSE: Duration = Duration::from_secs(600);
+/// A refusal lasts until somebody acts, and each attempt costs a few kilobytes. The pause is a quarter of the time since
+/// the first refusal, within these limits.
+const REFUSAL_PAUSES: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(600)];
 /// A link that ends sooner counts as a failure, so that the pauses grow.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
 /// The most reasons that are remembered between two connections.
@@ -33,12 +34,13 @@ pub(super) struct Admitted {
 impl Edge {
     /// Never returns.
     pub(super) async fn keep_connected(self: &Arc<Self>) {
-        let (mut failures, mut logged) = (0_u32, Vec::new());
+        let (mut failures, mut logged, mut refused_since) = (0_u32, Vec::new(), None);
         loop {
             let mut kind = ErrorKind::Temporary;
             match self.connect(&mut logged).await {
                 Ok(admitted) => {
                     logged.clear();
+                    refused_since = None;
                     let begun = Instant::now();
                     if let Err(error) = self.serve(admitted).await {
                         tracing::warn!("the link to the core has ended, and the edge connects again: {error}");
@@ -52,7 +54,10 @@ impl Edge {
             failures = failures.saturating_add(1);
             let pause = match kind {
                 ErrorKind::Temporary => reconnect_pause(failures, self.site.client.environment()),
-                ErrorKind::Refused | ErrorKind::UnknownKey | ErrorKind::Denied | ErrorKind::NoLink => REFUSAL_PAUSE,
+                ErrorKind::Refused | ErrorKind::UnknownKey | ErrorKind::Denied | ErrorKind::NoLink => {
+                    (refused_since.get_or_insert_with(Instant::now).elapsed() / 4)
+                        .clamp(REFUSAL_PAUSES[0], REFUSAL_PAUSES[1])
+                }
                 // A clone that kept dialling would take over during the next outage of the original.
                 ErrorKind::Cloned => Duration::MAX,
             };
@@ -160,6 +165,7 @@ impl Edge {
             release: env!("CARGO_PKG_VERSION").to_owned(),
             timeout_ms: config.timeout.as_millis() as u64,
             services: config.exposed.names(),
+            past: Some(self.past()),
         };
         let secured = async {
             let unusable =

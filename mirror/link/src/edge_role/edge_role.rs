@@ -2,17 +2,23 @@
 
 use std::sync::Arc;
 
-use tidemark_client::{CompactedTable, wire::edge::EDGE_TOPIC};
+use tidemark_client::{
+    CompactedTable,
+    wire::{edge::EDGE_TOPIC, own_topics::LINK},
+};
 use tidemark_mirror::Metrics;
 use tidemark_system::Mutex;
 
-use super::mirrors::{LINK_IS_DOWN, Mirrors};
+use super::{
+    health::SiteHealth,
+    mirrors::{LINK_IS_DOWN, Mirrors},
+};
 use crate::{
     error::{LinkError, Result, temporary, within},
     message::{BYTES_MAX, Health, Opened, Request, ServiceRequest, ask, encode, receive},
     mux::Mux,
     overview::Uplink,
-    site::{Readiness, STEP_MAX, Site},
+    site::{LOCAL_STEP_MAX, Readiness, STEP_MAX, Site},
 };
 
 pub(crate) struct Edge {
@@ -25,13 +31,23 @@ pub(crate) struct Edge {
     /// They keep running between two connections, so a reconnect costs no change of the core's metadata.
     pub(super) mirrors: Mutex<Option<Mirrors>>,
     pub metrics: Metrics,
+    pub(super) site_health: Mutex<SiteHealth>,
 }
 
 impl Edge {
     pub fn new(site: Arc<Site>) -> Arc<Self> {
         let (table, (link, error, mirrors)) =
             (CompactedTable::new(site.client.clone(), EDGE_TOPIC, 0), Default::default());
-        Arc::new(Self { site, readiness: Readiness::new(), table, link, error, mirrors, metrics: Metrics::default() })
+        Arc::new(Self {
+            site,
+            readiness: Readiness::new(),
+            table,
+            link,
+            error,
+            mirrors,
+            metrics: Metrics::default(),
+            site_health: Mutex::default(),
+        })
     }
 
     fn is_edge(&self) -> bool {
@@ -44,7 +60,7 @@ impl Edge {
     }
 
     /// Returns the holder if it is another broker.
-    fn other_holder(&self) -> Option<i32> {
+    pub fn other_holder(&self) -> Option<i32> {
         self.holder().map(|(id, _)| id).filter(|id| *id != self.site.config.broker_id)
     }
 
@@ -54,11 +70,11 @@ impl Edge {
     }
 
     /// Serves until the broker stops.
-    pub async fn run(self: &Arc<Self>) {
+    pub async fn run(self: &Arc<Self>, of_own_edges: &(dyn Fn() -> Vec<String> + Sync)) {
         let mut work = Box::pin(async {
             self.await_metadata(&|| self.is_edge()).await;
             self.readiness.reach(&|| Box::pin(self.prepare())).await;
-            tokio::join!(self.table.follow(), self.follow_ancestors(), self.hold_while_leading());
+            tokio::join!(self.table.follow(), self.follow_ancestors(), self.hold_while_leading(of_own_edges));
         });
         self.site.until_stopped(Box::pin(&mut work)).await;
         // The work is not dropped yet, so the mirrors can use its connection to tell the core that they exit.
@@ -70,7 +86,7 @@ impl Edge {
     }
 
     async fn prepare(&self) -> Result<()> {
-        self.site.prepare_topic(EDGE_TOPIC, 1).await?;
+        self.site.prepare_topic(EDGE_TOPIC, &LINK).await?;
         match &self.site.config.token {
             Some(token) => self.store_token(token).await,
             None => Ok(self.table.catch_up().await?),
@@ -85,13 +101,14 @@ impl Edge {
         }
     }
 
-    async fn hold_while_leading(self: &Arc<Self>) {
+    async fn hold_while_leading(self: &Arc<Self>, of_own_edges: &(dyn Fn() -> Vec<String> + Sync)) {
         let leads = || self.holder().is_some() && self.other_holder().is_none();
         let follows = || !leads();
         loop {
             self.await_metadata(&leads).await;
             tokio::select! {
                 () = Box::pin(self.keep_connected()) => {}
+                () = self.keep_checking(of_own_edges) => {}
                 () = self.await_metadata(&follows) => tracing::info!("this broker no longer holds the link to the core"),
             }
             *self.mirrors.lock() = None;
@@ -120,10 +137,22 @@ impl Edge {
         }
     }
 
+    /// The core's commands wait for its time, so this also keeps an older image of the site from delivering finished ones.
+    pub async fn open_time_and_secret(&self) -> Result<Opened> {
+        let informed = self
+            .mirrors
+            .lock()
+            .as_ref()
+            .map(Mirrors::knows_finished_commands)
+            .ok_or_else(|| temporary(LINK_IS_DOWN))?;
+        within(LOCAL_STEP_MAX, "the downward mirror", informed).await?;
+        self.open(&Request::TimeAndSecret).await
+    }
+
     pub async fn time_and_secret(&self) -> Result<(i64, String)> {
         let mut opened = match self.other_holder() {
             Some(holder) => self.site.ask_peer(holder, &Request::TimeAndSecret).await?,
-            None => self.open(&Request::TimeAndSecret).await?,
+            None => self.open_time_and_secret().await?,
         };
         receive(&mut opened.wire, BYTES_MAX).await
     }
@@ -142,11 +171,11 @@ impl Edge {
     /// Describes the link as this broker sees it, unless the site is no edge.
     pub fn uplink(&self) -> Option<Uplink> {
         let identity = self.is_edge().then(|| self.identity())?;
-        let name = identity.current.or(identity.pending).map(|own| own.name);
+        let (name, fingerprint) = identity.current.or(identity.pending).map(|own| (own.name, own.key.pin)).unzip();
         let name = name.or_else(|| Some(self.site.config.token.as_ref()?.name.clone())).unwrap_or_default();
         let connected_to = self.link.lock().as_ref().map(|(_, address)| address.clone());
         let error = self.readiness.now().err().or_else(|| self.error.lock().clone()).map(|error| error.message);
-        Some(Uplink { name, connected_to, error, health: self.health() })
+        Some(Uplink { name, connected_to, error, health: self.health(), fingerprint: fingerprint.unwrap_or_default() })
     }
 
     /// Describes the link as its holder sees it.

@@ -1,16 +1,20 @@
 //! What an edge stores about itself and its core. Each key is stored before the core hears of it.
 
 use serde::{Deserialize, Serialize};
+use tidemark_client::wire::own_topics::{CORE_DEVICES, LINK};
 
 use super::Edge;
 use crate::{
     error::{Result, temporary},
     key::{StoredKey, digest},
+    message::Past,
     rows,
     token::Token,
 };
 
 const ROW: &str = "identity";
+/// The number of connections so far.
+const LINKS: &str = "links";
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -44,6 +48,19 @@ pub(super) struct Membership {
 impl Edge {
     pub(super) fn identity(&self) -> Identity {
         rows::get(&self.table.rows(), ROW).unwrap_or_default()
+    }
+
+    pub(super) fn past(&self) -> Past {
+        let (links, host) = (rows::get(&self.table.rows(), LINKS).unwrap_or(0), &self.site.host);
+        Past { links, restore: host.restore_of(LINK.name), has_registry: host.topic(CORE_DEVICES.name).is_some() }
+    }
+
+    /// Counts a connection. A site whose disk is full needs its link all the more, so a failure changes nothing.
+    pub(super) async fn count_link(&self) {
+        let links = self.past().links.saturating_add(1);
+        if let Err(error) = self.table.update(&mut |_| vec![rows::put(LINKS, &links)]).await {
+            tracing::debug!(%error, "the connection cannot be counted");
+        }
     }
 
     async fn edit(&self, edit: &(dyn Fn(&mut Identity) + Sync)) -> Result<()> {

@@ -1,14 +1,25 @@
 //! The two mirrors of an edge, which both run here in exact mode, and the rules that choose their topics.
 
-use std::{fmt, io, sync::Arc, time::Duration};
+use std::{
+    fmt, io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
-use futures_util::FutureExt;
-use tidemark_client::wire::devices::REGISTRY_TOPIC;
+use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{
     ClientConfig, Connector,
-    wire::edge::{CORE_TOPIC, DOWN_PREFIX},
+    wire::{
+        edge::{CORE_TOPIC, DOWN_PREFIX},
+        own_topics::{OnLink, is_reserved, may_travel},
+    },
 };
-use tidemark_mirror::{MirrorConfig, Selection, Summary, Supervision, TopicRule, run_supervised};
+use tidemark_mirror::{
+    MirrorConfig, Recovery, Selection, Summary, Supervision, TopicRule, WorkReports, run_recovering,
+};
 use tokio::{
     sync::{oneshot, watch},
     task::JoinHandle,
@@ -17,7 +28,7 @@ use tokio::{
 use super::{Edge, identity::Membership};
 use crate::{
     config::{CORE, name_at_edge},
-    error::printable,
+    error::{Result, printable, temporary},
     message::{Health, Notice, Request},
     site::{STEP_MAX, Site},
     tasks,
@@ -52,10 +63,13 @@ impl TopicRule for Direction {
         }
         let Site { host, config, .. } = &*self.site;
         let source = host.topic(topic).and_then(|topic| topic.source);
-        let came_down = source.is_some_and(|(cluster, name)| cluster == self.core_id && name.starts_with(DOWN_PREFIX));
+        let came_down = source.is_some_and(|(cluster, name)| {
+            // A copy names the former core until it has continued.
+            (cluster == self.core_id && name.starts_with(DOWN_PREFIX)) || name_at_edge(&self.name, &name) == Some(topic)
+        });
         let goes_down = topic.starts_with(DOWN_PREFIX) && host.topic(CORE_TOPIC).is_some();
         let is_selected = config.mirror.as_ref().is_none_or(|mirror| mirror.selection.contains(topic));
-        topic == REGISTRY_TOPIC || (is_selected && !topic.starts_with("__") && !came_down && !goes_down)
+        may_travel(topic, OnLink::Up) && (is_reserved(topic) || (is_selected && !came_down && !goes_down))
     }
 
     fn copy_of(&self, topic: &str) -> String {
@@ -75,7 +89,8 @@ struct Running {
 }
 
 impl Running {
-    fn start(edge: &Arc<Edge>, (name, core_id): (String, String), is_down: bool) -> Self {
+    fn start(edge: &Arc<Edge>, (name, core_id): (String, String), is_down: bool, stops: Arc<AtomicBool>) -> Self {
+        let work = is_down.then(|| WorkReports { prefix: format!("{name}."), commands: edge.site.host.commands() });
         let own = edge.site.host.client_config();
         let core = core_config(edge, &own);
         let selection = Selection::custom(Arc::new(Direction { site: edge.site.clone(), name, core_id, is_down }));
@@ -89,7 +104,8 @@ impl Running {
         let (changes, (summaries, summary), (stop, stopped)) =
             (watch::Sender::new(()), watch::channel(Summary::default()), oneshot::channel());
         let supervision = Supervision { changes: changes.subscribe(), summary: summaries, is_source_remote: is_down };
-        let mirroring = run_supervised(source, target, config, Some(supervision), stopped.map(drop).boxed());
+        let mirroring =
+            run_recovering(source, target, config, supervision, Recovery { stops, work }, stopped.map(drop).boxed());
         let task = tasks::spawn(Box::pin(async move {
             if let Err(error) = mirroring.await {
                 tracing::error!(%error, "a mirror of the link has stopped");
@@ -127,6 +143,12 @@ pub(super) struct Mirrors {
     up: Running,
     /// It starts with the first topic that the core has for this edge.
     down: Option<Running>,
+    /// Whether either side makes copies stop at a break.
+    stops: Arc<AtomicBool>,
+}
+
+fn stops_copies(edge: &Edge, notice: &Notice) -> bool {
+    notice.stops_copies || !edge.site.host.continues_copies()
 }
 
 fn between(membership: &Membership) -> (String, String) {
@@ -134,8 +156,27 @@ fn between(membership: &Membership) -> (String, String) {
 }
 
 impl Mirrors {
-    pub fn start(edge: &Arc<Edge>, membership: &Membership) -> Self {
-        Self { between: between(membership), up: Running::start(edge, between(membership), false), down: None }
+    pub fn start(edge: &Arc<Edge>, membership: &Membership, notice: &Notice) -> Self {
+        let stops = Arc::new(AtomicBool::new(stops_copies(edge, notice)));
+        Self {
+            between: between(membership),
+            up: Running::start(edge, between(membership), false, stops.clone()),
+            down: None,
+            stops,
+        }
+    }
+
+    /// Resolves when the site has taken over which of the core's commands are finished.
+    pub fn knows_finished_commands(&self) -> BoxFuture<'static, Result<()>> {
+        let summary = self.down.as_ref().map(|down| down.summary.clone());
+        Box::pin(async move {
+            let Some(mut summary) = summary else { return Ok(()) };
+            summary
+                .wait_for(|summary| summary.knows_finished_commands)
+                .await
+                .map(drop)
+                .map_err(|_| temporary(LINK_IS_DOWN))
+        })
     }
 
     pub fn are_for(&self, membership: &Membership) -> bool {
@@ -144,12 +185,15 @@ impl Mirrors {
 
     /// Wakes the mirrors whose topics have changed in the core. The first notice of a connection wakes both.
     pub fn follow(&mut self, edge: &Arc<Edge>, last: Option<&Notice>, notice: &Notice) {
+        self.stops.store(stops_copies(edge, notice), Ordering::Relaxed);
         if last.is_none_or(|last| last.up != notice.up) {
             self.up.changes.send_replace(());
         }
         match &self.down {
             Some(down) if last.is_none_or(|last| last.down != notice.down) => down.changes.send_replace(()),
-            None if notice.down != 0 => self.down = Some(Running::start(edge, self.between.clone(), true)),
+            None if notice.down != 0 => {
+                self.down = Some(Running::start(edge, self.between.clone(), true, self.stops.clone()))
+            }
             _ => {}
         }
     }
@@ -163,7 +207,11 @@ impl Mirrors {
     pub fn health(&self) -> Health {
         let (up, down) = (self.up.summary(), self.down.as_ref().map(Running::summary).unwrap_or_default());
         let of_down = |problem: &String| match problem.contains("mirror resume") {
-            true => format!("{problem}, at the edge or with --edge {}", self.between.0),
+            true => problem.replacen(
+                "` with --overwrite",
+                &format!(" --edge {}` in the core with --overwrite", self.between.0),
+                1,
+            ),
             false => problem.clone(),
         };
         let all = up.problems.iter().cloned().chain(down.problems.iter().map(of_down));

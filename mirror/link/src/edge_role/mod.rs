@@ -8,6 +8,7 @@ mod connection;
 mod dial;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod edge_role;
+mod health;
 mod identity;
 mod mirrors;
 mod visitor;

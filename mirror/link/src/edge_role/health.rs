@@ -1,0 +1,92 @@
+//! Tells the core what the site knows of itself: whatever its own check finds, and its losses. The link does not look at
+//! their kinds.
+
+use std::time::Duration;
+
+use tidemark_client::wire::health::Loss;
+use tokio::time::sleep;
+
+use super::Edge;
+use crate::{
+    error::{Result, printable, within},
+    message::{BYTES_MAX, Health, Request, SMALL_BYTES_MAX, SentLoss, encode, receive},
+    site::STEP_MAX,
+};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+const LOSSES_INTERVAL: Duration = Duration::from_secs(1);
+/// So many losses fit into the header of a stream.
+const CHUNK: usize = 16;
+/// The rest of a report takes less than 1 KiB.
+const PROBLEMS_BYTES_MAX: usize = SMALL_BYTES_MAX - 1024;
+
+/// What the site knows, and how far the core does.
+#[derive(Default)]
+pub(super) struct SiteHealth {
+    problems: Vec<String>,
+    /// The core's fingerprint of this edge's losses, if it records them.
+    pub core_losses: Option<u64>,
+    /// The losses that the core cannot record, so that they travel as problems.
+    unrecorded: Vec<Loss>,
+}
+
+impl Edge {
+    /// Repeats the site's check while this broker holds the link. `of_own_edges` are the problems of a regional site's edges.
+    pub(super) async fn keep_checking(&self, of_own_edges: &(dyn Fn() -> Vec<String> + Sync)) {
+        loop {
+            let found = [self.site.host.check().await, of_own_edges()].concat();
+            self.site_health.lock().problems = found;
+            sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Sends the losses whenever they change on either side, and acknowledges those here that the core has acknowledged.
+    pub(super) async fn keep_sending_losses(&self) {
+        let mut sent = None;
+        loop {
+            sleep(LOSSES_INTERVAL).await;
+            let (losses, fingerprint) = (self.site.host.open_losses(), self.site_health.lock().core_losses);
+            let state = Some((losses.clone(), fingerprint));
+            if sent != state && fingerprint.is_some() {
+                match self.send_losses(&losses).await {
+                    Ok(()) => sent.clone_from(&state),
+                    Err(error) => tracing::debug!(%error, "the losses cannot be sent to the core at the moment"),
+                }
+            }
+            self.site_health.lock().unrecorded = if sent == state { Vec::new() } else { losses };
+            if sent != state {
+                sleep(CHECK_INTERVAL).await;
+            }
+        }
+    }
+
+    async fn send_losses(&self, losses: &[Loss]) -> Result<()> {
+        for chunk in losses.chunks(CHUNK) {
+            let mut opened = self.open(&Request::Losses(chunk.iter().cloned().map(SentLoss::of).collect())).await?;
+            let verdicts: Vec<bool> =
+                within(STEP_MAX, "the core", Box::pin(receive(&mut opened.wire, BYTES_MAX))).await?;
+            let acknowledged: Vec<Loss> =
+                chunk.iter().zip(verdicts).filter(|(_, is)| *is).map(|(loss, _)| loss.clone()).collect();
+            if self.site.host.open_losses_of("").is_some() {
+                self.site.client.admin().acknowledge_losses(&acknowledged).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the health of the link, with as many of the site's problems as fit into a report.
+    pub(super) fn health_for_core(&self) -> Health {
+        let (mut health, site) = (self.health(), self.site_health.lock());
+        let own = site.problems.iter().cloned().chain(site.unrecorded.iter().map(Loss::describe));
+        health.problems.extend(own.map(|problem| printable(&format!("at the site, {problem}"))));
+        let (all, mut bytes) = (health.problems.len(), 0);
+        health.problems.retain(|problem| {
+            bytes += encode(problem).len();
+            bytes <= PROBLEMS_BYTES_MAX
+        });
+        if let more @ 1.. = all - health.problems.len() {
+            health.problems.push(format!("the site has {more} more problems"));
+        }
+        health
+    }
+}
