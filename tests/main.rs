@@ -18,6 +18,7 @@ mod damage;
 mod devices;
 mod edge;
 mod faults;
+mod fleet;
 mod groups;
 mod mirror;
 mod mirror_maker;

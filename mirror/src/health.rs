@@ -10,7 +10,7 @@ use tidemark_client::wire::{
 use tidemark_system::Mutex;
 use uuid::Uuid;
 
-use crate::Gap;
+use crate::{Gap, planted::Bug};
 
 /// Problems in sentences, and losses.
 #[derive(Debug, Clone, Default)]
@@ -66,7 +66,8 @@ impl HealthSlot {
 
 /// Returns the gaps of a copy as one loss.
 pub(crate) fn gap_loss(copy: &str, copy_id: Uuid, gaps: &[(i32, Gap)]) -> Option<Loss> {
-    let (partition, Gap { from, to, found_ms }) = gaps.iter().max_by_key(|(_, gap)| gap.found_ms)?;
+    let (partition, Gap { from, to, found_ms }) =
+        gaps.iter().max_by_key(|(_, gap)| gap.found_ms).filter(|_| !Bug::GapNotReported.is_planted())?;
     let records = gaps.iter().map(|(_, gap)| gap.to.saturating_sub(gap.from)).fold(0, i64::saturating_add);
     let message = format!(
         "{copy} lacks {records} offsets that its source deleted before they were copied, last {from} to {} of partition {partition}",

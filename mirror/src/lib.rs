@@ -38,6 +38,7 @@ mod metrics;
 mod mm2;
 mod pace;
 mod permission;
+mod planted;
 mod relay;
 mod report;
 mod retention;
@@ -72,6 +73,8 @@ pub use mm2::{
     properties::{KeyReport, KeyUse},
     run::run_file,
 };
+#[cfg(feature = "test-hooks")]
+pub use planted::Bug;
 pub use relay::{
     config::FlowConfig,
     error::FlowError,

@@ -21,8 +21,8 @@ Examples:
   tidemark cluster acknowledge --edge plant-7
   tidemark cluster acknowledge --all
 
-An acknowledgement in the core also reaches the edge. A loss that grows is reported again. With --json, a line per loss \
-as in `tidemark cluster losses`.";
+An acknowledgement in the core also reaches the edge. A loss that grows is reported again. With --json, a line per loss:
+  {\"loss\":\"3fa9c1d2\",\"edge\":\"plant-7\",\"at_ms\":1790000000000,\"records\":100,\"message\":\"…\"}";
 
 /// Lists the losses of this cluster and its edges that nobody has acknowledged
 #[derive(Debug, Args)]
@@ -40,7 +40,6 @@ pub(crate) struct Losses {
 
 /// Confirms that you have seen losses, so that they no longer count as problems
 #[derive(Debug, Args)]
-#[command(about = "Confirms that you have seen losses, so that they no longer count as problems", long_about = None)]
 #[command(after_help = ACKNOWLEDGE_EXAMPLES, group = ArgGroup::new("which").required(true).args(["codes", "all", "edge"]))]
 pub(crate) struct Acknowledge {
     /// The losses, as `tidemark cluster losses` names them

@@ -12,7 +12,8 @@ Examples:
   tidemark cluster replicate --yes           gives all topics three replicas
   tidemark cluster replicate orders --replication-factor 5 --yes
 
-No replica is removed, and clients continue meanwhile. With --json, the lines are those of `tidemark cluster balance`.";
+No replica is removed, and clients continue meanwhile. With --json, a line per partition; `done` is false without --yes:
+  {\"topic\":\"orders\",\"partition\":0,\"replicas\":[1,2,3],\"done\":true}";
 
 /// Gives topics more replicas, for example after the cluster has grown
 #[derive(Debug, Args)]

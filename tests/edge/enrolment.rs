@@ -108,12 +108,12 @@ fn a_revoked_edge_is_out_at_once_and_can_be_invited_again() {
     let new = site(&format!("--join {}", invite(&core, "a --replace"))).start();
     await_one_message(&old, "no longer accepts the key");
     produce(&new, "t", "9");
-    await_output(&core, "edge list", "mirror resume a.t");
+    await_values(&core, "a.t", "1 2 9");
     cli(&core, "mirror resume a.t --new-name elsewhere").fails_with("keep the prefix");
     cli(&core, "mirror resume a.t --new-name a.t2").success();
     await_values(&core, "a.t2", "9");
     ["edge revoke a", "edge remove a"].into_iter().for_each(|line| drop(cli(&core, line).success()));
-    assert_eq!(cli(&core, "edge list").success() + &cli(&core, "consume a.t").success(), "1\n2\n");
+    assert_eq!(cli(&core, "edge list --json").success() + &cli(&core, "consume a.t").success(), "1\n2\n9\n");
     cli(&core, "topic delete __tidemark_edges").success();
     await_output(&core, "edge invite b", Token::PREFIX);
 }

@@ -26,7 +26,10 @@ fn await_new_key(core: &Broker, since_ms: i64) -> i64 {
 
 fn number_of_keys(core: &Broker) -> usize {
     let rows = cli(core, "consume __tidemark_edges").success();
-    rows.lines().rfind(|row| row.contains("renewed_ms")).unwrap().matches("\"pin\"").count()
+    crate::program::parsed(rows.lines().rfind(|row| row.contains("renewed_ms")).unwrap())["keys"]
+        .as_array()
+        .unwrap()
+        .len()
 }
 
 #[test]

@@ -162,7 +162,11 @@ fn a_regional_site_passes_topics_on_and_refuses_a_cycle() {
 #[test]
 fn the_core_checks_and_repairs_what_it_sends_down() {
     let core = core("").start();
-    let edge = join(&core, "a", "--expose kafka=write --set log.retention.ms=3600000");
+    let edge = join(
+        &core,
+        "a",
+        "--expose kafka=write --set log.retention.ms=3600000 --set tidemark.edge.copies.continue=false",
+    );
     // An application of the edge has created its input topic first.
     cli(&edge, "topic create in").success();
     await_output(&core, "mirror status a.in --json", "\"lag_records\":0");
@@ -177,7 +181,7 @@ fn the_core_checks_and_repairs_what_it_sends_down() {
     cli(&core, "topic create to.a.in").success();
     let old = batch(Compression::None, [(now_ms() - 86_400_000, "2")]);
     assert_eq!(requests::produce(&mut core.connect(), "to.a.in", -1, old).error_code, 0);
-    await_output(&core, "edge list", "with --edge a");
+    await_output(&core, "edge list", "mirror resume in --edge a");
     await_output(&core, "mirror status --edge a", "stopped");
     cli(&core, "mirror resume in --overwrite --edge a").success();
     await_values(&edge, "in", "2");

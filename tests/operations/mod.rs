@@ -7,4 +7,4 @@ mod balance;
 mod environment;
 mod health;
 mod restores;
-mod setup;
+pub mod setup;

@@ -116,16 +116,6 @@ fn a_restore_continues_after_a_power_cut_and_serves_nothing_until_then() {
     assert_same(&old, &new, "consume t --format {offset}:{key}");
 }
 
-fn replaced(options: BrokerOptions, backups: &Backups, mut old: Broker) -> Broker {
-    let id = backups.run(&old, "list --json").json()["cluster_id"].take();
-    old.kill();
-    let new = options.set("cluster.id", id.as_str().unwrap()).start();
-    // This waits until a core has set itself up, which the restore undoes.
-    cli(&new, "edge list");
-    backups.run(&new, "restore").success();
-    new
-}
-
 #[test]
 fn an_edge_fills_up_its_restored_core_and_a_restored_edge_continues() {
     let options = core("");
@@ -155,6 +145,6 @@ fn an_edge_fills_up_its_restored_core_and_a_restored_edge_continues() {
     produce(&edge, "alarms", "other z");
     let _edge = power_cut(edge);
     await_values(&new, "plant.sensors", "1 2 3");
-    await_output(&new, "mirror status", "stopped");
-    await_values(&new, "plant.alarms", "x y");
+    await_values(&new, "plant.alarms", "x y other z");
+    await_output(&new, "cluster losses", "it was restored from a backup");
 }

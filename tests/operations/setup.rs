@@ -48,3 +48,14 @@ pub fn assert_same(one: &Broker, other: &Broker, line: &str) {
     let [one, other] = [one, other].map(|broker| cli(broker, line).success());
     assert!(!one.is_empty() && one == other, "`{line}` prints {one:.500} and {other:.500}");
 }
+
+/// Kills a broker, and restores a new one with its cluster id.
+pub fn replaced(options: harness::BrokerOptions, backups: &Backups, mut old: Broker) -> Broker {
+    let id = backups.run(&old, "list --json").json()["cluster_id"].take();
+    old.kill();
+    let new = options.set("cluster.id", id.as_str().unwrap()).start();
+    // This waits until a core has set itself up, which the restore undoes.
+    cli(&new, "edge list");
+    backups.run(&new, "restore").success();
+    new
+}

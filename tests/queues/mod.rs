@@ -5,4 +5,4 @@ mod dead_letters;
 mod http;
 mod losses;
 mod members;
-mod worker;
+pub mod worker;

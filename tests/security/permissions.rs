@@ -7,10 +7,13 @@ use tidemark_client::wire::{
     append::*,
     backup::{AlterRestoreRequest, ExportMetadataRequest, PauseCommitsRequest, RestoreAppendRequest},
     broker::DescribeBrokerRequest,
+    continuation::{ContinueCopyRequest, DescribeContinuationsRequest},
     copy_history::DescribeCopyHistoryRequest,
     devices::ManageDevicesRequest,
     edge::{AlterNamespaceRequest, OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
+    health::{ACKNOWLEDGE, AlterLossesRequest, RECORD},
     mirror::*,
+    progress::{ExportQueueRequest, ImportProgressRequest, PartitionProgress},
     queue::{
         DescribeQueueRequest, ReceiveRecordsRequest, RedriveRecordsRequest, SettleRecordsRequest,
         UpdateQueueStateRequest,
@@ -116,12 +119,26 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
     cases
 }
 
-fn administrators_cases() -> [Case; 5] {
+fn administrators_cases() -> [Case; 12] {
+    let queue = (3, "importers");
     [
         case::<PauseCommitsRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<ExportMetadataRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<AlterRestoreRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<RestoreAppendRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<AlterLossesRequest>(|_, _| {}).needs(DESCRIBE, CLUSTER),
+        case::<AlterLossesRequest>(|request, _| request.action = RECORD).needs(ALTER, CLUSTER),
+        case::<AlterLossesRequest>(|request, _| request.action = ACKNOWLEDGE).needs(ALTER, CLUSTER),
+        case::<ContinueCopyRequest>(|request, _| request.topic = COPY.1.into()).needs(ALTER, COPY),
+        case::<DescribeContinuationsRequest>(|request, _| request.topics = vec![Name { name: COPY.1.into() }])
+            .lists(COPY),
+        case::<ExportQueueRequest>(move |request, _| request.group_id = queue.1.into()).needs(DESCRIBE, queue),
+        case::<ImportProgressRequest>(move |request, _| {
+            request.group_id = queue.1.into();
+            request.partitions = vec![PartitionProgress { topic: COPY.1.into(), ..Default::default() }];
+        })
+        .needs(READ, queue)
+        .needs(READ, COPY),
         case::<AlterNamespaceRequest>(|_, _| {}).needs(ALTER, CLUSTER),
     ]
 }

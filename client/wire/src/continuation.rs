@@ -135,8 +135,8 @@ fields! {
 }
 
 exchanges! {
-    30110 "ContinueCopy": ContinueCopyRequest => ContinueCopyResponse;
-    30111 "DescribeContinuations": DescribeContinuationsRequest => DescribeContinuationsResponse;
+    30120 "ContinueCopy": ContinueCopyRequest => ContinueCopyResponse;
+    30121 "DescribeContinuations": DescribeContinuationsRequest => DescribeContinuationsResponse;
 }
 
 /// Key, first and last version of each request.

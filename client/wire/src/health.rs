@@ -69,7 +69,7 @@ fields! {
 }
 
 exchanges! {
-    30100 "AlterLosses": AlterLossesRequest => AlterLossesResponse;
+    30110 "AlterLosses": AlterLossesRequest => AlterLossesResponse;
 }
 
 /// Key, first and last version of each request.

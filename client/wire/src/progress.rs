@@ -55,8 +55,8 @@ fields! {
 }
 
 exchanges! {
-    30120 "ExportQueue": ExportQueueRequest => ExportQueueResponse;
-    30121 "ImportProgress": ImportProgressRequest => ImportProgressResponse;
+    30130 "ExportQueue": ExportQueueRequest => ExportQueueResponse;
+    30131 "ImportProgress": ImportProgressRequest => ImportProgressResponse;
 }
 
 /// Key, first and last version of each request.

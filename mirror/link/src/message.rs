@@ -49,7 +49,7 @@ pub(crate) struct Hello {
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Past {
-    /// The number of connections that the edge has stored. An older image of it has fewer.
+    /// The number of the last connection that the edge has stored. An older image of it has a lower one.
     pub links: u64,
     /// A number that is new after each restore.
     pub restore: i32,
@@ -138,7 +138,7 @@ pub(crate) struct Report {
     pub health: Health,
     pub next_pin: Option<String>,
     pub pong: u64,
-    /// The number of connections that the edge has stored, with this one.
+    /// The number of this connection, once the edge has stored it.
     pub links: u64,
     pub now_ms: i64,
 }

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     lookup::{describe_topic, has_code},
     permission::{PermissionContext, Side},
-    report::Report,
+    report::{Report, StoredReport},
     settings::TopicSettings,
 };
 
@@ -86,6 +86,7 @@ async fn refuse_foreign_copy(
     );
     if !matches!(previous, Some(Refusal::Stopped(known, _)) if known.starts_with(&reason)) {
         let report = Report { at_ms: clusters.environment().now_ms(), ..Report::default() };
+        let report = StoredReport { report, is_of_link: clusters.recovery.is_some(), ..StoredReport::default() };
         clusters.store.write(clusters.store.keys(copy.topic_id).report(), report.to_json()).await?;
     }
     Ok(Refusal::Stopped(reason, copy.topic.clone()))

@@ -124,7 +124,7 @@ async fn mirror(
         let mut mirror = Mirror::new(clusters.clone(), config.clone(), supervision.clone());
         tokio::select! {
             () = &mut shutdown => {
-                let last_report = OptionFuture::from(clusters.work.as_ref().map(|work| work.report(&clusters)));
+                let last_report = OptionFuture::from(clusters.work.as_ref().map(|work| work.report(&clusters, Duration::ZERO)));
                 _ = tokio::time::timeout(EXIT_TIMEOUT, last_report).await;
                 _ = tokio::time::timeout(EXIT_TIMEOUT, mirror.record_exit()).await;
                 return Ok(());

@@ -30,7 +30,10 @@ pub async fn findings(target: &Client, topics: &[&str]) -> Result<Findings, Stor
         if details.status.mode == Mode::Relay && !existing.iter().any(|topic| topic.name == *name) {
             continue;
         }
-        found.losses.extend(gap_loss(name, copy.topic_id, &details.status.gaps));
+        // Only a report shows that the copy is not one of the link's.
+        found
+            .losses
+            .extend(gap_loss(name, copy.topic_id, &details.status.gaps).filter(|_| details.status.report.is_some()));
         if names.as_ref().is_none_or(|names| names.replacement(name).is_none()) {
             found.problems.extend(problem_of(details).map(|problem| format!("the copy {name} {problem}")));
         }

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemark_client::wire::edge::DOWN_PREFIX;
 use tokio::{
     io::{ReadHalf, WriteHalf},
     sync::watch,
@@ -36,13 +37,14 @@ impl Edge {
         tracing::info!(edge = membership.name, address, "the edge is connected to the core");
         *self.link.lock() = Some((mux.clone(), address));
         let ((reader, writer), (answers, to_send)) = (tokio::io::split(first), watch::channel(Answers::default()));
+
         tokio::select! {
             biased;
             ended = self.serve_streams(&mux) => ended,
             ended = self.read_notices(reader, membership, &answers) => ended,
             ended = self.send_reports(writer, to_send) => ended,
             () = self.follow_own_topics() => Ok(()),
-            () = async { self.count_link().await; self.keep_sending_losses().await } => Ok(()),
+            () = self.keep_sending_losses() => Ok(()),
             () = self.await_token() => Ok(()),
         }
     }
@@ -85,6 +87,13 @@ impl Edge {
             own = new;
             answers.send_replace((notice.ping, own.next_key.as_ref().map(|key| key.pin.clone())));
             let skew_ms = self.site.host.machine_ms().saturating_sub(notice.now_ms);
+            if last.is_none() {
+                let (edge, answers) = (self.clone(), answers.clone());
+                self.site.spawn(Box::pin(async move {
+                    edge.count_link(notice.now_ms).await;
+                    answers.send_modify(|_| ());
+                }));
+            }
             if last.is_none() && skew_ms.unsigned_abs() > SKEW_MS_MAX {
                 tracing::warn!(
                     skew_ms,
@@ -137,10 +146,22 @@ impl Edge {
 
     /// Tells the mirrors when the topics of this site change.
     async fn follow_own_topics(&self) {
-        let (mut changes, mut known) = (self.site.host.changes(), self.site.host.fingerprint(""));
+        // A site that begins to record losses has raised its level, so stopped copies can continue.
+        let state = || (self.site.host.fingerprint(""), self.site.host.open_losses_of("").is_some());
+        let of_copies = || {
+            let host = &self.site.host;
+            let came_down = |name: &&String| {
+                host.topic(name)
+                    .and_then(|topic| topic.source)
+                    .is_some_and(|(_, source)| source.starts_with(DOWN_PREFIX))
+            };
+            Vec::from_iter(host.topic_names("").iter().filter(came_down).map(|name| host.fingerprint(name)))
+        };
+        let (mut changes, mut known, mut copies) = (self.site.host.changes(), state(), of_copies());
         while changes.changed().await.is_ok() {
-            if std::mem::replace(&mut known, self.site.host.fingerprint("")) != known {
-                self.mirrors.lock().iter().for_each(Mirrors::wake_for_own_topics);
+            if std::mem::replace(&mut known, state()) != known {
+                let has_changed_copy = std::mem::replace(&mut copies, of_copies()) != copies;
+                self.mirrors.lock().iter().for_each(|mirrors| mirrors.wake_for_own_topics(has_changed_copy));
             }
             tokio::time::sleep(HEALTH_INTERVAL / 4).await;
         }

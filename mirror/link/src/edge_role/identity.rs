@@ -13,7 +13,7 @@ use crate::{
 };
 
 const ROW: &str = "identity";
-/// The number of connections so far.
+/// The number of the last connection.
 const LINKS: &str = "links";
 
 #[derive(Default, Serialize, Deserialize)]
@@ -55,9 +55,10 @@ impl Edge {
         Past { links, restore: host.restore_of(LINK.name), has_registry: host.topic(CORE_DEVICES.name).is_some() }
     }
 
-    /// Counts a connection. A site whose disk is full needs its link all the more, so a failure changes nothing.
-    pub(super) async fn count_link(&self) {
-        let links = self.past().links.saturating_add(1);
+    /// Numbers a connection by the core's time, so that no image of this site has a higher number. A site whose disk is full
+    /// needs its link all the more, so a failure changes nothing.
+    pub(super) async fn count_link(&self, core_ms: i64) {
+        let links = self.past().links.saturating_add(1).max(core_ms.unsigned_abs());
         if let Err(error) = self.table.update(&mut |_| vec![rows::put(LINKS, &links)]).await {
             tracing::debug!(%error, "the connection cannot be counted");
         }

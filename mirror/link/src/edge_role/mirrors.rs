@@ -183,10 +183,11 @@ impl Mirrors {
         self.between == between(membership)
     }
 
-    /// Wakes the mirrors whose topics have changed in the core. The first notice of a connection wakes both.
+    /// Wakes the mirrors whose topics have changed in the core. The first notice of a connection wakes both. A core
+    /// that begins to record losses has raised its level, so stopped copies can continue.
     pub fn follow(&mut self, edge: &Arc<Edge>, last: Option<&Notice>, notice: &Notice) {
         self.stops.store(stops_copies(edge, notice), Ordering::Relaxed);
-        if last.is_none_or(|last| last.up != notice.up) {
+        if last.is_none_or(|last| last.up != notice.up || last.losses.is_some() != notice.losses.is_some()) {
             self.up.changes.send_replace(());
         }
         match &self.down {
@@ -198,9 +199,9 @@ impl Mirrors {
         }
     }
 
-    /// A topic that stood in the way of a downward copy may be gone.
-    pub fn wake_for_own_topics(&self) {
-        let down = self.down.iter().filter(|down| !down.summary.borrow().problems.is_empty());
+    /// A topic that stood in the way of a downward copy may be gone, or an operator may have resumed one.
+    pub fn wake_for_own_topics(&self, has_changed_copy: bool) {
+        let down = self.down.iter().filter(|down| has_changed_copy || !down.summary.borrow().problems.is_empty());
         down.chain([&self.up]).for_each(|mirror| mirror.changes.send_replace(()));
     }
 

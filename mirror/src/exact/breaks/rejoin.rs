@@ -19,6 +19,7 @@ use crate::{
     },
     log_view::LogView,
     lookup::exact_copies,
+    planted::Bug,
     retention::Retention,
 };
 
@@ -69,10 +70,11 @@ impl Rejoin<'_> {
             return Err(CopyError::Stale);
         }
         (map.source_topic_id, map.copy_offset) = (self.topic.source.id.unwrap_or_default(), end);
+        let position = (stored.source_topic_id == map.source_topic_id).then_some(stored.source_offset);
         if is_carried_table(&handle.name) {
             (map.source_offset, map.copy_offset) = table::make_equal(links, handle, &search).await?;
             (map.stage, map.spans) = (FOLLOWING, Vec::new());
-        } else if self.find_first_new(&search, &mut map).await? {
+        } else if self.find_first_new(&search, &mut map, position).await? {
             map.copy_offset = transactions::repeat_unfinished(links, handle, &search, &map).await?;
             map.stage = FOLLOWING;
             let OffsetMap { source_offset, copy_offset, .. } = map;
@@ -92,7 +94,13 @@ impl Rejoin<'_> {
     }
 
     /// Moves the map to the source's first offset that the copy lacks. Returns whether all later records are new.
-    async fn find_first_new(&self, search: &Search<'_>, map: &mut OffsetMap) -> Result<bool, CopyError> {
+    /// `position` is where the copy has stood in this source topic.
+    async fn find_first_new(
+        &self,
+        search: &Search<'_>,
+        map: &mut OffsetMap,
+        position: Option<i64>,
+    ) -> Result<bool, CopyError> {
         let copies = exact_copies(&self.clusters.source.admin(), &[&self.topic.source.name]).await?;
         let (is_chained, id) = (copies.is_some_and(|copies| !copies.is_empty()), map.source_topic_id);
         map.spans = search.compare_spans(&map.spans).await?;
@@ -106,11 +114,15 @@ impl Rejoin<'_> {
                 .then(|| span.in_copy().end.min(search.in_copy.start) - span.shift())
         });
         // Offsets that the source has deleted are a gap, unless the copy may have had them.
-        let mut next = if common_end > 0 { common_end } else { search.at_source.start.min(copied_end) };
+        let mut next =
+            if common_end > 0 { common_end } else { search.at_source.start.min(position.unwrap_or(copied_end)) };
+        if Bug::ForkTakenForTheEnd.is_planted() {
+            next = copied_end.min(search.at_source.end);
+        }
         if next < deleted_end {
             next = next.max(self.first_unexpired(search).await?.min(deleted_end));
         }
-        map.newest_ms = if is_chained { self.newest_ms().await? } else { 0 };
+        map.newest_ms = if is_chained && !Bug::RefillRepeated.is_planted() { self.newest_ms().await? } else { 0 };
         let mut first = None;
         while next.max(search.at_source.start) < search.at_source.end {
             first = self.source.next_header(next.max(search.at_source.start)).await?;

@@ -25,6 +25,7 @@ use crate::{
     },
     fingerprint::Fingerprint,
     log_view::LogView,
+    planted::Bug,
     store::{
         Values,
         group_offsets::{EncodedState, is_unfit},
@@ -88,7 +89,10 @@ impl Work {
                 .unwrap_or(0);
             let report =
                 remote.get(&key(source_topic_id, partition)).and_then(|value| WorkReport::deserialize(value).ok());
-            let newer = report.filter(|report| report.copy_id != copy.id.to_string() || report.serial > serial);
+            let newer = report.filter(|report| {
+                report.copy_id != copy.id.to_string()
+                    || (report.serial > serial && !Bug::OlderImageTrusted.is_planted())
+            });
             known.push((newer.as_ref().map_or(serial, |report| report.serial.max(serial)), newer.is_none()));
             if let Some(report) = newer {
                 losses.extend(plan(clusters, topic, start, report, &mut takeover).await?);

@@ -31,7 +31,7 @@ impl Work {
         let mut failures = 0;
         loop {
             sleep(INTERVAL).await;
-            let error = self.report(clusters).await.err();
+            let error = self.report(clusters, COPIED_INTERVAL).await.err();
             failures = if error.is_some() { FAILURES_MAX.min(failures + 1) } else { 0 };
             *self.problem.lock() = error
                 .filter(|_| failures == FAILURES_MAX)
@@ -39,7 +39,8 @@ impl Work {
         }
     }
 
-    pub async fn report(&self, clusters: &Clusters) -> Result<(), CopyError> {
+    /// A report that has only new records waits until the last one is as old as `patience`.
+    pub async fn report(&self, clusters: &Clusters, patience: Duration) -> Result<(), CopyError> {
         let lost = clusters.source.fetch_connections_lost();
         let tracked: Vec<Tracked> =
             self.tracked.lock().values().filter(|one| one.connections_lost == lost).cloned().collect();
@@ -56,7 +57,7 @@ impl Work {
             else {
                 continue;
             };
-            let Some(report) = self.next_report(clusters, one, &groups, end).await? else { continue };
+            let Some(report) = self.next_report(clusters, one, &groups, end, patience).await? else { continue };
             serials.insert(clusters.store.keys(one.copy.id).work(one.map.partition), report.serial.into());
             reports.insert(key(one.source_topic_id, one.map.partition), json!(report));
             self.update(one, |now| now.serial = report.serial);
@@ -83,6 +84,7 @@ impl Work {
         Tracked { copy, map, serial, sent, .. }: &Tracked,
         groups: &BTreeMap<String, GroupOffsets>,
         end: i64,
+        patience: Duration,
     ) -> Result<Option<WorkReport>, CopyError> {
         let mut states = Vec::new();
         for (name, offsets) in groups.get(&copy.name).into_iter().flatten() {
@@ -103,9 +105,10 @@ impl Work {
             )
         });
         let (workers, copied): (Vec<_>, _) = (workers.collect(), map.last_span(end).at_source().end);
-        if sent.as_ref().is_some_and(|(at, last)| {
-            last.workers == workers && (last.copied == copied || at.elapsed() < COPIED_INTERVAL)
-        }) {
+        if sent
+            .as_ref()
+            .is_some_and(|(at, last)| last.workers == workers && (last.copied == copied || at.elapsed() < patience))
+        {
             return Ok(None);
         }
         let (topic, mut last_batch) = (describe_topic(&clusters.target, &copy.name).await?, None);

@@ -54,7 +54,7 @@ async fn api_versions_reports_the_table_and_checks_the_clients_name() {
             ("group.version", 1),
             ("metadata.version", 30),
             ("share.version", 1),
-            ("tidemark.version", 1),
+            ("tidemark.version", 2),
             ("transaction.version", 2),
         ];
         assert_eq!(levels.collect::<Vec<_>>(), if version >= 3 { newest.to_vec() } else { Vec::new() });

@@ -1,7 +1,10 @@
 //! Tests of the record encoding, and the generator of records that the image tests also use.
 
 use proptest::{prelude::*, sample::select};
-use tidemark_wire::scram::{Credential, Mechanism};
+use tidemark_wire::{
+    continuation::Span,
+    scram::{Credential, Mechanism},
+};
 
 use super::*;
 use crate::metadata::{
@@ -112,6 +115,26 @@ fn of_mirrors() -> impl Strategy<Value = MetadataRecord> {
             epoch: offsets.len() as i32,
             offsets
         }),
+        (id(), any::<i64>(), ".{0,8}").prop_map(|(topic_id, at_ms, cause)| MetadataRecord::CopyBreaks {
+            topic_id,
+            breaks: vec![Break { at_ms, cause }]
+        }),
+        (id(), 0..3, any::<[i64; 8]>())
+            .prop_map(|(topic_id, partition, numbers)| offset_map(topic_id, partition, numbers)),
+        ("[ab/]{0,3}", "[xy]", any::<[i64; 3]>(), any::<bool>()).prop_map(
+            |(site, id, [version, records, at_ms], is_acknowledged)| {
+                MetadataRecord::Loss(Loss {
+                    site,
+                    id,
+                    version,
+                    records,
+                    at_ms,
+                    message: "lost".into(),
+                    is_acknowledged,
+                })
+            }
+        ),
+        (id(), any::<bool>()).prop_map(|(topic_id, is_chosen)| MetadataRecord::FewerReplicas { topic_id, is_chosen }),
         (id(), 0..3_usize).prop_map(|(id, state)| MetadataRecord::Restore(
             [Restore::None, Restore::Loading(id), Restore::Unconfirmed(id)][state]
         )),
@@ -255,4 +278,23 @@ fn every_kind_and_version_has_a_first_level() {
         let is_read = |version| !matches!(MetadataRecord::decode(&[kind, version]), Err(RecordError::Unknown { .. }));
         crate::metadata::Format::MetadataRecord(kind).assert_lists(is_read);
     }
+}
+
+fn offset_map(topic_id: Uuid, partition: i32, numbers: [i64; 8]) -> MetadataRecord {
+    let [source_offset, copy_offset, announced_end, uncertain_len, newest_ms, from, to, len] = numbers;
+    let spans =
+        vec![Span { source_topic_id: topic_id, source_offset: from, copy_offset: to, len, is_current: len > 0 }];
+    let map = OffsetMap {
+        partition,
+        version: 7,
+        stage: 2,
+        source_topic_id: Uuid::max(),
+        source_offset,
+        copy_offset,
+        spans,
+        announced_end,
+        uncertain_len,
+        newest_ms,
+    };
+    MetadataRecord::CopyOffsets { topic_id, map }
 }
