@@ -5,6 +5,7 @@
 //! cargo test --workspace --test simulation                           the kept seeds, and SEEDS more from SEEDS_FROM on
 //! cargo test --workspace --test simulation -- seed 17 [--log] [BUG]  one seed, in this process
 //! cargo test --workspace --test simulation -- planted [BUG…]         finds each planted bug
+//! cargo test --workspace --test simulation -- fleet …                the same three for the sites of `fleet`
 //! ```
 #![allow(
     clippy::disallowed_methods,
@@ -18,6 +19,7 @@ mod admin;
 mod client;
 mod ending;
 mod faults;
+mod fleet;
 mod mqtt;
 mod network;
 mod plan;
@@ -32,6 +34,7 @@ mod writers;
 
 use std::process::ExitCode;
 
+use series::Story;
 use tidemark_server::os::planted::Bug;
 
 fn main() -> ExitCode {
@@ -41,18 +44,31 @@ fn main() -> ExitCode {
         let names = names.iter().filter(|name| **name != "--log");
         names.map(|name| Bug::named(name).unwrap_or_else(|| panic!("{name} is none of {:?}", Bug::ALL))).collect()
     };
+    let names = |bugs: &[Bug]| Vec::from_iter(bugs.iter().map(|bug| format!("{bug:?}")));
+    let of_mirror = tidemark_mirror::Bug::ALL.map(|bug| format!("{bug:?}"));
     let passed = match arguments[..] {
+        ["fleet", "seed", seed, ref rest @ ..] => {
+            for name in rest.iter().filter(|name| **name != "--log") {
+                tidemark_mirror::Bug::ALL
+                    [of_mirror.iter().position(|known| known == name).expect("the mirror has this bug")]
+                .plant();
+            }
+            fleet::run(seed.parse().expect("the seed is a number"), rest.contains(&"--log"))
+        }
+        ["fleet", "planted"] => series::find_planted(Story::Fleet, &of_mirror),
+        ["fleet"] => series::run(Story::Fleet),
         ["seed", seed, ref rest @ ..] => {
             bugs(rest).into_iter().for_each(Bug::plant);
             run::run(seed.parse().expect("the seed is a number"), rest.contains(&"--log"))
         }
         // That bug needs an election and a power cut within one sync. Only its unit test arranges both.
-        ["planted"] => {
-            series::find_planted(&Vec::from_iter(Bug::ALL.into_iter().filter(|bug| *bug != Bug::VoteOvertakesSync)))
-        }
-        ["planted", ref names @ ..] => series::find_planted(&bugs(names)),
-        [] => series::run(),
-        _ => panic!("the arguments are `seed NUMBER [--log] [BUG]`, `planted [BUG…]` or none"),
+        ["planted"] => series::find_planted(
+            Story::Cluster,
+            &names(&Vec::from_iter(Bug::ALL.into_iter().filter(|bug| *bug != Bug::VoteOvertakesSync))),
+        ),
+        ["planted", ref chosen @ ..] => series::find_planted(Story::Cluster, &names(&bugs(chosen))),
+        [] => series::run(Story::Cluster),
+        _ => panic!("the arguments are `seed NUMBER [--log] [BUG]`, `planted [BUG…]` or none, also after `fleet`"),
     };
     if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

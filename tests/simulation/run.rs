@@ -43,10 +43,7 @@ enum Stage {
 pub fn run(seed: u64, prints: bool) -> bool {
     let history = tempfile::Builder::new().prefix("tidemark-history-").tempfile().unwrap().into_temp_path();
     end_at_panic(history.to_path_buf(), prints);
-    let limit = Rlimit { current: Some(CPU_SECONDS_MAX), maximum: Some(CPU_SECONDS_MAX) };
-    setrlimit(Resource::Cpu, limit).unwrap();
-    threads::begin(seed);
-    trace::begin(prints);
+    begin(seed, prints);
     let random = Random::seeded(!seed);
     let plan = Rc::new(Plan::of(&random));
     tracing::info!(?plan, "the run begins");
@@ -145,4 +142,12 @@ async fn work(apps: Rc<Apps>, stage: Rc<Cell<Stage>>) -> turmoil::Result {
     }
     stage.set(Stage::Done);
     std::future::pending().await
+}
+
+/// Takes over the threads, the time and the log of this process.
+pub fn begin(seed: u64, prints: bool) {
+    let limit = Rlimit { current: Some(CPU_SECONDS_MAX), maximum: Some(CPU_SECONDS_MAX) };
+    setrlimit(Resource::Cpu, limit).unwrap();
+    threads::begin(seed);
+    trace::begin(prints);
 }

@@ -22,10 +22,18 @@ const REPEATED_ONE_IN: u64 = 16;
 /// A shorter series need not reach every moment.
 const COMPLETE_FROM: u64 = 40;
 
+/// What a run simulates.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Story {
+    Cluster,
+    Fleet,
+}
+
 /// Returns the line that the run printed, or its failure with the command that repeats it.
-fn run_seed(seed: u64, bug: Option<Bug>) -> Result<String, String> {
-    let arguments: Vec<String> =
-        ["seed".to_owned(), seed.to_string()].into_iter().chain(bug.map(|bug| format!("{bug:?}"))).collect();
+fn run_seed(story: Story, seed: u64, bug: Option<&str>) -> Result<String, String> {
+    let seed = seed.to_string();
+    let arguments: Vec<&str> =
+        (story == Story::Fleet).then_some("fleet").into_iter().chain(["seed", &seed]).chain(bug).collect();
     let output =
         Command::new(std::env::current_exe().unwrap()).args(&arguments).env("RUST_BACKTRACE", "0").output().unwrap();
     if output.status.success() {
@@ -72,19 +80,23 @@ fn number(name: &str) -> Option<u64> {
 }
 
 /// Runs the kept seeds and those that the environment names. Returns whether all have passed.
-pub fn run() -> bool {
+pub fn run(story: Story) -> bool {
     let (from, count, began) =
         (number("SEEDS_FROM").unwrap_or(0), number("SEEDS").unwrap_or(SEEDS_USUAL), Instant::now());
-    let kept = KEPT.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok());
+    let kept = KEPT
+        .lines()
+        .filter(|_| story == Story::Cluster)
+        .filter_map(|line| line.split_whitespace().next()?.parse().ok());
     let seeds: Vec<u64> = kept.filter(|seed| !(from..from + count).contains(seed)).chain(from..from + count).collect();
     let (totals, failed, done) =
         (Mutex::new(BTreeMap::<String, u64>::new()), Mutex::new(Vec::new()), AtomicUsize::new(0));
     in_parallel(&seeds, |seed| {
-        let repeated = |line: String| match seed.is_multiple_of(REPEATED_ONE_IN) && run_seed(seed, None)? != line {
+        let repeated = |line: String| match seed.is_multiple_of(REPEATED_ONE_IN) && run_seed(story, seed, None)? != line
+        {
             true => Err("The seed has given two different traces.".to_owned()),
             false => Ok(line),
         };
-        match run_seed(seed, None).and_then(repeated) {
+        match run_seed(story, seed, None).and_then(repeated) {
             Ok(line) => line.split_whitespace().filter_map(|word| word.split_once('=')).for_each(|(name, count)| {
                 *totals.lock().entry(name.to_owned()).or_default() += count.parse::<u64>().unwrap();
             }),
@@ -111,25 +123,25 @@ pub fn run() -> bool {
         .map(|(moment, _)| moment)
         .filter(|moment| !totals.contains_key(&format!("{moment:?}")))
         .collect();
-    assert!(count < COMPLETE_FROM || missed.is_empty(), "no seed has reached {missed:?}");
+    assert!(count < COMPLETE_FROM || story == Story::Fleet || missed.is_empty(), "no seed has reached {missed:?}");
     failed.is_empty()
 }
 
 /// Prints the first seed that finds each bug. Returns whether all were found.
-pub fn find_planted(bugs: &[Bug]) -> bool {
+pub fn find_planted(story: Story, bugs: &[String]) -> bool {
     let seeds: Vec<u64> = (0..number("SEEDS").unwrap_or(PLANTED_WITHIN)).collect();
-    let find = |bug: &&Bug| {
+    let find = |bug: &&String| {
         let found = Mutex::new(BTreeMap::new());
-        in_parallel(&seeds, |seed| match run_seed(seed, Some(**bug)) {
-            Err(failure) if run_seed(seed, None).is_ok() => found.lock().insert(seed, failure).is_some(),
+        in_parallel(&seeds, |seed| match run_seed(story, seed, Some(bug)) {
+            Err(failure) if run_seed(story, seed, None).is_ok() => found.lock().insert(seed, failure).is_some(),
             _ => true,
         });
         let first = found.into_inner().pop_first();
         match &first {
             Some((seed, failure)) => {
-                println!("{bug:?} | seed {seed} | {:.110}", failure.lines().nth(1).unwrap_or_default())
+                println!("{bug} | seed {seed} | {:.110}", failure.lines().nth(1).unwrap_or_default())
             }
-            None => println!("{bug:?} | NOT FOUND within {} seeds", seeds.len()),
+            None => println!("{bug} | NOT FOUND within {} seeds", seeds.len()),
         }
         first.is_some()
     };

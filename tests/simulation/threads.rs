@@ -218,6 +218,11 @@ unsafe extern "C" fn pthread_join(handle: pthread_t, result: *mut *mut c_void) -
 /// Rust's locks wait through this function. Linux passes its variable arguments like fixed ones.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn syscall(number: c_long, a: usize, b: usize, c: usize, d: usize, e: usize, f: usize) -> c_long {
+    // The library that makes keys and signatures asks for random bytes in this way.
+    if number == libc::SYS_getrandom && OWN.get().is_some() {
+        // SAFETY: the arguments are the caller's.
+        return unsafe { getrandom(a as *mut _, b, c as _) } as c_long;
+    }
     let Some(own) = OWN.get().filter(|_| number == libc::SYS_futex) else {
         // SAFETY: the arguments are the caller's.
         return unsafe {

@@ -32,6 +32,8 @@ pub struct Host {
     pub clock_error_ms: i64,
     /// Whether a fault explains that the broker ends.
     pub may_end: bool,
+    /// Makes the settings for each start.
+    pub settings: Box<dyn Fn() -> Settings>,
     clock: Clock,
     stop: watch::Sender<bool>,
     is_up: bool,
@@ -80,7 +82,8 @@ fn settings(plan: &Plan, id: i32) -> Settings {
     settings
 }
 
-async fn run_broker(host: Rc<RefCell<Host>>, settings: Settings, random: Random) -> turmoil::Result {
+async fn run_broker(host: Rc<RefCell<Host>>, random: Random) -> turmoil::Result {
+    let settings = (host.borrow().settings)();
     let (disk, clock, stopped) = {
         let host = host.borrow();
         (host.disk.clone(), host.clock.clone(), host.stop.subscribe())
@@ -96,20 +99,36 @@ async fn run_broker(host: Rc<RefCell<Host>>, settings: Settings, random: Random)
 
 impl World {
     pub fn new(plan: &Rc<Plan>, random: Random) -> Self {
+        Self::of_machines(plan, plan.core().into_iter().chain(plan.has_edge().then_some(EDGE)), random)
+    }
+
+    pub fn of_machines(plan: &Rc<Plan>, ids: impl IntoIterator<Item = i32>, random: Random) -> Self {
         let mut builder = turmoil::Builder::new();
         builder.rng_seed(random.u64()).enable_random_order().tick_duration(STEP).simulation_duration(Duration::MAX);
         builder.min_message_latency(Duration::ZERO).max_message_latency(plan.latency_max).tcp_capacity(1024);
         let mut world = Self { sim: builder.build(), plan: plan.clone(), random, hosts: BTreeMap::new() };
-        for id in plan.core().into_iter().chain(plan.has_edge().then_some(EDGE)) {
+        for id in ids {
             let delay = || Duration::from_millis(world.random.between(1, plan.sync_ms_max));
             let (delays, disk) = (Delays { read: delay(), sync: delay(), remove: delay() }, SimDisk::new());
             disk.set_delays(delays);
             disk.allow_file_system_syncs(plan.has_syncfs);
             let (clock, stop) = (Clock::manual(wall_ms()), watch::Sender::new(false));
-            let host = Host { disk, delays, clock_error_ms: 0, may_end: false, clock, stop, is_up: true, ending: None };
-            let (host, plan, random) = (Rc::new(RefCell::new(host)), plan.clone(), Random::seeded(world.random.u64()));
+            let plan = plan.clone();
+            let settings = Box::new(move || settings(&plan, id));
+            let host = Host {
+                disk,
+                delays,
+                clock_error_ms: 0,
+                may_end: false,
+                settings,
+                clock,
+                stop,
+                is_up: true,
+                ending: None,
+            };
+            let (host, random) = (Rc::new(RefCell::new(host)), Random::seeded(world.random.u64()));
             world.hosts.insert(id, host.clone());
-            world.sim.host(host_of(id), move || run_broker(host.clone(), settings(&plan, id), random.clone()));
+            world.sim.host(host_of(id), move || run_broker(host.clone(), random.clone()));
         }
         world
     }
