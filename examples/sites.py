@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Starts a core and two edges with simulated sensors. Enter stops and starts the core, and Ctrl-C ends everything."""
+"""Starts a core and two edges with simulated sensors.
+
+Enter stops and starts the core, r and Enter replaces the machine of an edge, and Ctrl-C ends everything.
+"""
 
 import argparse
 import json
@@ -43,7 +46,7 @@ def free_address() -> str:
 
 class Site:
     def __init__(self, program: str, data: Path, *flags: str) -> None:
-        self.name, self.log = data.name, data.with_suffix(".log")
+        self.name, self.data, self.log = data.name, data, data.with_suffix(".log")
         self.command = [program, "server", "--json", "--data", str(data), "--set", "log.retention.hours=24", *flags]
         self.kafka = self.http = "127.0.0.1:0"
         self.written = self.copied = 0
@@ -62,6 +65,23 @@ class Site:
     def stop(self) -> None:
         self.process.terminate()
         self.process.wait()
+
+    def replace(self, core: "Site") -> None:
+        """Destroys the edge's machine, and starts an empty one with a new token, which is its last flag."""
+        self.process.kill()
+        self.process.wait()
+        shutil.rmtree(self.data)
+        self.command[-1] = core.ask(f"admin/edges/{self.name}/invite", '{"replace": true}')["token"]
+        self.count_copied(core)
+        print(f"The machine of {self.name} is gone, with {self.written - self.copied} readings that had not gone up.")
+        self.written = self.copied
+        self.start()
+        print("An empty one has joined, and its readings follow the old ones. The core's overview reports the event.")
+
+    def count_copied(self, core: "Site") -> None:
+        # The core may be stopped, or may not have the topic yet.
+        with suppress(OSError):
+            self.copied = core.ask(f"streams/{self.name}.sensors/partitions/0")["latest"]
 
     def ask(self, path: str, body: str | None = None, kind: str = "application/json") -> Any:
         data = None if body is None else body.encode()
@@ -87,17 +107,21 @@ def simulate(core: Site, edges: list[Site]) -> None:
     while True:
         is_up = core.process.poll() is None
         for edge in edges:
-            # The core may be stopped, or may not have the topic yet.
-            with suppress(OSError):
-                edge.copied = core.ask(f"streams/{edge.name}.sensors/partitions/0")["latest"]
+            edge.count_copied(core)
         backlogs = ", ".join(f"{edge.written - edge.copied} at {edge.name}" for edge in edges)
         line = f"The core is {'up' if is_up else 'stopped'}. Readings that wait: {backlogs}."
         print(line.ljust(78), end="\r" if sys.stdout.isatty() else "\n", flush=True)
         for edge in edges:
             edge.measure([time.time()])
         if select.select(keyboard, [], [], 1)[0]:
-            if not os.read(sys.stdin.fileno(), 1024):
+            typed = os.read(sys.stdin.fileno(), 1024)
+            wants_replacement = typed.strip().lower() == b"r"
+            if not typed:
                 keyboard.clear()
+            elif wants_replacement and is_up:
+                edges[0].replace(core)
+            elif wants_replacement:
+                print("A new machine needs a token from the core. Press Enter to start the core first.")
             elif is_up:
                 core.stop()
                 print("The edges keep their readings. Press Enter to start the core again.")
@@ -117,13 +141,14 @@ def main() -> None:
         stack.callback(core.stop)
         for name in EDGES:
             token = core.ask(f"admin/edges/{name}/invite", "{}")["token"]
-            edges.append(Site(program, Path(folder, name), "--join", token, "--join-proxy", "none"))
+            edges.append(Site(program, Path(folder, name), "--join-proxy", "none", "--join", token))
             stack.callback(edges[-1].stop)
             edges[-1].measure([time.time() - ago for ago in range(HISTORY_SECONDS, 0, -1)])
         for site in [core, *edges]:
             print(f"{site.name:8} has its console at http://{site.http}/ and Kafka at {site.kafka}")
         print(f"\nWatch the readings arrive: http://{core.http}/#/topics/{EDGES[0]}.sensors?tab=plot")
-        print("Press Enter to stop the core. Ctrl-C ends everything and deletes the data.\n")
+        print(f"Press Enter to stop the core, or r and Enter to replace the machine of {EDGES[0]}.")
+        print("Ctrl-C ends everything and deletes the data.\n")
         simulate(core, edges)
     print()
 

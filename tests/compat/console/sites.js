@@ -1,4 +1,4 @@
-// Runs examples/sites.py through an outage of its core, and manages edges and devices.
+// Runs examples/sites.py through an outage of its core and the replacement of an edge, and manages edges and devices.
 const { assert, broker, site, start, walk } = require('./walk');
 
 walk(async (visit) => {
@@ -26,6 +26,18 @@ walk(async (visit) => {
   await go('#/topics/plant-7.sensors?tab=plot');
   await row(/^oven-1 /);
   await inspect('plot');
+
+  demo.child.stdin.write('r\n');
+  await demo.expect(/An empty one has joined/);
+  const legend = page.getByRole('row', { name: /^oven-1 / });
+  await demo.expect(/0 at plant-7/);
+  const plotted = await legend.innerText();
+  for (let seconds = 0; (await legend.innerText()) === plotted; seconds++) {
+    assert.ok(seconds < 60, 'the plot goes on');
+    await demo.expect(/at plant-7/);
+  }
+  await follow('Overview');
+  await see(/a new machine has replaced it/);
 
   await follow('Edges');
   await press('Invite an edge');
