@@ -21,7 +21,7 @@ pub(crate) enum MirrorCommand {
     Promote(Promote),
     /// Mirrors a promoted topic back to its former source (failback)
     Reverse(Reverse),
-    /// Mirrors a stopped topic again, into an empty copy
+    /// Mirrors a stopped topic again
     Resume(Resume),
     /// Changes the bandwidth limit of a running mirror
     Limit(SetLimit),

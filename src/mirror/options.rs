@@ -74,7 +74,7 @@ pub(super) struct Target {
     /// A client.properties with TLS and login settings for that cluster
     #[arg(long, value_name = "FILE", value_parser = ClientFile::read)]
     to_config: Option<ClientFile>,
-    /// Work on the copies at this edge of that cluster; it needs --expose kafka, and kafka=write for changes
+    /// Work on the copies at this edge of that cluster; an edge of release 0.1.1 needs --expose kafka, or kafka=write for changes
     #[arg(long, value_name = "NAME")]
     edge: Option<String>,
 }
