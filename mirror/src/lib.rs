@@ -18,6 +18,7 @@
 //! | `pace`, `fetch_size`, `backoff` | the size of requests and the frequency of polls, by the speed of the link |
 //! | `fingerprint`, `retention` | recognise a restored source, and records that the target will not keep |
 //! | `log_view`, `health` | read a copy with the offsets of its source; the problems and losses of this process |
+//! | `planted` | bugs that the simulation must find |
 //! | `history`, `report`, `bandwidth`, `metrics` | gaps, reports, the bandwidth limit and the metrics |
 
 mod backoff;

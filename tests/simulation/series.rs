@@ -14,6 +14,7 @@ use crate::trace::MOMENTS;
 
 /// The seeds that have found a bug, each with its description after it.
 const KEPT: &str = include_str!("seeds.txt");
+const KEPT_OF_FLEET: &str = include_str!("fleet/seeds.txt");
 const SEEDS_USUAL: u64 = 40;
 /// Every planted bug must be found by one of this many seeds.
 const PLANTED_WITHIN: u64 = 1000;
@@ -83,10 +84,8 @@ fn number(name: &str) -> Option<u64> {
 pub fn run(story: Story) -> bool {
     let (from, count, began) =
         (number("SEEDS_FROM").unwrap_or(0), number("SEEDS").unwrap_or(SEEDS_USUAL), Instant::now());
-    let kept = KEPT
-        .lines()
-        .filter(|_| story == Story::Cluster)
-        .filter_map(|line| line.split_whitespace().next()?.parse().ok());
+    let kept = if story == Story::Fleet { KEPT_OF_FLEET } else { KEPT };
+    let kept = kept.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok());
     let seeds: Vec<u64> = kept.filter(|seed| !(from..from + count).contains(seed)).chain(from..from + count).collect();
     let (totals, failed, done) =
         (Mutex::new(BTreeMap::<String, u64>::new()), Mutex::new(Vec::new()), AtomicUsize::new(0));

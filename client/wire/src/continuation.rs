@@ -198,6 +198,17 @@ impl OffsetMap {
         spans
     }
 
+    /// Returns the offsets of the copy that the source's present log has no records for.
+    pub fn only_in_copy(&self) -> Vec<Range<i64>> {
+        let (mut spans, mut end, mut ranges) = (self.current_spans(), 0, Vec::new());
+        spans.sort_by_key(|span| span.copy_offset);
+        for span in spans {
+            ranges.extend((end < span.copy_offset).then_some(end..span.copy_offset));
+            end = end.max(span.in_copy().end);
+        }
+        ranges
+    }
+
     /// Returns the copy's offset for the first record that the source has at or after an offset.
     pub fn to_copy(&self, source_offset: i64) -> i64 {
         let span = self.current_spans().into_iter().find(|span| source_offset < span.at_source().end);

@@ -183,6 +183,12 @@ impl StoredQueue {
         }
     }
 
+    /// Makes ranges unfinished. All their offsets must have counted as finished.
+    pub fn reopen(&mut self, ranges: Vec<Range<i64>>) {
+        let reopened = ranges.into_iter().map(|offsets| Unfinished { offsets, ..Unfinished::default() });
+        self.set_unfinished(self.all_unfinished().chain(reopened).collect());
+    }
+
     /// Forgets the offsets from `end` on, because other records will get them.
     pub fn limit(&mut self, end: i64) {
         if end < self.next_offset {

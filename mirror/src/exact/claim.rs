@@ -155,8 +155,15 @@ async fn claim(
     }
     let source = describe_topic(&clusters.source, &topic.name).await?;
     let claimed_settings = has_settings.then(|| settings.clone());
-    let claimed =
-        Topic { source, settings, settings_error: None, claimed_settings, copy: CopyHandle::of(&copy), is_continued };
+    let claimed = Topic {
+        source,
+        settings,
+        settings_error: None,
+        claimed_settings,
+        copy: CopyHandle::of(&copy),
+        is_continued,
+        claimed_at: tokio::time::Instant::now(),
+    };
     add_partitions(clusters, topic, claimed, copy.partitions).await.map(Ok)
 }
 

@@ -89,7 +89,8 @@ pub(super) async fn discover(clusters: &Clusters, mut known: KnownTopics) -> Res
         }
         known.resolve_all(clusters, &selected, &mut found).await?;
     }
-    if found.topics.iter().any(|topic| known.topics.get(&topic.source.name).is_none_or(|old| old.copy != topic.copy)) {
+    if found.topics.iter().any(|topic| known.topics.get(&topic.source.name).is_none_or(|old| !old.has_claim_of(topic)))
+    {
         found.stored = clusters.store.read().await?;
     }
     // A target that was restored has the orphans again, and makes the mirror claim its other copies again.

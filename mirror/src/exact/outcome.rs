@@ -142,7 +142,7 @@ impl Mirror {
     /// Starts to copy a topic, or its new partitions.
     fn add_topic(&mut self, topic: Topic, stored: &Values, now: Instant) {
         let name = topic.source.name.clone();
-        if self.topics.get(&name).is_some_and(|known| known.copy != topic.copy) {
+        if self.topics.get(&name).is_some_and(|known| !known.has_claim_of(&topic)) {
             self.remove_topic(&name);
         }
         self.refused.remove(&name);

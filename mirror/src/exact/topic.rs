@@ -65,9 +65,15 @@ pub(super) struct Topic {
     pub copy: CopyHandle,
     /// Whether the copy has had a break, so that the target has maps of its offsets.
     pub is_continued: bool,
+    /// Tells two claims apart. Their epochs do not, because a target that was restored gives out an epoch again.
+    pub claimed_at: tokio::time::Instant,
 }
 
 impl Topic {
+    /// Whether both come from the same claim.
+    pub fn has_claim_of(&self, other: &Self) -> bool {
+        (&self.copy, self.claimed_at) == (&other.copy, other.claimed_at)
+    }
     /// Returns the id of the source topic, if that holds records until they are mirrored.
     pub fn held_id(&self) -> Option<Uuid> {
         self.settings.hold_bytes().and(self.source.id)

@@ -204,6 +204,12 @@ async fn plan(
         unknown.extend(listed(unfinished).map(|ranges| format!("{ranges} for {worker}")));
         if state.next_offset > 0 || matches!(worker, Worker::Queue(_)) {
             state.translate(|offsets| start.map.range_to_copy(offsets));
+            // The report says nothing about records that only the copy has. A group cannot leave any out.
+            let position = state.start_offset();
+            state.reopen(start.map.only_in_copy());
+            if matches!(worker, Worker::Group(_)) {
+                state = StoredQueue::finished_before(position.min(state.next_offset), []);
+            }
             takeover.entry(worker).or_default().push((partition, state));
         }
     }

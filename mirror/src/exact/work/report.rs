@@ -124,7 +124,7 @@ impl Work {
         }
         Ok(Some(WorkReport {
             copy_id: copy.id.to_string(),
-            serial: serial.saturating_add(1),
+            serial: serial.saturating_add(1).max(clusters.environment().now_ms().try_into().unwrap_or(0)),
             copied,
             last_batch,
             workers,

@@ -77,7 +77,8 @@ impl fmt::Display for Worker {
 pub(super) struct WorkReport {
     /// The id of the copy, which another machine does not have.
     pub copy_id: String,
-    /// Counts the reports. The edge stores the number first, so only an older image of it has a lower one.
+    /// Grows with each report. The edge stores the number first, so only an older image of it has a lower one. It is at least
+    /// the time in milliseconds, because a count would begin again with each new core.
     pub serial: u64,
     /// The offset up to which the edge has the records.
     pub copied: i64,

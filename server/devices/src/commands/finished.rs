@@ -32,12 +32,12 @@ impl Router {
     }
 
     pub async fn finish(&self, partition: &str, finished: &StoredQueue) -> Result {
-        let open: i64 = finished.unfinished.iter().map(|one| one.offsets.end - one.offsets.start).sum();
-        Cause::Invalid.unless(open <= OPEN_MAX, "the core's report has too many waiting commands")?;
         self.claims.refresh().await?;
         let stored = Progress::stored(&self.claims.rows(), partition);
         let mut state = state_of(&stored);
         state.advance(finished);
+        let open: i64 = state.unfinished.iter().map(|one| one.offsets.end - one.offsets.start).sum();
+        Cause::Invalid.unless(open <= OPEN_MAX, "the core's report has too many waiting commands")?;
         let next = Progress {
             number: stored.number.wrapping_add(1),
             next_offset: state.next_offset,
