@@ -1,4 +1,4 @@
-//! What a stolen edge can ask of its core.
+//! What a stolen edge can ask of its core, and a core of an edge that exposes nothing.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -10,16 +10,20 @@ use harness::{
 use kafka_protocol::messages::{AlterConfigsRequest, DeleteRecordsRequest};
 use serde_json::json;
 use tidemark_client::{
-    Compression,
-    wire::mirror::{CLAIM, MirrorAppendRequest, PROMOTE, PROMOTED, RECREATE, REVERSE, REVERSED, STOP},
+    Client, Compression,
+    admin::NewTopic,
+    wire::{
+        continuation::{BREAK, ContinueCopyRequest, RESUME},
+        mirror::{CLAIM, MirrorAppendRequest, PROMOTE, PROMOTED, RECREATE, REVERSE, REVERSED, STOP},
+    },
 };
-use tidemark_link::{Token, Visitor};
+use tidemark_link::{Operator, Token, Visitor};
 use tokio::{
     net::{TcpListener, TcpStream},
     runtime::Runtime,
 };
 
-use super::sites::*;
+use super::sites::{join, *};
 use crate::{
     program::cli,
     security::{
@@ -163,6 +167,14 @@ fn a_stolen_edge_cannot_erase_its_history_or_touch_a_promoted_topic() {
     }
     assert_eq!(described(), before);
     assert_eq!(step(edge, "a.x.__mirror_state", CLAIM, 0, 7), 29);
+    let continuation = |action, mirror_epoch| ContinueCopyRequest {
+        topic: "a.t".into(),
+        action,
+        mirror_epoch,
+        source_cluster_id: "new".into(),
+        ..Default::default()
+    };
+    assert_eq!(edge.ask(&continuation(RESUME, 1), 0).error_code, 29, "only an operator's break reports no loss");
 
     ["to.a.x", "to.b.x", "to.all.x"].into_iter().for_each(|topic| produce(&core, topic, "1"));
     cli(&core, &format!("mirror promote a.t --now --to {}", core.kafka())).success();
@@ -173,6 +185,7 @@ fn a_stolen_edge_cannot_erase_its_history_or_touch_a_promoted_topic() {
     {
         step(edge, "a.t", action, 2, source_id);
     }
+    assert_ne!(edge.ask(&continuation(BREAK, 2), 0).error_code, 0);
     assert!(append(edge, id, 2) != 0 && set(edge, "a.t", "max.message.bytes", Some("1")) == 29);
     for (topic, may_read) in [
         ("a.t", false),
@@ -188,4 +201,35 @@ fn a_stolen_edge_cannot_erase_its_history_or_touch_a_promoted_topic() {
     assert_eq!(described(), before);
     produce(&core, "a.t", "2");
     await_values(&core, "a.t", "1 2");
+}
+
+#[test]
+fn a_core_that_repairs_copies_reaches_nothing_else_at_the_edge() {
+    let core = core("").start();
+    let edge = join(&core, "a", "--mirror-topics public");
+    produce(&edge, "private", "1");
+    produce(&core, "to.a.jobs", "2");
+    await_values(&edge, "jobs", "2");
+    cli(&edge, "consume jobs --group workers -n 1").success();
+    let state = || {
+        ["topic list", "consume private", "consume jobs", "group describe workers"]
+            .map(|line| cli(&edge, line).success())
+    };
+    let before = state();
+    harness::block_on(async {
+        let admin = Client::connect(Operator(core.client().await).client_config_for_copies("a").await.unwrap())
+            .await
+            .unwrap()
+            .admin();
+        assert_eq!(
+            Vec::from_iter(admin.list_topics().await.unwrap().into_iter().map(|topic| topic.name)),
+            ["__mirror_state", "jobs"]
+        );
+        assert!(admin.group_offsets("workers").await.is_err());
+        let _ = admin.set_group_offsets("workers", &[("jobs", 0, 0)]).await;
+        let _ = admin.delete_records(&[("private", 0, -1), ("jobs", 0, -1)]).await;
+        let _ = admin.delete_topics(&["private", "jobs"]).await;
+        let _ = admin.create_topics(&[NewTopic::new("planted")], false).await;
+    });
+    assert_eq!(state(), before);
 }

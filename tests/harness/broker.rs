@@ -40,6 +40,12 @@ impl BrokerOptions {
         Self { binary: binary.into(), listen: None, http: false, data: None, arguments, environment }
     }
 
+    /// Runs another program, such as that of a release.
+    #[must_use]
+    pub fn program(self, binary: impl Into<PathBuf>) -> Self {
+        Self { binary: binary.into(), ..self }
+    }
+
     /// Opens HTTP too.
     #[must_use]
     pub fn http(mut self) -> Self {

@@ -20,6 +20,8 @@ pub struct Received {
     places: BTreeMap<u64, (i64, i64)>,
     /// The losses that the reader was told about.
     pub reported: Vec<Offsets>,
+    /// The records that the core knows to be finished.
+    pub finished: BTreeSet<u64>,
 }
 
 impl Received {
@@ -30,6 +32,16 @@ impl Received {
         let id =
             parsed.as_ref().unwrap_or(value)["id"].as_u64().unwrap_or_else(|| panic!("nobody has written {value}"));
         assert_eq!(*self.places.entry(id).or_insert(place), place, "record {id} is stored twice");
+        assert!(!self.finished.contains(&id), "record {id} was finished, and is delivered again");
+    }
+
+    pub fn ids(&self) -> BTreeSet<u64> {
+        self.places.keys().copied().collect()
+    }
+
+    /// Whether every record of an earlier reading still has its place.
+    pub fn continues(&self, earlier: &Self) -> bool {
+        earlier.places.iter().all(|(id, place)| self.places.get(id) == Some(place))
     }
 
     /// Notes a record in the JSON form that all HTTP routes and `consume` share.
@@ -56,6 +68,8 @@ pub struct Entries {
     transactions: BTreeMap<u64, u64>,
     /// For each record that was deleted at the edge: the offsets that a report must touch to cover it.
     deleted: BTreeMap<u64, Offsets>,
+    /// The records that only a lost disk had.
+    pub vanished: BTreeSet<u64>,
     pub received: BTreeMap<&'static str, Received>,
 }
 
@@ -90,6 +104,11 @@ impl Entries {
         self.noted.extend(ids.into_iter().map(|id| (id, way)));
     }
 
+    /// Returns the noted commands, or all other noted records.
+    pub fn noted(&self, are_commands: bool) -> BTreeSet<u64> {
+        self.noted.iter().filter(|(_, way)| (**way == COMMANDS) == are_commands).map(|(id, _)| *id).collect()
+    }
+
     pub fn count(&self, way: &str) -> usize {
         self.noted.values().filter(|own| **own == way).count()
     }
@@ -111,13 +130,13 @@ impl Entries {
     /// Counts, for each way in, the noted records that a reader has not received and was not told about.
     pub fn unexplained(&self, reader: &str) -> BTreeMap<&'static str, usize> {
         let (nothing, mut counts) = (Received::default(), BTreeMap::new());
-        let Received { places, reported } = self.received.get(reader).unwrap_or(&nothing);
+        let Received { places, reported, .. } = self.received.get(reader).unwrap_or(&nothing);
         assert_eq!(self.aborted.iter().find(|id| places.contains_key(id)), None, "{reader} got an aborted record");
         let is_reported = |(partition, own): &Offsets| {
             reported.iter().any(|(other, lost)| other == partition && lost.start < own.end && own.start < lost.end)
         };
         let is_meant = |way: &str| if [MQTT, COMMANDS].contains(&reader) { way == reader } else { way != COMMANDS };
-        for (id, way) in self.noted.iter().filter(|(_, way)| is_meant(way)) {
+        for (id, way) in self.noted.iter().filter(|(id, way)| is_meant(way) && !self.vanished.contains(id)) {
             if !places.contains_key(id) && !self.deleted.get(id).is_some_and(is_reported) {
                 *counts.entry(*way).or_default() += 1;
             }

@@ -6,6 +6,7 @@
 
 mod book;
 mod devices;
+mod machines;
 mod queue;
 mod readers;
 mod request;

@@ -3,6 +3,7 @@
 use std::{
     fs,
     net::{Ipv4Addr, SocketAddr},
+    path::PathBuf,
     sync::Arc,
 };
 
@@ -14,7 +15,7 @@ use rdkafka::{ClientConfig, config::RDKafkaLogLevel};
 use tempfile::TempDir;
 use tidemark_system::Mutex;
 
-use crate::{mirror::pair::cli, mqtt::setup::with_ports, program::BINARY};
+use crate::{mirror::pair::cli, mqtt::setup::with_ports};
 
 pub const EDGE: usize = 1;
 /// The core's place in the rig's network, and in the arrays of [`Site`].
@@ -49,6 +50,10 @@ impl Door {
 
 pub struct Site {
     brokers: [Option<Broker>; 2],
+    /// The options of each broker's next start.
+    pub options: [BrokerOptions; 2],
+    /// The same without what connects the edge to the core.
+    pub unjoined: [BrokerOptions; 2],
     pub clocks: [WallClock; 2],
     /// The doors of both brokers, whose HTTP and MQTT ports change with each restart.
     pub doors: Arc<[Mutex<Door>; 2]>,
@@ -59,14 +64,16 @@ pub struct Site {
 
 impl Site {
     /// The edge joins the core with a token if `joins`, and otherwise uses `--mirror-to`.
-    pub fn start(joins: bool) -> Self {
+    pub fn start(joins: bool, programs: [&str; 2]) -> Self {
         let (home, network, ports) = (tempfile::tempdir().unwrap(), Network::start(), free_ports(3));
         let (front, link) = (network.front(CORE), home.path().join("link.properties"));
         fs::write(&link, "request.timeout.ms=1500").unwrap();
         let clock_file = |side: usize| home.path().join(format!("clock-{side}"));
         let clocks = [CORE, EDGE].map(|side| WallClock::right(&clock_file(side)));
         let [core, edge] = [CORE, EDGE].map(|side| {
-            let options = BrokerOptions::new(BINARY).listen((Ipv4Addr::LOCALHOST, ports[side]).into());
+            let options = BrokerOptions::new(programs[side])
+                .data(home.path().join(format!("data-{side}")))
+                .listen((Ipv4Addr::LOCALHOST, ports[side]).into());
             with_ports(options)
                 .set("tidemark.mqtt.map", &format!("ledger/# {}", TOPICS[side]))
                 .environment(WALL_CLOCK, clock_file(side))
@@ -80,8 +87,10 @@ impl Site {
         let core = core
             .set("tidemark.edge.listener", &edge_port.to_string())
             .set("tidemark.edge.advertised", &edge_front.address().to_string());
-        let core = core.argument("--advertise").argument(&front.address().to_string()).start();
+        let core_options = core.argument("--advertise").argument(&front.address().to_string());
+        let core = core_options.clone().start();
         front.set_target(core.kafka());
+        let unjoined = [core_options.clone(), edge.clone()];
         let edge = match joins {
             true => edge
                 .set("tidemark.join.token", &cli(&core, "edge invite copy").success())
@@ -92,10 +101,19 @@ impl Site {
                 .set("tidemark.mirror.to.config", link.to_str().unwrap())
                 .set("tidemark.mirror.prefix", "copy."),
         };
-        let edge = edge.start();
+        let (options, edge) = ([core_options, edge.clone()], edge.start());
         cli(&edge, "topic create t -p 2").success();
         let doors = Arc::new([Door::of(&core, CORE), Door::of(&edge, EDGE)].map(Mutex::new));
-        Self { brokers: [Some(core), Some(edge)], clocks, doors, network, _fronts: [front, edge_front], _home: home }
+        Self {
+            brokers: [Some(core), Some(edge)],
+            options,
+            unjoined,
+            clocks,
+            doors,
+            network,
+            _fronts: [front, edge_front],
+            _home: home,
+        }
     }
 
     pub fn broker(&self, side: usize) -> &Broker {
@@ -106,12 +124,22 @@ impl Site {
         self.doors[side].lock().clone()
     }
 
-    /// Kills a broker, calls `meanwhile`, and starts the broker again.
-    pub fn restart(&mut self, side: usize, meanwhile: impl FnOnce(&WallClock)) {
+    /// Kills a broker, and returns its data directory.
+    pub fn kill(&mut self, side: usize) -> PathBuf {
         let mut broker = self.brokers[side].take().unwrap();
         broker.kill();
+        broker.data().to_owned()
+    }
+
+    /// Starts a broker that was killed.
+    pub fn boot(&mut self, side: usize, options: BrokerOptions) {
+        *self.doors[side].lock() = Door::of(self.brokers[side].insert(options.start()), side);
+    }
+
+    /// Kills a broker, calls `meanwhile`, and starts the broker again.
+    pub fn restart(&mut self, side: usize, meanwhile: impl FnOnce(&WallClock)) {
+        self.kill(side);
         meanwhile(&self.clocks[side]);
-        let broker = self.brokers[side].insert(broker.restart_in_place());
-        *self.doors[side].lock() = Door::of(broker, side);
+        self.boot(side, self.options[side].clone());
     }
 }

@@ -25,11 +25,14 @@ use super::{
     site::{CORE, Door, EDGE, Site},
     writers::{WAYS_IN, Write},
 };
-use crate::mirror::pair::{await_equal, cli, json};
+use crate::{
+    mirror::pair::{await_equal, cli, json},
+    program::BINARY,
+};
 
 /// What happens to the broker of the writers, unless it names the core or the link.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Condition {
+pub enum Condition {
     PowerCut,
     PowerCutInTheCore,
     /// The link drops everything without closing a connection.
@@ -47,7 +50,7 @@ enum Condition {
 
 /// Threads that repeat their work until they are stopped.
 #[derive(Default)]
-struct Crew {
+pub struct Crew {
     is_stopped: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -68,7 +71,7 @@ impl Crew {
         }));
     }
 
-    fn stop(&mut self) {
+    pub fn stop(&mut self) {
         self.is_stopped.store(true, Ordering::Relaxed);
         self.threads.drain(..).for_each(|thread| thread.join().unwrap());
     }
@@ -80,19 +83,44 @@ impl Drop for Crew {
     }
 }
 
-struct Trial {
-    site: Site,
-    book: Arc<Book>,
+pub struct Trial {
+    pub site: Site,
+    pub book: Arc<Book>,
     /// The broker that takes the writes.
     home: usize,
     /// The broker that has registered the device, and takes its commands.
     registrar: usize,
-    writers: Crew,
+    pub writers: Crew,
+    readers: Crew,
     partitions: usize,
 }
 
 impl Trial {
-    fn start_writers(&mut self) {
+    /// Starts the brokers with these programs, and then the device and the writers.
+    pub fn begin(joins: bool, programs: [&str; 2]) -> Self {
+        let (site, book, mut readers) = (Site::start(joins, programs), Arc::new(Book::default()), Crew::default());
+        let (registrar, tenant) = if joins { (CORE, "acme --edge copy") } else { (EDGE, "acme") };
+        cli(site.broker(registrar), &format!("tenant add {tenant}")).success();
+        let (password, own) = (cli(site.broker(registrar), "device add acme pump").success(), book.clone());
+        let mut device = devices::listener(COMMANDS, move |door| devices::log_in(door, password.trim()));
+        readers.add(&site, EDGE, |_| move |door: &Door| device(&own, door));
+        devices::resume(&site.door(CORE)).unwrap().subscribed("ledger/+", 1).disconnect();
+        let mut trial = Self { site, book, home: EDGE, registrar, writers: Crew::default(), readers, partitions: 2 };
+        trial.start_writers();
+        trial
+    }
+
+    pub fn start_readers(&mut self) {
+        for &(_, open) in WAYS_OUT {
+            let book = self.book.clone();
+            self.readers.add(&self.site, CORE, move |door| {
+                let mut read = open(door);
+                move |door: &Door| read(&book, door)
+            });
+        }
+    }
+
+    pub fn start_writers(&mut self) {
         self.writers = Crew::default();
         for &(way, pause_ms, write) in WAYS_IN.iter().chain(&[(COMMANDS, 200, devices::command as Write)]) {
             let book = self.book.clone();
@@ -107,7 +135,7 @@ impl Trial {
     }
 
     /// Waits until every way in has had another success.
-    fn await_writes(&self) {
+    pub fn await_writes(&self) {
         let before: Vec<_> = WAYS_IN.iter().map(|(way, ..)| (way, self.book.open().count(way))).collect();
         for (way, count) in before {
             until(&format!("a write succeeds: {way}"), || self.book.open().count(way) > count);
@@ -119,7 +147,7 @@ impl Trial {
         if self.home == EDGE { self.await_writes() } else { thread::sleep(Duration::from_secs(1)) }
     }
 
-    fn cause(&mut self, condition: Condition) {
+    pub fn cause(&mut self, condition: Condition) {
         match condition {
             Condition::PowerCut => self.site.restart(self.home, |_| ()),
             Condition::PowerCutInTheCore => self.site.restart(CORE, |_| ()),
@@ -203,31 +231,26 @@ fn the_same_holds_over_the_edge_link() {
     run(true);
 }
 
+/// Returns how often each condition occurs, and the seed.
+pub fn rounds_and_seed() -> [u64; 2] {
+    ["LEDGER_ROUNDS", "LEDGER_SEED"].map(|name| std::env::var(name).map_or(1, |value| value.parse().expect(name)))
+}
+
 fn run(joins: bool) {
-    let variable = |name| std::env::var(name).map_or(1, |value| value.parse::<u64>().expect(name));
-    let (rounds, seed) = (variable("LEDGER_ROUNDS"), variable("LEDGER_SEED"));
-    let (site, book, mut readers) = (Site::start(joins), Arc::new(Book::default()), Crew::default());
-    let (registrar, tenant) = if joins { (CORE, "acme --edge copy") } else { (EDGE, "acme") };
-    cli(site.broker(registrar), &format!("tenant add {tenant}")).success();
-    let (password, own) = (cli(site.broker(registrar), "device add acme pump").success(), book.clone());
-    let mut device = devices::listener(COMMANDS, move |door| devices::log_in(door, password.trim()));
-    readers.add(&site, EDGE, |_| move |door: &Door| device(&own, door));
-    devices::resume(&site.door(CORE)).unwrap().subscribed("ledger/+", 1).disconnect();
-    for &(_, open) in WAYS_OUT {
-        let book = book.clone();
-        readers.add(&site, CORE, move |door| {
-            let mut read = open(door);
-            move |door: &Door| read(&book, door)
-        });
-    }
-    let mut trial = Trial { site, book: book.clone(), home: EDGE, registrar, writers: Crew::default(), partitions: 2 };
-    trial.start_writers();
+    let ([rounds, seed], mut trial) = (rounds_and_seed(), Trial::begin(joins, [BINARY; 2]));
+    trial.start_readers();
     trial.await_writes();
     let began = Instant::now();
     for condition in schedule(rounds, &Random::seeded(seed)) {
         println!("seed {seed}, after {:.1?}: {condition:?}", began.elapsed());
         trial.cause(condition);
     }
+    balance(trial, rounds);
+}
+
+/// Checks that every reader has received every record, or a report of its loss.
+pub fn balance(mut trial: Trial, rounds: u64) {
+    let book = trial.book.clone();
     trial.writers.stop();
 
     let names = || WAYS_OUT.iter().map(|(name, _)| *name).chain([COMMANDS]);
@@ -237,12 +260,16 @@ fn run(joins: bool) {
         thread::sleep(Duration::from_millis(200));
     }
     queue::await_all_counted(&trial.site.door(CORE));
-    readers.stop();
+    trial.readers.stop();
     let replayed = readers::consume(&trial.site.door(CORE), "--read-committed");
     let mut entries = book.open();
     entries.received.insert("consume", replayed);
     let noted: Vec<_> = WAYS_IN.iter().map(|(way, ..)| (way, entries.count(way))).collect();
-    println!("after {:.1?}: noted {noted:?}, and gaps {:?}", began.elapsed(), entries.received[KAFKA].reported);
+    println!(
+        "noted {noted:?}, gaps {:?}, and {} on lost disks",
+        entries.received[KAFKA].reported,
+        entries.vanished.len()
+    );
     let lost: Vec<_> = names().chain(["consume"]).map(|name| (name, entries.unexplained(name))).collect();
     assert!(lost.iter().all(|(_, lost)| lost.is_empty()), "each reader lacks these records without a report: {lost:?}");
 }
