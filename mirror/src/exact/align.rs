@@ -78,7 +78,10 @@ pub(super) async fn align(
     let source = find_topic(&clusters.source, name).await.requires(Side::Source, "Read", name)?;
     let source = source.filter(|source| source.id == topic.source.id).ok_or(CopyError::Unclaimed)?;
     let copy = find_topic(&clusters.target, copy_name).await.requires(Side::Target, "Write", copy_name)?;
-    let copy = copy.filter(|copy| copy.id == Some(topic.copy.id)).ok_or(CopyError::Unclaimed)?;
+    // A target that was restored can lack partitions that the mirror has added.
+    let copy = copy
+        .filter(|copy| copy.id == Some(topic.copy.id) && copy.partitions.len() >= topic.source.partitions.len())
+        .ok_or(CopyError::Unclaimed)?;
     let partitions: Vec<i32> = unaligned.iter().map(|one| one.index).collect();
     let has_maps = topic.is_continued || clusters.work.as_ref().is_some_and(|work| work.has_announced(copy_name));
     let maps = if has_maps {

@@ -61,7 +61,9 @@ impl KnownTopics {
         for (name, handle) in known {
             let Some(copy) = copies.iter().find(|copy| copy.topic_id == handle.id) else { continue };
             let Some(refused) = self.refused.get_mut(&name) else {
-                if copy.epoch == handle.epoch && copy.state == MirrorState::Mirroring {
+                let has_partitions =
+                    self.topics.get(&name).is_some_and(|own| own.source.partitions.len() as i32 <= copy.partitions);
+                if copy.epoch == handle.epoch && copy.state == MirrorState::Mirroring && has_partitions {
                     found.confirmed.push(name.clone());
                     unchanged.insert(name);
                 }

@@ -61,6 +61,8 @@ impl Received {
 #[derive(Debug, Default)]
 pub struct Entries {
     next_id: u64,
+    /// A long trial would otherwise spend its time on reading them.
+    pub has_small_uploads: bool,
     /// The way in of each record that was answered with success.
     noted: BTreeMap<u64, &'static str>,
     aborted: BTreeSet<u64>,

@@ -182,6 +182,7 @@ fn run(programs: [&str; 2]) {
     let ([_, seed], mut trial) = (rounds_and_seed(), Trial::begin(true, programs));
     let (random, of_edge) = (Random::seeded(seed), [Disk::Empty, Disk::Image, Disk::Backup].map(|disk| (EDGE, disk)));
     let conditions = [Condition::PowerCut, Condition::PowerCutInTheCore, Condition::DeadLink];
+    trial.book.open().has_small_uploads = true;
     until("the copy exists", || cli(trial.site.broker(CORE), "topic list").out.contains("copy.t"));
     if programs != [BINARY; 2] {
         conditions.into_iter().for_each(|condition| trial.cause(condition));

@@ -86,7 +86,8 @@ fn post(book: &Book, door: &Door) -> Option<Vec<u64>> {
 
 /// Reads only the status, and closes the connection.
 fn upload(book: &Book, door: &Door) -> Option<Vec<u64>> {
-    let ids = book.open().new_ids(1500);
+    let count = if book.open().has_small_uploads { 20 } else { 1500 };
+    let ids = book.open().new_ids(count);
     let lines: Vec<_> = ids.clone().map(|id| value(id).to_string()).collect();
     let line = format!("POST /v1/streams/{}/records:bulk", door.topic);
     let status = request(door.http, &line, &["Content-Type: application/x-ndjson"], &lines.join("\n"))?.status;
