@@ -7,7 +7,6 @@ use std::{
     time::Instant,
 };
 
-use tidemark_server::os::planted::Bug;
 use tidemark_system::Mutex;
 
 use crate::trace::MOMENTS;

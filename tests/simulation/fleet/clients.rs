@@ -116,7 +116,7 @@ async fn manage(client: &Client, line: &str, parameters: &[(&str, &str)], body: 
     let parameters = parameters
         .iter()
         .chain(&[("content-type", "application/json")])
-        .map(|(name, value)| Parameter::new(name, *value))
+        .map(|(name, value)| Parameter::new(name, value))
         .collect();
     let request = ManageDevicesRequest { method, resource, tenant, device, parameters, body: body.into() };
     let response = client.admin().manage_devices(&request, Duration::from_secs(30)).await.unwrap();
