@@ -111,7 +111,7 @@ pub(super) fn items<'a>(settings: &Settings<'a>, key: &str) -> impl Iterator<Ite
 mod tests {
     use std::collections::BTreeMap;
 
-    use tidemark_server::metadata::topic_config::BROKER_SETTINGS;
+    use tidemark_server::metadata::topic_config::ALL_BROKER_SETTINGS;
 
     use super::*;
 
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn every_declared_setting_is_read_and_has_the_default_of_the_bridge() {
-        let own = BROKER_SETTINGS.iter().filter(|own| own.name.starts_with("tidemark.http.") && own.flag.is_none());
+        let own = ALL_BROKER_SETTINGS.iter().filter(|own| own.name.starts_with("tidemark.http.") && own.flag.is_none());
         // The broker computes the default of the connections.
         let computed = |name: &str| if name.ends_with("connections.max") { "1024" } else { "" };
         let properties: BTreeMap<_, _> =

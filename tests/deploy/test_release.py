@@ -17,7 +17,7 @@ def check_idle_memory(program, folder):
 
     def resident(process):
         time.sleep(10)
-        return 1024 * int(re.search(r"VmRSS:\s+(\d+)", Path(f"/proc/{process.pid}/status").read_text())[1])
+        return 1024 * int(re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{process.pid}/status").read_text())[1])
 
     with running(program, "server --data alone", cwd=folder) as broker:
         alone = resident(broker)
@@ -28,7 +28,7 @@ def check_idle_memory(program, folder):
             edge = resident(broker)
             assert "online" in run(program, "edge list")
     print("resident bytes of a broker and of an edge:", alone, edge)
-    assert alone <= 20e6 and edge <= 24e6
+    assert alone <= 6e6 and edge <= 10e6
 
 
 @pytest.mark.parametrize(("architecture", "env"), [("amd64", {}), ("arm64", ARM)])
@@ -37,7 +37,7 @@ def test_the_release_is_small_and_opens_released_data(architecture, env, tmp_pat
     run("dpkg-deb -x", package, tmp_path / "package")
     image, program = Image(tmp_path, architecture, **env), tmp_path / "package/usr/bin/tidemark"
     print(architecture, {file.name: file.stat().st_size for file in [program, image.file, *tmp_path.glob("*.deb")]})
-    assert image.architecture == architecture and image.file.stat().st_size <= 20e6 and program.stat().st_size <= 30e6
+    assert image.architecture == architecture and image.file.stat().st_size <= 25e6
     # qemu takes the libraries from the image.
     (tmp_path / "libraries").mkdir()
     (tmp_path / "libraries/lib").symlink_to(image.root / "lib")

@@ -12,7 +12,7 @@ use crate::{
     metadata::{
         ConfigOwner, Image,
         topic_config::{
-            BROKER_SETTINGS, BrokerDefaults, BrokerSetting, ConfigKind, TOPIC_KEYS, TopicKey, ValueSource,
+            ALL_BROKER_SETTINGS, BrokerDefaults, BrokerSetting, ConfigKind, TOPIC_KEYS, TopicKey, ValueSource,
             broker_setting,
         },
     },
@@ -142,7 +142,7 @@ fn entry(
 pub(super) fn broker_entries(controller: &Controller) -> Vec<ConfigEntry<'static>> {
     let image = controller.image();
     let sources = BrokerSources::of(controller, &image, controller.node_id());
-    let listed = BROKER_SETTINGS.iter().filter(|setting| setting.is_listed).map(|setting| setting.name);
+    let listed = ALL_BROKER_SETTINGS.iter().filter(|setting| setting.is_listed).map(|setting| setting.name);
     // An unknown key in the file may be a line of a secret.
     let in_file = sources.fixed.fixed.keys().filter(|key| broker_setting(key).is_some());
     let set = [sources.own, sources.all].into_iter().flatten().flat_map(BTreeMap::keys).chain(in_file);

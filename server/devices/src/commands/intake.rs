@@ -35,7 +35,8 @@ impl Source {
 }
 
 impl Router {
-    pub(super) async fn take_in(self: Arc<Self>) {
+    /// Returns a reader for commands or their responses.
+    pub(super) fn reader(&self) -> BatchReader {
         let limits = FetchLimits {
             bytes_max: 128 << 10,
             wait_max: Duration::from_secs(20),
@@ -43,8 +44,11 @@ impl Router {
             inflated_bytes_max: 4 << 20,
             ..FetchLimits::default()
         };
-        let (mut reader, mut metadata) =
-            (BatchReader::new(self.cluster.client.clone(), limits).interrupting_waits(), self.cluster.broker.changes());
+        BatchReader::new(self.cluster.client.clone(), limits).interrupting_waits()
+    }
+
+    pub(super) async fn take_in(self: Arc<Self>) {
+        let (mut reader, mut metadata) = (self.reader(), self.cluster.broker.changes());
         let (tenants, mut sources, mut is_stale) = (Arc::new(Notify::new()), Vec::new(), true);
         let _listening = self.registry.changes.listen(Registry::ANY_TENANT.to_owned(), &tenants);
         let mut paused = Vec::<(String, i32)>::new();

@@ -7,10 +7,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tidemark_client::{
-    BatchEvent, BatchReader, FetchLimits, Fetched, Isolation, Position, ProducerRecord, ReadError,
-    wire::own_topics::DEVICES,
-};
+use tidemark_client::{BatchEvent, Fetched, Position, ProducerRecord, ReadError, wire::own_topics::DEVICES};
 use tidemark_gateway::embedded::TopicView;
 use tokio::{sync::Notify, time::sleep};
 
@@ -36,14 +33,7 @@ impl Source {
 
 impl Router {
     pub(super) async fn copy_responses(self: Arc<Self>) {
-        let limits = FetchLimits {
-            bytes_max: 128 << 10,
-            wait_max: Duration::from_secs(20),
-            isolation: Isolation::ReadCommitted,
-            inflated_bytes_max: 4 << 20,
-            ..FetchLimits::default()
-        };
-        let mut reader = BatchReader::new(self.cluster.client.clone(), limits).interrupting_waits();
+        let mut reader = self.reader();
         let (tenants, mut metadata, mut sources, mut is_stale) =
             (Arc::new(Notify::new()), self.cluster.broker.changes(), BTreeMap::new(), true);
         let _listening = self.registry.changes.listen(Registry::ANY_TENANT.to_owned(), &tenants);

@@ -7,9 +7,9 @@ mod keys;
 mod settings;
 mod share_values;
 
+pub use broker::{ALL_BROKER_SETTINGS, BrokerSetting, Effect, broker_setting, split_listener_prefix};
 #[allow(deprecated, reason = "programs may use these names")]
-pub use broker::{BROKER_KEYS, BrokerKey, OWN_KEYS, broker_doc, broker_valid, check_broker_value};
-pub use broker::{BROKER_SETTINGS, BrokerSetting, Effect, broker_setting, split_listener_prefix};
+pub use broker::{BROKER_KEYS, BROKER_SETTINGS, BrokerKey, OWN_KEYS, broker_doc, broker_valid, check_broker_value};
 pub use group_keys::{CLIENT_METRICS_KEYS, GROUP_KEYS};
 pub use key::{ConfigKind, Constraint, TopicKey, allowed_values, check_value, parsed_text, topic_key};
 pub use keys::{BATCH_BYTES_MAX, TOPIC_KEYS};

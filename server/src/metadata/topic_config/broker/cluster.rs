@@ -128,7 +128,8 @@ pub(super) const LINK: &[BrokerSetting] = &[
         .valid(Range(1000, 3_600_000)),
     setting("tidemark.edge.copies.continue", Boolean, Some("true"),
         "Whether the copies of the link continue when their sources begin again. With `false` on either side, the copies \
-         of users' topics stop until `mirror resume` decides."),
+         of users' topics stop until `mirror resume` decides.")
+        .added_later(),
     setting("tidemark.expose", String, Some(""),
         "The services that this site offers, separated by commas: `NAME=HOST:PORT`, `kafka` or `kafka=write`.")
         .flag("--expose SERVICE"),

@@ -1,7 +1,10 @@
-//! The settings in the shapes that release 0.1.0 gave to other programs. They are derived from the declarations.
+//! The settings in the shapes that earlier releases gave to other programs. They are derived from the declarations.
 #![allow(deprecated, reason = "this file defines the deprecated names")]
 
-use super::table::{BROKER_SETTINGS, broker_setting};
+use super::{
+    setting::BrokerSetting,
+    table::{ALL_BROKER_SETTINGS, broker_setting},
+};
 use crate::metadata::topic_config::{ConfigKind, Constraint, check_value};
 
 /// A setting's name, type, optional default, and whether it is dynamic.
@@ -9,17 +12,17 @@ use crate::metadata::topic_config::{ConfigKind, Constraint, check_value};
 pub type BrokerKey = (&'static str, ConfigKind, Option<&'static str>, bool);
 
 const fn is_own(place: usize) -> bool {
-    matches!(BROKER_SETTINGS[place].name.as_bytes(), [b't', b'i', b'd', b'e', b'm', b'a', b'r', b'k', b'.', ..])
+    matches!(ALL_BROKER_SETTINGS[place].name.as_bytes(), [b't', b'i', b'd', b'e', b'm', b'a', b'r', b'k', b'.', ..])
 }
 
 /// Fills an array with a value for each of Tidemark's or each of Kafka's settings, and returns the filled part.
 macro_rules! listed {
     ($own:literal, $type:ty, |$setting:ident| $value:expr) => {{
-        const FILLED: ([$type; BROKER_SETTINGS.len()], usize) = {
-            let $setting = &BROKER_SETTINGS[0];
-            let (mut all, mut count, mut place) = ([$value; BROKER_SETTINGS.len()], 0, 0);
-            while place < BROKER_SETTINGS.len() {
-                let $setting = &BROKER_SETTINGS[place];
+        const FILLED: ([$type; ALL_BROKER_SETTINGS.len()], usize) = {
+            let $setting = &ALL_BROKER_SETTINGS[0];
+            let (mut all, mut count, mut place) = ([$value; ALL_BROKER_SETTINGS.len()], 0, 0);
+            while place < ALL_BROKER_SETTINGS.len() {
+                let $setting = &ALL_BROKER_SETTINGS[place];
                 if is_own(place) == $own && $setting.is_listed {
                     all[count] = $value;
                     count += 1;
@@ -32,13 +35,28 @@ macro_rules! listed {
     }};
 }
 
+/// The settings of release 0.1.1. Their number is part of the type, so later ones cannot join them.
+#[deprecated = "use `ALL_BROKER_SETTINGS`"]
+pub static BROKER_SETTINGS: [BrokerSetting; 421] = {
+    let (mut released, mut count, mut place) = ([ALL_BROKER_SETTINGS[0]; 421], 0, 0);
+    while place < ALL_BROKER_SETTINGS.len() {
+        if !ALL_BROKER_SETTINGS[place].is_added_later {
+            assert!(count < released.len(), "the declaration of a new setting needs `.added_later()`");
+            released[count] = ALL_BROKER_SETTINGS[place];
+            count += 1;
+        }
+        place += 1;
+    }
+    released
+};
+
 /// The broker settings of Kafka 4.3, and those of Kafka 4.4 for dead letters.
-#[deprecated = "use `BROKER_SETTINGS`"]
+#[deprecated = "use `ALL_BROKER_SETTINGS`"]
 pub static BROKER_KEYS: &[BrokerKey] =
     listed!(false, BrokerKey, |setting| (setting.name, setting.kind, setting.default, setting.is_dynamic));
 
 /// Tidemark's own settings with their defaults. A default that the broker computes is empty.
-#[deprecated = "use `BROKER_SETTINGS`"]
+#[deprecated = "use `ALL_BROKER_SETTINGS`"]
 pub const OWN_KEYS: &[(&str, &str)] = listed!(true, (&str, &str), |setting| (
     setting.name,
     match setting.default {

@@ -18,6 +18,6 @@ mod table;
 mod unsafe_to_ignore;
 
 #[allow(deprecated, reason = "programs may use these names")]
-pub use lists::{BROKER_KEYS, BrokerKey, OWN_KEYS, broker_doc, broker_valid, check_broker_value};
+pub use lists::{BROKER_KEYS, BROKER_SETTINGS, BrokerKey, OWN_KEYS, broker_doc, broker_valid, check_broker_value};
 pub use setting::{BrokerSetting, Effect};
-pub use table::{BROKER_SETTINGS, broker_setting, split_listener_prefix};
+pub use table::{ALL_BROKER_SETTINGS, broker_setting, split_listener_prefix};

@@ -38,6 +38,8 @@ pub struct BrokerSetting {
     pub is_per_listener: bool,
     /// Whether DescribeConfigs lists the setting even if nobody has set it, as Kafka does for most.
     pub is_listed: bool,
+    /// Whether release 0.1.1 lacks the setting.
+    pub is_added_later: bool,
     /// The topic setting that inherits the value.
     pub topic_key: Option<&'static str>,
     /// The flag of `tidemark server` that sets it.
@@ -63,6 +65,7 @@ pub(super) const fn setting(
         is_dynamic: false,
         is_per_listener: false,
         is_listed: true,
+        is_added_later: false,
         topic_key: None,
         flag: None,
         shown: None,
@@ -95,6 +98,10 @@ impl BrokerSetting {
 
     pub(super) const fn per_listener(self) -> Self {
         Self { is_per_listener: true, ..self }
+    }
+
+    pub(super) const fn added_later(self) -> Self {
+        Self { is_added_later: true, ..self }
     }
 
     pub(super) const fn unlisted(self) -> Self {

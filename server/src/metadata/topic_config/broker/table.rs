@@ -46,7 +46,7 @@ const COUNT: usize = {
 };
 
 /// All broker settings.
-pub static BROKER_SETTINGS: [BrokerSetting; COUNT] = {
+pub static ALL_BROKER_SETTINGS: &[BrokerSetting] = &{
     let (mut all, mut section, mut row, mut place) = ([NETWORK[0]; COUNT], 0, 0, 0);
     while place < COUNT {
         all[place] = SECTIONS[section].1[row];
@@ -62,7 +62,7 @@ pub static BROKER_SETTINGS: [BrokerSetting; COUNT] = {
 /// Finds the declaration of a key, which may have the prefix of a listener.
 pub fn broker_setting(key: &str) -> Option<&'static BrokerSetting> {
     let (listener, name) = split_listener_prefix(key);
-    let setting = BROKER_SETTINGS.iter().find(|setting| setting.name == name)?;
+    let setting = ALL_BROKER_SETTINGS.iter().find(|setting| setting.name == name)?;
     (listener.is_none() || setting.is_per_listener).then_some(setting)
 }
 
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn each_setting_is_declared_once_with_a_description_and_a_valid_default() {
         let mut names = BTreeSet::new();
-        for setting in &BROKER_SETTINGS {
+        for setting in ALL_BROKER_SETTINGS {
             let (name, description) = (setting.name, setting.description());
             assert!(names.insert(name), "{name} is declared twice");
             assert!(description.ends_with('.') && description.len() > 20, "{name}: {description}");
