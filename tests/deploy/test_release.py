@@ -13,8 +13,6 @@ ARM = {"PATH": f"{os.environ['ARM_TOOLS']}:{os.environ['PATH']}", "CARGO_TARGET_
 
 
 def check_idle_memory(program, folder):
-    """If this fails, src/code_order.ld is probably out of date."""
-
     def resident(process):
         time.sleep(10)
         return 1024 * int(re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{process.pid}/status").read_text())[1])
