@@ -1,6 +1,9 @@
 //! The problems and the losses of the mirrors in this process. `status::findings` has those that a target sees.
 
-use std::sync::{Arc, Weak};
+use std::{
+    ops::Range,
+    sync::{Arc, Weak},
+};
 
 use tidemark_client::wire::{
     broker::{BrokerProblem, kind},
@@ -85,4 +88,20 @@ pub(crate) fn repeat_loss(copy: &str, copy_id: Uuid, map: &OffsetMap) -> Option<
         copy_offset + uncertain_len - 1
     );
     Some(Loss::new(format!("repeat/{copy_id}/{partition}/{copy_offset}"), message))
+}
+
+/// Names ascending ranges of offsets, unless all are empty.
+pub(crate) fn listed(ranges: impl Iterator<Item = Range<i64>>) -> Option<String> {
+    const SHOWN_MAX: usize = 8;
+    let ranges: Vec<_> = ranges.filter(|range| !range.is_empty()).collect();
+    let shown = |Range { start, end }: &Range<i64>| {
+        if end - start == 1 { start.to_string() } else { format!("{start} to {}", end - 1) }
+    };
+    let (first, last) =
+        (ranges.iter().take(SHOWN_MAX).map(shown).collect::<Vec<_>>().join(", "), ranges.last()?.end - 1);
+    Some(match ranges.len().saturating_sub(SHOWN_MAX) {
+        0 if ranges[0].start == last => format!("offset {first}"),
+        0 => format!("offsets {first}"),
+        more => format!("offsets {first} and {more} more ranges up to {last}"),
+    })
 }

@@ -4,6 +4,7 @@
 use std::ops::Range;
 
 use serde_json::{Value, json};
+use tidemark_client::wire::continuation::{FOLLOWING, OffsetMap};
 
 /// The number of epochs that are kept. Older ones reveal nothing that the newer ones do not.
 const EPOCHS_MAX: usize = 100;
@@ -64,11 +65,18 @@ impl History {
         self.epochs.retain(|(_, first)| *first < copied);
     }
 
-    /// Also removes the epochs from before the last break, and the gaps that a restored copy has not reached.
-    pub fn keep_within(&mut self, since_break: Range<i64>) {
-        self.cut_to(since_break.end);
-        self.epochs.retain(|(_, first)| *first >= since_break.start);
-        self.gaps.retain(|gap| gap.from <= since_break.end);
+    /// Also removes the gaps that a restored copy has not reached, and the epochs from before a break that is settled.
+    pub fn keep_within(&mut self, map: &OffsetMap, copied: i64) {
+        self.cut_to(copied);
+        self.epochs.retain(|(_, first)| map.stage != FOLLOWING || *first >= map.copy_offset);
+        self.gaps.retain(|gap| gap.from <= copied);
+    }
+
+    /// Returns the last epoch up to a limit, with its offsets in the copy. Those of the newest have no end.
+    pub fn epoch_up_to(&self, limit: i32) -> Option<(i32, Range<i64>)> {
+        let place = self.epochs.iter().rposition(|(epoch, _)| *epoch <= limit)?;
+        let (epoch, first) = self.epochs[place];
+        Some((epoch, first..self.epochs.get(place + 1).map_or(i64::MAX, |(_, next)| *next)))
     }
 
     /// Returns the gaps that are losses.

@@ -2,12 +2,13 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use tidemark_client::Admin;
+use tidemark_client::{Admin, wire::health::Loss};
 use tokio::time::Instant;
 
 use crate::settings::TopicSettings;
 
 const SETTINGS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
+const WARNING: &str = "the target will delete records of the copy as soon as they arrive";
 /// How long a warning appears in the reports, and is not logged again.
 const WARNING_AGE_MAX: Duration = Duration::from_secs(3600);
 
@@ -49,6 +50,12 @@ impl Retention {
     }
 }
 
+/// Returns a warning as a loss, if it is one of these. Each has other figures, which give the version.
+pub(crate) fn retention_loss(copy: &str, warning: &str) -> Option<Loss> {
+    let version = warning.strip_prefix(WARNING)?.split(' ').find_map(|word| word.parse().ok())?;
+    Some(Loss { version, ..Loss::new(format!("retention/{copy}"), format!("{copy}: {warning}")) })
+}
+
 /// The recent warnings, by copy.
 #[derive(Debug, Default)]
 pub(crate) struct RetentionWarnings(HashMap<String, (Instant, String)>);
@@ -60,7 +67,7 @@ impl RetentionWarnings {
         let Some((cause, setting)) = retention.objection(times_ms, backlog_bytes) else { return false };
         if self.of(copy).is_none() {
             let warning = format!(
-                "the target will delete records of the copy as soon as they arrive: {cause}; to keep them, run \
+                "{WARNING}: {cause}; to keep them, run \
                  `tidemark topic config set {copy} {setting}=-1` at the target"
             );
             tracing::warn!(copy, "{warning}");

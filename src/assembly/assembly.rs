@@ -101,6 +101,10 @@ pub async fn assemble(
         continues_copies: config.link.continues_copies,
         forwarding: Default::default(),
     };
+    // The link ends this wait. In a cluster, it runs on one broker only.
+    if host.has_joined() && probe.state.image().brokers().count() == 1 {
+        probe.state.set_awaits_takeover(true);
+    }
     if let Err(failure) = link.check_role(&settings, host.has_joined()) {
         return node.run(async {}.boxed()).await.map_err(ended).and(Err(failure));
     }

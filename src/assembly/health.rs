@@ -10,7 +10,7 @@ use tidemark_client::wire::{
     own_topics::{RELAY_STATE, is_state},
 };
 use tidemark_mirror::Findings;
-use tidemark_server::metadata::Image;
+use tidemark_server::{metadata::Image, node::LocalState};
 use tidemark_system::Mutex;
 use tokio::{
     sync::watch,
@@ -49,6 +49,36 @@ impl HealthSource for Readings {
 
     fn losses(&self) -> Vec<Loss> {
         self.0.lock().values().flat_map(|reading| reading.findings.losses()).collect()
+    }
+}
+
+/// The losses that MQTT and the devices have met, until the metadata has them.
+pub(super) struct GatewayLosses {
+    state: LocalState,
+    by_id: Mutex<BTreeMap<String, Loss>>,
+}
+
+impl GatewayLosses {
+    pub fn register(state: LocalState) -> Arc<Self> {
+        let losses = Arc::new(Self { state, by_id: Mutex::default() });
+        losses.state.add_health_source(Arc::downgrade(&losses) as _);
+        losses
+    }
+
+    pub fn add(&self, loss: Loss) {
+        self.by_id.lock().insert(loss.id.clone(), loss);
+    }
+}
+
+impl HealthSource for GatewayLosses {
+    fn problems(&self) -> Vec<BrokerProblem> {
+        Vec::new()
+    }
+
+    fn losses(&self) -> Vec<Loss> {
+        let (image, mut by_id) = (self.state.image(), self.by_id.lock());
+        by_id.retain(|_, loss| image.losses().stored(loss).is_none());
+        by_id.values().cloned().collect()
     }
 }
 

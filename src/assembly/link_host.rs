@@ -49,6 +49,10 @@ impl CommandLedger for Commands {
         self.0.has_core_commands(topic)
     }
 
+    fn has_responses(&self, topic: &str) -> bool {
+        self.0.has_responses_for_core(topic)
+    }
+
     fn finished(&self, topic_id: Uuid, partition: i32) -> BoxFuture<'_, Result<StoredQueue, String>> {
         Box::pin(async move { self.0.finished_commands(topic_id, partition).await.map_err(|error| error.to_string()) })
     }
@@ -181,11 +185,23 @@ impl Host for LinkHost {
         self.probe.state.open_losses()
     }
 
-    fn open_losses_of(&self, edge: &str) -> Option<Vec<Loss>> {
-        let image = self.broker.image();
+    fn open_losses_of(&self, edge: &str) -> Vec<Loss> {
+        self.broker.image().losses().of_edge(edge).iter().filter(|loss| !loss.is_acknowledged).cloned().collect()
+    }
+
+    fn acknowledgements(&self, edge: &str) -> Option<u64> {
+        let (image, mut hasher) = (self.broker.image(), DefaultHasher::new());
         image
-            .records_losses()
-            .then(|| image.losses().of_edge(edge).iter().filter(|loss| !loss.is_acknowledged).cloned().collect())
+            .losses()
+            .of_edge(edge)
+            .iter()
+            .filter(|loss| loss.is_acknowledged)
+            .for_each(|loss| (&loss.id, loss.version, loss.at_ms).hash(&mut hasher));
+        image.records_losses().then(|| hasher.finish())
+    }
+
+    fn release_work(&self) {
+        self.probe.state.set_awaits_takeover(false);
     }
 
     fn continues_copies(&self) -> bool {

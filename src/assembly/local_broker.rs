@@ -7,13 +7,16 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use tidemark_client::{ClientConfig, Traffic, wire::Secret};
+use tidemark_client::{
+    ClientConfig, Traffic,
+    wire::{Secret, health::Loss},
+};
 use tidemark_gateway::embedded::{Actor, AutoCreation, LocalBroker, Metric, Permission, TopicView};
 use tidemark_link::Link;
 use tidemark_server::{
     auth::{Principal, audit},
     config::Config,
-    metadata::{CLUSTER_NAME, Format, Image, Operation, ResourceType, Topic},
+    metadata::{CLUSTER_NAME, Format, Image, MirrorState, Operation, ResourceType, Topic, TopicMirror},
     metrics::Registry,
     node::{LocalAccess, LocalLink, Node},
     os::{clock::Clock, thread},
@@ -21,7 +24,7 @@ use tidemark_server::{
 };
 use tokio::{sync::watch, task::JoinHandle};
 
-use super::{connector::LocalClients, http::client_config};
+use super::{connector::LocalClients, health::GatewayLosses, http::client_config};
 
 pub(super) struct ThisBroker {
     id: i32,
@@ -32,6 +35,7 @@ pub(super) struct ThisBroker {
     clients: LocalClients,
     registry: Registry,
     has_acls: bool,
+    losses: Arc<GatewayLosses>,
     clock: Clock,
     link: Arc<OnceLock<Arc<Link>>>,
 }
@@ -53,6 +57,7 @@ impl ThisBroker {
             },
             voters: config.cluster.as_ref().map_or(0, |cluster| cluster.voters.len()),
             metadata: node.local_link(),
+            losses: GatewayLosses::register(node.local_state()),
             access: node.local_access(),
             registry: node.registry().clone(),
             has_acls: config.api.authorizer.is_some(),
@@ -139,6 +144,25 @@ impl LocalBroker for ThisBroker {
     fn topics_under(&self, prefix: &str) -> Vec<(String, TopicView)> {
         let image = self.metadata.image();
         image.topics_under(prefix).map(|topic| (topic.name.clone(), self.view(&image, topic))).collect()
+    }
+
+    fn copy_from_edge(&self, edge: &str, topic: &str) -> String {
+        let (image, prefix) = (self.metadata.image(), format!("{edge}."));
+        let is_fed = |mirror: &TopicMirror| mirror.source_topic == topic && mirror.state == MirrorState::Mirroring;
+        let fed = image.topics_under(&prefix).find(|copy| copy.mirror.as_ref().is_some_and(is_fed));
+        fed.map_or_else(|| format!("{prefix}{topic}"), |copy| copy.name.clone())
+    }
+
+    fn restored_end(&self, topic: &str, partition: i32) -> i64 {
+        self.metadata
+            .image()
+            .topic(topic)
+            .and_then(|topic| topic.restored_ends.get(partition as usize).copied())
+            .unwrap_or(0)
+    }
+
+    fn report_loss(&self, loss: Loss) {
+        self.losses.add(loss);
     }
 
     fn may(&self, actor: &Actor, permission: Permission<'_>) -> bool {

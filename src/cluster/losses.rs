@@ -63,7 +63,8 @@ impl Losses {
         let mut losses = admin.list_losses().await?;
         losses.retain(|loss| self.edge.as_ref().is_none_or(|edge| loss.edge() == edge || loss.site == *edge));
         if losses.is_empty() && !self.json {
-            output::note("no loss waits for an acknowledgement");
+            let of_edge = self.edge.as_ref().map(|edge| format!(" of an edge named {edge}")).unwrap_or_default();
+            output::note(&format!("no loss{of_edge} waits for an acknowledgement"));
         }
         Ok((admin, losses))
     }

@@ -52,7 +52,7 @@ pub(crate) struct Status {
     /// Print only what needs attention, and exit with 1 if there is anything
     #[arg(long, conflicts_with = "all")]
     check: bool,
-    /// Leave a kind of reason out of the check, such as edge; may be repeated
+    /// Leave a kind of reason out of the check, such as edge-offline; may be repeated
     #[arg(long, value_name = "KIND", requires = "check")]
     ignore: Vec<String>,
     /// Print JSON, one object per line
@@ -88,6 +88,9 @@ impl Status {
         of_link.retain(|one| !concerns.contains(one));
         concerns.extend(of_link);
         concerns.retain(|one| !self.ignore.contains(&one.kind));
+        if self.ignore.iter().any(|kind| kind == "edge-offline") {
+            concerns.retain(|one| !tidemark_link::is_about_outage(&one.message));
+        }
         for one in &concerns {
             let severity = if one.urgent { "error" } else { "warning" };
             output::result(self.json, &json!(one), &format!("{severity} ({}): {}", one.kind, one.message))?;

@@ -56,6 +56,11 @@ impl Resume {
         }
         let resumption = self.new_name.clone().map_or(Resumption::Overwrite, Resumption::NewName);
         resume(&self.target.client().await?, &self.topic, &resumption).await?;
+        if !self.json {
+            output::note(
+                "groups, queues and devices begin anew in the new copy, so they may get records again that they have finished",
+            );
+        }
         let copy = self.new_name.as_ref().unwrap_or(&self.topic);
         Ok(output::print_line(&match self.json {
             true => json!({ "topic": self.topic, "copy": copy }).to_string(),

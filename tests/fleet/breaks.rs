@@ -245,3 +245,37 @@ fn a_core_below_level_2_stops_the_copy_until_its_upgrade() {
     follow_advice(&core, &await_problem(&core, "does not continue by itself"), "cluster upgrade", "");
     await_values(&core, "a.t", "1 2");
 }
+
+#[test]
+fn records_that_the_copy_has_deleted_or_compacted_do_not_return_with_an_image() {
+    let core = core("--set log.cleaner.backoff.ms=100").start();
+    let edge = join(&core, "a", "--set log.cleaner.enable=false");
+    cli(&edge, "topic create table --config cleanup.policy=compact").success();
+    let write =
+        |edge: &Broker, values: &str| ["t", "table"].map(|topic| produce(edge, &format!("{topic} -k :"), values));
+    write(&edge, "k:old");
+    let (image, edge) = Image::of(edge);
+    write(&edge, "k:new");
+    ["a.t", "a.table"].into_iter().for_each(|copy| await_values(&core, copy, "old new"));
+    expire(&core, "a.t", 1);
+    cli(&core, "topic config set a.table segment.ms=1 min.cleanable.dirty.ratio=0").success();
+    write(&edge, "next:segment");
+    ["a.t", "a.table"].into_iter().for_each(|copy| await_values(&core, copy, "new segment"));
+    let edge = image.roll_back(edge);
+    write(&edge, "other:last");
+    ["a.t", "a.table"].into_iter().for_each(|copy| await_values(&core, copy, "new segment last"));
+    assert!(!cli(&core, "cluster losses").success().contains("may repeat"));
+}
+
+#[test]
+fn a_copy_that_is_resumed_before_its_source_exists_waits_for_the_new_machine() {
+    let core = core("--set tidemark.edge.copies.continue=false").start();
+    let old = join(&core, "a", "");
+    produce(&old, "t", "1");
+    await_values(&core, "a.t", "1");
+    let new = successor(&core, old).start();
+    await_output(&core, "mirror status a.t", "now reads from cluster");
+    cli(&core, "mirror resume a.t --continue").success();
+    produce(&new, "t", "2");
+    await_values(&core, "a.t", "1 2");
+}

@@ -56,9 +56,9 @@ fn a_gap_is_a_loss_at_the_target() {
     mirror.wait(TIMEOUT);
     follow_advice(
         &core,
-        &await_problem(&core, "the copy t has no running mirror"),
+        &await_problem(&core, "the copy t has no running mirror").replace("HOST:PORT", &core.kafka().to_string()),
         "mirror promote",
-        &format!("--to {}", core.kafka()),
+        "",
     );
     await_health(&core);
 }

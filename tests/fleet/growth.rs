@@ -8,18 +8,21 @@ use super::setup::*;
 use crate::{
     devices::setup::{Device, with_ports},
     edge::sites::with,
+    mqtt::setup as mqtt,
 };
 
-/// Returns the options of the brokers, and starts them. The first has the data of a single broker.
-fn grow(first: BrokerOptions, mut single: Broker) -> (BrokerOptions, Vec<Broker>) {
+/// Starts three brokers, the first with the data of a single one. Also returns its options with one voter and with all.
+fn grow(first: BrokerOptions, mut single: Broker) -> ([BrokerOptions; 2], Vec<Broker>) {
     let rafts = [(); 3].map(|()| free_address());
     single.terminate();
-    let mut brokers = vec![with(first.clone(), &format!("--voters 1@{}", rafts[0])).start()];
+    let options = [1, 3]
+        .map(|count| with(first.clone(), &format!("--voters {}", harness::voters(rafts.into_iter().take(count)))));
+    let mut brokers = vec![options[0].clone().start()];
     brokers.extend(
         [2, 3].map(|id| core(&format!("--node-id {id} --raft {} --voters 1@{}", rafts[id - 1], rafts[0])).start()),
     );
     follow_advice(&brokers[0], &await_problem(&brokers[0], "fewer than 3 voters"), "cluster voters", "");
-    (with(first, &format!("--voters {}", harness::voters(rafts))), brokers)
+    (options, brokers)
 }
 
 fn replicas(broker: &Broker) -> Vec<(String, usize)> {
@@ -44,7 +47,19 @@ fn tidemarks_own_state_survives_the_first_disk_and_the_loss_of_other_topics_is_r
         .into_iter()
         .for_each(|line| drop(cli(&single, line).success()));
 
-    let (first, mut brokers) = grow(first, single);
+    let exchange = |broker: &Broker, values: &str| {
+        for value in values.split(' ') {
+            cli(broker, &format!("device command acme pump {value} --ttl 1h")).success();
+            mqtt::client(broker).publish("m", value);
+        }
+        values.split(' ').for_each(|value| assert_eq!(pump.next_command(broker, 30).as_deref(), Some(value)));
+        let mut session = mqtt::resume(broker, "session");
+        session.gets(values);
+        session.disconnect();
+    };
+    mqtt::resume(&single, "session").subscribed("m", 1).disconnect();
+    exchange(&single, "a b");
+    let ([only_itself, first], mut brokers) = grow(first, single);
     await_health(&brokers[0]);
     assert!(replicas(&brokers[0]).iter().all(|(topic, count)| *count == if topic.contains("__") { 3 } else { 1 }));
     assert!(cli(&brokers[0], "cluster replicate").success().contains("nothing was changed"));
@@ -52,11 +67,14 @@ fn tidemarks_own_state_survives_the_first_disk_and_the_loss_of_other_topics_is_r
     cli(&brokers[0], "cluster replicate kept routed to.a.jobs --yes").success();
 
     brokers[0].kill();
+    let refusal = only_itself.data(home.path().join("empty")).try_start().unwrap_err();
+    assert!(refusal.contains("with all voters of that cluster"), "{refusal}");
     brokers[0] = first.data(home.path().join("empty")).start();
     let lost = await_problem(&brokers[1], "broker 1 has returned with an empty data directory");
     let lost = lost.lines().find(|line| line.contains("empty data directory")).unwrap();
     assert!(lost.contains("forgotten") && !lost.contains("kept") && !lost.contains("__"), "{lost}");
     until("the device logs in", || pump.post(&brokers[0]) == 202);
+    exchange(&brokers[0], "c d e");
     assert_eq!(cli(&brokers[1], "consume kept --group g -n 1").success(), "2\n");
     produce(&edge, "t", "1");
     await_values(&brokers[1], "a.t", "1");

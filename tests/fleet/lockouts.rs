@@ -90,3 +90,30 @@ fn a_backup_from_before_the_yearly_renewal_has_the_cores_next_key() {
     produce(&edge, "t", "1");
     await_values(&core, "a.t", "1");
 }
+
+#[test]
+fn a_machine_that_returns_under_another_name_brings_its_records_and_loses_its_devices() {
+    let (core, home) = (core("").start(), tempfile::tempdir().unwrap());
+    let named =
+        |name| with_ports(site(&format!("--join {}", invite(&core, name)))).data(home.path().join("data")).start();
+    let mut edge = named("a");
+    cli(&core, "tenant add acme --edge a").success();
+    let pump = Device::add(&core, "acme pump");
+    cli(&core, "device command acme pump dose 5ml --ttl 1h").success();
+    produce(&core, "to.a.jobs", "1");
+    produce(&edge, "t", "reading");
+    await_values(&edge, "hono.remote_command.acme", "5ml");
+    await_values(&edge, "jobs", "1");
+    until("the edge knows the device", || pump.post(&edge) == 202);
+    edge.kill();
+
+    let edge = named("old");
+    assert!(pump.ask(&edge, "GET /command?wait=5").header("hono-command").is_none());
+    await_values(&core, "old.t", "reading");
+    until("the device is refused", || pump.post(&edge) == 401);
+    cli(&core, "tenant add other --edge old").success();
+    let valve = Device::add(&core, "other valve");
+    produce(&core, "to.old.jobs", "2");
+    await_values(&edge, "jobs", "1 2");
+    until("the edge has its new devices", || valve.post(&edge) == 202);
+}

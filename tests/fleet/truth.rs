@@ -1,7 +1,12 @@
 //! The check in the core knows what each site knows.
 
+use tidemark_client::wire::health::Loss;
+
 use super::setup::*;
-use crate::queues::worker::{self, receive, settle};
+use crate::{
+    mqtt::setup as mqtt,
+    queues::worker::{self, receive, settle},
+};
 
 #[test]
 fn a_loss_in_either_direction_is_a_problem_on_both_sides_until_the_core_acknowledges_it() {
@@ -60,6 +65,7 @@ fn the_problems_of_an_edge_reach_the_core_through_a_regional_site() {
     let edge = join(&region, "a", "");
     produce(&edge, "t", "1");
     cli(&edge, "route add hot --from t --to u").success();
+    await_values(&top, "r.a.u --read-committed", "1");
     await_health(&top);
     cli(&edge, "topic delete u").success();
     for side in [&edge, &region, &top] {
@@ -94,4 +100,63 @@ fn a_queue_reports_that_it_is_stuck_and_what_it_has_lost() {
     expire(&broker, "t", 3);
     await_problem(&broker, "2 offsets of t-0 have left the log");
     acknowledge(&broker);
+}
+
+#[test]
+fn a_source_that_is_deleted_during_an_outage_is_a_loss_and_one_that_was_copied_is_none() {
+    let mut core = core("").start();
+    let edge = join(&core, "a", "");
+    for topic in ["complete", "behind"] {
+        produce(&edge, topic, "1");
+        await_values(&core, &format!("a.{topic}"), "1");
+    }
+    cli(&edge, "topic delete complete").success();
+    await_output(&core, "mirror status a.complete", "does not exist");
+    core.terminate();
+    produce(&edge, "behind", "2 3");
+    await_problem(&edge, "not connected");
+    cli(&edge, &format!("{CHECK} --ignore edge-offline")).success();
+    until("the mirror has seen the records", || cli(&edge, "edge status --json").json()["health"]["lag_up"] == 2);
+    cli(&edge, "topic delete behind").success();
+    let core = core.restart();
+    assert!(!await_problem(&core, "at least 2 offsets were not copied").contains("a.complete"));
+    acknowledge(&core);
+}
+
+#[test]
+fn records_that_the_core_deletes_on_arrival_are_a_loss() {
+    let core = core("").start();
+    let edge = join(&core, "a", "--set log.retention.ms=-1");
+    cli(&edge, "topic create t").success();
+    crate::mirror::data_loss::put(&edge, "t", "key", "old");
+    await_output(&core, "cluster losses", "as soon as they arrive");
+}
+
+#[test]
+fn deleted_commands_messages_and_registries_are_losses() {
+    let (broker, _) = crate::devices::setup::acme();
+    mqtt::resume(&broker, "session").subscribed("m", 1).disconnect();
+    mqtt::client(&broker).publish("m", "1");
+    cli(&broker, "device command acme pump stop --ttl 1h").success();
+    ["mqtt", "hono.command.acme"].into_iter().for_each(|topic| expire(&broker, topic, 1));
+    let broker = broker.restart();
+    let _session = mqtt::resume(&broker, "session");
+    await_problem(&broker, "MQTT subscribers may have missed");
+    await_problem(&broker, "1 commands were deleted from hono.command.acme");
+    cli(&broker, "topic delete __tidemark_devices").success();
+    await_problem(&broker, "with it tenants and devices");
+}
+
+#[test]
+fn more_losses_than_the_core_keeps_for_an_edge_can_all_be_acknowledged() {
+    let core = core("").start();
+    let edge = join(&core, "a", "");
+    let losses = Vec::from_iter((0..600).map(|number| Loss::new(number.to_string(), "lost".into())));
+    let record = || harness::block_on(async { edge.client().await.admin().record_losses(&losses).await.unwrap() });
+    record();
+    until("the edge has all acknowledgements", || {
+        cli(&core, "cluster acknowledge --all");
+        cli(&edge, CHECK).code == Some(0)
+    });
+    assert_eq!(record().iter().filter(|loss| loss.is_acknowledged).count(), 600);
 }

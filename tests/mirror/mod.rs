@@ -3,7 +3,7 @@
 mod clocks;
 mod compacted;
 mod copying;
-mod data_loss;
+pub mod data_loss;
 mod differences;
 mod failback;
 mod faults;

@@ -130,8 +130,13 @@ impl Target {
     }
 
     async fn committed(&self, bridge: &Bridge) -> Result<Option<i64>, Problem> {
-        let offsets = bridge.session.client.admin().group_offsets(&self.group).await?;
-        Ok(offsets.iter().find(|one| one.topic == self.topic && one.partition == self.partition).map(|one| one.offset))
+        Ok(bridge
+            .session
+            .client
+            .admin()
+            .group_offset(&self.group, &self.topic, self.partition)
+            .await?
+            .map(|one| one.offset))
     }
 
     /// Takes the lock, checks the request's preconditions, and returns the committed offset.

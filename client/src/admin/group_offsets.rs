@@ -10,7 +10,7 @@ use kafka_protocol::{
         offset_commit_response::OffsetCommitResponsePartition,
         offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic},
         offset_delete_response::OffsetDeleteResponsePartition,
-        offset_fetch_request::OffsetFetchRequestGroup,
+        offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics},
     },
     protocol::StrBytes,
 };
@@ -73,7 +73,21 @@ impl Admin {
     /// # Errors
     /// The request failed or the coordinator rejected it.
     pub async fn group_offsets(&self, group: &str) -> Result<Vec<CommittedOffset>, ClientError> {
-        committed_offsets(&Coordinator::of_group(self.cluster(), group), group, false).await
+        committed_offsets(&Coordinator::of_group(self.cluster(), group), group, None, false).await
+    }
+
+    /// Returns a group's committed offset in one partition.
+    ///
+    /// # Errors
+    /// As [`Self::group_offsets`].
+    pub async fn group_offset(
+        &self,
+        group: &str,
+        topic: &str,
+        partition: i32,
+    ) -> Result<Option<CommittedOffset>, ClientError> {
+        let wanted = [(topic.to_owned(), partition)];
+        Ok(committed_offsets(&Coordinator::of_group(self.cluster(), group), group, Some(&wanted), false).await?.pop())
     }
 
     /// Commits offsets for a group. If the group has members, each partition fails with UNKNOWN_MEMBER_ID (25).
@@ -134,21 +148,33 @@ impl Admin {
     }
 }
 
-/// Returns all committed offsets of a group, sorted. With `stable`, it waits for pending transactional commits.
+/// Returns a group's committed offsets in some or all partitions, sorted. With `stable`, it waits for pending
+/// transactional commits.
 pub(crate) fn committed_offsets<'a>(
     coordinator: &'a Coordinator,
     group: &'a str,
+    partitions: Option<&'a [(String, i32)]>,
     stable: bool,
 ) -> BoxFuture<'a, Result<Vec<CommittedOffset>, ClientError>> {
     Box::pin(async move {
         let build = |version| {
             let request = OffsetFetchRequest::default().with_require_stable(stable && version >= STABLE_SINCE);
+            let topics =
+                partitions.map(|all| by_topic(all.iter().map(|(topic, index)| (topic.as_str(), *index))).into_iter());
             match version {
                 GROUPS_SINCE.. => {
-                    let requested = OffsetFetchRequestGroup::default().with_group_id(group_id(group)).with_topics(None);
-                    request.with_groups(vec![requested])
+                    let topic = |(name, indexes)| {
+                        OffsetFetchRequestTopics::default().with_name(topic_name(name)).with_partition_indexes(indexes)
+                    };
+                    let requested = OffsetFetchRequestGroup::default().with_group_id(group_id(group));
+                    request.with_groups(vec![requested.with_topics(topics.map(|all| all.map(topic).collect()))])
                 }
-                _ => request.with_group_id(group_id(group)).with_topics(None),
+                _ => {
+                    let topic = |(name, indexes)| {
+                        OffsetFetchRequestTopic::default().with_name(topic_name(name)).with_partition_indexes(indexes)
+                    };
+                    request.with_group_id(group_id(group)).with_topics(topics.map(|all| all.map(topic).collect()))
+                }
             }
         };
         let mut offsets = coordinator.ask(RetryPolicy::Always, build, |_, response| committed(response)).await?;

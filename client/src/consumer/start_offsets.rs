@@ -22,7 +22,7 @@ pub(super) async fn find(
         return Ok(Vec::new());
     }
     let committed = loop {
-        match committed_offsets(coordinator, &config.group, true).await {
+        match committed_offsets(coordinator, &config.group, Some(partitions), true).await {
             Err(error) if error.retryable() => tracing::warn!(%error, "the group's offsets are not available yet"),
             known => break known?,
         }

@@ -104,6 +104,8 @@ pub mod kind {
     pub const LOSS: &str = "loss";
     /// Tidemark's own state would not survive the loss of one broker, although there are enough brokers.
     pub const FEW_REPLICAS: &str = "few-replicas";
+    /// Another cluster takes this broker for one of its members.
+    pub const OTHER_CLUSTER: &str = "other-cluster";
 
     /// Whether problems of a kind concern the cluster, so that several brokers may report the same one.
     pub fn is_of_cluster(kind: &str) -> bool {

@@ -106,7 +106,9 @@ fields! {
         mirror_epoch: i32,
         /// For a break: the cluster of the source from now on. The next claim names its topic id.
         source_cluster_id: String,
-        /// For a break: what has happened.
+        /// For a break: the name of the source topic from now on.
+        source_topic: String,
+/// For a break: what has happened.
         cause: String,
         /// For a break: the offsets that were known to wait at the former source.
         backlog: i64,

@@ -168,6 +168,8 @@ impl StoredQueue {
             }));
         }
         self.written_ms = written_ms;
+        let (own, theirs) = (self.counts.values(), other.counts.values());
+        self.counts = QueueCounts::of_values(std::array::from_fn(|place| own[place].max(theirs[place])));
         self.set_unfinished(common);
     }
 

@@ -127,10 +127,18 @@ pub trait Host: Send + Sync {
         Vec::new()
     }
 
-    /// Returns the recorded losses of an edge that nobody has acknowledged, or `None` if the cluster records none.
-    fn open_losses_of(&self, _edge: &str) -> Option<Vec<Loss>> {
+    /// Returns the recorded losses of an edge that nobody has acknowledged.
+    fn open_losses_of(&self, _edge: &str) -> Vec<Loss> {
+        Vec::new()
+    }
+
+    /// Returns a number that changes whenever a loss of an edge is acknowledged, or `None` if the cluster records no losses.
+    fn acknowledgements(&self, _edge: &str) -> Option<u64> {
         None
     }
+
+    /// Lets the groups and queues go on that have waited since the start for the work that the core knows to be finished.
+    fn release_work(&self) {}
 
     /// Whether the settings let copies continue when their sources begin again.
     fn continues_copies(&self) -> bool {

@@ -40,7 +40,7 @@ pub use host::{BrokerView, Caller, ClusterView, Host, Incoming, Limits, TopicVie
 pub use link::{Link, LinkPorts};
 pub use message::{Change, Health, Invitation, Rule};
 pub use operator::Operator;
-pub use overview::{EdgeDescription, EdgeState, Knock, Overview, Uplink};
+pub use overview::{EdgeDescription, EdgeState, Knock, Overview, Uplink, is_about_outage};
 pub use port::{Bind, ServicePort};
 pub use proxy::Proxy;
 pub use token::Token;

@@ -54,6 +54,14 @@ pub struct Knock {
     pub reason: String,
 }
 
+const OFFLINE: &str = "is offline; `tidemark edge status";
+const NOT_CONNECTED: &str = "this site is not connected to its core";
+
+/// Whether a sentence of [`Overview::concerns`] only says that a link is down, also that of a regional site's edge.
+pub fn is_about_outage(concern: &str) -> bool {
+    concern.contains(OFFLINE) || concern.starts_with(NOT_CONNECTED)
+}
+
 /// Where an edge stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -150,20 +158,14 @@ impl Overview {
         let mut all = Vec::new();
         if let Some(Uplink { connected_to, error, health, .. }) = &self.uplink {
             let cause = error.as_deref().unwrap_or("it is connecting");
-            all.extend(
-                connected_to
-                    .is_none()
-                    .then(|| format!("this site is not connected to its core, and keeps its records: {cause}")),
-            );
+            all.extend(connected_to.is_none().then(|| format!("{NOT_CONNECTED}, and keeps its records: {cause}")));
             all.extend(
                 health.problems.iter().filter(|_| connected_to.is_some()).map(|problem| format!("the link: {problem}")),
             );
         }
         for edge @ EdgeDescription { name, state, .. } in &self.edges {
             match state {
-                EdgeState::Offline => {
-                    all.push(format!("the edge {name} is offline; `tidemark edge status {name}` shows its last report"))
-                }
+                EdgeState::Offline => all.push(format!("the edge {name} {OFFLINE} {name}` shows its last report")),
                 // The brokers list the losses.
                 EdgeState::Online => all.extend(
                     edge.problems()

@@ -94,7 +94,7 @@ pub(super) async fn align(
         tokio::join!(copied_ends(clusters, topic, &copy, &partitions), Retention::read(&target, copy_name));
     for Unaligned { index, history, .. } in &mut unaligned {
         if let Some(Ok(copied)) = copied.get(index) {
-            history.keep_within(maps.map(*index).copy_offset..*copied);
+            history.keep_within(&maps.map(*index), *copied);
         }
     }
     let bounds = source_bounds(&clusters.source, name, &partitions).await;
@@ -145,9 +145,17 @@ impl Responses<'_> {
         }
         if map.stage != FOLLOWING || unaligned.has_known_records {
             let gaps_end = unaligned.history.gaps().last().map_or(0, |gap| gap.to);
-            map = Rejoin { clusters, topic, source, copy, retention, budget: &unaligned.budget }
-                .run(map, copied, gaps_end)
-                .await?;
+            map = Rejoin {
+                clusters,
+                topic,
+                source,
+                copy,
+                retention,
+                budget: &unaligned.budget,
+                history: &unaligned.history,
+            }
+            .run(map, copied, gaps_end)
+            .await?;
             copied = map.copy_offset;
         }
         let [source_start, source_end] =

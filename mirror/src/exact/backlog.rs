@@ -56,7 +56,7 @@ impl Backlog {
                         ..map.last_span(search.in_copy.end)
                     });
                 }
-                let common = search.compare_spans(&map.spans).await?.into_iter().filter(|span| span.is_current);
+                let common = search.compare_spans(&map.spans, 0).await?.into_iter().filter(|span| span.is_current);
                 *end = common.map(|span| span.at_source().end).max().unwrap_or(0);
             }
         }

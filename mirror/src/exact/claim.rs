@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use tidemark_client::{
-    admin::{MirrorClaim, MirrorSource, MirrorState, MirroredTopic, TopicListing},
+    admin::{ConfigChange, ConfigOp, MirrorClaim, MirrorSource, MirrorState, MirroredTopic, TopicListing},
     wire::continuation::FOLLOWING,
 };
 
@@ -136,6 +136,9 @@ async fn claim(
         0 => copy.configs_left_out.is_empty(),
         _ => settings.apply_to(&clusters.target, name).await.is_ok_and(|warning| warning.is_none()),
     };
+    if clusters.work.as_ref().is_some_and(|work| work.commands_of(name).is_some()) {
+        adopt_retention(clusters, &settings, name).await?;
+    }
     tracing::info!(topic = topic.name, copy = name, epoch = copy.epoch, "the topic is mirrored");
     if copy.partitions > topic.partitions {
         let (partitions, source_partitions) = (copy.partitions, topic.partitions);
@@ -165,6 +168,16 @@ async fn claim(
         claimed_at: tokio::time::Instant::now(),
     };
     add_partitions(clusters, topic, claimed, copy.partitions).await.map(Ok)
+}
+
+/// Gives a copy of commands the retention of its source, which outlasts their lifetimes, unless it has one of its own.
+async fn adopt_retention(clusters: &Clusters, source: &TopicSettings, copy: &str) -> Result<(), CopyError> {
+    let own = TopicSettings::read(&clusters.target, Side::Target, copy).await?.overrides();
+    let lacking =
+        source.overrides().into_iter().filter(|(key, _)| key.starts_with("retention.") && !own.contains_key(key));
+    let changes: Vec<_> = lacking.map(|(name, value)| ConfigChange { name, op: ConfigOp::Set(value) }).collect();
+    crate::settings::alter(&clusters.target.admin(), copy, &changes).await?;
+    Ok(())
 }
 
 /// Asks whether a copy that was just claimed has had a break.

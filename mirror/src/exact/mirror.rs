@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use tidemark_client::{ClientError, MirrorAppendedPartition};
+use tidemark_client::{ClientError, MirrorAppendedPartition, wire::health::Loss};
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
@@ -81,6 +81,8 @@ pub(super) struct Mirror {
     pub retention_warnings: RetentionWarnings,
     /// The reports about topics that are not being copied, until the reporter takes them.
     pub farewells: Values,
+    /// The losses of the source topics that were deleted before their copies were known to be complete.
+    pub deleted_sources: BTreeMap<String, Loss>,
     /// `None` while reports are being stored.
     pub reporter: Option<Reporter>,
     /// The number of fetches in flight, by source broker.
@@ -132,6 +134,7 @@ impl Mirror {
             holds: Holds::default(),
             retention_warnings: RetentionWarnings::default(),
             farewells: Values::new(),
+            deleted_sources: BTreeMap::new(),
             settings_due: Some(now + config.report),
             reporter: Some(Reporter::default()),
             fetches: HashMap::new(),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidemark_client::wire::health::Loss;
 use tokio::time::Instant;
 
 use super::{
@@ -131,8 +132,19 @@ impl Mirror {
     fn report_missing(&mut self, name: &str) {
         let Some(topic) = self.topics.get(name) else { return };
         tracing::warn!(topic = name, "the topic is gone from the source; its copy is kept");
-        let report =
-            self.clusters.report_of_missing_source(&self.report_of(name, self.clusters.environment().now_ms()));
+        let last = self.report_of(name, self.clusters.environment().now_ms());
+        if last.lag_records > 0 || self.partitions_of(name).any(|(_, one)| one.has_had_outage) {
+            let (copy, records) = (&topic.copy, last.lag_records);
+            let message = format!(
+                "the source of {} was deleted while the copy was behind or cut off; at least {records} offsets were not copied",
+                copy.name
+            );
+            self.deleted_sources.insert(
+                name.to_owned(),
+                Loss::counted(format!("deleted/{}/{}", copy.id, copy.epoch), records, message),
+            );
+        }
+        let report = self.clusters.report_of_missing_source(&last);
         let keys = self.clusters.store.keys(topic.copy.id);
         self.farewells.insert(keys.report(), report);
         self.farewells.insert(keys.starts(), serde_json::Value::Null);

@@ -85,6 +85,8 @@ pub(super) struct Partition {
     failures: u32,
     /// `error` is an outage, which a successful alignment ends.
     was_unreachable: bool,
+    /// Whether a cluster has been unreachable since the last alignment.
+    pub has_had_outage: bool,
     /// How many alignments in a row found the source behind the copy.
     behind: u32,
     metrics: PartitionMetrics,
@@ -140,6 +142,7 @@ impl Partition {
             record_bytes: 0,
             failures: 0,
             was_unreachable: false,
+            has_had_outage: false,
             behind: 0,
             metrics,
             environment,
@@ -148,10 +151,10 @@ impl Partition {
 
     /// Continues from an alignment. If the source starts beyond the copy's end, returns the gap and whether it is new.
     pub fn start(&mut self, start: &Start) -> Option<(Gap, bool)> {
-        self.history.keep_within(start.map.copy_offset..start.copied);
+        self.history.keep_within(&start.map, start.copied);
         self.history.not_owed_end = self.history.not_owed_end.max(start.not_owed_end);
         (self.map, self.has_known_records) = (start.map.clone(), false);
-        (self.stage, self.behind) = (Stage::Ready, 0);
+        (self.stage, self.behind, self.has_had_outage) = (Stage::Ready, 0, false);
         self.error.take_if(|_| self.was_unreachable);
         self.source.clone_from(&start.source);
         (self.source_leader, self.target_leader) = (start.source_leader, start.target_leader);
@@ -290,6 +293,7 @@ impl Partition {
         self.failures = self.failures.saturating_add(1);
         self.stage = Stage::Due(now + backoff::pause(self.failures, &self.environment));
         (self.error, self.was_unreachable) = (Some(error.to_string()), matches!(error, CopyError::Unreachable(_)));
+        self.has_had_outage |= self.was_unreachable;
         Ok(())
     }
 

@@ -13,7 +13,10 @@ use super::{
     refusal::{Refusal, Refused},
     work::WorkReports,
 };
-use crate::health::{gap_loss, repeat_loss};
+use crate::{
+    health::{gap_loss, repeat_loss},
+    retention::retention_loss,
+};
 
 /// How often a supervised mirror asks without a reason. Brokers close a connection after twice this time.
 pub(super) const QUIET_INTERVAL: Duration = Duration::from_secs(300);
@@ -56,6 +59,8 @@ pub struct Summary {
     pub problems: Vec<String>,
     /// Whether the target has taken over which commands are finished. It stays true.
     pub knows_finished_commands: bool,
+    /// Whether the groups and queues of all copies have taken over their finished work.
+    pub has_taken_over: bool,
 }
 
 /// Resolves at the next change. Without an owner, it never does.
@@ -104,7 +109,8 @@ impl Mirror {
         let mut summary = Summary { topics: self.topics.len(), ..Summary::default() };
         summary.problems.extend(self.discovery_error.iter().map(|error| format!("new topics are not found: {error}")));
         summary.problems.extend(self.clusters.work.iter().filter_map(|work| work.problem()));
-        let (mut losses, is_supervised) = (Vec::new(), self.supervision.is_some());
+        let (mut losses, is_supervised) =
+            (Vec::from_iter(self.deleted_sources.values().cloned()), self.supervision.is_some());
         for (name, Refused { reason, backlog, .. }) in &self.refused {
             summary.lag_records += backlog.as_ref().map_or(0, |backlog| backlog.records);
             // A classic mirror also stands by, and leaves promoted topics and loops alone, on purpose.
@@ -113,13 +119,15 @@ impl Mirror {
             }
         }
         for (name, topic) in &self.topics {
-            let warnings = self
-                .retention_warnings
-                .of(&topic.copy.name)
-                .map(str::to_owned)
-                .into_iter()
-                .chain(self.holds.error_of(name));
-            summary.problems.extend(warnings.map(|warning| format!("topic {name}: {warning}")));
+            let copy = &topic.copy.name;
+            losses.extend(self.retention_warnings.of(copy).and_then(|warning| retention_loss(copy, warning)));
+            summary.problems.extend(self.holds.error_of(name).map(|error| format!("topic {name}: {error}")));
+            let usual = self.config.selection.copy_of(name);
+            if usual != *copy && self.clusters.work.as_ref().is_some_and(|work| work.commands_of(&usual).is_some()) {
+                summary.problems.push(format!(
+                    "topic {name} was resumed as {copy}, but devices get their commands only from {usual}"
+                ));
+            }
             let gaps =
                 self.partitions_of(name).flat_map(|(index, one)| one.history.lost().map(move |gap| (index, gap)));
             losses.extend(gap_loss(&topic.copy.name, topic.copy.id, &gaps.collect::<Vec<_>>()));
@@ -134,6 +142,9 @@ impl Mirror {
         if let Some(supervision) = &self.supervision {
             summary.knows_finished_commands =
                 supervision.summary.borrow().knows_finished_commands || self.knows_finished_commands();
+            summary.has_taken_over = self.first_discovery.is_some()
+                && self.stopped.is_empty()
+                && self.partitions.values().all(|one| one.source.is_some());
             supervision.summary.send_replace(summary);
         }
     }

@@ -26,6 +26,7 @@ use crate::{
     permission::{PermissionContext, Side},
     store::{
         ForkPoint, Keys, Store,
+        former_groups::{skip_unfinished, with_former},
         group_offsets::{self, GroupOffsets},
     },
 };
@@ -119,6 +120,7 @@ pub async fn promote_with(
     store.write(keys.promotion(), json!(fork)).await?;
     for_each_partition(&copy, async |partition| forget_producers(&links, &handle, partition).await).await?;
     let groups = groups.unwrap_or_else(|| group_offsets::stored(&values, &keys));
+    let groups = with_former(groups, &values, &keys, &continuation_of(target, topic).await?);
     let report = move_groups((target, &store), &copy, groups, fork, rules).await?;
     target.admin().end_promotion(topic, copy.epoch).await?;
     Ok(PromotionReport { warnings: [missing.deleted, missing.other, report.warnings].concat(), ..report })
@@ -147,6 +149,7 @@ async fn overwrite_later(candidate: &Candidate<'_>, rules: &PromotionRules) -> R
         )));
     };
     let mut groups = source_groups(candidate).await?.unwrap_or_else(|| group_offsets::stored(&values, &keys));
+    groups = with_former(groups, &values, &keys, &continuation_of(target, &copy.topic).await?);
     groups.retain(|group, _| fork.groups.as_ref().is_some_and(|moved| !moved.contains(group)));
     move_groups((target, store), copy, groups, fork, rules).await
 }
@@ -158,6 +161,7 @@ async fn move_groups(
     mut fork: ForkPoint,
     rules: &PromotionRules,
 ) -> Result<PromotionReport, FailoverError> {
+    let warnings = skip_unfinished(&mut groups);
     groups::limit(&mut groups, copy, &fork);
     // A redrive tells the dead letters that have the source's offsets by the source's name.
     if copy.topic == copy.source.topic && !continuation_of(target, &copy.topic).await?.breaks.is_empty() {
@@ -166,7 +170,7 @@ async fn move_groups(
             .flat_map(|group| &mut group.states)
             .for_each(|(_, state)| state.0.lost_originals = [state.0.letter_number, 0]);
     }
-    let mut report = PromotionReport::default();
+    let mut report = PromotionReport { warnings, ..PromotionReport::default() };
     if !rules.overwrites_group_offsets {
         report.own_offsets = groups::with_own_offsets(target, copy, &groups, &store.read().await?).await?;
         // An interrupted promotion has given these groups their offsets.

@@ -73,7 +73,7 @@ pub async fn resume_continuing(target: &Client, topic: &str) -> Result<bool, Fai
             "topic {topic} cannot continue before its cluster runs Tidemark 0.2.0; upgrade it, or use --new-name or --overwrite"
         )));
     }
-    declare(target, &store.topic, &copy, &source.cluster_id, RESUME, &reason).await?;
+    declare(target, &store.topic, &copy, &source, RESUME, &reason).await?;
     Ok(true)
 }
 

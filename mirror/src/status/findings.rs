@@ -6,6 +6,7 @@ use super::{CopyDetails, relay, reported};
 use crate::{
     Condition, Findings, Mode, StoreError,
     health::gap_loss,
+    retention::retention_loss,
     store::{StateTopic, Store, copy_names::CopyNames},
 };
 
@@ -30,6 +31,7 @@ pub async fn findings(target: &Client, topics: &[&str]) -> Result<Findings, Stor
         if details.status.mode == Mode::Relay && !existing.iter().any(|topic| topic.name == *name) {
             continue;
         }
+        found.losses.extend(details.warning.as_ref().and_then(|warning| retention_loss(name, warning)));
         // Only a report shows that the copy is not one of the link's.
         found
             .losses
@@ -43,7 +45,9 @@ pub async fn findings(target: &Client, topics: &[&str]) -> Result<Findings, Stor
 
 fn problem_of(CopyDetails { status, condition, warning, .. }: &CopyDetails) -> Option<String> {
     let (name, is_exact) = (&status.copy.topic, status.mode == Mode::Exact);
-    let keep = format!("; if it is finished, `tidemark mirror promote {name} --now` makes it an ordinary topic");
+    let keep = format!(
+        "; if it is finished, `tidemark mirror promote {name} --now --to HOST:PORT` makes it an ordinary topic"
+    );
     Some(match (&status.copy.state, condition) {
         (MirrorState::Writable, _) => return None,
         // A relayed copy is an ordinary topic, which stays in use after a migration.
@@ -59,13 +63,13 @@ fn problem_of(CopyDetails { status, condition, warning, .. }: &CopyDetails) -> O
         (MirrorState::Reversing, _) => {
             "is being reversed; run `tidemark mirror reverse` again if it was interrupted".to_owned()
         }
-        (MirrorState::Waiting, _) if is_exact => format!("has no running mirror{keep}"),
+        (MirrorState::Waiting, _) if is_exact => format!("has no running mirror, so start that again{keep}"),
         (MirrorState::Waiting, _) => {
-            "has no running mirror; if it is finished, delete the mirror's topic mm2-positions.….internal".to_owned()
+            "has no running mirror, so start that again; if it is finished, delete its topic whose name begins with mm2-positions".to_owned()
         }
         (MirrorState::Mirroring, _) => match status.report.as_ref().and_then(|report| report.trouble.as_ref()) {
             Some(trouble) => format!("is held up: {trouble}"),
-            None => format!("has a warning: {}", warning.as_ref()?),
+            None => format!("has a warning: {}", warning.as_ref().filter(|warning| retention_loss(name, warning).is_none())?),
         },
     })
 }

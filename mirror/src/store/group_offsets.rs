@@ -30,7 +30,7 @@ pub(crate) struct Offsets {
     pub is_share_group: bool,
     /// Pairs of partition and offset.
     pub offsets: Vec<(i32, i64)>,
-    /// For a share group of a Tidemark: its whole state, by partition.
+    /// For a share group of a Tidemark, or any group from before a break: its whole state, by partition.
     #[serde(skip)]
     pub states: Vec<(i32, EncodedState)>,
 }
@@ -162,7 +162,7 @@ pub(crate) fn stored(values: &Values, keys: &Keys) -> GroupOffsets {
     let mut groups = GroupOffsets::new();
     for is_share_group in [false, true] {
         for (group, offsets) in with_prefix(values, keys.group("", is_share_group)) {
-            let states = values.get(&keys.queue(group)).filter(|_| is_share_group);
+            let states = values.get(&keys.queue(group));
             let states = states.and_then(|states| Vec::deserialize(states).ok()).unwrap_or_default();
             groups.extend(
                 Vec::deserialize(offsets)
@@ -180,7 +180,7 @@ pub(crate) fn changes(stored: &GroupOffsets, current: &GroupOffsets, keys: &Keys
     for (group, &Offsets { is_share_group, .. }) in changed {
         let value = current.get(group).filter(|now| now.is_share_group == is_share_group);
         values.insert(keys.group(group, is_share_group), serde_json::json!(value));
-        if is_share_group {
+        if is_share_group || value.is_some_and(|now| !now.states.is_empty()) {
             values.insert(keys.queue(group), serde_json::json!(value.map(|now| &now.states)));
         }
     }

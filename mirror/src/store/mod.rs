@@ -21,6 +21,7 @@
 
 pub(crate) mod copy_names;
 mod fork_point;
+pub(crate) mod former_groups;
 pub(crate) mod group_offsets;
 pub(crate) mod limit;
 mod reader;

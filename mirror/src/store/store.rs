@@ -87,6 +87,11 @@ impl Keys {
         format!("{}work/{partition}", self.0)
     }
 
+    /// Returns the keys of what the source's groups had finished at the last break.
+    pub fn before_break(&self) -> Self {
+        Self(format!("{}before-break/", self.0))
+    }
+
     pub fn promotion(&self) -> String {
         format!("{}promotion", self.0)
     }

@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use crate::{
     activity::Activity,
-    config::{DevicesConfig, REMOTE_COMMAND},
+    config::{DevicesConfig, REMOTE_COMMAND, RESPONSE},
     devices::Devices,
     error::{Cause, Result},
     management,
@@ -116,6 +116,14 @@ impl DeviceService {
     pub fn has_core_commands(&self, topic: &str) -> bool {
         let topics = &self.config.topics;
         topic.strip_prefix(&topics.name(REMOTE_COMMAND, "")).is_some_and(|tenant| tenant.is_empty() == topics.is_shared)
+    }
+
+    /// Whether a topic has the responses of a tenant that gets commands from the core.
+    pub fn has_responses_for_core(&self, topic: &str) -> bool {
+        let topics = &self.config.topics;
+        topic.strip_prefix(&topics.name(RESPONSE, "")).is_some_and(|tenant| {
+            topics.name(RESPONSE, tenant) == topic && self.broker.topic(&topics.name(REMOTE_COMMAND, tenant)).is_some()
+        })
     }
 
     /// Returns the finished commands of a partition. `written_ms` is the timestamp of the newest command.

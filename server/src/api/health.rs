@@ -1,6 +1,7 @@
 //! Collects the problems and the losses of this broker and of the parts in its process.
 
 use std::{
+    collections::BTreeSet,
     fmt,
     sync::{Arc, Weak},
 };
@@ -52,6 +53,7 @@ impl BrokerServices {
         ]
         .concat();
         problems.extend(image.restore().problem().map(|message| BrokerProblem::new(kind::RESTORE, message)));
+        problems.extend(controller.membership_problem());
         if self.metrics.has_expiring_certificate() {
             let message = "a certificate has less than 14 days left; `tidemark cert renew` replaces it";
             problems.push(BrokerProblem::new(kind::CERTIFICATE, message));
@@ -88,9 +90,14 @@ impl BrokerServices {
     /// Returns the losses that nobody has acknowledged.
     pub(crate) fn open_losses(&self) -> Vec<Loss> {
         let (newer, image) = (self.unrecorded_losses(), self.controller.image());
-        let is_open = |loss: &&Loss| {
-            !loss.is_acknowledged && !newer.iter().any(|one| (&one.site, &one.id) == (&loss.site, &loss.id))
-        };
-        image.losses().all().filter(is_open).chain(&newer).cloned().collect()
+        let replaced: BTreeSet<_> = newer.iter().map(|one| (&one.site, &one.id)).collect();
+        let mut open: Vec<Loss> = image
+            .losses()
+            .all()
+            .filter(|loss| !loss.is_acknowledged && !replaced.contains(&(&loss.site, &loss.id)))
+            .cloned()
+            .collect();
+        open.sort_by_key(|loss| loss.at_ms);
+        [open, newer].concat()
     }
 }

@@ -62,7 +62,7 @@ impl Controller {
         let recent = topic.breaks.iter().filter(|one| one.at_ms.abs_diff(at_ms) < DAY_MS);
         if request.action == BREAK && recent.count() >= DAILY_BREAKS_MAX {
             return Err(PolicyViolation(format!(
-                "its source has begun again {DAILY_BREAKS_MAX} times within a day, so two machines may be taking turns"
+                "its source has begun again {DAILY_BREAKS_MAX} times within a day, as it does if two machines take turns, or a volatile topic's broker keeps restarting"
             )));
         }
         let mut breaks = topic.breaks[topic.breaks.len().saturating_sub(DAILY_BREAKS_MAX - 1)..].to_vec();
@@ -70,7 +70,7 @@ impl Controller {
         let waiting = TopicMirror {
             source_cluster_id: printable(&request.source_cluster_id),
             source_topic_id: Uuid::nil(),
-            source_topic: mirror.source_topic.clone(),
+            source_topic: printable(&request.source_topic),
             epoch: mirror.epoch.saturating_add(1),
             state: MirrorState::Waiting,
         };
@@ -88,10 +88,23 @@ impl Controller {
         if request.action == BREAK && !is_carried_table(name) {
             let edge = image.namespace_of(name).filter(|(_, own)| !own.is_of_tenant);
             let site = edge.map_or("", |(prefix, _)| prefix.trim_end_matches('.')).to_owned();
-            let loss = Loss::new(
-                format!("break/{}", self.random.uuid()),
-                format!("{name} continues after a break: {}", request.cause),
-            );
+            // A new machine breaks all its copies, and only those with a backlog have something of their own to report.
+            let loss = match request.backlog == 0 && request.source_cluster_id != mirror.source_cluster_id {
+                true => Loss {
+                    version: at_ms,
+                    ..Loss::new(
+                        "break/cluster".to_owned(),
+                        format!(
+                            "the copies of a former machine continue after a break, such as {name}: {}",
+                            request.cause
+                        ),
+                    )
+                },
+                false => Loss::new(
+                    format!("break/{}", self.random.uuid()),
+                    format!("{name} continues after a break: {}", request.cause),
+                ),
+            };
             records.push(self.plan_loss(Loss { site, records: request.backlog, ..loss }));
         }
         Ok(records)

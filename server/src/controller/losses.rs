@@ -1,6 +1,9 @@
 //! Records losses in the metadata, where they stay until an operator acknowledges them.
 
-use tidemark_wire::{health::Loss, own_topics::OwnTopic};
+use tidemark_wire::{
+    health::Loss,
+    own_topics::{Access, InBackup, OnLink, OwnTopic},
+};
 use uuid::Uuid;
 
 use super::{Controller, ControllerError};
@@ -9,8 +12,8 @@ use crate::metadata::{Image, MetadataRecord};
 /// Longer texts are cut, because an edge chooses some of them.
 const TEXT_BYTES_MAX: usize = 1000;
 const NAME_BYTES_MAX: usize = 400;
-/// A message names no more topics.
-const NAMED_MAX: usize = 10;
+/// One loss names topics up to this length, and further losses name the others.
+const NAMES_BYTES_MAX: usize = 800;
 
 /// Makes a text fit for the metadata and for a terminal.
 pub(super) fn printable(text: &str) -> String {
@@ -57,22 +60,34 @@ impl Controller {
     }
 
     /// Plans the loss of the partitions whose only replica was in the former data directory of a broker.
-    pub(super) fn plan_wipe(&self, image: &Image, broker_id: i32, directory_id: Uuid) -> Option<MetadataRecord> {
+    pub(super) fn plan_wipe(&self, image: &Image, broker_id: i32, directory_id: Uuid) -> Vec<MetadataRecord> {
         let lost = image.topics().filter(|topic| {
             topic.partitions.iter().any(|info| matches!(info.replicas[..], [only] if only.broker_id == broker_id))
         });
         let describe =
             |name: &str| OwnTopic::of(name).map_or(name.to_owned(), |own| format!("{name} ({})", own.content));
-        let mut names: Vec<String> = lost.map(|topic| describe(&topic.name)).collect();
-        if let more @ 1.. = names.len().saturating_sub(NAMED_MAX) {
-            names.splice(NAMED_MAX.., [format!("and {more} more topics")]);
+        let mut lists = Vec::<String>::new();
+        for name in lost.filter(|_| image.records_losses()).map(|topic| describe(&topic.name)) {
+            match lists.last_mut().filter(|list| list.len() + name.len() < NAMES_BYTES_MAX) {
+                Some(list) => *list += &format!(", {name}"),
+                None => lists.push(name),
+            }
         }
-        let message = format!(
-            "broker {broker_id} has returned with an empty data directory, and the partitions that had no other replica \
-             have lost all records: {}",
-            names.join(", ")
-        );
-        (image.records_losses() && !names.is_empty())
-            .then(|| self.plan_loss(Loss::new(format!("wipe/{directory_id}"), message)))
+        let loss = |(number, names)| {
+            let message = format!(
+                "broker {broker_id} has returned with an empty data directory, and the partitions that had no other replica \
+                 have lost all records: {names}"
+            );
+            self.plan_loss(Loss::new(format!("wipe/{directory_id}/{number}"), message))
+        };
+        lists.into_iter().enumerate().map(loss).collect()
+    }
+
+    /// Plans the loss of one of Tidemark's tables that somebody deletes. The keys of the link are deleted on purpose.
+    pub(super) fn plan_deleted_table(&self, image: &Image, name: &str, topic_id: Uuid) -> Option<MetadataRecord> {
+        let own = OwnTopic::of(name).filter(|own| own.name == name && own.access == Access::Administrators)?;
+        let is_lost = own.backup == InBackup::Copied && own.link != OnLink::Down && image.records_losses();
+        let message = format!("the topic {name} was deleted, and with it {}", own.content);
+        is_lost.then(|| self.plan_loss(Loss::new(format!("deleted/{topic_id}"), message)))
     }
 }

@@ -24,6 +24,11 @@ pub trait Peers: Send + Sync {
     fn level_max(&self) -> i16 {
         i16::MAX
     }
+
+    /// Describes a broker of another cluster that takes this one for a member.
+    fn foreign_caller(&self) -> Option<String> {
+        None
+    }
 }
 
 /// The peers of a single broker. Every call fails.

@@ -148,7 +148,7 @@ fn on_brokers(info: &PartitionInfo, ids: &[i32]) -> Vec<Replica> {
 
 /// Plans replacements for all replicas of a broker. As in Kafka, the broker creates the partitions without another
 /// replica again as empty logs, and `losses` records that.
-pub(super) fn plan_refill(image: &Image, broker_id: i32) -> Vec<MetadataRecord> {
+pub(super) fn plan_refill(image: &Image, broker_id: i32, now_ms: i64) -> Vec<MetadataRecord> {
     let (mut records, mut replaced, mut alone) = (Vec::new(), 0, 0);
     for topic in image.topics() {
         for (partition, info) in (0..).zip(&topic.partitions) {
@@ -161,7 +161,19 @@ pub(super) fn plan_refill(image: &Image, broker_id: i32) -> Vec<MetadataRecord> 
                     records.extend(planned);
                     replaced += 1;
                 }
-                Err(_) => alone += 1,
+                Err(_) => {
+                    // The new log gets an epoch that the old one cannot have had, so that readers begin again with it.
+                    let (topic_id, leader_epoch, isr) =
+                        (topic.id, super::restore::epoch_above(topic, now_ms), vec![broker_id]);
+                    records.extend((info.replicas.len() == 1).then_some(MetadataRecord::PartitionState {
+                        topic_id,
+                        partition,
+                        leader: broker_id,
+                        leader_epoch,
+                        isr,
+                    }));
+                    alone += 1;
+                }
             }
         }
     }

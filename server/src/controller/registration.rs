@@ -2,6 +2,7 @@
 
 use std::iter;
 
+use tidemark_wire::broker::{BrokerProblem, kind};
 use uuid::Uuid;
 
 use super::{
@@ -100,7 +101,7 @@ impl Controller {
         }
         if image.directory_of(broker_id).is_some_and(|known| known != directory_id) {
             // These records share a batch with the registration, because the broker must see both or neither.
-            records.extend(reassignment::plan_refill(&image, broker_id));
+            records.extend(reassignment::plan_refill(&image, broker_id, self.wall_ms()));
             records.extend(self.plan_wipe(&image, broker_id, directory_id));
         }
         if image.broker(broker_id).is_none() {
@@ -211,6 +212,12 @@ impl Controller {
             tracing::warn!(broker_id, %error, "metadata is still sent to a broker that was unregistered");
         }
         Ok(())
+    }
+
+    /// Reports a broker that has formed a cluster of its own at the address of another cluster's member.
+    pub(crate) fn membership_problem(&self) -> Option<BrokerProblem> {
+        let caller = self.peers.foreign_caller().filter(|_| self.image().brokers().count() == 1)?;
+        Some(BrokerProblem::new(kind::OTHER_CLUSTER, caller))
     }
 
     /// Returns the first records of a cluster whose first broker runs this release.

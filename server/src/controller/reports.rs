@@ -99,7 +99,7 @@ mod tests {
         image.apply(&MetadataRecord::CreateTopic { topic_id: TOPIC, name: "t".into() });
         image.apply(&MetadataRecord::CreatePartition { topic_id: TOPIC, partition: 0, replicas: replicas.clone() });
         report(&mut image, 2, &leadership(4, &[1, 2, 3], &replicas));
-        plan_refill(&image, 3).iter().for_each(|record| image.apply(record));
+        plan_refill(&image, 3, 0).iter().for_each(|record| image.apply(record));
         let isr = |image: &Image| image.topic("t").unwrap().partitions[0].isr.clone();
         assert_eq!(report(&mut image, 2, &leadership(4, &[1, 2, 3], &replicas)), 0, "its last answer was a moment ago");
         report(&mut image, 2, &leadership(4, &[1, 2, 3], &[]));

@@ -166,7 +166,7 @@ impl Backup {
 
 /// Returns an epoch that the old cluster cannot have reached, so that readers and mirrors can tell its lost records from new
 /// ones. It counts the seconds since 2026, so a second restore of the same backup gets a higher one too.
-fn epoch_above(old: &Topic, now_ms: i64) -> i32 {
+pub(super) fn epoch_above(old: &Topic, now_ms: i64) -> i32 {
     const YEAR_2026_S: i64 = 1_767_225_600;
     let known = old.partitions.iter().map(|info| info.leader_epoch).fold(old.restored_epoch, i32::max);
     (now_ms / 1000 - YEAR_2026_S).clamp(1 << 24, 1 << 30).max(i64::from(known) + 100_000).min(3 << 29) as i32

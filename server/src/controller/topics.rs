@@ -293,7 +293,10 @@ impl Controller {
                 },
             );
         }
-        let records: Vec<_> = gone.into_iter().map(|topic_id| MetadataRecord::DeleteTopic { topic_id }).collect();
+        let losses =
+            responses.iter().flatten().filter_map(|(name, topic_id)| self.plan_deleted_table(&image, name, *topic_id));
+        let records: Vec<_> =
+            gone.into_iter().map(|topic_id| MetadataRecord::DeleteTopic { topic_id }).chain(losses).collect();
         if let Err(error) = self.commit(&records).await {
             responses
                 .iter_mut()

@@ -11,11 +11,13 @@ use super::{
 
 impl GroupCoordinator {
     /// Commits the offsets that are higher than the group's. Its members have lower positions in memory, so they are
-    /// removed in the same step, and fetch the offsets when they join again. Returns their number.
+    /// removed in the same step, and fetch the offsets when they join again. Returns their number. They stay if
+    /// `members_wait` says that they could not fetch these offsets yet.
     pub(crate) async fn advance_offsets(
         &self,
         id: &str,
         mut offsets: Vec<(Uuid, &PartitionProgress)>,
+        members_wait: bool,
     ) -> Result<usize, GroupError> {
         let shard = self.named(id)?;
         let (removed, done) = shard.with(|active, at| {
@@ -43,7 +45,7 @@ impl GroupCoordinator {
                 group_instance_id: None,
                 reason: reason.clone(),
             });
-            let removed = active.leave(id, leaving.collect(), at)?.len();
+            let removed = if members_wait { 0 } else { active.leave(id, leaving.collect(), at)?.len() };
             let topics = offsets.iter().map(|(topic_id, one)| TopicCommit {
                 topic: one.topic.clone(),
                 topic_id: *topic_id,
@@ -64,7 +66,7 @@ impl GroupCoordinator {
                 topics: topics.collect(),
                 transaction: None,
             };
-            Ok((removed, active.commit(request, at)?.1))
+            Ok((removed, active.write_offsets(request, at)?.1))
         })??;
         if let Some(done) = done {
             shard.committed(done).await??;

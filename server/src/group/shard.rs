@@ -210,18 +210,27 @@ impl GroupShard {
         if let Some(GroupEntry { group: GroupKind::Consumer(group), .. }) = self.groups.get(&request.group_id) {
             group.check_commit(&request, at.config.offset_metadata_bytes_max)?;
         }
-        let CommitOffsets { group_id, generation_id, member_id, group_instance_id, .. } = request;
-        let CommitOffsets { retention_time_ms, topics, transaction, .. } = request;
-        if self.groups.get(&group_id).is_none() && generation_id >= 0 {
+        let CommitOffsets { group_id, generation_id, member_id, group_instance_id, transaction, .. } = &request;
+        if self.groups.get(group_id).is_none() && *generation_id >= 0 {
             return Err(GroupError::GroupIdNotFound);
         }
-        self.groups.get_or_make(&group_id, at.now);
+        self.groups.get_or_make(group_id, at.now);
         let instance_id = group_instance_id.as_deref();
-        let checked = self.step(&group_id, at, |group, step| match transaction {
-            Some(_) => group.check_transactional_commit(&member_id, instance_id, generation_id),
-            None => group.check_commit(&member_id, instance_id, generation_id, step),
+        let checked = self.step(group_id, at, |group, step| match transaction {
+            Some(_) => group.check_transactional_commit(member_id, instance_id, *generation_id),
+            None => group.check_commit(member_id, instance_id, *generation_id, step),
         });
         checked.unwrap_or(Ok(()))?;
+        self.write_offsets(request, at)
+    }
+
+    /// Writes offsets without asking who commits them.
+    pub(super) fn write_offsets(
+        &mut self,
+        request: CommitOffsets,
+        at: OperationContext<'_>,
+    ) -> Result<PendingCommit, GroupError> {
+        let CommitOffsets { group_id, retention_time_ms, topics, transaction, .. } = request;
         let expire_ms = retention_time_ms.map(|ms| at.now.wall_ms.saturating_add(ms));
         let (results, offsets) = split_commit(topics, expire_ms, at);
         if offsets.is_empty() {

@@ -50,6 +50,7 @@ static METADATA_RECORDS: &[(RangeInclusive<u8>, RangeInclusive<u8>, i16)] =
 static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::PeerProtocol, 1..=1, 0),
     (Format::PeerProtocol, 2..=2, 1),
+    (Format::PeerProtocol, 3..=3, 2),
     (Format::PeerCall, 1..=6, 0),
     (Format::ControllerRequest, 1..=5, 0),
     (Format::ControllerRequest, 6..=6, 1),

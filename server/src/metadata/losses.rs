@@ -6,10 +6,12 @@ use tidemark_wire::health::Loss;
 
 use super::{FieldReader, FieldWriter};
 
-/// The most losses of one edge, and of the cluster itself. An edge therefore cannot displace those of another.
-const KEPT_MAX: usize = 512;
+/// The most losses of one edge, which therefore cannot displace those of another. It sends the rest when there is room.
+const OF_EDGE_MAX: usize = 512;
+/// The most losses of the cluster itself. Each queue can have one for each partition.
+const OWN_MAX: usize = 100_000;
 
-/// The losses by edge, each list in the order of its changes. Acknowledged ones stay, because their parts keep
+/// The losses by edge, each list sorted by site and id. Acknowledged ones stay, because their parts keep
 /// reporting them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Losses(Arc<BTreeMap<String, Arc<Vec<Loss>>>>);
@@ -27,27 +29,35 @@ impl Losses {
 
     /// Returns the stored form of a loss, if that has the same version.
     pub fn stored(&self, loss: &Loss) -> Option<&Loss> {
-        self.of_edge(loss.edge()).iter().find(|one| is_same(one, loss) && one.version == loss.version)
+        let of_edge = self.of_edge(loss.edge());
+        of_edge.get(place(of_edge, loss).ok()?).filter(|one| one.version == loss.version)
     }
 
     /// Whether a loss can be stored without displacing one that nobody has acknowledged.
     pub fn has_room_for(&self, loss: &Loss) -> bool {
         let of_edge = self.of_edge(loss.edge());
-        of_edge.len() < KEPT_MAX || of_edge.iter().any(|one| one.is_acknowledged || is_same(one, loss))
+        !must_displace(of_edge, loss) || of_edge.iter().any(|one| one.is_acknowledged)
     }
 
     pub(super) fn set(&mut self, loss: &Loss) {
         let of_edge = Arc::make_mut(Arc::make_mut(&mut self.0).entry(loss.edge().to_owned()).or_default());
-        of_edge.retain(|one| !is_same(one, loss));
-        if of_edge.len() >= KEPT_MAX {
-            of_edge.remove(of_edge.iter().position(|one| one.is_acknowledged).unwrap_or(0));
+        if must_displace(of_edge, loss) {
+            let oldest = of_edge.iter().enumerate().min_by_key(|(_, one)| (!one.is_acknowledged, one.at_ms));
+            of_edge.remove(oldest.map_or(0, |(index, _)| index));
         }
-        of_edge.push(loss.clone());
+        match place(of_edge, loss) {
+            Ok(index) => of_edge[index] = loss.clone(),
+            Err(index) => of_edge.insert(index, loss.clone()),
+        }
     }
 }
 
-fn is_same(one: &Loss, other: &Loss) -> bool {
-    one.id == other.id && one.site == other.site
+fn place(sorted: &[Loss], loss: &Loss) -> Result<usize, usize> {
+    sorted.binary_search_by_key(&(&loss.site, &loss.id), |one| (&one.site, &one.id))
+}
+
+fn must_displace(of_edge: &[Loss], loss: &Loss) -> bool {
+    of_edge.len() >= if loss.edge().is_empty() { OWN_MAX } else { OF_EDGE_MAX } && place(of_edge, loss).is_err()
 }
 
 pub(super) fn write(out: &mut FieldWriter, loss: &Loss) {

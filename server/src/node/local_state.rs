@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 
 use tidemark_wire::{
     broker::BrokerProblem,
+    edge::DOWN_PREFIX,
     health::{HealthSource, Loss},
 };
 use uuid::Uuid;
@@ -46,6 +47,19 @@ impl LocalState {
     /// Lets a part of the process report its health through this broker, until the part is dropped.
     pub fn add_health_source(&self, source: Weak<dyn HealthSource>) {
         self.0.health.add(source);
+    }
+
+    /// Makes groups and queues wait on the topics that have come down to this edge, or ends that.
+    pub fn set_awaits_takeover(&self, awaits: bool) {
+        for topic in self.image().topics() {
+            let came_down = topic
+                .mirror
+                .as_ref()
+                .is_some_and(|mirror| mirror.is_read_only() && mirror.source_topic.starts_with(DOWN_PREFIX));
+            let local = (0..topic.partitions.len() as i32).filter_map(|index| self.0.partitions.get(topic.id, index));
+            local.for_each(|partition| partition.set_awaits_takeover(awaits && came_down));
+        }
+        self.0.queues.wake_fetches();
     }
 
     /// Returns the problems of this broker and its parts.

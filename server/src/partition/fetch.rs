@@ -266,7 +266,8 @@ impl Partition {
                 return Err(FetchError::OffsetNotAvailable { log_end_offset });
             }
             Err(ReadError::OutOfRange { log_end_offset, .. })
-                if (log_end_offset..=self.announced_end()).contains(&params.offset) =>
+                if params.offset >= log_end_offset
+                    && (params.offset <= self.announced_end() || self.awaits_takeover()) =>
             {
                 let records = FetchedRecords { slices: Vec::new(), bytes: 0 };
                 return Ok(FetchResult {

@@ -6,6 +6,8 @@
 //! within that range. Offsets may be missing because of the source's retention and compaction. The rules for producers
 //! do not apply: a batch keeps its timestamps, codec, producer id and sequence regardless of the topic's settings.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use tidemark_record::{
     BatchHeader, Compression, EndTransactionMarker, HEADER_LEN, RecordStream, Records, batch,
@@ -54,6 +56,16 @@ impl Partition {
     pub(crate) fn announced_end(&self) -> i64 {
         let settings = self.settings.load();
         settings.announced_ends.iter().find(|(index, _)| *index == self.partition_index()).map_or(0, |(_, end)| *end)
+    }
+
+    /// Begins or ends the time in which groups and queues get nothing, because this may be an older image of an edge.
+    pub(crate) fn set_awaits_takeover(&self, awaits: bool) {
+        self.awaits_takeover.store(awaits, Ordering::Release);
+    }
+
+    /// Whether groups and queues must wait.
+    pub(crate) fn awaits_takeover(&self) -> bool {
+        self.awaits_takeover.load(Ordering::Acquire)
     }
 
     /// Returns the current log end offset, once everything before it is committed.

@@ -1,6 +1,9 @@
 //! The handle through which request handlers use a partition. `raft` stores its records and elects its leader.
 
-use std::sync::{Arc, OnceLock, atomic::AtomicUsize};
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicBool, AtomicUsize},
+};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -68,6 +71,8 @@ pub struct Partition {
     pub(super) leadership_cache: LeadershipCache,
     /// When a full disk has last made this replica give up the leadership.
     pub(super) handed_over: Mutex<Option<Instant>>,
+    /// Whether groups and queues must wait for the work that the core knows to be finished.
+    pub(super) awaits_takeover: AtomicBool,
     pub(super) dedup: DedupSlot,
     pub(super) reassignment: ReassignmentTarget,
     /// The replication factor from the metadata, or `usize::MAX` until it is known.
@@ -114,6 +119,7 @@ impl Partition {
             presence: ArcSwap::from_pointee(ExpectedReplica::Solo),
             leadership_cache: LeadershipCache::default(),
             handed_over: Mutex::default(),
+            awaits_takeover: AtomicBool::new(false),
             dedup: DedupSlot::default(),
             reassignment: ReassignmentTarget::default(),
             replication_factor: AtomicUsize::new(usize::MAX),

@@ -52,6 +52,10 @@ fn place_of(queues: &[Arc<SharePartition>], id: PartitionId) -> Result<usize, us
 }
 
 impl Queues {
+    /// Wakes the fetches for which records have become available without a change of their log.
+    pub(crate) fn wake_fetches(&self) {
+        self.statuses().for_each(drop);
+    }
     pub(crate) fn new(
         partitions: Arc<Partitions>,
         groups: Arc<GroupCoordinator>,
@@ -154,7 +158,8 @@ impl HealthSource for Queues {
         let stuck = self.statuses().filter_map(|(queue, status)| {
             Some(format!(
                 "the queue {:?} cannot write its dead letters, and stops when too many wait: {}",
-                queue.group_id, status.problem?
+                queue.group_id,
+                status.problem?.replace("set GROUP", &format!("set {}", queue.group_id.escape_debug()))
             ))
         });
         stuck

@@ -189,6 +189,9 @@ impl SharePartition {
     }
 
     fn available(&self, guarded: &Guarded, at: Moment<'_>) -> Option<i64> {
+        if self.partition.awaits_takeover() {
+            return None;
+        }
         let end_offset = self.end_offset(at);
         let end_offset = if end_offset == guarded.empty.end { guarded.empty.start } else { end_offset };
         guarded.states.first_available(&(0..end_offset), at).map(|offsets| offsets.start)

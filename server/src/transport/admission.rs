@@ -75,6 +75,9 @@ impl Admissions {
         let us = shared.us();
         // A broker without a cluster id may connect to discover its cluster.
         if hello.cluster_id != us.cluster_id && !hello.cluster_id.is_empty() {
+            if hello.to == us.broker_id {
+                *shared.foreign_call.lock() = Some((tokio::time::Instant::now(), hello.from, hello.cluster_id.clone()));
+            }
             let theirs = us.cluster_id;
             return Err(if theirs.is_empty() { AdmissionError::NoCluster } else { AdmissionError::Cluster { theirs } });
         }

@@ -45,6 +45,8 @@ pub(super) struct Shared {
     arrivals: Mutex<HashMap<i32, (Instant, u8)>>,
     /// The oldest protocol version with which a broker may take part.
     pub(super) oldest_version: AtomicU8,
+    /// When a broker of another cluster last took this one for a member, with its id and its cluster.
+    pub(super) foreign_call: Mutex<Option<(Instant, i32, String)>>,
 }
 
 /// The number of connections with each broker, in either direction, that have closed unexpectedly.
@@ -77,6 +79,7 @@ impl Shared {
             id_taken: watch::Sender::new(None),
             losses: watch::Sender::default(),
             arrivals: Mutex::default(),
+            foreign_call: Mutex::default(),
             oldest_version: AtomicU8::new(*VERSIONS.start()),
         }
     }

@@ -129,6 +129,14 @@ impl Transport {
         self.shared.common_version()
     }
 
+    /// Describes a broker of another cluster that keeps taking this one for a member, and what follows from that.
+    pub fn foreign_caller(&self) -> Option<String> {
+        let (at, broker, cluster) = self.shared.foreign_call.lock().clone()?;
+        (at.elapsed() < self.shared.config.bulk_stall_max).then(|| format!(
+"broker {broker} of the cluster {cluster:?} takes broker {} for one of its members; if that broker has lost its disk, \
+                 start it with an empty directory and with all voters of that cluster in --voters", self.shared.identity.broker_id))
+    }
+
     /// Calls a broker. The call is queued on its lane immediately, not when the future is first polled. If the future
     /// is dropped while the call is still queued, it is not sent.
     ///

@@ -3,7 +3,10 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
-use tidemark_client::{ClientConfig, Traffic, wire::Secret};
+use tidemark_client::{
+    ClientConfig, Traffic,
+    wire::{Secret, health::Loss},
+};
 use tokio::{sync::watch, task::JoinHandle};
 use uuid::Uuid;
 
@@ -89,6 +92,19 @@ pub trait LocalBroker: Send + Sync {
     fn topic(&self, name: &str) -> Option<TopicView>;
     /// Lists the topics whose names have a prefix.
     fn topics_under(&self, prefix: &str) -> Vec<(String, TopicView)>;
+    /// Returns the name of the copy that an edge's topic feeds. An operator may have given it a new one.
+    fn copy_from_edge(&self, edge: &str, topic: &str) -> String {
+        format!("{edge}.{topic}")
+    }
+
+    /// Returns the offset up to which a partition was restored from a backup, or 0.
+    fn restored_end(&self, _topic: &str, _partition: i32) -> i64 {
+        0
+    }
+
+    /// Reports a loss until an operator acknowledges it.
+    fn report_loss(&self, _loss: Loss) {}
+
     /// Whether the broker has an authorizer. Without one, everybody has every permission.
     fn has_acls(&self) -> bool;
     /// Checks a permission.

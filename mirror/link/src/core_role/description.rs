@@ -85,7 +85,7 @@ impl Core {
     }
 
     fn warnings(&self, name: &str, last: Option<&Presence>) -> Vec<String> {
-        let losses = self.site.host.open_losses_of(name).unwrap_or_default();
+        let losses = self.site.host.open_losses_of(name);
         let shown = losses.iter().take(LOSSES_SHOWN_MAX).map(|loss| {
             format!("{LOSS}{}: {}", loss.code(), if loss.site == name { loss.message.clone() } else { loss.describe() })
         });

@@ -28,7 +28,7 @@ impl Core {
             last.health.map_or(0, |health| health.lag_up)
         );
         tracing::warn!(edge = hello.name, "the edge has lost some of its past: {message}");
-        if self.site.host.open_losses_of(&hello.name).is_some() {
+        if self.site.host.acknowledgements(&hello.name).is_some() {
             let loss = Loss {
                 site: hello.name.clone(),
                 ..Loss::new(format!("past/{}/{}", last.serial, last.seen_ms), message)

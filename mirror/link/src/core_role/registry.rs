@@ -109,7 +109,7 @@ impl EdgeRow {
     pub fn of(rows: &Rows, name: &str) -> Result<Self> {
         let name = printable(name);
         rows::get(rows, &Self::key(&name))
-            .ok_or_else(|| refused(format!("the core has no edge named {name}; `tidemark edge invite {name}` adds it")))
+            .ok_or_else(|| refused(format!("the core has no edge named {name}; `tidemark edge invite {name}` adds it, and `tidemark edge admit` lets in one that was refused")))
     }
 
     /// Returns the row that an invitation may change.
@@ -158,7 +158,7 @@ impl EdgeRow {
             None if presented.is_none() => Err(LinkError {
                 kind: ErrorKind::UnknownKey,
                 ..refusal(
-                    "the core no longer accepts the key of this edge, so the edge was replaced, or its data directory is a clone or an old copy",
+                    "the core no longer accepts the key of this edge, so the edge was replaced, or its data directory is a clone or an old copy; `tidemark edge admit` in the core lets this key in without a restart",
                 )
             }),
             None if presented == self.used_token => Err(refused(

@@ -157,10 +157,7 @@ impl Core {
             renews: row.is_renewal_due(self.site.now_ms()),
             next_pin: row.next_pin,
             stops_copies: !host.continues_copies(),
-            losses: host.open_losses_of(name).map(|open| {
-                BuildHasherDefault::<DefaultHasher>::default()
-                    .hash_one(Vec::from_iter(open.iter().map(|loss| (&loss.id, loss.version))))
-            }),
+            losses: host.acknowledgements(name),
             ping: *session.ping.borrow(),
             now_ms: 0,
         })

@@ -88,6 +88,7 @@ impl Edge {
             answers.send_replace((notice.ping, own.next_key.as_ref().map(|key| key.pin.clone())));
             let skew_ms = self.site.host.machine_ms().saturating_sub(notice.now_ms);
             if last.is_none() {
+                self.drop_devices_of_former_name(&own).await?;
                 let (edge, answers) = (self.clone(), answers.clone());
                 self.site.spawn(Box::pin(async move {
                     edge.count_link(notice.now_ms).await;
@@ -147,7 +148,7 @@ impl Edge {
     /// Tells the mirrors when the topics of this site change.
     async fn follow_own_topics(&self) {
         // A site that begins to record losses has raised its level, so stopped copies can continue.
-        let state = || (self.site.host.fingerprint(""), self.site.host.open_losses_of("").is_some());
+        let state = || (self.site.host.fingerprint(""), self.site.host.acknowledgements("").is_some());
         let of_copies = || {
             let host = &self.site.host;
             let came_down = |name: &&String| {

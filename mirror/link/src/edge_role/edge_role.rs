@@ -73,8 +73,10 @@ impl Edge {
     pub async fn run(self: &Arc<Self>, of_own_edges: &(dyn Fn() -> Vec<String> + Sync)) {
         let mut work = Box::pin(async {
             self.await_metadata(&|| self.is_edge()).await;
-            self.readiness.reach(&|| Box::pin(self.prepare())).await;
-            tokio::join!(self.table.follow(), self.follow_ancestors(), self.hold_while_leading(of_own_edges));
+            tokio::join!(self.release_work_when_informed(), async {
+                self.readiness.reach(&|| Box::pin(self.prepare())).await;
+                tokio::join!(self.table.follow(), self.follow_ancestors(), self.hold_while_leading(of_own_edges));
+            });
         });
         self.site.until_stopped(Box::pin(&mut work)).await;
         // The work is not dropped yet, so the mirrors can use its connection to tell the core that they exit.

@@ -17,6 +17,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 const LOSSES_INTERVAL: Duration = Duration::from_secs(1);
 /// So many losses fit into the header of a stream.
 const CHUNK: usize = 16;
+/// The core is sent the oldest losses up to this number, and the next ones when those are acknowledged. It is half of what
+/// the core keeps, so that new losses do not displace acknowledgements that the site has not fetched yet.
+const SENT_MAX: usize = 256;
 /// The rest of a report takes less than 1 KiB.
 const PROBLEMS_BYTES_MAX: usize = SMALL_BYTES_MAX - 1024;
 
@@ -45,7 +48,9 @@ impl Edge {
         let mut sent = None;
         loop {
             sleep(LOSSES_INTERVAL).await;
-            let (losses, fingerprint) = (self.site.host.open_losses(), self.site_health.lock().core_losses);
+            let (mut losses, fingerprint) = (self.site.host.open_losses(), self.site_health.lock().core_losses);
+            losses.sort_by_key(|loss| loss.at_ms);
+            let later = losses.split_off(losses.len().min(SENT_MAX));
             let state = Some((losses.clone(), fingerprint));
             if sent != state && fingerprint.is_some() {
                 match self.send_losses(&losses).await {
@@ -53,7 +58,7 @@ impl Edge {
                     Err(error) => tracing::debug!(%error, "the losses cannot be sent to the core at the moment"),
                 }
             }
-            self.site_health.lock().unrecorded = if sent == state { Vec::new() } else { losses };
+            self.site_health.lock().unrecorded = if sent == state { later } else { [losses, later].concat() };
             if sent != state {
                 sleep(CHECK_INTERVAL).await;
             }
@@ -67,7 +72,7 @@ impl Edge {
                 within(STEP_MAX, "the core", Box::pin(receive(&mut opened.wire, BYTES_MAX))).await?;
             let acknowledged: Vec<Loss> =
                 chunk.iter().zip(verdicts).filter(|(_, is)| *is).map(|(loss, _)| loss.clone()).collect();
-            if self.site.host.open_losses_of("").is_some() {
+            if self.site.host.acknowledgements("").is_some() {
                 self.site.client.admin().acknowledge_losses(&acknowledged).await?;
             }
         }

@@ -68,7 +68,8 @@ impl TopicRule for Direction {
             (cluster == self.core_id && name.starts_with(DOWN_PREFIX)) || name_at_edge(&self.name, &name) == Some(topic)
         });
         let goes_down = topic.starts_with(DOWN_PREFIX) && host.topic(CORE_TOPIC).is_some();
-        let is_selected = config.mirror.as_ref().is_none_or(|mirror| mirror.selection.contains(topic));
+        let is_selected = config.mirror.as_ref().is_none_or(|mirror| mirror.selection.contains(topic))
+            || host.commands().is_some_and(|ledger| ledger.has_responses(topic));
         may_travel(topic, OnLink::Up) && (is_reserved(topic) || (is_selected && !came_down && !goes_down))
     }
 
@@ -177,6 +178,10 @@ impl Mirrors {
                 .map(drop)
                 .map_err(|_| temporary(LINK_IS_DOWN))
         })
+    }
+
+    pub fn have_taken_over(&self) -> bool {
+        self.down.as_ref().is_none_or(|down| down.summary.borrow().has_taken_over)
     }
 
     pub fn are_for(&self, membership: &Membership) -> bool {

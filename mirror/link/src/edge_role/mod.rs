@@ -11,6 +11,7 @@ mod edge_role;
 mod health;
 mod identity;
 mod mirrors;
+mod old_data;
 mod visitor;
 
 pub(crate) use edge_role::Edge;

@@ -6,6 +6,7 @@ use tidemark_client::{
     admin::{MirrorClaim, MirrorSource, MirrorState, MirroredTopic},
     wire::{
         continuation::{BREAK, ContinueCopyRequest},
+        edge::DOWN_PREFIX,
         own_topics::{OnLink, is_carried_table, may_travel},
     },
 };
@@ -15,26 +16,36 @@ use crate::{
     Report, Selection,
     discovery::Listing,
     exact::{CopyError, CopyHandle, topic::Clusters},
-    lookup::exact_copies,
+    lookup::{continuation_of, exact_copies},
     report::{StoredReport, shown_time},
-    store::{Keys, StateTopic, Store, StoreError, Values, limit, with_prefix},
+    store::{
+        Keys, StateTopic, Store, StoreError, Values, former_groups::with_former, group_offsets, limit, with_prefix,
+    },
 };
 
 /// The beginning of the reason with which `mirror resume --new-name` stops a copy for good.
 pub(crate) const REPLACED_BY: &str = "it was resumed as ";
 const NEW_CLUSTER: &str = "its source was replaced by a new cluster";
 
-/// Makes a copy wait for a source in `cluster`, and takes its gaps along. Returns the copy as it is then.
+/// Makes a copy wait for a source, and takes its gaps and the progress of its groups along. Returns the copy as it is then.
 pub(crate) async fn declare(
     target: &Client,
     state: &StateTopic,
     copy: &MirroredTopic,
-    cluster: &str,
+    MirrorSource { cluster_id: cluster, topic: source_topic, .. }: &MirrorSource,
     action: i8,
     cause: &str,
 ) -> Result<MirroredTopic, StoreError> {
     let [old, new] = [&copy.source.cluster_id, cluster].map(|id| Store::existing(target, state.clone(), id));
-    let (values, keys, has_moved) = (old.read().await?, Keys::of(copy), copy.source.cluster_id != cluster);
+    let (values, keys, has_moved) = (old.read().await?, Keys::of(copy), copy.source.cluster_id != *cluster);
+    let groups = with_former(
+        group_offsets::stored(&values, &keys),
+        &values,
+        &keys,
+        &continuation_of(target, &copy.topic).await?,
+    );
+    new.write_all(group_offsets::changes(&Default::default(), &groups, &new.keys(copy.topic_id).before_break()))
+        .await?;
     if has_moved {
         let histories = (0..copy.partitions).map(|index| {
             (new.keys(copy.topic_id).history(index), values.get(&keys.history(index)).cloned().unwrap_or_default())
@@ -53,6 +64,7 @@ pub(crate) async fn declare(
         action,
         mirror_epoch: copy.epoch,
         source_cluster_id: cluster.to_owned(),
+        source_topic: source_topic.clone(),
         cause: format!("{cause}. Records that only the former log had are lost{last}"),
         backlog,
         maps: Vec::new(),
@@ -66,7 +78,7 @@ pub(crate) async fn declare(
     let of_copy = with_prefix(&values, format!("{}/", copy.topic_id));
     let rivals = of_copy.filter_map(|(key, _)| key.strip_suffix("/report")).filter(|other| *other != cluster);
     old.write_all(rivals.map(|other| (Keys::new(copy.topic_id, other).report(), Value::Null)).collect()).await?;
-    let source = MirrorSource { cluster_id: cluster.to_owned(), topic_id: None, topic: copy.source.topic.clone() };
+    let source = MirrorSource { cluster_id: cluster.to_owned(), topic_id: None, topic: source_topic.clone() };
     Ok(MirroredTopic { source, epoch, state: MirrorState::Waiting, ..copy.clone() })
 }
 
@@ -79,11 +91,17 @@ pub(in crate::exact) async fn recover(
     copy: &MirroredTopic,
 ) -> Result<(MirroredTopic, Option<String>), CopyError> {
     let unchanged = || Ok((copy.clone(), None));
+    // The topics that go down to an edge have other names once the edge has.
+    let is_meant =
+        copy.source.topic == source.topic || (clusters.work.is_some() && copy.source.topic.starts_with(DOWN_PREFIX));
     let mut cause = match &copy.state {
-        _ if !clusters.continues(&copy.topic) || copy.source.topic != source.topic => return unchanged(),
+        _ if !clusters.continues(&copy.topic) || !is_meant => return unchanged(),
         MirrorState::Promoting | MirrorState::Writable | MirrorState::Reversing => return unchanged(),
         MirrorState::Stopped(reason) if reason.starts_with(REPLACED_BY) => return unchanged(),
         _ if copy.source.cluster_id != source.cluster_id => NEW_CLUSTER.to_owned(),
+        _ if copy.source.topic != source.topic => {
+            format!("its source is {} instead of {}", source.topic, copy.source.topic)
+        }
         MirrorState::Stopped(reason) => reason.clone(),
         _ if copy.source.topic_id.is_none() || copy.source.topic_id == source.topic_id => return unchanged(),
         _ if source.topic_id.is_none() => format!("the source no longer has topic {}", source.topic),
@@ -93,8 +111,7 @@ pub(in crate::exact) async fn recover(
         cause +=
             &format!(", and it has {count} partitions where the copy had {}, so keys may have moved", copy.partitions);
     }
-    let obstacle = match declare(&clusters.target, &clusters.store.topic, copy, &source.cluster_id, BREAK, &cause).await
-    {
+    let obstacle = match declare(&clusters.target, &clusters.store.topic, copy, source, BREAK, &cause).await {
         Ok(waiting) => return Ok((waiting, None)),
         Err(StoreError::Client(ClientError::UnsupportedVersion { .. })) => {
             "the copy's cluster needs an upgrade to Tidemark 0.2.0 and `tidemark cluster upgrade`".to_owned()
@@ -137,6 +154,9 @@ pub(in crate::exact) async fn adopt_orphans(
             for (_, claimed) in admin.claim_continued_mirrors(&[claim]).await? {
                 abort_in_partitions(&clusters.links, &CopyHandle::of(&claimed?), 0..copy.partitions).await?;
             }
+            reports.insert(key, clusters.report_of_missing_source(&Report::default()));
+        } else if copy.source.cluster_id != clusters.source_id && copy.state != MirrorState::Writable {
+            // From this report, `status` and `resume` learn which cluster has the source from now on.
             reports.insert(key, clusters.report_of_missing_source(&Report::default()));
         }
     }

@@ -17,6 +17,7 @@ use crate::{
         CopyError, CopyHandle,
         topic::{Clusters, Topic},
     },
+    history::History,
     log_view::LogView,
     lookup::exact_copies,
     planted::Bug,
@@ -43,6 +44,7 @@ pub(in crate::exact) struct Rejoin<'a> {
     pub copy: LogView<'a>,
     pub retention: Retention,
     pub budget: &'a ScanBudget,
+    pub history: &'a History,
 }
 
 impl Rejoin<'_> {
@@ -103,14 +105,19 @@ impl Rejoin<'_> {
     ) -> Result<bool, CopyError> {
         let copies = exact_copies(&self.clusters.source.admin(), &[&self.topic.source.name]).await?;
         let (is_chained, id) = (copies.is_some_and(|copies| !copies.is_empty()), map.source_topic_id);
-        map.spans = search.compare_spans(&map.spans).await?;
+        let end_by_epochs = search.common_end_by_epochs(self.history, &map.spans).await?;
+        map.spans = search.compare_spans(&map.spans, end_by_epochs.unwrap_or(0)).await?;
+
         let related: Vec<Span> =
             map.spans.iter().filter(|span| is_chained || span.source_topic_id == id).cloned().collect();
         let highest = |end_of: &dyn Fn(&Span) -> Option<i64>| related.iter().filter_map(end_of).max().unwrap_or(0);
         let copied_end = highest(&|span| Some(span.at_source().end));
         let common_end = highest(&|span| span.is_current.then(|| span.at_source().end));
+        // The epochs then also show that the later records are new.
+        let is_certain =
+            !is_chained && end_by_epochs == Some(common_end) && related.iter().all(|span| span.shift() == 0);
         let deleted_end = highest(&|span| {
-            (span.copy_offset < search.in_copy.start)
+            (!is_certain && span.copy_offset < search.in_copy.start)
                 .then(|| span.in_copy().end.min(search.in_copy.start) - span.shift())
         });
         // Offsets that the source has deleted are a gap, unless the copy may have had them.
@@ -132,7 +139,7 @@ impl Rejoin<'_> {
             (next, first) = (known.at_source().end, None);
             map.spans = tidied([&map.spans[..], &[known]].concat());
         }
-        let may_repeat = self.budget.is_spent() || (self.topic.settings.is_compacted() && is_chained);
+        let may_repeat = self.budget.is_spent() || (self.topic.settings.is_compacted() && !is_certain);
         let uncertain_end = if may_repeat { copied_end } else { deleted_end };
         (map.source_offset, map.uncertain_len) = (next, (uncertain_end.min(search.at_source.end) - next).max(0));
         // A key would keep an old value that is repeated, if its newer one were skipped.

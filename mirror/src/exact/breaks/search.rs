@@ -20,7 +20,7 @@ use tidemark_client::{
 };
 use tidemark_record::batch::BatchHeader;
 
-use crate::{exact::CopyError, fingerprint::Fingerprint, log_view::LogView};
+use crate::{exact::CopyError, fingerprint::Fingerprint, history::History, log_view::LogView};
 
 /// A probe passes this many batches that compaction has changed or removed on one side.
 const SKIPS_MAX: usize = 32;
@@ -38,6 +38,16 @@ impl ScanBudget {
     }
 }
 
+/// The result of comparing one batch.
+#[derive(PartialEq, Eq)]
+enum Probe {
+    /// Both sides have it, and this offset follows.
+    Equal(i64),
+    Different,
+    /// Retention or compaction has left nothing to compare.
+    Unknown,
+}
+
 /// A partition and its copy, with the offsets that each has.
 pub(in crate::exact) struct Search<'a> {
     pub source: LogView<'a>,
@@ -53,13 +63,38 @@ impl<'a> Search<'a> {
         Ok(Self { source, copy, at_source, in_copy })
     }
 
-    /// Divides spans into those that the source has now and the others.
-    pub async fn compare_spans(&self, spans: &[Span]) -> Result<Vec<Span>, CopyError> {
+    /// Returns the offset up to which the source has the leader epochs that were copied. Its present epoch does not count,
+    /// because an earlier start from the same image may have had it too.
+    pub async fn common_end_by_epochs(&self, history: &History, spans: &[Span]) -> Result<Option<i64>, CopyError> {
+        let LogView { client, topic, partition, .. } = self.source;
+        let mut limit = topic.partition(partition).map_or(0, |one| one.leader_epoch) - 1;
+        while let Some((epoch, offsets)) = history.epoch_up_to(limit) {
+            limit = epoch - 1;
+            let has_epoch = |span: &&Span| {
+                span.is_current && Some(span.source_topic_id) == topic.id && span.in_copy().contains(&offsets.start)
+            };
+            let Some(span) = spans.iter().find(has_epoch) else { continue };
+            let (.., found) = client
+                .admin()
+                .end_offsets_of_epochs(&[(&topic.name, partition, epoch)])
+                .await
+                .pop()
+                .ok_or(CopyError::Stale)?;
+            if let Some(found) = found?.filter(|found| found.epoch == epoch) {
+                return Ok(Some(found.end_offset.min(offsets.end.min(span.in_copy().end) - span.shift())));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Divides spans into those that the source has now and the others. The epochs decide where no batch contradicts them.
+    pub async fn compare_spans(&self, spans: &[Span], end_by_epochs: i64) -> Result<Vec<Span>, CopyError> {
         let (mut sorted, mut compared, mut end) = (spans.to_vec(), Vec::new(), 0);
         sorted.sort_by_key(|span| span.source_offset);
         for span in sorted {
             let is_candidate = self.source.topic.id.unwrap_or_default() == span.source_topic_id;
-            let common_end = if is_candidate { self.common_end(&span).await? } else { span.source_offset };
+            let common_end =
+                if is_candidate { self.common_end(&span, end_by_epochs).await? } else { span.source_offset };
             // Records that were repeated are in two spans, of which the first counts.
             let common = end.clamp(span.source_offset, common_end)..common_end;
             end = if common.is_empty() { end } else { common.end };
@@ -77,23 +112,25 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the offset after the last batch of a span that both sides are shown to have.
-    async fn common_end(&self, span: &Span) -> Result<i64, CopyError> {
+    async fn common_end(&self, span: &Span, end_by_epochs: i64) -> Result<i64, CopyError> {
         let (copy, shift) = (self.copy.shifted(span.shift()), span.shift());
         let end = span.at_source().end.min(self.at_source.end).min(self.in_copy.end - shift);
         let mut open = span.source_offset.max(self.at_source.start).max(self.in_copy.start - shift)..end;
         let (mut found, mut offset) = (span.source_offset, end - 1);
         while !open.is_empty() {
             match self.probe(copy, offset..end).await? {
-                Some(next_offset) => (found, open.start) = (next_offset, next_offset),
-                None => open.end = offset,
+                Probe::Equal(next_offset) => (found, open.start) = (next_offset, next_offset),
+                Probe::Different | Probe::Unknown => open.end = offset,
             }
             offset = open.start + (open.end - open.start) / 2;
         }
-        Ok(found)
+        let rest = open.start..end_by_epochs.min(end);
+        let is_confirmed = span.is_current && (rest.is_empty() || self.probe(copy, rest).await? != Probe::Different);
+        Ok(if is_confirmed { found.max(end_by_epochs.min(end)) } else { found })
     }
 
-    /// Compares the first batch in a range that both sides have whole, and returns the offset after it if it is equal.
-    async fn probe(&self, copy: LogView<'_>, mut offsets: Range<i64>) -> Result<Option<i64>, CopyError> {
+    /// Compares the first batch in a range that both sides have whole.
+    async fn probe(&self, copy: LogView<'_>, mut offsets: Range<i64>) -> Result<Probe, CopyError> {
         for _ in 0..SKIPS_MAX {
             let (original, copied) =
                 tokio::try_join!(self.source.next_header(offsets.start), copy.next_header(offsets.start))?;
@@ -104,15 +141,19 @@ impl<'a> Search<'a> {
             let (later, earlier_end) =
                 (original.base_offset.max(copied.base_offset), original.last_offset.min(copied.last_offset) + 1);
             if original == copied {
-                return Ok(Some(earlier_end).filter(|end| (offsets.start + 1..=offsets.end).contains(end)));
+                return Ok(Some(earlier_end)
+                    .filter(|end| (offsets.start + 1..=offsets.end).contains(end))
+                    .map_or(Probe::Unknown, Probe::Equal));
             }
             offsets.start = later.max(earlier_end);
             // An abort marker of the mirror's own can stand where the source has a record.
-            if offsets.is_empty() || (later < earlier_end && !original.may_be(&copied) && !copied.is_marker()) {
+            if later < earlier_end.min(offsets.end) && !original.may_be(&copied) && !copied.is_marker() {
+                return Ok(Probe::Different);
+            } else if offsets.is_empty() {
                 break;
             }
         }
-        Ok(None)
+        Ok(Probe::Unknown)
     }
 
     /// Looks for batches of the source among the records from before the break that no current span has. Returns the

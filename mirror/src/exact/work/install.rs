@@ -1,6 +1,6 @@
 //! Takes over the work that another machine, or this one before it was rolled back, has reported as finished.
 
-use std::{collections::BTreeMap, ops::Range, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use serde::Deserialize;
 use tidemark_client::{
@@ -24,6 +24,7 @@ use crate::{
         topic::{Clusters, Topic},
     },
     fingerprint::Fingerprint,
+    health::listed,
     log_view::LogView,
     planted::Bug,
     store::{
@@ -37,8 +38,6 @@ use crate::{
 const REJOIN_MAX: Duration = Duration::from_secs(45);
 /// The topics that are aligned this soon after a site's first contact are older than the site.
 const JOINING_MAX: Duration = Duration::from_secs(60);
-/// A message names no more ranges.
-const RANGES_MAX: usize = 8;
 
 /// The states that each worker gets, by partition.
 type Takeover = BTreeMap<Worker, Vec<(i32, StoredQueue)>>;
@@ -201,7 +200,7 @@ async fn plan(
             .iter()
             .map(|one| one.offsets.clone())
             .chain(std::iter::once(state.next_offset..offsets.end));
-        unknown.extend(listed(unfinished).map(|ranges| format!("{ranges} for {worker}")));
+        unknown.extend(listed(unfinished).map(|ranges| format!("for {worker}, {ranges}")));
         if state.next_offset > 0 || matches!(worker, Worker::Queue(_)) {
             state.translate(|offsets| start.map.range_to_copy(offsets));
             // The report says nothing about records that only the copy has. A group cannot leave any out.
@@ -214,24 +213,13 @@ async fn plan(
         }
     }
     let message = format!(
-        "the result of these offsets of {}-{partition} is unknown, because the former machine has not reported them as \
-         finished, and they are delivered now: {}",
+        "work in {}-{partition} has an unknown result and stays due, because the former machine has not reported it as \
+         finished: {}; for any other group or queue, all offsets",
         topic.source.name,
         unknown.join("; ")
     );
     Ok((!unknown.is_empty())
         .then(|| Loss::new(format!("work/{}/{partition}/{}", topic.copy.id, report.serial), message)))
-}
-
-fn listed(ranges: impl Iterator<Item = Range<i64>>) -> Option<String> {
-    let mut ranges: Vec<_> = ranges.filter(|range| !range.is_empty()).collect();
-    let end = ranges.last()?.end;
-    ranges.truncate(RANGES_MAX);
-    ranges.last_mut()?.end = end;
-    let shown = |Range { start, end }: Range<i64>| {
-        if end - start == 1 { start.to_string() } else { format!("{start} to {}", end - 1) }
-    };
-    Some(ranges.into_iter().map(shown).collect::<Vec<_>>().join(", "))
 }
 
 /// Lets readers wait at the positions that the copy has not reached yet.

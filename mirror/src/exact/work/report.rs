@@ -98,10 +98,19 @@ impl Work {
             state.limit(end);
             state.translate(|offsets| map.range_to_source(offsets));
             // The dead letters that were written stay with this machine, and so do their numbers.
-            let StoredQueue { next_offset, unfinished, letters, written_ms, .. } = state;
+            let StoredQueue { next_offset, unfinished, letters, written_ms, mut counts, .. } = state;
+            // This machine reports that loss itself.
+            counts.removed = 0;
             (
                 worker,
-                EncodedState(StoredQueue { next_offset, unfinished, letters, written_ms, ..StoredQueue::default() }),
+                EncodedState(StoredQueue {
+                    next_offset,
+                    unfinished,
+                    letters,
+                    written_ms,
+                    counts,
+                    ..StoredQueue::default()
+                }),
             )
         });
         let (workers, copied): (Vec<_>, _) = (workers.collect(), map.last_span(end).at_source().end);

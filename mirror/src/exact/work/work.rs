@@ -31,6 +31,9 @@ pub trait CommandLedger: Send + Sync {
     /// Whether a topic has the commands from the core.
     fn has_commands(&self, topic: &str) -> bool;
 
+    /// Whether a topic has the responses to such commands.
+    fn has_responses(&self, topic: &str) -> bool;
+
     /// Returns the finished commands of a partition.
     fn finished(&self, topic_id: Uuid, partition: i32) -> BoxFuture<'_, Result<StoredQueue, String>>;
 

@@ -47,6 +47,8 @@ const TENANT_BYTES_MAX: usize = 64 << 20;
 const REJECTED: &str = "the device has refused the command, or it exceeds the device's Maximum Packet Size";
 const UNCERTAIN: &str = "the delivery was not confirmed, so the device may or may not have the command";
 
+const RESTORED: &str = "the core was restored from a backup that had the command, so the device may or may not have it";
+
 struct Courier {
     router: Arc<Router>,
     tenant: Arc<Tenant>,
@@ -78,8 +80,17 @@ enum Plan {
 }
 
 impl Router {
-    pub(super) fn dispatch(self: &Arc<Self>, source: &Source, tenant: Arc<Tenant>, id: CommandId, record: &Record) {
+    pub(super) fn dispatch(
+        self: &Arc<Self>,
+        source: &Source,
+        tenant: Arc<Tenant>,
+        id: CommandId,
+        record: &Record,
+        is_restored: bool,
+    ) {
         let ((command, mut validity), mut pending) = (Command::read(record, &tenant), self.pending.lock());
+        // The former core has probably passed it on after the backup, and the edge would take it for a new one.
+        validity = validity.and(Cause::Unavailable.unless(!is_restored || tenant.edge().is_none(), RESTORED));
         let parts = record
             .headers
             .iter()
@@ -210,7 +221,18 @@ impl Courier {
         is_younger || self.registered_ms != registered_ms
     }
 
+    /// Whether the copy of the core's commands was emptied. The core sends those again that are still meant for this site.
+    fn has_lost_its_copy(&self) -> bool {
+        let copy =
+            || self.router.cluster.broker.topic(&self.router.config.topics.name(REMOTE_COMMAND, &self.tenant.id));
+        self.origin == Origin::Core
+            && copy().is_none_or(|view| !self.id.partition.starts_with(&view.id.simple().to_string()))
+    }
+
     fn plan(&mut self, keys: &[String]) -> Plan {
+        if self.has_lost_its_copy() {
+            return Plan::Finish;
+        }
         let (step, has_lifetime) = (self.stored_step(), self.command.lifetime_ms.is_some());
         if step != self.seen.0 {
             let was_at_device = self.seen.0.state == State::Delivering || step.state == State::Delivered;
@@ -355,8 +377,17 @@ impl Courier {
             format!("{DOWN_PREFIX}{edge}.{}", topics.name(REMOTE_COMMAND, tenant)),
             self.command.for_edge(tenant, left.as_millis()),
         );
-        self.router.append_once(&topic, COMMAND_SETTINGS, vec![(self.id.key(), record)]).await?;
-        self.take(step.then(State::Delivered)).await
+        match self.router.append_once(&topic, COMMAND_SETTINGS, vec![(self.id.key(), record)]).await {
+            Ok(()) => self.take(step.then(State::Delivered)).await,
+            Err(error) if error.cause == Cause::Unavailable => Err(error),
+            Err(error) => {
+                self.refuse(
+                    step,
+                    Cause::Invalid.because(format!("the command cannot be passed on to its edge: {error}")),
+                )
+                .await
+            }
+        }
     }
 
     fn refuse(&self, last: Step, error: DeviceError) -> BoxFuture<'_, Result<bool>> {

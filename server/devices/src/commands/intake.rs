@@ -1,8 +1,11 @@
 //! Reads all partitions of all command topics. Clients hash keys differently, so a device's commands can be in any.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use tidemark_client::{BatchEvent, BatchReader, FetchLimits, Isolation, Position, ReadError, admin::OffsetSpec};
+use tidemark_client::{
+    BatchEvent, BatchReader, FetchLimits, Isolation, MissCause, Missed, Position, ReadError, admin::OffsetSpec,
+    wire::health::Loss,
+};
 use tidemark_gateway::embedded::TopicView;
 use tokio::{sync::Notify, time::sleep};
 
@@ -18,6 +21,9 @@ use crate::{
 /// A topic is not read further while its commands without a lifetime take this much memory.
 const TOPIC_BYTES_MAX: usize = 8 << 20;
 const PAUSE: Duration = Duration::from_millis(500);
+
+/// The stored offset and latest timestamp of each partition from which no record has been read yet.
+type Unchecked = HashMap<String, (i64, i64)>;
 
 #[derive(PartialEq, Eq)]
 pub(super) struct Source {
@@ -51,7 +57,7 @@ impl Router {
         let (mut reader, mut metadata) = (self.reader(), self.cluster.broker.changes());
         let (tenants, mut sources, mut is_stale) = (Arc::new(Notify::new()), Vec::new(), true);
         let _listening = self.registry.changes.listen(Registry::ANY_TENANT.to_owned(), &tenants);
-        let mut paused = Vec::<(String, i32)>::new();
+        let (mut paused, mut unchecked) = (Vec::<(String, i32)>::new(), HashMap::new());
         let is_full = |topic: &str, share| {
             self.pending.lock().bytes.get(topic).is_some_and(|bytes| *bytes >= TOPIC_BYTES_MAX / share)
         };
@@ -66,7 +72,7 @@ impl Router {
                     sleep(PAUSE).await;
                 }
                 sources = current;
-                self.seek(&mut reader, &sources);
+                self.seek(&mut reader, &sources, &mut unchecked);
             }
             tokio::select! {
                 biased;
@@ -79,6 +85,9 @@ impl Router {
                 }
                 event = reader.next() => {
                     let Some(source) = sources.iter().find(|source| source.topic == event.topic()) else { continue };
+                    if self.goes_back(&mut reader, source, &event, &mut unchecked).await {
+                        continue;
+                    }
                     if !self.take(&mut reader, source, &event) {
                         sleep(PAUSE).await;
                     } else if is_full(&source.topic, 1) {
@@ -116,16 +125,60 @@ impl Router {
         sources
     }
 
-    fn seek(&self, reader: &mut BatchReader, sources: &[Source]) {
+    /// A stored position has no leader epoch, so the reader cannot notice that the log has begun again and grown past it.
+    /// When the first records arrive, this looks for newer commands before that position. Returns whether it moved the reader.
+    async fn goes_back(
+        &self,
+        reader: &mut BatchReader,
+        source: &Source,
+        event: &BatchEvent,
+        unchecked: &mut Unchecked,
+    ) -> bool {
+        let (BatchEvent::Batches(fetched), index) = (event, event.partition()) else { return false };
+        let (Some(first), Some(&(start, latest_ms))) =
+            (fetched.batches().first(), unchecked.get(&source.partition(index)))
+        else {
+            return false;
+        };
+        let start = start.min(first.header.base_offset);
+        let newer = [(&*source.topic, index, OffsetSpec::Timestamp(latest_ms.saturating_add(1)))];
+        let offset = match self.cluster.client.admin().list_offsets(&newer).await.pop() {
+            Some((.., Ok(found))) => {
+                unchecked.remove(&source.partition(index));
+                let Some(offset) = found.offset.filter(|offset| *offset < start) else { return false };
+                offset
+            }
+            _ => {
+                sleep(PAUSE).await;
+                start
+            }
+        };
+        reader.seek(&source.topic, index, Position { topic_id: Some(source.view.id), offset, leader_epoch: None });
+        true
+    }
+
+    fn seek(&self, reader: &mut BatchReader, sources: &[Source], unchecked: &mut Unchecked) {
         reader.cancel();
-        reader.retain(|_, _| false);
+        reader.retain(|topic, index| {
+            sources.iter().any(|source| source.topic == topic && index < source.view.partitions)
+        });
         for source in sources {
             for index in 0..source.view.partitions {
+                // The reader's own position has a leader epoch, which shows a log that has begun again.
+                let is_read =
+                    reader.position(&source.topic, index).is_some_and(|own| own.topic_id == Some(source.view.id));
+                reader.set_paused(&source.topic, index, false);
+                if is_read && self.pending.lock().partitions.contains_key(&source.partition(index)) {
+                    continue;
+                }
                 let stored = Progress::stored(&self.claims.rows(), &source.partition(index));
                 let start = Progress {
                     next_offset: stored.open.first().copied().unwrap_or(stored.next_offset),
                     ..Progress::default()
                 };
+                if start.next_offset > 0 && !self.pending.lock().partitions.contains_key(&source.partition(index)) {
+                    unchecked.insert(source.partition(index), (start.next_offset, stored.latest_ms));
+                }
                 let offset = self.pending.lock().partitions.entry(source.partition(index)).or_insert(start).next_offset;
                 reader.seek(
                     &source.topic,
@@ -133,6 +186,22 @@ impl Router {
                     Position { topic_id: Some(source.view.id), offset, leader_epoch: None },
                 );
             }
+        }
+    }
+
+    /// Reports the commands that have left the log before they were settled.
+    fn report_deleted(&self, partition: &str, Missed { topic, offsets, .. }: &Missed) {
+        let stored = Progress::stored(&self.claims.rows(), partition);
+        let records = stored.open.range(offsets.clone()).count() as i64
+            + (offsets.end - offsets.start.max(stored.next_offset)).max(0);
+        if records > 0 {
+            let message =
+                format!("up to {records} commands were deleted from {topic} before they were delivered or refused");
+            tracing::warn!("{message}");
+            self.cluster.broker.report_loss(Loss {
+                version: offsets.end,
+                ..Loss::counted(format!("commands/{partition}"), records, message)
+            });
         }
     }
 
@@ -146,6 +215,7 @@ impl Router {
         };
         match event {
             BatchEvent::Batches(fetched) => {
+                let restored_end = self.cluster.broker.restored_end(&source.topic, event.partition());
                 for record in fetched.records() {
                     match record {
                         Ok(record) => {
@@ -163,7 +233,9 @@ impl Router {
                                 .and_then(|id| self.registry.tenant(id))
                             {
                                 _ if is_settled => {}
-                                Some(tenant) => self.dispatch(source, tenant, id, &record),
+                                Some(tenant) => {
+                                    self.dispatch(source, tenant, id, &record, record.offset < restored_end)
+                                }
                                 None => {
                                     (self.refused)(1);
                                     tracing::info!(
@@ -188,6 +260,12 @@ impl Router {
                         }
                     }
                 }
+            }
+            BatchEvent::Missed(missed) if missed.cause == MissCause::Deleted => self.report_deleted(&partition, missed),
+            // The log has begun again. Their timestamps tell new commands from settled ones.
+            BatchEvent::Failed { error: ReadError::OffsetOutOfRange { earliest, .. }, .. } => {
+                position = Position { offset: *earliest, leader_epoch: None, ..position };
+                reader.seek(&source.topic, event.partition(), position);
             }
             BatchEvent::Missed(missed) if missed.offsets.start > 0 => tracing::warn!("commands may be lost: {missed}"),
             BatchEvent::Failed { error, .. } => {

@@ -71,6 +71,15 @@ impl Router {
                         sleep(PAUSE).await;
                     }
                 }
+                // The stamps keep the responses from being copied twice.
+                Some((
+                    BatchEvent::Failed { topic, partition, error: ReadError::OffsetOutOfRange { earliest, .. } },
+                    source,
+                )) => reader.seek(
+                    topic,
+                    *partition,
+                    Position { topic_id: Some(source.view.id), ..Position::at(*earliest) },
+                ),
                 Some((BatchEvent::Failed { error, .. }, _)) => {
                     self.note_failure(JOB, error);
                     sleep(PAUSE).await;
@@ -89,7 +98,7 @@ impl Router {
         };
         let sources = tenants.iter().filter_map(|tenant| {
             let (edge, target) = (tenant.edge()?.to_owned(), self.config.topics.name(RESPONSE, &tenant.id));
-            let topic = format!("{edge}.{target}");
+            let topic = broker.copy_from_edge(&edge, &target);
             let view = TopicView { is_led_here: false, ..broker.topic(&target).and(broker.topic(&topic))? };
             Some((topic, Source { view, edge, target }))
         });

@@ -43,13 +43,22 @@ impl Call<'_> {
         let [commands, responses] =
             [COMMAND, RESPONSE].map(|kind| self.topic(id, tenant.as_ref().ok().and_then(|tenant| tenant.edge()), kind));
         let may = |permission| cluster.broker.authorize(self.actor, permission);
-        if !may(Permission::Write(&commands)) || (wait.is_some() && !may(Permission::Read(&responses))) {
+        // The topics of Hono's applications lead to a device at an edge, too.
+        let ([usual_commands, usual_responses], has) =
+            ([COMMAND, RESPONSE].map(|kind| self.topic(id, None, kind)), |permission| {
+                cluster.broker.may(self.actor, permission)
+            });
+        let may_write = has(Permission::Write(&commands)) || may(Permission::Write(&usual_commands));
+        if !may_write
+            || (wait.is_some() && !has(Permission::Read(&responses)) && !may(Permission::Read(&usual_responses)))
+        {
             return Ok(denial(
                 self.actor,
-                "Write on the tenant's topic of commands, and to wait also Read on that of responses",
+                &format!("Write on {usual_commands}, and to wait also Read on {usual_responses}"),
             ));
         }
         let tenant = tenant?;
+        let responses = tenant.edge().map_or(responses, |edge| cluster.broker.copy_from_edge(edge, &usual_responses));
         match self.registry.read(|view| view.spec(&tenant.key(DEVICE, device))) {
             Some(spec) => Cause::NotFound.unless(is_enabled(&spec), "the device is disabled")?,
             // The edge may have registered the device itself.

@@ -2,7 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemark_client::{BatchEvent, BatchReader, FetchLimits, Isolation, MissCause, Position, ReadError, Record};
+use tidemark_client::{
+    BatchEvent, BatchReader, FetchLimits, Isolation, MissCause, Position, ReadError, Record, wire::health::Loss,
+};
 use tokio::{task::coop::consume_budget, time::sleep};
 
 use super::{Hub, PartitionId, hub::Feeds};
@@ -116,7 +118,23 @@ impl Hub {
             }
             BatchEvent::Missed(missed) if missed.cause != MissCause::Recreated && !missed.precedes_first_record() => {
                 (services.metrics.missed)(missed.offsets.end - missed.offsets.start);
-                services.warn(format_args!("MQTT subscribers may have missed messages: {missed}"));
+                let message = format!("MQTT subscribers may have missed messages: {missed}");
+                services.warn(format_args!("{message}"));
+                // A gap and a lost end of the log have losses of their own.
+                if missed.cause == MissCause::Deleted {
+                    services.cluster.broker.report_loss(Loss {
+                        version: services.cluster.now_ms(),
+                        ..Loss::new(format!("mqtt/{}", missed.topic), message)
+                    });
+                }
+            }
+            // The position has no leader epoch that would show where the log has begun again.
+            BatchEvent::Failed { error: error @ ReadError::OffsetOutOfRange { earliest, .. }, .. } => {
+                services.warn(format_args!(
+                    "MQTT subscribers continue at the start of a log that has lost its records: {error}"
+                ));
+                end = Position { offset: *earliest, leader_epoch: None, ..end };
+                reader.seek(event.topic(), event.partition(), end);
             }
             BatchEvent::Failed { error, .. } => {
                 services.warn(format_args!("the broker cannot read for MQTT subscribers, and tries again: {error}"));

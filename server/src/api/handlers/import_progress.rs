@@ -43,9 +43,11 @@ async fn import(context: &RequestContext, request: &ImportProgressRequest) -> Re
     }
     let removed = match *action {
         ADVANCE_GROUP => {
-            groups
-                .advance_offsets(group_id, ids.iter().map(|(topic_id, _)| *topic_id).zip(partitions).collect())
-                .await?
+            let members_wait = ids.iter().all(|(topic_id, index)| {
+                context.broker.partitions.get(*topic_id, *index).is_some_and(|partition| partition.awaits_takeover())
+            });
+            let offsets = ids.iter().map(|(topic_id, _)| *topic_id).zip(partitions).collect();
+            groups.advance_offsets(group_id, offsets, members_wait).await?
         }
         REPLACE_QUEUE | ADVANCE_QUEUE => {
             share::authorize(context, Operation::Read, group_id)?;
@@ -62,6 +64,7 @@ async fn import(context: &RequestContext, request: &ImportProgressRequest) -> Re
         }
         _ => return Err(ResponseError::InvalidRequest.into()),
     };
+
     context.audit("progress of group imported", group_id);
     Ok(removed)
 }

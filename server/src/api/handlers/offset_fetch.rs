@@ -123,6 +123,11 @@ fn fetched(
     }
     let (topics, unknown) = sorted(context, image, requested.topics.unwrap_or_default());
     let ids: HashMap<String, Uuid> = topics.iter().map(|topic| (topic.topic.clone(), topic.topic_id)).collect();
+    let must_wait = topics.iter().any(|topic| {
+        let mut local =
+            topic.partitions.iter().filter_map(|index| context.broker.partitions.get(topic.topic_id, *index));
+        local.any(|partition| partition.awaits_takeover())
+    });
     let request = FetchOffsets {
         group_id: group_id.to_string(),
         member_id: requested.member_id.map(|id| id.to_string()),
@@ -130,7 +135,7 @@ fn fetched(
         topics: (!wants_all).then_some(topics),
         require_stable,
     };
-    match fetch(&request) {
+    match if must_wait { Err(GroupError::CoordinatorLoadInProgress) } else { fetch(&request) } {
         Ok(found) => {
             let id_of = |name: &str| match wants_all {
                 true => image.topic(name).map(|topic| topic.id),

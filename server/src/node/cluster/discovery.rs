@@ -21,6 +21,8 @@ use crate::{
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// A cluster calls a missing member at least twice in this time.
+const LISTEN_BEFORE_FORMING: Duration = Duration::from_millis(2500);
 /// The interval between two log lines about the wait.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -57,6 +59,13 @@ pub(in crate::node) async fn discover_cluster(
     let voters: Vec<i32> = config.voters.iter().map(|voter| voter.id).collect();
     let own = hello(storage, config);
     let given_id = config.tls.as_ref().map(|tls| tls.name.cluster_id()).or(config.wanted_id.clone());
+    // The first broker of a grown cluster may still name only itself, and has nobody to ask after the loss of its disk.
+    if own.cluster_id.is_empty() && voters == [properties.node_id] {
+        tokio::time::sleep(LISTEN_BEFORE_FORMING).await;
+        if let Some(caller) = transport.foreign_caller() {
+            return Err(StartError::Cluster(format!("no new cluster is formed, because {caller}")));
+        }
+    }
     let mut last_logged = Instant::now();
     loop {
         let responses = ask(transport, &voters, properties.node_id).await?;

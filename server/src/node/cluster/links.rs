@@ -94,6 +94,10 @@ impl Peers for Links {
         Box::pin(async move { called.await.map(Vec::from).map_err(|error| error.to_string()) })
     }
 
+    fn foreign_caller(&self) -> Option<String> {
+        self.transport.foreign_caller()
+    }
+
     fn level_max(&self) -> i16 {
         Format::PeerProtocol.first_level(self.transport.common_version()).unwrap_or(0)
     }
