@@ -77,6 +77,7 @@ class Site:
         self.written = self.copied
         self.start()
         print("An empty one has joined, and its readings follow the old ones. The core's overview reports the event.")
+        print("After ten replacements in a day, the copy stops, and the overview says how to continue it.")
 
     def count_copied(self, core: "Site") -> None:
         # The core may be stopped, or may not have the topic yet.

@@ -154,7 +154,9 @@ impl Server {
     /// Serves until a signal.
     pub(crate) fn run(self) -> Result<(), Failure> {
         let loggers = logging::for_server(&self.log, self.log_format)?;
-        block_on(&runtime()?, self.serve(loggers))
+        let runtime = runtime()?;
+        // A failed start leaves tasks behind. The end of their timers would make them panic, which would hide the error.
+        block_on(&runtime, self.serve(loggers)).inspect_err(|_| std::mem::forget(runtime))
     }
 
     async fn serve(self, loggers: Loggers) -> Result<(), Failure> {

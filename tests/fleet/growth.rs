@@ -59,6 +59,9 @@ fn tidemarks_own_state_survives_the_first_disk_and_the_loss_of_other_topics_is_r
     };
     mqtt::resume(&single, "session").subscribed("m", 1).disconnect();
     exchange(&single, "a b");
+    until("the claims are replaced by a position", || {
+        cli(&single, "consume __tidemark_claims --json").success().contains(r#""value":null"#)
+    });
     let ([only_itself, first], mut brokers) = grow(first, single);
     await_health(&brokers[0]);
     assert!(replicas(&brokers[0]).iter().all(|(topic, count)| *count == if topic.contains("__") { 3 } else { 1 }));

@@ -226,6 +226,9 @@ impl Router {
                             };
                             latest_ms = latest_ms.max(record.timestamp_ms);
                             let is_settled = id.is_settled(&self.claims.rows());
+                            if id.reuses_offset(&self.claims.rows()) {
+                                self.pending.lock().reused_ms.insert(partition.clone(), id.timestamp_ms);
+                            }
                             match source
                                 .tenant
                                 .as_deref()

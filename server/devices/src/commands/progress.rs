@@ -48,6 +48,12 @@ impl CommandId {
         })
     }
 
+    /// Whether the stored progress has passed this offset in a log that has begun again since.
+    pub fn reuses_offset(&self, rows: &Rows) -> bool {
+        read(rows, &self.partition)
+            .is_some_and(|(stored, _)| self.offset < stored.next_offset && self.timestamp_ms > stored.latest_ms)
+    }
+
     pub fn is_settled(&self, rows: &Rows) -> bool {
         read(rows, &self.partition).is_some_and(|(stored, open)| {
             self.offset < stored.next_offset
@@ -77,10 +83,12 @@ impl Progress {
     }
 
     /// Returns the row that should follow the stored one, if this broker knows more. Nothing settled is opened again.
-    pub fn after(&self, stored: &Self) -> Option<Self> {
+    /// `reused_ms` is the timestamp of a command for which [`CommandId::reuses_offset`] held.
+    pub fn after(&self, stored: &Self, reused_ms: Option<i64>) -> Option<Self> {
         let mut next = Self { number: stored.number, latest_ms: self.latest_ms.max(stored.latest_ms), ..self.clone() };
         let is_ahead = self.next_offset >= stored.next_offset || self.latest_ms > stored.latest_ms;
-        if self.next_offset >= stored.next_offset {
+        let is_of_former_log = reused_ms > Some(stored.latest_ms);
+        if self.next_offset >= stored.next_offset && !is_of_former_log {
             next.open.retain(|offset| *offset >= stored.next_offset || stored.open.contains(offset));
         }
         (is_ahead && next != *stored).then(|| Self { number: stored.number.wrapping_add(1), ..next })
@@ -92,5 +100,18 @@ impl Progress {
         out.uint(self.number);
         [&self.next_offset, &self.latest_ms].into_iter().chain(&self.open).for_each(|number| out.long(*number));
         out.finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Progress;
+
+    #[test]
+    fn settled_offsets_are_opened_again_only_for_the_commands_of_a_new_log() {
+        let stored = Progress { number: 1, next_offset: 2, latest_ms: 100, open: [].into() };
+        let own = Progress { number: 0, next_offset: 3, latest_ms: 300, open: [0, 1, 2].into() };
+        let open = |reused_ms| Vec::from_iter(own.after(&stored, reused_ms).unwrap().open);
+        assert_eq!([open(None), open(Some(100)), open(Some(200))], [vec![2], vec![2], vec![0, 1, 2]]);
     }
 }

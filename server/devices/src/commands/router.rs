@@ -55,6 +55,8 @@ pub(crate) struct Router {
 #[derive(Default)]
 pub(super) struct Pending {
     pub partitions: BTreeMap<String, Progress>,
+    /// For each log that has begun again, the timestamp of the last command at an offset that the former log had used.
+    pub reused_ms: BTreeMap<String, i64>,
     /// The ends of the partitions at the start, if the clock was behind then.
     pub ends_at_boot: BTreeMap<String, i64>,
     /// By `TENANT/UID/DEVICE/`.
@@ -168,7 +170,8 @@ impl Router {
         let partitions = self.pending.lock().partitions.clone();
         for (partition, own) in partitions {
             let stored = Progress::stored(&self.claims.rows(), &partition);
-            if let Some(next) = own.after(&stored) {
+            let reused_ms = self.pending.lock().reused_ms.get(&partition).copied();
+            if let Some(next) = own.after(&stored, reused_ms) {
                 self.write([PROGRESS, &partition].concat(), next.number, next.encode()).await?;
             }
         }

@@ -85,7 +85,10 @@ impl Hub {
                 ends.iter().map(|((_, index), (topic, _))| (topic.as_str(), *index, OffsetSpec::Latest)).collect();
             let listed = cluster.client.admin().list_offsets(&asked).await;
             for ((_, position), (.., listed)) in ends.values_mut().zip(listed) {
-                position.offset = listed?.offset.unwrap_or(0);
+                let listed = listed?;
+                position.offset = listed.offset.unwrap_or(0);
+                // A session stores the epoch, which shows it later whether the log has begun again.
+                position.leader_epoch = listed.leader_epoch.filter(|_| position.offset > 0);
             }
             Ok(ends)
         })

@@ -13,9 +13,9 @@ pub(super) const GROUPS: &[BrokerSetting] = &[
         "The number of partitions of `__consumer_offsets`.")
         .valid(Min(1)),
     setting("offsets.topic.replication.factor", Short, Some("3"),
-        "The replicas of `__consumer_offsets`. The number is chosen once, when the first group needs the topic, and \
-         counts all registered brokers and voters, running or not. `tidemark partition move __consumer_offsets --to \
-         1,2,3` changes it later.")
+        "The replicas of `__consumer_offsets`. The default counts all registered brokers and voters, running or not, and \
+         the topic gets more replicas when the cluster grows. `tidemark partition move __consumer_offsets --to 1,2,3` \
+         chooses them by hand.")
         .valid(Min(1)).shown("3, or the number of brokers in a smaller cluster"),
     setting("offsets.topic.segment.bytes", Int, Some("104857600"),
         "The segment size with which `__consumer_offsets` is created.")
