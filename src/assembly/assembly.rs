@@ -92,18 +92,23 @@ pub async fn assemble(
     let devices = (DeviceService::new(Arc::new(this), of_devices), node.device_requests());
     let probe = Arc::new(Probe::new(node.local_state(), clients.clone(), config.metrics_names_max));
     probe.state.add_health_source(Arc::downgrade(&devices.0) as _);
-    let host = LinkHost {
+    let mut host = LinkHost {
         broker: node.local_link(),
         clients: clients.clone(),
         machine,
         probe: probe.clone(),
         devices: Arc::downgrade(&devices.0),
         continues_copies: config.link.continues_copies,
+        start_wait: Default::default(),
         forwarding: Default::default(),
     };
     // The link ends this wait. In a cluster, it runs on one broker only.
-    if host.has_joined() && probe.state.image().brokers().count() == 1 {
-        probe.state.set_awaits_takeover(true);
+    if host.has_joined()
+        && !config.link.start_wait.is_zero()
+        && probe.state.image().brokers().count() == 1
+        && probe.state.set_awaits_takeover(true)
+    {
+        host.start_wait = config.link.start_wait;
     }
     if let Err(failure) = link.check_role(&settings, host.has_joined()) {
         return node.run(async {}.boxed()).await.map_err(ended).and(Err(failure));

@@ -38,6 +38,7 @@ pub(super) struct LinkHost {
     /// The devices hold the link, because they ask it for the core's time.
     pub devices: Weak<DeviceService>,
     pub continues_copies: bool,
+    pub start_wait: std::time::Duration,
     /// The second client that the check needs.
     pub forwarding: OnceLock<Admin>,
 }
@@ -198,6 +199,10 @@ impl Host for LinkHost {
             .filter(|loss| loss.is_acknowledged)
             .for_each(|loss| (&loss.id, loss.version, loss.at_ms).hash(&mut hasher));
         image.records_losses().then(|| hasher.finish())
+    }
+
+    fn start_wait(&self) -> std::time::Duration {
+        self.start_wait
     }
 
     fn release_work(&self) {

@@ -167,7 +167,9 @@ fn applications_of_hono_reach_a_device_at_an_edge_also_after_a_replacement() {
 #[test]
 fn workers_that_start_with_an_older_image_wait_for_what_the_core_knows() {
     let core = core("").start();
-    let edge = site(&format!("--join {}", invite(&core, "a"))).http().start();
+    let home = tempfile::tempdir().unwrap();
+    let options = site(&format!("--join {}", invite(&core, "a"))).http().data(home.path().join("data"));
+    let edge = options.clone().start();
     produce(&core, "to.a.t", "0 1 2");
     await_values(&edge, "t", "0 1 2");
     let (image, mut edge) = Image::of(edge);
@@ -189,10 +191,17 @@ fn workers_that_start_with_an_older_image_wait_for_what_the_core_knows() {
             assert_eq!(offsets(&records), [2]);
         });
         await_values(&edge, "t", "0 1 2");
-        std::thread::sleep(Duration::from_secs(4));
+        await_output(&edge, "edge status --json", "wait for the work");
         core.signal(Signal::CONT);
     });
     assert_eq!(counts(&edge, ["accepted", "dead"]), [1, 1]);
+
+    produce(&core, "to.a.t", "3");
+    await_values(&edge, "t", "0 1 2 3");
+    core.signal(Signal::STOP);
+    drop(edge);
+    let edge = crate::edge::sites::with(options, "--set tidemark.edge.start.wait.ms=0").start();
+    assert!(offsets(&receive(&edge, 5)).contains(&3));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Starts three brokers, the first with the data of a single one. Also returns its options with one voter and with all.
-fn grow(first: BrokerOptions, mut single: Broker) -> ([BrokerOptions; 2], Vec<Broker>) {
+fn grow(first: &BrokerOptions, mut single: Broker) -> ([BrokerOptions; 2], Vec<Broker>) {
     let rafts = [(); 3].map(|()| free_address());
     single.terminate();
     let options = [1, 3]
@@ -62,7 +62,7 @@ fn tidemarks_own_state_survives_the_first_disk_and_the_loss_of_other_topics_is_r
     until("the claims are replaced by a position", || {
         cli(&single, "consume __tidemark_claims --json").success().contains(r#""value":null"#)
     });
-    let ([only_itself, first], mut brokers) = grow(first, single);
+    let ([only_itself, first], mut brokers) = grow(&first, single);
     await_health(&brokers[0]);
     assert!(replicas(&brokers[0]).iter().all(|(topic, count)| *count == if topic.contains("__") { 3 } else { 1 }));
     assert!(cli(&brokers[0], "cluster replicate").success().contains("nothing was changed"));
@@ -92,7 +92,7 @@ fn an_idle_topic_that_has_moved_is_no_problem_and_the_way_back_to_one_broker_sta
     let edge = join(&single, "a", "");
     produce(&single, "to.a.jobs", "1");
     await_values(&edge, "jobs", "1");
-    let (_, brokers) = grow(first, single);
+    let (_, brokers) = grow(&first, single);
     await_health(&brokers[0]);
     for id in [2, 3, 1] {
         cli(&brokers[0], &format!("partition move to.a.jobs --to {id}")).success();

@@ -124,6 +124,19 @@ fn a_source_that_is_deleted_during_an_outage_is_a_loss_and_one_that_was_copied_i
 }
 
 #[test]
+fn the_last_topic_for_a_stopped_edge_is_deleted_with_a_loss() {
+    let core = core("").start();
+    let mut edge = join(&core, "a", "");
+    produce(&core, "to.a.t", "1");
+    await_output(&edge, "consume __mirror_state", "\"to.a.t\"");
+    edge.terminate();
+    produce(&core, "to.a.t", "2");
+    cli(&core, "topic delete to.a.t").success();
+    let _edge = edge.restart();
+    await_problem(&core, "no longer has topic to.a.t");
+}
+
+#[test]
 fn records_that_the_core_deletes_on_arrival_are_a_loss() {
     let core = core("").start();
     let edge = join(&core, "a", "--set log.retention.ms=-1");
@@ -136,13 +149,24 @@ fn records_that_the_core_deletes_on_arrival_are_a_loss() {
 fn deleted_commands_messages_and_registries_are_losses() {
     let (broker, _) = crate::devices::setup::acme();
     mqtt::resume(&broker, "session").subscribed("m", 1).disconnect();
+    mqtt::resume(&broker, "other").subscribed("m", 1).disconnect();
+    mqtt::resume(&broker, "careless").subscribed("m", 0).disconnect();
     mqtt::client(&broker).publish("m", "1");
     cli(&broker, "device command acme pump stop --ttl 1h").success();
     ["mqtt", "hono.command.acme"].into_iter().for_each(|topic| expire(&broker, topic, 1));
     let broker = broker.restart();
-    let _session = mqtt::resume(&broker, "session");
-    await_problem(&broker, "MQTT subscribers may have missed");
-    await_problem(&broker, "1 commands were deleted from hono.command.acme");
+    let catch_up = |name| {
+        let mut session = mqtt::resume(&broker, name);
+        mqtt::client(&broker).publish("m", "2");
+        session.gets("2");
+    };
+    catch_up("careless");
+    assert!(!await_problem(&broker, "1 commands were deleted from hono.command.acme").contains("MQTT"));
+    catch_up("session");
+    await_problem(&broker, "may have missed messages, such as the client \"session\"");
+    acknowledge(&broker);
+    catch_up("other");
+    cli(&broker, CHECK).success();
     cli(&broker, "topic delete __tidemark_devices").success();
     await_problem(&broker, "with it tenants and devices");
 }

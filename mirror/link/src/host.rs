@@ -137,6 +137,11 @@ pub trait Host: Send + Sync {
         None
     }
 
+    /// Returns how long groups and queues may wait to learn whether this machine has old data. It is zero if none waits.
+    fn start_wait(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
+
     /// Lets the groups and queues go on that have waited since the start for the work that the core knows to be finished.
     fn release_work(&self) {}
 

@@ -175,7 +175,7 @@ impl Mirror {
     pub fn record_exit(self) -> impl Future<Output = ()> {
         let store = self.clusters.store.clone();
         let exits = self.topics.values().map(|topic| (store.keys(topic.copy.id).exit(), topic.copy.epoch.into()));
-        let exits: Values = exits.collect();
+        let exits: Values = exits.chain(self.farewells.clone()).collect();
         async move {
             if let Err(error) = store.write_all(exits).await {
                 tracing::debug!(%error, "the exit could not be stored at the target");

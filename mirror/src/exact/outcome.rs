@@ -135,10 +135,13 @@ impl Mirror {
         let last = self.report_of(name, self.clusters.environment().now_ms());
         if last.lag_records > 0 || self.partitions_of(name).any(|(_, one)| one.has_had_outage) {
             let (copy, records) = (&topic.copy, last.lag_records);
-            let message = format!(
-                "the source of {} was deleted while the copy was behind or cut off; at least {records} offsets were not copied",
-                copy.name
-            );
+            let message = match records {
+                0 => format!(
+                    "the source of {} was deleted during an outage; any records that it got in that time are lost",
+                    copy.name
+                ),
+                _ => format!("the source of {} was deleted, and at least {records} offsets were not copied", copy.name),
+            };
             self.deleted_sources.insert(
                 name.to_owned(),
                 Loss::counted(format!("deleted/{}/{}", copy.id, copy.epoch), records, message),

@@ -119,6 +119,12 @@ async fn mirror(
         let work =
             recovery.as_ref().and_then(|own| own.work.clone()).map(|reports| Work::new(&clusters.source, reports));
         let clusters = Arc::new(Clusters { recovery: recovery.clone(), work, ..clusters });
+        if let Some((work, supervision)) = clusters.work.as_ref().zip(supervision.as_ref()) {
+            tokio::select! {
+                () = &mut shutdown => return Ok(()),
+                lacks = work.lacks_reports(&clusters) => supervision.summary.send_modify(|all| all.lacked_work = lacks.ok()),
+            }
+        }
         let reporting = OptionFuture::from(clusters.work.as_ref().map(|work| work.keep_reporting(&clusters)));
         tracing::info!(source = clusters.source_id, target = clusters.target_id, "the mirror has begun");
         let mut mirror = Mirror::new(clusters.clone(), config.clone(), supervision.clone());

@@ -61,6 +61,8 @@ pub struct Summary {
     pub knows_finished_commands: bool,
     /// Whether the groups and queues of all copies have taken over their finished work.
     pub has_taken_over: bool,
+    /// Whether the source knew of finished work at the start that the target had forgotten, as an older image has.
+    pub lacked_work: Option<bool>,
 }
 
 /// Resolves at the next change. Without an owner, it never does.
@@ -142,6 +144,7 @@ impl Mirror {
         if let Some(supervision) = &self.supervision {
             summary.knows_finished_commands =
                 supervision.summary.borrow().knows_finished_commands || self.knows_finished_commands();
+            summary.lacked_work = supervision.summary.borrow().lacked_work;
             summary.has_taken_over = self.first_discovery.is_some()
                 && self.stopped.is_empty()
                 && self.partitions.values().all(|one| one.source.is_some());

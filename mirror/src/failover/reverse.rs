@@ -85,8 +85,8 @@ pub async fn reverse(
         if *expected != actual {
             return refused(format!(
                 "topic {topic} was copied from cluster {expected}, but --to is cluster {actual}, which has its own \
-                 topic {name}; if this cluster replaces the old one, save those records, which exist nowhere else, with \
-                 `tidemark mirror run --topics {name} --prefix unmirrored.`, and then delete that topic"
+                 topic {name}; if this cluster replaces the old one, save those records, which exist nowhere else, and then \
+                 delete that topic; `tidemark export {name}` saves them, and `tidemark edge forward` gives it an address of an edge"
             ));
         }
         let fork = ForkPoint::stored(&store.read().await?, &keys);

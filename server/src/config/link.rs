@@ -25,6 +25,8 @@ pub struct LinkSettings {
     pub timeout: Duration,
     /// Whether the copies of the link continue when their sources begin again.
     pub continues_copies: bool,
+    /// How long the groups and queues of a starting edge wait for the core.
+    pub start_wait: Duration,
     /// The entries of `tidemark.expose`.
     pub exposed: Vec<String>,
     /// The services, each with the local address that leads to it.
@@ -54,6 +56,7 @@ impl LinkSettings {
             token: given("tidemark.join.token").map(Secret::from),
             proxy: given("tidemark.join.proxy").map(Secret::from),
             continues_copies: settings.value("tidemark.edge.copies.continue")?,
+            start_wait: Duration::from_millis(settings.value("tidemark.edge.start.wait.ms")?),
             timeout: Duration::from_millis(settings.value("tidemark.join.timeout.ms")?),
             exposed: settings.list("tidemark.expose").map(str::to_owned).collect(),
             imports: imports.collect::<Result<_, ConfigError>>()?,

@@ -49,8 +49,10 @@ impl LocalState {
         self.0.health.add(source);
     }
 
-    /// Makes groups and queues wait on the topics that have come down to this edge, or ends that.
-    pub fn set_awaits_takeover(&self, awaits: bool) {
+    /// Makes groups and queues wait on the topics that have come down to this edge, or ends that. Returns whether there
+    /// are such topics.
+    pub fn set_awaits_takeover(&self, awaits: bool) -> bool {
+        let mut has_copies = false;
         for topic in self.image().topics() {
             let came_down = topic
                 .mirror
@@ -58,8 +60,10 @@ impl LocalState {
                 .is_some_and(|mirror| mirror.is_read_only() && mirror.source_topic.starts_with(DOWN_PREFIX));
             let local = (0..topic.partitions.len() as i32).filter_map(|index| self.0.partitions.get(topic.id, index));
             local.for_each(|partition| partition.set_awaits_takeover(awaits && came_down));
+            has_copies |= came_down;
         }
         self.0.queues.wake_fetches();
+        has_copies
     }
 
     /// Returns the problems of this broker and its parts.

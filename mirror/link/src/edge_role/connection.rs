@@ -145,19 +145,19 @@ impl Edge {
         }
     }
 
+    /// Returns the names of the topics that have come down.
+    pub(super) fn copies_from_above(&self) -> Vec<String> {
+        let source = |name: &str| self.site.host.topic(name)?.source;
+        let mut names = self.site.host.topic_names("");
+        names.retain(|name| source(name).is_some_and(|(_, source)| source.starts_with(DOWN_PREFIX)));
+        names
+    }
+
     /// Tells the mirrors when the topics of this site change.
     async fn follow_own_topics(&self) {
         // A site that begins to record losses has raised its level, so stopped copies can continue.
         let state = || (self.site.host.fingerprint(""), self.site.host.acknowledgements("").is_some());
-        let of_copies = || {
-            let host = &self.site.host;
-            let came_down = |name: &&String| {
-                host.topic(name)
-                    .and_then(|topic| topic.source)
-                    .is_some_and(|(_, source)| source.starts_with(DOWN_PREFIX))
-            };
-            Vec::from_iter(host.topic_names("").iter().filter(came_down).map(|name| host.fingerprint(name)))
-        };
+        let of_copies = || Vec::from_iter(self.copies_from_above().iter().map(|name| self.site.host.fingerprint(name)));
         let (mut changes, mut known, mut copies) = (self.site.host.changes(), state(), of_copies());
         while changes.changed().await.is_ok() {
             if std::mem::replace(&mut known, state()) != known {

@@ -162,11 +162,13 @@ impl Edge {
     pub(super) fn health(&self) -> Health {
         let (brokers, of_mirrors) =
             (self.site.host.cluster().brokers, self.mirrors.lock().as_ref().map(Mirrors::health));
+        let mut of_mirrors = of_mirrors.unwrap_or_default();
+        of_mirrors.problems.extend(self.site_health.lock().wait.map(str::to_owned));
         Health {
             brokers: brokers.len() as u64,
             brokers_up: brokers.iter().filter(|broker| broker.is_up).count() as u64,
             free_bytes: self.site.host.free_bytes(),
-            ..of_mirrors.unwrap_or_default()
+            ..of_mirrors
         }
     }
 

@@ -27,6 +27,8 @@ const PROBLEMS_BYTES_MAX: usize = SMALL_BYTES_MAX - 1024;
 #[derive(Default)]
 pub(super) struct SiteHealth {
     problems: Vec<String>,
+    /// Why groups and queues have been waiting since the start.
+    pub wait: Option<&'static str>,
     /// The core's fingerprint of this edge's losses, if it records them.
     pub core_losses: Option<u64>,
     /// The losses that the core cannot record, so that they travel as problems.

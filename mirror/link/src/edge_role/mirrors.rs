@@ -180,8 +180,10 @@ impl Mirrors {
         })
     }
 
-    pub fn have_taken_over(&self) -> bool {
-        self.down.as_ref().is_none_or(|down| down.summary.borrow().has_taken_over)
+    /// Whether finished work remains to be taken over from the core, if that is known.
+    pub fn lack_work(&self) -> Option<bool> {
+        let summary = self.down.as_ref().map(|down| down.summary.borrow());
+        summary.filter(|summary| !summary.has_taken_over).map_or(Some(false), |summary| summary.lacked_work)
     }
 
     pub fn are_for(&self, membership: &Membership) -> bool {
@@ -197,7 +199,8 @@ impl Mirrors {
         }
         match &self.down {
             Some(down) if last.is_none_or(|last| last.down != notice.down) => down.changes.send_replace(()),
-            None if notice.down != 0 => {
+            // The core may have deleted its last topic for this edge while that was stopped.
+            None if notice.down != 0 || (last.is_none() && !edge.copies_from_above().is_empty()) => {
                 self.down = Some(Running::start(edge, self.between.clone(), true, self.stops.clone()))
             }
             _ => {}

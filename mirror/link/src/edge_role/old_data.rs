@@ -11,29 +11,38 @@ use tokio::time::{Instant, sleep};
 use super::{Edge, identity::Membership, mirrors::Mirrors};
 use crate::{config::name_at_edge, error::Result};
 
-/// The core may ask the former process for a sign of life for 10 seconds before it admits this one.
-const ADMISSION_WAIT_MAX: Duration = Duration::from_secs(15);
-const TAKEOVER_WAIT_MAX: Duration = Duration::from_secs(90);
+/// The longest wait of a machine that knows that its data are old.
+const TAKEOVER_WAIT_MAX: Duration = Duration::from_secs(600);
+/// A longer wait is reported as a problem.
+const USUAL_WAIT_MAX: Duration = Duration::from_secs(5);
+const WAITING: &str = "the groups and queues of the topics that came down wait for the work that the core knows to be \
+                       finished; they go on by themselves, and tidemark.edge.start.wait.ms=0 turns this wait off";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Edge {
     /// Lets groups and queues begin once they have taken over the finished work, or the core is out of reach.
     pub(super) async fn release_work_when_informed(&self) {
-        let begun = Instant::now();
+        let (begun, wait) = (Instant::now(), self.site.host.start_wait());
         loop {
             let is_connected = self.link.lock().is_some();
-            let is_over = match is_connected {
-                true => {
-                    self.mirrors.lock().as_ref().is_some_and(Mirrors::have_taken_over)
-                        || begun.elapsed() > TAKEOVER_WAIT_MAX
-                }
-                false => self.error.lock().is_some() || begun.elapsed() > ADMISSION_WAIT_MAX,
+            let lacks_work = self.mirrors.lock().as_ref().and_then(Mirrors::lack_work);
+            let limit = match lacks_work {
+                Some(true) => TAKEOVER_WAIT_MAX,
+                None if is_connected => wait,
+                // The core may ask the former process for a sign of life for 10 seconds before it admits this one.
+                None if self.error.lock().is_none() => wait / 2,
+                _ => Duration::ZERO,
             };
-            if is_over {
-                return self.site.host.release_work();
+            if begun.elapsed() >= limit {
+                break;
+            }
+            if begun.elapsed() > USUAL_WAIT_MAX && self.site_health.lock().wait.replace(WAITING).is_none() {
+                tracing::warn!("{WAITING}");
             }
             sleep(POLL_INTERVAL).await;
         }
+        self.site_health.lock().wait = None;
+        self.site.host.release_work();
     }
 
     /// Empties the copies of the devices and the commands that this machine has got under another name. They belong to

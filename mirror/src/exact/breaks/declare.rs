@@ -53,8 +53,12 @@ pub(crate) async fn declare(
         new.write_all(histories.collect()).await?;
         limit::carry_over(&old, &new).await?;
     }
+    // The mirror that has stopped a copy may have reported the backlog of the new log.
+    let is_of_former_log = has_moved || !matches!(copy.state, MirrorState::Stopped(_));
     let (last, backlog) = match values.get(&keys.report()).and_then(StoredReport::from_json) {
-        Some(StoredReport { stored_ms, report: Report { lag_records, .. }, .. }) if action == BREAK => {
+        Some(StoredReport { stored_ms, report: Report { lag_records, .. }, .. })
+            if action == BREAK && is_of_former_log =>
+        {
             (format!("; {lag_records} waited at the last report, at {}", shown_time(stored_ms)), lag_records)
         }
         _ => (String::new(), 0),

@@ -43,6 +43,20 @@ const JOINING_MAX: Duration = Duration::from_secs(60);
 type Takeover = BTreeMap<Worker, Vec<(i32, StoredQueue)>>;
 
 impl Work {
+    /// Whether the source has a report that this machine has not made. This takes one read, however many topics there are.
+    pub async fn lacks_reports(&self, clusters: &Clusters) -> Result<bool, CopyError> {
+        let (remote, local) = tokio::try_join!(self.remote.read(), clusters.store.read())?;
+        let newest =
+            local.iter().filter(|(key, _)| key.contains("/work/")).filter_map(|(_, serial)| serial.as_u64()).max();
+        let is_newer = |(key, value): (&str, &serde_json::Value)| {
+            let (report, partition) = (WorkReport::deserialize(value).ok()?, key.rsplit('/').next()?.parse().ok()?);
+            let own = local.get(&clusters.store.keys(report.copy_id.parse().ok()?).work(partition));
+            // The last report of a former machine about a deleted topic is never replaced.
+            Some(Some(report.serial) > own.map_or(newest, |serial| serial.as_u64()))
+        };
+        Ok(with_prefix(&remote, "work/".to_owned()).any(|report| is_newer(report) == Some(true)))
+    }
+
     /// Completes the alignment of some partitions of a topic. Their reports begin afterwards.
     pub async fn install(
         &self,

@@ -42,6 +42,10 @@ impl Hub {
         reader.seek(&topic, partition.1, from);
         (self.services.metrics.backlog_reads)(1);
         let Ok(event) = timeout(TURN, reader.next().boxed()).await else { return };
+        // QoS 0 promises nothing to a session that was away.
+        if subscriber.outbox.lock().subscriptions.iter().any(|one| one.options.qos() > 0) {
+            self.report_deleted(&event, format_args!("the client {:?}", subscriber.identity.client_id));
+        }
         let mut sink = |read, position: Position, record: Option<&Record>| {
             let mut outbox = subscriber.outbox.lock();
             let own = outbox.own_position(partition).filter(|own| read == partition && own.position == expected);

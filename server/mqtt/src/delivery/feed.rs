@@ -40,7 +40,10 @@ impl Hub {
                 biased;
                 () = self.changed.notified() => self.update_feeds(&mut reader),
                 Ok(()) = metadata.changed() => self.update_feeds(&mut reader),
-                event = reader.next() => self.read(&mut reader, &event, &mut |partition, position, record| self.dispatch(partition, position, record)).await,
+                event = reader.next() => {
+                    self.report_deleted(&event, format_args!("those that are connected"));
+                    self.read(&mut reader, &event, &mut |partition, position, record| self.dispatch(partition, position, record)).await;
+                }
             }
         }
     }
@@ -77,6 +80,18 @@ impl Hub {
             matching.into_iter().flatten().for_each(|subscriber| subscriber.offer(state.offers, &queued, is_scarce));
         }
         true
+    }
+
+    /// Reports deleted records as a loss, once for all who have missed them. A gap and a lost end have losses of their own.
+    pub(super) fn report_deleted(&self, event: &BatchEvent, who: std::fmt::Arguments<'_>) {
+        if let BatchEvent::Missed(missed) = event
+            && missed.cause == MissCause::Deleted
+            && !missed.precedes_first_record()
+        {
+            let message = format!("MQTT subscribers may have missed messages, such as {who}: {missed}");
+            let loss = Loss::new(format!("mqtt/{}/{}", missed.topic, missed.partition), message);
+            self.services.cluster.broker.report_loss(Loss { version: missed.offsets.end, ..loss });
+        }
     }
 
     /// Passes an event to a sink, and reports what cannot be read.
@@ -118,15 +133,7 @@ impl Hub {
             }
             BatchEvent::Missed(missed) if missed.cause != MissCause::Recreated && !missed.precedes_first_record() => {
                 (services.metrics.missed)(missed.offsets.end - missed.offsets.start);
-                let message = format!("MQTT subscribers may have missed messages: {missed}");
-                services.warn(format_args!("{message}"));
-                // A gap and a lost end of the log have losses of their own.
-                if missed.cause == MissCause::Deleted {
-                    services.cluster.broker.report_loss(Loss {
-                        version: services.cluster.now_ms(),
-                        ..Loss::new(format!("mqtt/{}", missed.topic), message)
-                    });
-                }
+                services.warn(format_args!("MQTT subscribers may have missed messages: {missed}"));
             }
             // The position has no leader epoch that would show where the log has begun again.
             BatchEvent::Failed { error: error @ ReadError::OffsetOutOfRange { earliest, .. }, .. } => {

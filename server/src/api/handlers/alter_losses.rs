@@ -18,11 +18,9 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterLossesReque
     HandlerAction::decided(context.version, async move {
         match alter(&context, &request).await {
             Ok(losses) => AlterLossesResponse { losses, ..Default::default() },
-            Err(error) => AlterLossesResponse {
-                error_code: error.code,
-                error_message: Some(error.message.to_string()),
-                losses: Vec::new(),
-            },
+            Err(error) => {
+                AlterLossesResponse { error_code: error.code, error_message: Some(error.message), losses: Vec::new() }
+            }
         }
     })
 }

@@ -20,7 +20,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ContinueCopyRequ
             Ok(continuation) => ContinueCopyResponse { continuation, ..Default::default() },
             Err(error) => ContinueCopyResponse {
                 error_code: error.code,
-                error_message: Some(error.message.to_string()),
+                error_message: Some(error.message),
                 ..Default::default()
             },
         }

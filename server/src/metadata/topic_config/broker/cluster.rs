@@ -130,6 +130,10 @@ pub(super) const LINK: &[BrokerSetting] = &[
         "Whether the copies of the link continue when their sources begin again. With `false` on either side, the copies \
          of users' topics stop until `mirror resume` decides.")
         .added_later(),
+    setting("tidemark.edge.start.wait.ms", Int, Some("30000"),
+        "How long the groups and queues of a starting edge wait for the core to say whether its data are an older image. \
+         Connecting may take half of this time. With 0, they never wait, and an older image repeats finished work.")
+        .valid(Range(0, 600_000)).added_later(),
     setting("tidemark.expose", String, Some(""),
         "The services that this site offers, separated by commas: `NAME=HOST:PORT`, `kafka` or `kafka=write`.")
         .flag("--expose SERVICE"),
