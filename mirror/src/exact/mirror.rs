@@ -197,7 +197,7 @@ impl Mirror {
         }
         self.start_alignments(now);
         let throttled_until = self.config.bandwidth.delay().map(|delay| now + delay);
-        if throttled_until.is_none() && !self.window.is_full() {
+        if throttled_until.is_none() && !self.window.is_full() && !self.is_taking_over() {
             self.start_fetches();
         }
         let alignments = self.partitions.values().filter_map(|partition| match partition.stage {

@@ -99,6 +99,12 @@ impl Mirror {
         }
     }
 
+    /// Whether groups and queues wait for the running alignments, which a backlog on a slow link would hold up.
+    pub fn is_taking_over(&self) -> bool {
+        let summary = self.supervision.as_ref().filter(|_| self.aligning > 0).map(|own| own.summary.borrow());
+        summary.is_some_and(|summary| summary.lacked_work == Some(true) && !summary.has_taken_over)
+    }
+
     fn knows_finished_commands(&self) -> bool {
         let Some((work, since)) = self.clusters.work.as_ref().zip(self.first_discovery) else { return false };
         let has_commands = |topic: &String| work.commands_of(&self.config.selection.copy_of(topic)).is_some();

@@ -86,7 +86,7 @@ pub async fn reverse(
             return refused(format!(
                 "topic {topic} was copied from cluster {expected}, but --to is cluster {actual}, which has its own \
                  topic {name}; if this cluster replaces the old one, save those records, which exist nowhere else, and then \
-                 delete that topic; `tidemark export {name}` saves them, and `tidemark edge forward` gives it an address of an edge"
+                 delete that topic at its own site; `tidemark export {name}` saves them, also through `tidemark edge forward`"
             ));
         }
         let fork = ForkPoint::stored(&store.read().await?, &keys);
