@@ -241,3 +241,25 @@ fn a_durable_stream_reports_deleted_messages_and_the_offset_of_its_predecessor()
         assert_eq!(call("GET", &format!("?offset={next}"), "").json(), json!([9]));
     }
 }
+
+#[test]
+fn an_instance_commits_past_missed_records_only_after_its_client_has_seen_the_report() {
+    let (broker, _) = started(1);
+    let rest = Rest::of(&broker);
+    rest.produce("t", 0, 0..2);
+    let first = rest.subscribe("first", true);
+    rest.receive(&first, 2);
+    rest.expect(204, &format!("DELETE {first}"), "");
+    rest.produce("t", 0, 2..5);
+    delete_below(&broker, "t", 0, 5);
+
+    let second = rest.subscribe("second", true);
+    let committed =
+        || rest.expect(200, &format!("GET {second}/offsets"), r#"{"partitions":[]}"#)["offsets"][0]["offset"].clone();
+    // This is longer than the time between two automatic commits.
+    let response = rest.send_as("json", &format!("GET {second}/records?timeout=12000"), "");
+    assert!(response.header("missed-records").unwrap().ends_with("from=2;to=5"));
+    assert_eq!(committed(), 2);
+    rest.poll(&second, "timeout=0");
+    until("the position is committed", || committed() == 5);
+}

@@ -198,6 +198,12 @@ impl Consumer {
         self.fetcher.put_back(fetched, offset);
     }
 
+    /// Keeps commits of the positions before these reports, until the next call replaces them. This is for a caller that
+    /// polls again before it has passed a report on.
+    pub fn hold_commits_before(&mut self, reports: &[Missed]) {
+        self.fetcher.held = reports.to_vec();
+    }
+
     /// Waits until the consumer has an assignment, which may be empty. The future can be dropped at any time.
     ///
     /// # Errors

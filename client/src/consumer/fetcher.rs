@@ -19,6 +19,8 @@ pub(super) struct Fetcher {
     partitions: BTreeMap<(String, i32), Progress>,
     /// Reports that are returned before any records.
     missed: VecDeque<Missed>,
+    /// Reports that the user has taken, but has not passed on yet.
+    pub(super) held: Vec<Missed>,
     /// Records that the user has put back. They are returned before any others.
     unread: Option<Fetched>,
     /// The topics whose records were read in any assignment, by name.
@@ -38,7 +40,7 @@ struct Progress {
 impl Fetcher {
     pub(super) fn new(client: Client, limits: FetchLimits, reset: OffsetReset) -> Self {
         let (reader, partitions, missed) = (BatchReader::new(client, limits), BTreeMap::new(), VecDeque::new());
-        Self { reader, reset, partitions, missed, unread: None, topic_ids: HashMap::new() }
+        Self { reader, reset, partitions, missed, held: Vec::new(), unread: None, topic_ids: HashMap::new() }
     }
 
     /// Replaces the assignment and discards buffered records.
@@ -74,14 +76,16 @@ impl Fetcher {
         uncommitted.collect()
     }
 
-    /// Returns `offset`, or the start of the missed records before it if their report was not returned yet. A commit must
+    /// Returns `offset`, or the start of the missed records before it if their report has not arrived yet. A commit must
     /// not pass them, or the consumer that continues after a crash would not report them either.
     fn before_waiting_report(&self, topic: &str, partition: i32, offset: i64) -> i64 {
         let is_found_again =
             |missed: &&Missed| matches!(missed.cause, MissCause::Gap | MissCause::Deleted) || missed.latest.is_some();
         let ends_here =
             |missed: &&Missed| (&*missed.topic, missed.partition, missed.offsets.end) == (topic, partition, offset);
-        self.missed.iter().filter(is_found_again).find(ends_here).map_or(offset, |missed| missed.offsets.start)
+        let held = self.held.iter().filter(|missed| (&*missed.topic, missed.partition) == (topic, partition));
+        let waiting = self.missed.iter().filter(ends_here).chain(held).filter(is_found_again);
+        waiting.map(|missed| missed.offsets.start).fold(offset, i64::min)
     }
 
     pub(super) fn committed(&mut self, topic: &str, partition: i32, offset: i64) {

@@ -128,6 +128,11 @@ impl Instance {
         })
     }
 
+    /// Keeps the consumer from committing past the records in `missed`, so that its successor would report them.
+    pub(super) fn hold_commits(&mut self) {
+        self.consumer.iter_mut().for_each(|consumer| consumer.hold_commits_before(&self.missed));
+    }
+
     /// Lets the consumer read the assigned partitions whose topics have been created. Returns whether others remain.
     pub(super) async fn add_created_partitions(&mut self) -> Result<bool, RestError> {
         self.consumer();

@@ -29,6 +29,9 @@ const RECORDS_MAX: usize = 500;
 /// but usually it is gone and would miss the records.
 const HALF_CLOSED_WAIT: Duration = Duration::from_millis(200);
 
+/// How long a report of missed records waits for the records that follow them.
+const REPORT_WAIT: Duration = Duration::from_millis(100);
+
 pub(super) struct Poll {
     wait: Option<Duration>,
     bytes_max: Option<usize>,
@@ -61,17 +64,6 @@ impl Poll {
         instance: &mut Instance,
         cancelled: impl Future<Output = ()>,
     ) -> Result<Response, RestError> {
-        let mut response = self.records(instance, cancelled).await?;
-        let reported = missed::add_header(response.headers_mut(), &instance.missed);
-        instance.missed.drain(..reported);
-        Ok(response)
-    }
-
-    async fn records(
-        self,
-        instance: &mut Instance,
-        cancelled: impl Future<Output = ()>,
-    ) -> Result<Response, RestError> {
         let (bridge, format) = (instance.bridge.clone(), instance.settings.format);
         let is_strimzi = bridge.config.rest_dialect == Dialect::Strimzi;
         if !self.formats.contains(&format) {
@@ -89,13 +81,17 @@ impl Poll {
         instance.refresh_pattern().await?;
         let mut list = RecordList::new(&bridge, format, RECORDS_MAX, self.bytes_max);
         let first = tokio::select! {
-            biased;
-            () = cancelled => None,
-            () = self.client_gone() => None,
-            () = bridge.stopped() => None,
-            first = self.wait_for_records(instance) => first?,
+        biased;
+        () = cancelled => None,
+        () = self.client_gone() => None,
+        () = bridge.stopped() => None,
+        first = self.wait_for_records(instance) => Some(first?), };
+        let first = match first {
+            Some(Some(first)) => first,
+            Some(None) => return Ok(with_missed(list.into_response(self.codec).await?, instance)),
+            // Probably nobody reads this response.
+            None => return list.into_response(self.codec).await,
         };
-        let Some(first) = first else { return list.into_response(self.codec).await };
         let mut old_positions = vec![(first.topic.clone(), first.partition, first.offset)];
         let result = async {
             list.reserve().await?;
@@ -113,7 +109,7 @@ impl Poll {
                 instance.consumer().seek(&topic, partition, offset);
             }
         }
-        result
+        Ok(with_missed(result?, instance))
     }
 
     async fn wait_for_records(&self, instance: &mut Instance) -> Result<Option<Fetched>, RestError> {
@@ -124,20 +120,33 @@ impl Poll {
             timeout(ASSIGNMENT_WAIT, instance.consumer().wait_for_assignment()).await.unwrap_or(Ok(()))?;
         }
         let wait = self.wait.unwrap_or(instance.settings.poll_wait).min(bridge.config.wait_max);
-        let deadline = Instant::now() + wait;
+        let mut deadline = Instant::now() + wait;
         loop {
+            if !instance.missed.is_empty() {
+                deadline = deadline.min(Instant::now() + REPORT_WAIT);
+            }
             let slice = if instance.add_created_partitions().await? { AWAITED_INTERVAL } else { wait };
             match instance.consumer().poll_event(slice.min(deadline.saturating_duration_since(Instant::now()))).await? {
                 Some(ConsumerEvent::Records(fetched)) => return Ok(Some(fetched)),
                 Some(ConsumerEvent::Missed(missed)) => {
                     tracing::warn!(group = instance.settings.consumer.group, %missed, "a consumer has missed records");
                     instance.missed.push(missed);
+                    instance.hold_commits();
                 }
                 None if Instant::now() < deadline => {}
                 None => return Ok(None),
             }
         }
     }
+}
+
+/// Adds the reports of missed records. Like records, they count as processed only when the client polls again.
+fn with_missed(mut response: Response, instance: &mut Instance) -> Response {
+    let reported = missed::add_header(response.headers_mut(), &instance.missed);
+    instance.missed.drain(..reported);
+    instance.is_processing |= reported > 0;
+    instance.hold_commits();
+    response
 }
 
 /// Adds `fetched` and other records that have already arrived. `old_positions` collects the positions to restore if the
