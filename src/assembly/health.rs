@@ -82,15 +82,18 @@ impl HealthSource for GatewayLosses {
     }
 }
 
-/// Runs until `stopped` turns true. Everything that can lose records has a topic for its state, so nothing runs before
-/// there is one, unless `has_mirror`.
+/// Runs until `stopped` turns true. Everything that can lose records on a single broker has a topic for its state, so
+/// nothing runs there before there is one, unless `has_mirror`.
 pub(super) async fn run(probe: Arc<Probe>, has_mirror: bool, mut stopped: watch::Receiver<bool>) {
     let work = async {
         drop(
             probe
                 .state
                 .changes()
-                .wait_for(|_| has_mirror || probe.state.image().topics().any(|topic| is_state(&topic.name)))
+                .wait_for(|_| {
+                    let image = probe.state.image();
+                    has_mirror || image.brokers().count() > 1 || image.topics().any(|topic| is_state(&topic.name))
+                })
                 .await,
         );
         tokio::join!(watch_copies(&probe), record_losses(&probe));

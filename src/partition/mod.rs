@@ -2,6 +2,7 @@
 
 mod command;
 mod elect;
+mod release;
 mod relocate;
 mod watch;
 

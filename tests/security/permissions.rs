@@ -11,7 +11,7 @@ use tidemark_client::wire::{
     copy_history::DescribeCopyHistoryRequest,
     devices::ManageDevicesRequest,
     edge::{AlterNamespaceRequest, OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
-    health::{ACKNOWLEDGE, AlterLossesRequest, RECORD},
+    health::{ACKNOWLEDGE, AlterLossesRequest, RECORD, ReleasePartitionsRequest},
     mirror::*,
     progress::{ExportQueueRequest, ImportProgressRequest, PartitionProgress},
     queue::{
@@ -119,13 +119,15 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
     cases
 }
 
-fn administrators_cases() -> [Case; 12] {
+fn administrators_cases() -> [Case; 14] {
     let queue = (3, "importers");
     [
         case::<PauseCommitsRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<ExportMetadataRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<AlterRestoreRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<RestoreAppendRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<ReleasePartitionsRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<ReleasePartitionsRequest>(|request, _| request.only_lists = true).needs(DESCRIBE, CLUSTER),
         case::<AlterLossesRequest>(|_, _| {}).needs(DESCRIBE, CLUSTER),
         case::<AlterLossesRequest>(|request, _| request.action = RECORD).needs(ALTER, CLUSTER),
         case::<AlterLossesRequest>(|request, _| request.action = ACKNOWLEDGE).needs(ALTER, CLUSTER),

@@ -294,15 +294,15 @@ impl Faults<'_> {
         self.cut_power(victim);
         let back = one_of(&self.world.random, &[self.between(9, 70), self.between(9, 70), self.between(70, 3000)]);
         self.corrupt_journal_before(victim, journal_end(&self.disk(victim)), back);
-        // Its other copy is away for less than the time that an unconfirmed member waits.
+
         leader.into_iter().for_each(|leader| self.world.kill(leader));
         self.apps.rests.set(false);
         self.world.heal_network();
         self.world.start(victim);
         self.pass(1000, 3000);
         if leader.is_some() {
-            // The next fault must not prolong the absence: three replicas do not survive the loss of two copies.
-            self.pass(0, 3000);
+            // The next fault must not strike the other copy: three replicas do not survive the loss of two.
+            self.pass(0, 20_000);
             self.heal();
             self.world.pass(4000);
         }

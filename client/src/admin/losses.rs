@@ -3,7 +3,9 @@
 use super::{Admin, mirrors::call, outcome};
 use crate::{
     error::{ClientError, Subject},
-    wire::health::{ACKNOWLEDGE, AlterLossesRequest, LIST, LOSSES_MAX, Loss, RECORD},
+    wire::health::{
+        ACKNOWLEDGE, AlterLossesRequest, LIST, LOSSES_MAX, Loss, RECORD, ReleasePartitionsRequest, WaitingPartition,
+    },
 };
 
 impl Admin {
@@ -29,6 +31,21 @@ impl Admin {
     /// As [`Self::record_losses`].
     pub async fn acknowledge_losses(&self, losses: &[Loss]) -> Result<Vec<Loss>, ClientError> {
         self.alter_in_chunks(ACKNOWLEDGE, losses).await
+    }
+
+    /// Lists or releases the replicas on one broker that wait for an absent broker after a torn journal.
+    ///
+    /// # Errors
+    /// The request failed.
+    pub async fn release_partitions(
+        &self,
+        broker_id: i32,
+        request: &ReleasePartitionsRequest,
+    ) -> Result<Vec<WaitingPartition>, ClientError> {
+        let response =
+            self.with_retries(|| async { call(&self.cluster().broker(broker_id).await?, request).await }).await?;
+        outcome(response.error_code, None, response.partitions)
+            .map_err(|error| ClientError::kafka(Subject::Cluster, error))
     }
 
     async fn alter_in_chunks(&self, action: i8, losses: &[Loss]) -> Result<Vec<Loss>, ClientError> {

@@ -84,6 +84,10 @@ pub mod kind {
     pub const MISSING_PARTITIONS: &str = "missing-partitions";
     /// Offsets are damaged, and the broker does not serve them.
     pub const DAMAGE: &str = "damage";
+    /// Partitions wait for an absent broker that may have the only copy of acknowledged records.
+    pub const RECOVERY: &str = "recovery";
+    /// An MQTT client keeps sending a message that cannot be accepted, or cannot get its messages.
+    pub const MQTT: &str = "mqtt";
     /// A restore is incomplete, or its pause of retention has not been ended.
     pub const RESTORE: &str = "restore";
     /// A route has stopped or is retrying.

@@ -1,4 +1,4 @@
-//! How the parts of a broker report their health, and Tidemark's request for the losses that a cluster has recorded.
+//! How the parts of a broker report their health, and Tidemark's requests that record or accept losses.
 //!
 //! A problem lasts as long as its part reports it. A loss is stored in the metadata, and counts as a problem until an
 //! operator acknowledges it.
@@ -50,6 +50,31 @@ fields! {
         /// Whether an operator has seen it.
         is_acknowledged: bool,
     }
+    /// Lets one broker's replicas continue without the absent brokers that they wait for. It needs Alter on the cluster.
+    ReleasePartitionsRequest {
+        /// The topic, or `None` for all.
+        topic: Option<String>,
+        /// The partition, or -1 for all.
+        partition: i32,
+        /// Changes nothing, and needs only Describe on the cluster.
+        only_lists: bool,
+    }
+    /// The response to ReleasePartitions.
+    ReleasePartitionsResponse {
+        /// Kafka's error code.
+        error_code: i16,
+        /// The partitions that were waiting.
+        partitions: Vec<WaitingPartition>,
+    }
+    /// A partition whose last acknowledged records may exist only on an absent broker.
+    WaitingPartition {
+        /// The topic.
+        topic: String,
+        /// The partition.
+        partition: i32,
+        /// The brokers that it waits for.
+        absent_brokers: Vec<i32>,
+    }
     /// Lists or changes losses. It needs Alter on the cluster.
     AlterLossesRequest {
         /// [`LIST`], [`RECORD`] or [`ACKNOWLEDGE`].
@@ -70,10 +95,11 @@ fields! {
 
 exchanges! {
     30110 "AlterLosses": AlterLossesRequest => AlterLossesResponse;
+    30111 "ReleasePartitions": ReleasePartitionsRequest => ReleasePartitionsResponse;
 }
 
 /// Key, first and last version of each request.
-pub const VERSIONS: [(i16, i16, i16); 1] = [(AlterLossesRequest::KEY, 0, 0)];
+pub const VERSIONS: [(i16, i16, i16); 2] = [(AlterLossesRequest::KEY, 0, 0), (ReleasePartitionsRequest::KEY, 0, 0)];
 
 impl Loss {
     /// Returns a loss of this cluster, of unknown size.

@@ -33,6 +33,7 @@ mod metrics;
 mod partition_lookup;
 mod peer_request;
 mod propagation;
+mod recovery;
 mod refusal;
 mod reply;
 mod resource;

@@ -1,6 +1,6 @@
 //! Reads the list of voters and the address of the port for other brokers.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
 use tidemark_system::SharedSort;
 
@@ -10,6 +10,8 @@ use crate::{os::memory, transport::PeerTls};
 /// A loaded member takes up to 1 MB, and all together may take an eighth of the memory.
 const MEMORY_PER_LOADED_MEMBER: u64 = 8 << 20;
 
+/// With a shorter lease, a slow sync would cause an election.
+const LEASE_MS_MIN: i64 = 1000;
 /// The key of the port for other brokers.
 const RAFT_LISTENER: &str = "tidemark.raft.listener";
 const RAFT_ADVERTISED: &str = "tidemark.raft.advertised";
@@ -45,12 +47,21 @@ pub struct ClusterConfig {
     pub heartbeat_interval_ms: i64,
     /// `tidemark.raft.loaded.max`.
     pub loaded_members_max: usize,
+    /// The length of a Raft leader's lease, from which the other timeouts follow.
+    pub lease_ms: u64,
+    /// `tidemark.recovery.wait.ms`.
+    pub recovery_wait: Option<Duration>,
 }
 
 impl ClusterConfig {
     /// Whether a broker is among the voters of the list.
     pub fn names(&self, broker_id: i32) -> bool {
         self.voters.iter().any(|voter| voter.id == broker_id)
+    }
+
+    /// Returns the time within which a running broker responds.
+    pub(crate) fn lease(&self) -> Duration {
+        Duration::from_millis(self.lease_ms)
     }
 
     /// Returns `None` for a single broker without a port for other brokers.
@@ -90,8 +101,14 @@ impl ClusterConfig {
             limit => limit as usize,
         };
         let wanted_id = super::config::cluster_id(settings)?;
+        let election_ms = settings.value::<i64>("controller.quorum.election.timeout.ms")?;
+        let lease_ms = election_ms.max(settings.value::<i64>("controller.quorum.fetch.timeout.ms")? / 2);
         Ok(Some(Self {
             wanted_id,
+            lease_ms: lease_ms.max(LEASE_MS_MIN).unsigned_abs(),
+            recovery_wait: u64::try_from(settings.value::<i64>("tidemark.recovery.wait.ms")?)
+                .ok()
+                .map(Duration::from_millis),
             raft_listener,
             raft_advertised,
             voters,
@@ -128,8 +145,7 @@ fn voters(text: &str) -> Result<Vec<Voter>, ConfigError> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Config;
-    use super::*;
+    use super::{super::Config, *};
 
     fn cluster(properties: &[(&str, &str)]) -> Result<Option<ClusterConfig>, ConfigError> {
         let properties = properties.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();

@@ -353,6 +353,21 @@ impl Header {
         (self.kind == KIND_TRUNCATE).then_some((ReplicaId(self.replica), self.index, self.number))
     }
 
+    /// Whether this is a `Vote` record.
+    pub fn is_vote(&self) -> bool {
+        self.kind == KIND_VOTE
+    }
+
+    /// The replica, and the Raft index of its next frame, if the record moves the end of its log.
+    pub fn next_index(&self, payload: &[u8]) -> Option<(ReplicaId, u64)> {
+        let next_index = match self.kind {
+            KIND_ENTRY => self.index.saturating_add(1),
+            KIND_TRUNCATE | KIND_RESET => self.index,
+            _ => self.synced_log(payload)?.1.end.next_index,
+        };
+        Some((ReplicaId(self.replica), next_index))
+    }
+
     /// The replica that the record refers to, if any.
     pub fn about(&self) -> Option<ReplicaId> {
         (self.kind != KIND_BOOT_EPOCH).then_some(ReplicaId(self.replica))

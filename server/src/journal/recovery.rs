@@ -13,10 +13,13 @@ use super::{
     emergency,
     error::JournalError,
     file::{FILE_HEADER_LEN, FoundHeader, JournalFile, at, is_temporary, sequence_of},
+    former,
+    mark::Mark,
     record::{KIND_MAX, Lsn, OwnedRecord, ReplicaId, SyncedLog, TornTail},
     rewrite, salt,
     salvage::{self, ReplayStart},
     scan::{Damage, Part, Scanner},
+    tail::TailContents,
     writer::{Journal, JournalConfig, Start},
 };
 use crate::os::disk::SharedDisk;
@@ -55,6 +58,8 @@ pub struct Recovery {
     synced_logs: BTreeMap<ReplicaId, SyncedLog>,
     truncates: Truncations,
     deletes: BTreeSet<ReplicaId>,
+    next_indexes: BTreeMap<ReplicaId, u64>,
+    tail: TailContents,
     torn: Option<TornTail>,
     /// A file outside `parts` is unreadable.
     unreadable: bool,
@@ -101,6 +106,8 @@ pub fn recover(disk: &SharedDisk, dir: &Path, config: JournalConfig) -> Result<R
         truncates: Truncations::default(),
         deletes: BTreeSet::new(),
         torn: None,
+        next_indexes: BTreeMap::new(),
+        tail: TailContents::default(),
         unreadable: false,
         next_sequence: 1,
         unused: Vec::new(),
@@ -164,7 +171,7 @@ impl Recovery {
 
     fn walk(&mut self, from: Lsn, previous: u32) -> Result<(), JournalError> {
         let mut scanner = Scanner::new(&self.parts, (from, previous), self.checkpointed_by());
-        let first_part = scanner.part();
+        let (first_part, mut boot_epoch) = (scanner.part(), self.checkpointed_by());
         while let Some((good, damage)) = scanner.next()? {
             self.damage.extend(damage);
             self.log_starts.extend(good.header.log_start());
@@ -173,11 +180,20 @@ impl Recovery {
                 self.truncates.0.entry(replica).or_default().push((good.end, next_index, next_offset));
             }
             self.deletes.extend(good.header.delete());
+            self.next_indexes.extend(good.header.next_index(scanner.payload()));
+            boot_epoch = boot_epoch.max(good.header.boot_epoch);
             self.synced_logs.extend(good.header.synced_log(scanner.payload()));
         }
         self.damage.extend(scanner.damage_at_end());
+        let lacks_file = self.torn.is_some();
         self.torn = self.torn.or(scanner.torn());
         (self.end, self.chain) = scanner.position();
+        if self.torn.is_some() {
+            self.tail = TailContents::read(&self.disk, &self.parts[scanner.part()..], scanner.position())?;
+            self.tail.has_unknown |= lacks_file;
+            self.tail.mark =
+                Mark::read(&self.disk, &self.dir).filter(|mark| mark.boot_epoch == boot_epoch && mark.end <= self.end);
+        }
         // A checkpoint proves that a record was synced, as a later record does.
         if self.end < self.synced {
             let only = self.torn.and_then(|torn| torn.only);
@@ -262,6 +278,16 @@ impl Recovery {
         self.torn
     }
 
+    /// What the torn tail may have held.
+    pub(crate) fn tail(&self) -> &TailContents {
+        &self.tail
+    }
+
+    /// The Raft index after each replica's last replayed frame.
+    pub(crate) fn next_indexes(&self) -> &BTreeMap<ReplicaId, u64> {
+        &self.next_indexes
+    }
+
     fn checkpointed_by(&self) -> u32 {
         self.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.boot_epoch.max(0) as u32)
     }
@@ -309,6 +335,7 @@ impl Recovery {
         for path in &unused {
             at(path, disk.remove_file(path))?;
         }
+        former::remove_orphans(&disk, &dir);
         parts.iter().try_for_each(|part| part.file.overwrite())?;
         for part in parts.iter().filter(|part| part.salvaged) {
             let header = part.header.encode();

@@ -14,6 +14,7 @@ use crate::{
 };
 
 mod failing_disk;
+mod tail;
 
 const DIR: &str = "/data/journal";
 const SALT: u64 = 0x5a17;

@@ -25,7 +25,8 @@ use super::{
     emergency,
     error::{JournalError, JournalFailure},
     file::{FILE_HEADER_LEN, FileHeader, JournalFile, at, unless_full},
-    record::{Header, Lsn, PAYLOAD_BYTES_MAX, Parts, RECORD_HEADER_LEN, Record},
+    mark::{Mark, MarkFile},
+    record::{Header, Lsn, PAYLOAD_BYTES_MAX, Parts, RECORD_HEADER_LEN, Record, ReplicaId},
     unreadable,
 };
 use crate::{
@@ -95,7 +96,7 @@ struct Shared {
     /// Wakes the threads that wait for a sync.
     done: Condvar,
     /// Serialises syncs, including inline ones.
-    syncing: Mutex<()>,
+    syncing: Mutex<MarkFile>,
     written: AtomicU64,
     synced: AtomicU64,
     syncs: AtomicU64,
@@ -114,6 +115,9 @@ struct State {
     chain: u32,
     boot_epoch: u32,
     next_sequence: u64,
+    /// The replica whose records move the mark outside the journal, and where the next sync must put that mark.
+    marked_replica: Option<ReplicaId>,
+    due_mark: Option<Lsn>,
     /// Files written since the last sync, oldest first.
     dirty: Vec<SharedFile>,
     waiting: VecDeque<(Lsn, Completion)>,
@@ -153,6 +157,8 @@ impl Journal {
             chain: start.chain,
             boot_epoch: start.boot_epoch,
             next_sequence: start.next_sequence,
+            marked_replica: None,
+            due_mark: None,
             dirty: Vec::new(),
             waiting: VecDeque::new(),
             live: start.parts,
@@ -177,7 +183,7 @@ impl Journal {
             state: Mutex::new(state),
             work: Condvar::default(),
             done: Condvar::default(),
-            syncing: Mutex::new(()),
+            syncing: Mutex::default(),
             written: AtomicU64::new(start.end.0),
             synced: AtomicU64::new(start.end.0),
             syncs: AtomicU64::new(0),
@@ -265,6 +271,11 @@ impl Journal {
             Some(failed) => on_failure(Err(failed)),
             None => state.on_failure = Some(on_failure),
         }
+    }
+
+    /// Treats this replica's records like votes: each costs a second sync, and a torn tail leaves no doubt about them.
+    pub(crate) fn mark_records_of(&self, replica: ReplicaId) {
+        self.0.lock().marked_replica = Some(replica);
     }
 
     /// The position after the last written record.
@@ -448,6 +459,12 @@ impl Shared {
         }
         state.position += len;
         (state.end, state.chain) = (end, previous);
+        if records
+            .iter()
+            .any(|Parts { header, .. }| header.is_vote() || state.marked_replica == Some(ReplicaId(header.replica)))
+        {
+            state.due_mark = Some(end);
+        }
         Ok(())
     }
 
@@ -512,17 +529,22 @@ impl Shared {
 
     /// Syncs everything written so far and runs the waiting callbacks.
     fn sync_once(&self) -> Result<(), JournalError> {
-        let _one = self.syncing.lock();
-        let (dirty, upto) = {
+        let mut mark_file = self.syncing.lock();
+        let (dirty, upto, mark) = {
             let mut state = self.lock();
             state.check()?;
-            (std::mem::take(&mut state.dirty), state.end)
+            let mark = state.due_mark.take().map(|end| Mark {
+                boot_epoch: state.boot_epoch,
+                end,
+                replica: state.marked_replica,
+            });
+            (std::mem::take(&mut state.dirty), state.end, mark)
         };
-        for file in &dirty {
-            if let Err(error) = self.sync_times.time(|| file.sync_data()) {
-                let error = JournalError::Io { path: self.dir.clone(), cause: error };
-                return Err(self.fail(self.lock(), "sync", error));
-            }
+        let synced = dirty.iter().try_for_each(|file| self.sync_times.time(|| file.sync_data()));
+        if let Err(cause) =
+            synced.and_then(|()| mark.map_or(Ok(()), |mark| mark_file.write(&self.disk, &self.dir, mark)))
+        {
+            return Err(self.fail(self.lock(), "sync", JournalError::Io { path: self.dir.clone(), cause }));
         }
         self.syncs.fetch_add(1, Ordering::Relaxed);
         let ready: Vec<Completion> = {

@@ -43,6 +43,7 @@ mod scan;
 mod scrub;
 mod sealed;
 mod segment;
+mod surplus;
 mod tail;
 mod timestamp;
 mod transactions;
@@ -71,6 +72,7 @@ pub use producer_state::{ProducerConditions, ProducerInfo, SequenceCheck, Verifi
 pub use read::{FileSlice, ReadSlices};
 pub use scan::{FrameScan, ScanItem};
 pub use scrub::{CorruptRange, ScrubMark, ScrubProgress, SegmentScrub, Suspect};
+pub(crate) use surplus::SurplusFrame;
 pub use timestamp::TimestampOffset;
 pub use txn_index::AbortedTransaction;
 pub use walk::{FrameWalk, WalkedFrame};

@@ -4,8 +4,10 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{partition::Partition, partitions::Partitions, presence::ExpectedReplica};
-use crate::metadata::Format;
-use crate::raft::{NodeId, RaftGroupError, RaftGroups, Role};
+use crate::{
+    metadata::Format,
+    raft::{NodeId, RaftGroupError, RaftGroups, Role},
+};
 
 /// The delay before the start of a Raft group is retried.
 const RETRY_EVERY: Duration = Duration::from_secs(5);
@@ -134,5 +136,17 @@ impl Partition {
         }
         // A Raft group of one is started first, and converted once it has elected its member.
         *presence != ExpectedReplica::Solo || matches!(self.role(), Role::Solo { .. })
+    }
+}
+
+impl Partitions {
+    /// Returns the Raft groups of a broker that is part of a cluster.
+    pub(crate) fn raft_groups(&self) -> Option<&RaftGroups> {
+        self.groups.get()
+    }
+
+    /// Returns the number that distinguishes this start of the broker from its others.
+    pub(crate) fn boot_epoch(&self) -> i32 {
+        self.storage.boot_epoch()
     }
 }

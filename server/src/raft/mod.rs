@@ -31,7 +31,7 @@ mod storage;
 
 pub use commit::{CommitListener, VisibleData};
 pub use condition::AppendCondition;
-pub(crate) use consensus::SessionConfig;
+pub(crate) use consensus::{AbsentVoters, SessionConfig};
 pub use consensus::{
     FollowerStatus, Lane, MemberProgress, Proposal, ProposalOutcome, RaftGroupError, RaftGroupStatus, RaftGroupTiming,
     RaftGroups, RaftTransport, RaftTransportError, ReplicationWaitError, ServeError, ThrottleKind, Throttles,

@@ -67,7 +67,11 @@ impl ClusterState {
             add(false, "under-replicated", format!("a replica is not in sync in {names}; stop no further broker"));
         }
         for (kind, line) in self.descriptions.problem_lines() {
-            add([kind::DISK, kind::DAMAGE, kind::MISSING_PARTITIONS, kind::LOSS].contains(&kind), kind, line);
+            add(
+                [kind::DISK, kind::DAMAGE, kind::MISSING_PARTITIONS, kind::LOSS, kind::RECOVERY].contains(&kind),
+                kind,
+                line,
+            );
         }
         all.shared_sort_by_key(|one| !one.urgent);
         all

@@ -80,6 +80,7 @@ pub(super) mod pause_commits;
 pub(super) mod produce;
 pub(super) mod receive_records;
 pub(super) mod redrive_records;
+pub(super) mod release_partitions;
 pub(super) mod remove_raft_voter;
 pub(super) mod report_mirrored;
 pub(super) mod restore_append;

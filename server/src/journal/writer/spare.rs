@@ -10,6 +10,7 @@ use crate::{
     journal::{
         error::JournalError,
         file::{FILE_HEADER_LEN, JournalFile, at, path_of, temporary_path_of},
+        former,
         record::Lsn,
         unreadable,
     },
@@ -120,6 +121,8 @@ impl Shared {
         }
         let mut renamed = Vec::new();
         for file in freed {
+            // A file that is in its first use has none.
+            let _ = self.disk.remove_file(&former::path_beside(&file.path));
             if file.len < self.config.file_bytes_max || self.lock().spare.len() + renamed.len() >= SPARE_FILES_MAX {
                 at(&file.path, self.disk.remove_file(&file.path))?;
                 continue;
@@ -130,7 +133,11 @@ impl Shared {
             at(&file.path, file.file.sync_data())?;
             let path = path_of(&self.dir, sequence);
             at(&path, self.disk.rename(&file.path, &path))?;
-            renamed.push(JournalFile { sequence, path, ..file });
+            let file = JournalFile { sequence, path, ..file };
+            if let Err(cause) = file.note_former(&self.disk) {
+                tracing::debug!(path = %file.path.display(), %cause, "a torn write to this file will look like damage");
+            }
+            renamed.push(file);
             sequence += 1;
         }
         // A file may be used only once its new name is durable.

@@ -117,7 +117,12 @@ impl Cluster {
             loaded_max: self.config.loaded_members_max,
             random: self.random.clone(),
         };
-        let groups = RaftGroups::with_sessions(Arc::new(self.links.clone()), RaftGroupTiming::default(), sessions)?;
+        let groups = RaftGroups::with_sessions(
+            Arc::new(self.links.clone()),
+            RaftGroupTiming::with_lease_ms(self.config.lease_ms),
+            sessions,
+        )?;
+        self.config.recovery_wait.inspect(|wait| groups.release_after(*wait));
         partitions.join_groups(groups.clone());
         let links = self.links.clone();
         let modules =

@@ -19,7 +19,6 @@ use crate::{
     transport::{AdmissionError, CallError, Lane, PeerTls, Transport},
 };
 
-const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A cluster calls a missing member at least twice in this time.
 const LISTEN_BEFORE_FORMING: Duration = Duration::from_millis(2500);
@@ -68,7 +67,7 @@ pub(in crate::node) async fn discover_cluster(
     }
     let mut last_logged = Instant::now();
     loop {
-        let responses = ask(transport, &voters, properties.node_id).await?;
+        let responses = ask(transport, config, &voters, properties.node_id).await?;
         let (cluster_id, quorum, incarnation) = match decide(properties.node_id, &own, &voters, &responses) {
             Verdict::Form(quorum) => (given_id.clone().unwrap_or_else(|| random_id(random)), quorum, 0),
             Verdict::Formed { cluster_id, quorum } => (cluster_id, quorum, 0),
@@ -134,10 +133,15 @@ pub(in crate::node) fn hello(storage: &Storage, config: &ClusterConfig) -> Hello
     }
 }
 
-async fn ask(transport: &Transport, voters: &[i32], node_id: i32) -> Result<BTreeMap<i32, Hello>, StartError> {
+async fn ask(
+    transport: &Transport,
+    config: &ClusterConfig,
+    voters: &[i32],
+    node_id: i32,
+) -> Result<BTreeMap<i32, Hello>, StartError> {
     let others = voters.iter().copied().filter(|id| *id != node_id);
     let calls = others.map(|id| {
-        let response = transport.call(id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], HELLO_TIMEOUT);
+        let response = transport.call(id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], config.lease());
         async move { (id, response.await) }
     });
     let mut responses = BTreeMap::new();
@@ -178,7 +182,7 @@ pub(in crate::node) async fn foreign_cluster(
     loop {
         let mut foreign = Vec::new();
         for id in &others {
-            let calls = transport.call(*id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], HELLO_TIMEOUT);
+            let calls = transport.call(*id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], config.lease());
             match calls.await {
                 // A voter that is still waiting has an empty cluster id.
                 Err(CallError::NotAdmitted { why: AdmissionError::Cluster { theirs }, .. }) if !theirs.is_empty() => {

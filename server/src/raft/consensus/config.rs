@@ -20,6 +20,8 @@ impl openraft::RaftTypeConfig for RaftTypes {
     type R = ();
     type NodeId = NodeId;
     type Node = openraft::EmptyNode;
+    type Membership = RaftMembership;
+    type MembershipEdit = openraft::ChangeMembers<NodeId, openraft::EmptyNode>;
     type Term = u64;
     /// A term has at most one leader, so the term can serve as the leader epoch.
     type LeaderId = leader_id_std::LeaderId<u64, NodeId>;
@@ -64,6 +66,16 @@ pub struct RaftGroupTiming {
 }
 
 impl RaftGroupTiming {
+    /// Derives all timeouts from the length of the lease.
+    pub(crate) fn with_lease_ms(lease_ms: u64) -> Self {
+        Self { heartbeat_ms: lease_ms / 2, election_ms_min: lease_ms * 3 / 4, election_ms_max: lease_ms }
+    }
+
+    /// Stretches a delay that suits the default timeouts, if these are longer.
+    pub(crate) fn stretch(self, delay: std::time::Duration) -> std::time::Duration {
+        delay.mul_f64(self.lease().div_duration_f64(Self::default().lease()).max(1.0))
+    }
+
     /// The time between two heartbeats of a session between brokers.
     pub(super) fn session_interval(self) -> std::time::Duration {
         self.lease() / 4
@@ -77,18 +89,17 @@ impl RaftGroupTiming {
 
 impl Default for RaftGroupTiming {
     fn default() -> Self {
-        Self { heartbeat_ms: 500, election_ms_min: 750, election_ms_max: 1000 }
+        Self::with_lease_ms(1000)
     }
 }
 
-/// Derives the configuration of an instance that `watch` times. `continues` is for a leader whose instance was unloaded.
-pub(super) fn without_timers(ticking: &Config, continues: bool) -> Arc<Config> {
+/// Derives the configuration of an instance that `watch` times.
+pub(super) fn without_timers(ticking: &Config) -> Arc<Config> {
     Arc::new(Config {
         // An idle leader has no lease, and must get one at once for the next record.
         quorum_loss_probe_interval: None,
-        enable_leader_restore: if continues { Some(true) } else { ticking.enable_leader_restore },
         // A new session with the follower's broker ends the pause.
-        backoff: "200ms 400ms 800ms 1600ms".to_owned(),
+        backoff: Some("200ms 400ms 800ms 1600ms".to_owned()),
         ..ticking.clone()
     })
 }
@@ -109,7 +120,7 @@ pub(super) fn config(timing: RaftGroupTiming) -> Result<Arc<Config>, ConfigError
         // A leader that has lost its quorum stays silent for this long, so that its heartbeats do not prevent an
         // election.
         quorum_loss_probe_interval: Some(2 * timing.election_ms_max),
-        // A restarted leader could otherwise reuse the index of an entry that its followers have committed.
+        // A former leader would campaign without a pre-vote, even with an unconfirmed log.
         enable_leader_restore: Some(false),
         // Entries that a follower lost under write caching are sent again. Incarnations protect against lost votes.
         allow_log_reversion: Some(true),
@@ -131,9 +142,8 @@ pub(super) fn config(timing: RaftGroupTiming) -> Result<Arc<Config>, ConfigError
 #[cfg(any(test, feature = "test-hooks"))]
 fn planted(config: Config) -> Config {
     use crate::os::planted::Bug;
-    let enable_leader_restore = Some(Bug::LeaderRestored.is_planted());
     let allow_log_reversion = Some(!Bug::LostEntriesNotRepaired.is_planted());
-    Config { enable_leader_restore, allow_log_reversion, ..config }
+    Config { allow_log_reversion, ..config }
 }
 
 #[cfg(test)]

@@ -14,16 +14,17 @@
 //!   may have acknowledged. It may acknowledge that leader's appends before that, since acknowledging an entry implies
 //!   holding all earlier ones. But the truncated data may be a vote that has elected a successor, whose entries would
 //!   later replace what this leader commits. Therefore every voter must have reported first, and no log may end in a
-//!   later term. After [`ABSENT_VOTER_WAIT`], the leader's report suffices.
+//!   later term.
 //! * *Without a leader.* A majority must still be able to elect one, or the group would never recover from a power cut
 //!   on all brokers. Once every voter has reported the end of its log, the member votes for any candidate whose log is
 //!   at least as long as the longest one reported. An entry therefore survives the corruption of one copy. The member
-//!   first abstains in the highest term that was reported, because its lost vote may have been cast there. After
-//!   [`ABSENT_VOTER_WAIT`], reports from a majority suffice, and the broker logs this. That can lose an entry whose
-//!   only copies are on an absent voter and, corrupted, on this member: a double fault, which three replicas do not
-//!   tolerate anyway.
-//! * *Remaining risk.* A truncated vote is forgotten unless its whole header survived. This matters only if the
-//!   candidate is still collecting votes after a leader has confirmed this member, or is absent for that long.
+//!   first abstains in the highest term that was reported, because its lost vote may have been cast there.
+//! * *With absent voters.* After [`ABSENT_VOTER_WAIT`], the reports of a leader or a majority suffice if they remove the
+//!   member's [`Doubt`]. A leader does unless a vote may be lost. A log does if it reaches the last entry that may be
+//!   lost, which is Raft's own rule for a vote. A majority of confirmed voters always does. Otherwise the member waits
+//!   until it is released.
+//! * *Remaining risk.* A vote is forgotten if damage has made its header unreadable. This matters only if the candidate
+//!   is still collecting votes after a leader has confirmed this member.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -44,6 +45,7 @@ use tokio::{
 
 use super::{
     config::{LogId, Vote},
+    doubt::Doubt,
     groups::{RaftGroup, RaftGroups},
     member::log_id,
     message::{self, Head, Kind, LogEndReport},
@@ -64,13 +66,14 @@ use crate::{
 /// The minimum and maximum pause between two rounds of queries.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// How long to wait for unresponsive voters while there is no leader.
+/// How long even a member without a doubt waits for all voters. That covers a disk that has dropped a synced write.
 const ABSENT_VOTER_WAIT: Duration = Duration::from_secs(10);
 
 /// Tracks whether a member may vote and acknowledge entries.
 #[derive(Debug)]
 pub(super) struct Confirmation {
     whole: AtomicBool,
+    is_released: AtomicBool,
     state: Mutex<ConfirmationState>,
     /// Signalled when a request arrives from a leader that has not been queried yet.
     called: Notify,
@@ -91,7 +94,19 @@ enum ConfirmationState {
 impl Confirmation {
     pub fn new(whole: bool) -> Self {
         let (state, callers) = (Mutex::new(ConfirmationState::Cut), Mutex::default());
-        Self { whole: AtomicBool::new(whole), state, called: Notify::new(), callers }
+        Self {
+            whole: AtomicBool::new(whole),
+            is_released: AtomicBool::new(false),
+            state,
+            called: Notify::new(),
+            callers,
+        }
+    }
+
+    /// Ends the wait for all voters.
+    pub fn end_patience(&self) {
+        self.is_released.store(true, Ordering::Release);
+        self.called.notify_one();
     }
 
     /// Whether the log is known to be complete.
@@ -166,6 +181,26 @@ fn evaluate(own: LocalMember, voters: &[Vec<NodeId>], accounts: &BTreeMap<NodeId
     Verdict::Wait { missing: everyone.into_iter().filter(|node| !has_reported(node)).count() }
 }
 
+/// Whether a verdict is safe although some voters have not reported.
+fn is_proven(
+    verdict: &Verdict,
+    doubt: Doubt,
+    voters: &[Vec<NodeId>],
+    accounts: &BTreeMap<NodeId, LogEndReport>,
+) -> bool {
+    // Every election and every commit has included one of these.
+    let has_confirmed_majority = |term_max: u64| {
+        let is_confirmed =
+            |node: &&NodeId| accounts.get(node).is_some_and(|account| account.whole && account.term <= term_max);
+        !voters.is_empty() && voters.iter().all(|voters| voters.iter().filter(is_confirmed).count() * 2 >= voters.len())
+    };
+    match *verdict {
+        Verdict::LeaderKnown { term, .. } => doubt < Doubt::Anything || has_confirmed_majority(term),
+        Verdict::Compared { last } => doubt <= Doubt::up_to(last) || has_confirmed_majority(u64::MAX),
+        Verdict::Wait { .. } => true,
+    }
+}
+
 /// Whether a log has an entry.
 fn holds(log: &Log, purged: Option<LogId>, id: Option<LogId>) -> bool {
     let Some(id) = id.filter(|id| Some(*id) > purged) else { return true };
@@ -178,6 +213,14 @@ impl Replica {
     /// Whether the log may have lost its tail.
     pub(super) fn is_unconfirmed(&self) -> bool {
         self.read().member.as_ref().is_some_and(|member| member.unconfirmed)
+    }
+
+    fn doubt(&self) -> Doubt {
+        self.read().member.as_ref().map_or(Doubt::Anything, |member| member.doubt)
+    }
+
+    pub(super) fn limit_doubt(&self, most: Doubt) {
+        self.write().member.iter_mut().for_each(|member| member.doubt = member.doubt.min(most));
     }
 
     /// Reports the end of the log to another member. Returns `None` if the log is unusable.
@@ -233,6 +276,16 @@ struct ConfirmationTask {
 
 impl ConfirmationTask {
     async fn run(self) {
+        let has_doubt = self.replica.doubt() > Doubt::Nothing;
+        self.query_until_confirmed().await;
+        self.group.groups().inspect(|groups| drop(groups.waits().waiting.lock().remove(&self.key)));
+        if has_doubt {
+            // Only a checkpoint records the confirmation, and the next start would have the same doubt without it.
+            self.replica.shared.scheduler.request();
+        }
+    }
+
+    async fn query_until_confirmed(&self) {
         let (mut since, mut pause) = (Instant::now(), PAUSE_MIN);
         tracing::warn!(
             replica = self.replica.id.0,
@@ -241,7 +294,7 @@ impl ConfirmationTask {
         );
         while let (Some(groups), true) = (self.group.groups(), self.is_current()) {
             let before = *self.group.trust.state.lock();
-            match self.round(&groups, since.elapsed() < ABSENT_VOTER_WAIT).await {
+            match self.round(&groups, since.elapsed()).await {
                 None => return,
                 Some(Verdict::Wait { .. }) => {}
                 Some(_) => since = Instant::now(),
@@ -261,7 +314,7 @@ impl ConfirmationTask {
     }
 
     /// Runs one round of queries. Returns `None` once the member is confirmed or has become unusable.
-    async fn round(&self, groups: &RaftGroups, waits_for_all: bool) -> Option<Verdict> {
+    async fn round(&self, groups: &RaftGroups, waited: Duration) -> Option<Verdict> {
         let voters = voters(&self.replica);
         let mut requested: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
         requested.append(&mut self.group.trust.callers.lock());
@@ -275,22 +328,26 @@ impl ConfirmationTask {
             return None;
         }
         let mut verdict = evaluate(own, &voters, &accounts, true);
-        if let (Verdict::Wait { missing }, false) = (&verdict, waits_for_all) {
-            let missing = *missing;
-            verdict = evaluate(own, &voters, &accounts, false);
-            if !matches!(verdict, Verdict::Wait { .. }) {
-                tracing::warn!(
-                    replica = self.replica.id.0,
-                    log = self.replica.with_log(|log| log.dir().display().to_string()).ok(),
-                    missing,
-                    "some voters are not responding, so this replica continues without comparing their logs; if its \
-                     journal was damaged, only they may have the last acknowledged records, so copy their data \
-                     directories before they start"
-                );
+        let mut awaited = BTreeSet::new();
+        if matches!(verdict, Verdict::Wait { .. }) {
+            let of_some = evaluate(own, &voters, &accounts, false);
+            if !is_proven(&of_some, self.replica.doubt(), &voters, &accounts) {
+                let absent = voters.iter().flatten().filter(|node| **node != own.node && !accounts.contains_key(node));
+                awaited.extend(absent.map(|node| node.broker()));
+            } else if waited >= ABSENT_VOTER_WAIT || self.group.trust.is_released.load(Ordering::Acquire) {
+                if !has_waited && !matches!(of_some, Verdict::Wait { .. }) {
+                    tracing::info!(
+                        replica = self.replica.id.0,
+                        "some voters are not responding, and this replica continues without them"
+                    );
+                }
+                verdict = of_some;
             }
         }
+        self.wait_for(groups, awaited, waited);
         match verdict {
             Verdict::LeaderKnown { term, last } => {
+                self.replica.limit_doubt(Doubt::up_to(last));
                 self.follow(term, last);
                 if let Some(leader) = accounts.iter().find(|(_, account)| account.leads && account.term == term)
                     && self.is_filled().await
@@ -306,6 +363,7 @@ impl ConfirmationTask {
                     return Some(Verdict::Wait { missing: 0 });
                 }
                 *self.group.trust.state.lock() = ConfirmationState::Compared { last };
+                self.replica.limit_doubt(Doubt::up_to(last));
                 self.group.allow_elections(own.account.last >= last);
             }
             Verdict::Wait { .. } => {}
@@ -313,12 +371,34 @@ impl ConfirmationTask {
         Some(verdict)
     }
 
+    /// Publishes the brokers without which this member cannot continue.
+    fn wait_for(&self, groups: &RaftGroups, brokers: BTreeSet<i32>, waited: Duration) {
+        if brokers.is_empty() {
+            return drop(groups.waits().waiting.lock().remove(&self.key));
+        }
+        if groups.waits().waiting.lock().insert(self.key, brokers.clone()).is_none() {
+            let way_out = match groups.sessions().config.ticking == Some(self.key) {
+                true => "start this broker once with tidemark.recovery.wait.ms=10000",
+                false => "run `tidemark partition release`",
+            };
+            tracing::warn!(
+                log = self.replica.with_log(|log| log.dir().display().to_string()).ok(),
+                ?brokers,
+                "this replica waits for brokers that may have the only copy of acknowledged records; start them, or if \
+             their data are lost, {way_out}"
+            );
+        }
+        if groups.waits().timeout.get().is_some_and(|timeout| waited >= *timeout) {
+            groups.release(self.key);
+        }
+    }
+
     /// Uses up this member's vote in `term` by giving it to nobody. Returns whether that is durable.
     async fn abstain(&self, term: u64, last: Option<LogId>) -> bool {
         let Ok(raft) = self.group.raft().await else { return false };
         let mut request = VoteRequest::new(Vote::new(term, NodeId::UNKNOWN), last);
         // A former leader's lease must not delay this.
-        request.leadership_transfer = true;
+        request.leadership_transfer_from = self.replica.read().member.as_ref().and_then(|member| member.vote);
         raft.vote(request).await.is_ok_and(|response| response.vote_granted)
     }
 

@@ -4,7 +4,6 @@ use std::fmt;
 
 use bytes::Bytes;
 use openraft::{
-    EmptyNode,
     entry::{RaftEntry, RaftPayload},
     vote::leader_id_std::CommittedLeaderId,
 };
@@ -18,7 +17,7 @@ use super::{
 };
 use crate::{
     log::{ALONE, IndexedFrame, InternalKind},
-    raft::{condition::AppendCondition, error::ReplicaError, node_id::NodeId, replica::BatchPosition},
+    raft::{condition::AppendCondition, error::ReplicaError, replica::BatchPosition},
 };
 
 /// The code of the command that advances the log start offset.
@@ -188,10 +187,6 @@ impl RaftEntry for Entry {
         (&self.leader, self.index)
     }
 
-    fn set_log_id(&mut self, new: LogId) {
-        (self.leader, self.index) = (new.leader_id, new.index);
-    }
-
     fn get_membership(&self) -> Option<RaftMembership> {
         self.payload.get_membership()
     }
@@ -215,8 +210,7 @@ impl Payload {
 
 impl RaftPayload for Payload {
     type D = RaftCommand;
-    type NodeId = NodeId;
-    type Node = EmptyNode;
+    type Membership = RaftMembership;
 
     fn blank() -> Self {
         Self::Blank

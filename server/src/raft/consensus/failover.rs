@@ -47,7 +47,7 @@ impl RaftGroups {
                 sleep_until(begin + candidate.wait).await;
                 candidate.try_to_lead(broker).await;
             }
-            begin += ROUND;
+            begin += self.timing().stretch(ROUND);
             sleep_until(begin).await;
             candidates.retain_mut(|candidate| candidate.is_still_needed(broker));
         }
@@ -84,7 +84,7 @@ fn wait(group: &RaftGroup, replica: &Replica, gone: i32) -> Option<Duration> {
     let first = usize::try_from(number % others.len() as u64).unwrap_or(0);
     let turn = (place + others.len() - first) % others.len();
     let spread = Duration::from_millis(number.wrapping_mul(7) % SPREAD_MS);
-    Some(TURN * u32::try_from(turn).unwrap_or(u32::MAX) + spread)
+    Some(group.timing.stretch(TURN) * u32::try_from(turn).unwrap_or(u32::MAX) + spread)
 }
 
 impl RaftGroup {

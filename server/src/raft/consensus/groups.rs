@@ -16,6 +16,7 @@ use super::{
     caught_up::{CatchUpTimes, InSyncCount},
     config::{self, Raft, RaftGroupTiming},
     confirm::{self, Confirmation},
+    doubt::Waits,
     instance::Slot,
     lease_queue::LeaseQueue,
     pending::PendingProposals,
@@ -123,14 +124,15 @@ impl WeakGroups {
 
 struct Shared {
     transport: Arc<dyn RaftTransport>,
-    /// For instances with timers, without them, and for a leader that continues.
-    configs: [Arc<Config>; 3],
+    /// For instances with timers and without them.
+    configs: [Arc<Config>; 2],
     sessions: Arc<Sessions>,
     timing: RaftGroupTiming,
     copies: Arc<CatchUpLimits>,
     running: RwLock<HashMap<ReplicaKey, RunningGroup>>,
     /// Local members that are not running although a leader has sent them requests.
     missed: Mutex<HashMap<ReplicaKey, NodeId>>,
+    waits: Waits,
 }
 
 /// A Raft group and its local replica.
@@ -163,10 +165,18 @@ impl RaftGroups {
     ) -> Result<Self, RaftGroupError> {
         let config = config::config(timing).map_err(|error| RaftGroupError::Refused(error.to_string()))?;
         let (copies, running, missed) = (Arc::default(), RwLock::default(), Mutex::default());
-        let configs =
-            [Arc::clone(&config), config::without_timers(&config, false), config::without_timers(&config, true)];
+        let configs = [Arc::clone(&config), config::without_timers(&config)];
         let sessions = Arc::new(Sessions::new(sessions));
-        Ok(Self(Arc::new(Shared { transport, configs, sessions, timing, copies, running, missed })))
+        Ok(Self(Arc::new(Shared {
+            transport,
+            configs,
+            sessions,
+            timing,
+            copies,
+            running,
+            missed,
+            waits: Waits::default(),
+        })))
     }
 
     /// Sets the replication throttles of all groups.
@@ -213,6 +223,10 @@ impl RaftGroups {
             groups: self.downgrade(),
             in_sync: InSyncCount::default(),
         });
+        if self.0.sessions.config.ticking == Some(group.key) {
+            // Without the metadata, no broker could start and take an operator's decision.
+            replica.shared.journal.mark_records_of(replica.id);
+        }
         if !is_sole_voter {
             // A leader gets time to register.
             group.standing.lock().campaign_at += group.election_timeout() + group.turn(replica, -1);
@@ -279,12 +293,16 @@ impl RaftGroups {
         &self.0.sessions
     }
 
+    pub(super) fn waits(&self) -> &Waits {
+        &self.0.waits
+    }
+
     pub(super) fn downgrade(&self) -> WeakGroups {
         WeakGroups(Arc::downgrade(&self.0))
     }
 
-    pub(super) fn config(&self, ticks: bool, continues: bool) -> Arc<Config> {
-        Arc::clone(&self.0.configs[if ticks { 0 } else { 1 + usize::from(continues) }])
+    pub(super) fn config(&self, ticks: bool) -> Arc<Config> {
+        Arc::clone(&self.0.configs[usize::from(!ticks)])
     }
 
     pub(super) fn timing(&self) -> RaftGroupTiming {

@@ -1,19 +1,20 @@
 //! Loads a member's openraft instance when it is needed, and unloads it when it is idle.
 //!
-//! An instance takes 200 KB, and up to 1 MB once its queues have been used. Everything that it knows is also in the log and
-//! in `member`, so to a follower an unload is like a restart. A leader continues in its term, which is safe here and not
-//! after a restart: its log has lost nothing. `watch` decides when to unload.
+//! Everything that an instance knows is also in the log and in `member`. openraft takes each load for a restart, so this
+//! file corrects two of its conclusions: a leader continues in its term, and a follower whose lease is over gets no new
+//! one. `watch` decides when to unload.
 
 use std::sync::{Arc, atomic::Ordering};
 
 use futures_util::FutureExt;
+use openraft::raft::VoteRequest;
 use tokio::{
     sync::oneshot,
     time::{Duration, Instant, sleep},
 };
 
 use super::{
-    config::Raft,
+    config::{Raft, Vote},
     groups::{RaftGroup, RaftGroupError},
     peer::Network,
     serve::{ResponseFuture, ServeError, poll_once},
@@ -97,15 +98,18 @@ impl RaftGroup {
     /// Creates an instance from the log. It does nothing until [`Self::run_instance`].
     pub(super) async fn build(self: &Arc<Self>, replica: &Arc<Replica>) -> Result<Raft, RaftGroupError> {
         let groups = self.groups().ok_or(RaftGroupError::NotRunning)?;
-        let continues = self.has_run.load(Ordering::Acquire) && matches!(replica.role(), Role::Leader { .. });
         let ticks = !self.is_watched();
-        self.standing.lock().has_ticking_config = ticks;
+        let has_no_lease = {
+            let mut standing = self.standing.lock();
+            standing.has_ticking_config = ticks;
+            std::mem::take(&mut standing.is_electing)
+        };
         let network = Network::of(self, &groups);
         let (store, machine) = (LogStore(Arc::clone(replica)), MemberStateMachine(Arc::clone(replica)));
-        replica.set_loading(true);
+        replica.set_loading(true, has_no_lease);
         // The future is large, and needed only now.
-        let built = Box::pin(Raft::build(self.node, groups.config(ticks, continues), network, store, machine)).await;
-        replica.set_loading(false);
+        let built = Box::pin(Raft::build(self.node, groups.config(ticks), network, store, machine)).await;
+        replica.set_loading(false, false);
         // openraft refuses votes until the clock has moved, which takes a while where it is coarse.
         let built_at = Instant::now();
         if Instant::now() == built_at {
@@ -114,18 +118,48 @@ impl RaftGroup {
         built.map_err(|error| RaftGroupError::Storage(error.to_string()))
     }
 
+    /// Takes note that an election needs the instance. A new one would refuse votes for a whole lease, although the
+    /// leader has been silent for longer.
+    pub(super) fn note_election(&self) {
+        let is_loaded = self.loaded().is_some();
+        let mut standing = self.standing.lock();
+        standing.is_electing = !is_loaded && standing.heard.unwrap_or(self.started).elapsed() >= self.timing.lease();
+    }
+
+    /// Returns the request that makes a new instance the leader of its term again. This is safe after an unload, which
+    /// loses no entry, and not after a restart.
+    fn continuation(&self) -> Option<VoteRequest<super::config::RaftTypes>> {
+        let replica = self.replica.upgrade()?;
+        let continues = self.has_run.load(Ordering::Acquire) && matches!(replica.role(), Role::Leader { .. });
+        #[cfg(any(test, feature = "test-hooks"))]
+        let continues = continues || crate::os::planted::Bug::LeaderRestored.is_planted();
+        let is_own = |vote: &Vote| continues && vote.committed && vote.leader_id.voted_for == self.node;
+        let vote = replica.read().member.as_ref()?.vote.filter(is_own)?;
+        Some(VoteRequest::new(vote, replica.account(self)?.last))
+    }
+
+    /// Lets openraft's timers run, unless `watch` takes their place.
+    pub(super) fn set_timers(&self, raft: &Raft) {
+        raft.runtime_config().elect(self.may_elect.load(Ordering::Acquire) && !self.is_watched());
+        raft.runtime_config().tick(!self.is_watched());
+    }
+
     /// Starts an instance and hands it to the waiters, unless the group has stopped in the meantime.
     pub(super) fn run_instance(self: &Arc<Self>, raft: Raft) {
+        let continuation = self.continuation();
         let mut slot = self.slot.lock();
         let waiters = match &mut *slot {
             Slot::Stopped => return,
             Slot::Changing(waiters) => std::mem::take(waiters),
             Slot::Unloaded | Slot::Loaded(_) => Vec::new(),
         };
-        raft.runtime_config().elect(self.may_elect.load(Ordering::Acquire));
-        raft.runtime_config().tick(!self.is_watched());
+        self.set_timers(&raft);
         raft.run();
         let raft = Arc::new(raft);
+        if let Some(request) = continuation {
+            // One poll puts the request into openraft's queue, ahead of the waiters.
+            drop(tokio::task::unconstrained(raft.vote(request)).now_or_never());
+        }
         waiters.into_iter().for_each(|waiter| waiter(Ok(Arc::clone(&raft))));
         *slot = Slot::Loaded(raft);
         drop(slot);
@@ -195,7 +229,7 @@ impl RaftGroup {
         let slot = self.slot.lock();
         let before = self.may_elect.swap(allowed, Ordering::AcqRel);
         if let Slot::Loaded(raft) = &*slot {
-            raft.runtime_config().elect(allowed);
+            self.set_timers(raft);
         }
         drop(slot);
         if allowed && !before {
@@ -210,9 +244,9 @@ impl Replica {
         self.group.load().as_ref().is_some_and(|current| Arc::ptr_eq(current, group))
     }
 
-    fn set_loading(&self, is_loading: bool) {
+    fn set_loading(&self, is_loading: bool, has_no_lease: bool) {
         if let Some(member) = &mut self.write().member {
-            member.is_loading = is_loading;
+            (member.is_loading, member.has_no_lease) = (is_loading, has_no_lease);
         }
     }
 }

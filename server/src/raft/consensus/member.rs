@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use super::{
     batch_cache::CachedBatch,
     config::{LogId, RaftMembership, StoredMembership, Vote},
+    doubt::Doubt,
     entry::{Effect, Frame},
     membership,
     unknown_producers::UnknownProducers,
@@ -28,6 +29,8 @@ type SavedVote = (u64, u64, bool);
 pub struct RecoveredMember {
     pub vote: Option<SavedVote>,
     pub kept: MemberCheckpoint,
+    /// What the member may have lost, if it is unconfirmed.
+    pub doubt: Doubt,
 }
 
 impl RecoveredMember {
@@ -35,7 +38,7 @@ impl RecoveredMember {
     pub fn new(node: NodeId, first: Option<Vec<u8>>) -> Self {
         let memberships = first.map(|words| (0, 0, words)).into_iter().collect();
         let kept = MemberCheckpoint { node: node.as_u64(), memberships, ..MemberCheckpoint::default() };
-        Self { vote: None, kept }
+        Self { kept, ..Self::default() }
     }
 
     /// The latest epoch that the member knows.
@@ -105,10 +108,13 @@ pub struct RaftMember {
     pub snapshot: bool,
     /// An instance is being loaded, which needs only the snapshot's position and not its files.
     pub is_loading: bool,
+    /// That instance must not take the stored vote for a lease.
+    pub has_no_lease: bool,
     /// The member must never vote or acknowledge again. See `Replica::give_up`.
     pub given_up: bool,
     /// The log may have lost its tail. See [`confirm`](super::confirm).
     pub unconfirmed: bool,
+    pub doubt: Doubt,
     /// Callers that wait for a proposed log start offset to become durable here.
     pub log_start_waiters: Vec<(i64, oneshot::Sender<()>)>,
     /// The batches of unknown producers that this member rejected as the leader.
@@ -149,8 +155,10 @@ impl RaftMember {
             unapplied: VecDeque::new(),
             snapshot: purged.is_some(),
             is_loading: false,
+            has_no_lease: false,
             given_up: recovered.kept.given_up,
             unconfirmed: recovered.kept.unconfirmed,
+            doubt: recovered.doubt,
             log_start_waiters: Vec::new(),
             unknown_producers: UnknownProducers::default(),
         };
@@ -220,6 +228,7 @@ impl RaftMember {
             self.memberships.iter().map(|(id, members)| (id.index, epoch_of(id), membership::encode(members)));
         RecoveredMember {
             vote: self.vote.map(|vote| (vote.leader_id.term, vote.leader_id.voted_for.as_u64(), vote.committed)),
+            doubt: self.doubt,
             kept: MemberCheckpoint {
                 node: self.node.as_u64(),
                 given_up: self.given_up,

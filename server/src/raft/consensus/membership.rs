@@ -35,7 +35,7 @@ pub fn decode(words: &[u8]) -> Option<RaftMembership> {
     let configs: Option<Vec<BTreeSet<NodeId>>> = (0..rest.byte()?).map(|_| ids(&mut rest)).collect();
     let nodes: BTreeMap<NodeId, EmptyNode> = ids(&mut rest)?.into_iter().map(|id| (id, EmptyNode {})).collect();
     rest.is_empty().then_some(())?;
-    RaftMembership::new(configs?, nodes).ok()
+    RaftMembership::new(configs.filter(|configs| !configs.iter().any(BTreeSet::is_empty))?, nodes).ok()
 }
 
 fn ids(rest: &mut FieldReader<'_>) -> Option<BTreeSet<NodeId>> {

@@ -22,7 +22,7 @@ use openraft::{
     entry::RaftEntry,
     impls::leader_id_std::LeaderId,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+        AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
@@ -215,28 +215,33 @@ pub(super) fn read_append(fields: &mut Fields<'_>) -> Result<AppendEntriesReques
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 
-pub(super) fn append_response(response: &AppendEntriesResponse<RaftTypes>) -> Result<Bytes, MalformedMessage> {
+pub(super) fn append_response(response: &AppendResult<RaftTypes>) -> Bytes {
     let mut out = BytesMut::with_capacity(18);
     match response {
-        AppendEntriesResponse::Success => out.put_u8(0),
-        AppendEntriesResponse::Conflict => out.put_u8(1),
-        AppendEntriesResponse::HigherVote(vote) => {
+        Ok(_) => out.put_u8(0),
+        Err(AppendError::Conflict { log_id: _, hint: _ }) => out.put_u8(1),
+        Err(AppendError::HigherVote(vote)) => {
             out.put_u8(2);
             put_vote(&mut out, vote);
         }
-        AppendEntriesResponse::PartialSuccess(_) => {
-            return Err(MalformedMessage("an append was accepted only partially"));
-        }
     }
-    Ok(out.freeze())
+    out.freeze()
 }
 
-pub(super) fn read_append_response(bytes: &Bytes) -> Result<AppendEntriesResponse<RaftTypes>, MalformedMessage> {
+/// Decodes the response to an append of the entries after `before`, up to `last`.
+pub(super) fn read_append_response(
+    bytes: &Bytes,
+    before: Option<LogId>,
+    last: Option<LogId>,
+) -> Result<AppendResult<RaftTypes>, MalformedMessage> {
     let mut fields = Fields::new(bytes);
     let response = match fields.number::<u8>()? {
-        0 => AppendEntriesResponse::Success,
-        1 => AppendEntriesResponse::Conflict,
-        2 => AppendEntriesResponse::HigherVote(fields.vote()?),
+        0 => Ok(last),
+        1 => {
+            let log_id = before.ok_or(MalformedMessage("it reports a conflict at the start of the log"))?;
+            Err(AppendError::Conflict { log_id, hint: None })
+        }
+        2 => Err(AppendError::HigherVote(fields.vote()?)),
         _ => return Err(MalformedMessage("its kind is unknown")),
     };
     fields.end()?;
@@ -247,13 +252,23 @@ pub(super) fn vote(head: Head, request: &VoteRequest<RaftTypes>) -> Vec<Bytes> {
     let mut out = head.encode(48);
     put_vote(&mut out, &request.vote);
     put_log_id(&mut out, request.last_log_id.as_ref());
-    out.put_u8(request.leadership_transfer.into());
+    out.put_u8(request.leadership_transfer_from.is_some().into());
     vec![out.freeze()]
 }
 
-pub(super) fn read_vote(fields: &mut Fields<'_>) -> Result<VoteRequest<RaftTypes>, MalformedMessage> {
-    let mut request = VoteRequest::new(fields.vote()?, fields.log_id()?);
-    request.leadership_transfer = fields.flag()?;
+/// Decodes a vote request for a member whose vote is `own`. The message does not name the leader that has authorised a
+/// transfer, but its target campaigns in the very next term.
+pub(super) fn read_vote(
+    fields: &mut Fields<'_>,
+    own: Option<Vote>,
+) -> Result<VoteRequest<RaftTypes>, MalformedMessage> {
+    let mut request = VoteRequest::<RaftTypes>::new(fields.vote()?, fields.log_id()?);
+    if fields.flag()? {
+        request.leadership_transfer_from = own.filter(|own| own.leader_id.term + 1 == request.vote.leader_id.term);
+    }
+    if request.vote.committed {
+        return Err(MalformedMessage("a candidate claims to be elected"));
+    }
     fields.end()?;
     Ok(request)
 }

@@ -23,6 +23,7 @@ mod caught_up;
 mod config;
 mod confirm;
 mod convert;
+mod doubt;
 mod entry;
 mod failover;
 mod first_leader;
@@ -64,6 +65,7 @@ mod tests;
 
 pub(super) use batch_cache::BatchCache;
 pub use config::RaftGroupTiming;
+pub(crate) use doubt::{AbsentVoters, Doubt};
 pub(super) use entry::names_members;
 pub(super) use groups::RaftGroup;
 pub use groups::{RaftGroupError, RaftGroups};

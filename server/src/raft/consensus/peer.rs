@@ -18,8 +18,8 @@ use openraft::{
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::RPCOption,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-        TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        VoteRequest, VoteResponse,
     },
 };
 
@@ -126,7 +126,7 @@ impl Peer {
     async fn send_in_turn(
         self,
         request: AppendEntriesRequest<RaftTypes>,
-    ) -> impl Future<Output = RpcResult<StreamAppendResult<RaftTypes>>> + Send + 'static {
+    ) -> impl Future<Output = RpcResult<AppendResult<RaftTypes>>> + Send + 'static {
         let bytes = catch_up_bytes(&request);
         if bytes > 0 {
             self.pass_throttle(bytes as u64).await;
@@ -145,7 +145,7 @@ impl Peer {
     fn send_append(
         &self,
         request: AppendEntriesRequest<RaftTypes>,
-    ) -> impl Future<Output = RpcResult<StreamAppendResult<RaftTypes>>> + Send + 'static + use<> {
+    ) -> impl Future<Output = RpcResult<AppendResult<RaftTypes>>> + Send + 'static + use<> {
         let before = request.prev_log_id;
         let last: Option<LogId> = request.entries.last().map(openraft::entry::RaftEntry::log_id).or(before);
         let response =
@@ -156,13 +156,7 @@ impl Peer {
                 // openraft does not send a commit index again by itself.
                 group.note_behind(broker);
             }
-            let response = message::read_append_response(&response.map_err(failed)?).map_err(malformed)?;
-            if response.is_conflict() && before.is_none() {
-                return Err(malformed(MalformedMessage(
-                    "the peer reported a conflict for an append at the start of the log",
-                )));
-            }
-            Ok(response.into_stream_result(before, last))
+            message::read_append_response(&response.map_err(failed)?, before, last).map_err(malformed)
         })
     }
 }
@@ -187,15 +181,15 @@ impl RaftNetworkV2<RaftTypes> for Peer {
         &mut self,
         request: AppendEntriesRequest<RaftTypes>,
         _: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<RaftTypes>> {
-        self.send_append(request).await.map(AppendEntriesResponse::from)
+    ) -> RpcResult<AppendResult<RaftTypes>> {
+        self.send_append(request).await
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         _: RPCOption,
-    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<RaftTypes>>>>>
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<AppendResult<RaftTypes>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<RaftTypes>> + OptionalSend + Unpin + 'static,
     {

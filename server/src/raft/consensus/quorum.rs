@@ -64,7 +64,7 @@ impl Replica {
             return (Vec::new(), Vec::new());
         };
         let voters: BTreeSet<NodeId> = members.voter_ids().collect();
-        let learners = members.learner_ids().collect();
+        let learners = members.non_write_voter_ids().collect();
         (voters.into_iter().collect(), learners)
     }
 }

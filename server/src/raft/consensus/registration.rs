@@ -41,6 +41,8 @@ pub(super) struct Standing {
     pub written: Option<Instant>,
     /// The instance dates from before the sessions. openraft silences such a leader when it is idle.
     pub has_ticking_config: bool,
+    /// The next instance is loaded for an election.
+    pub is_electing: bool,
     pub lead: Option<Lead>,
     pub is_stopped: bool,
 }
@@ -93,6 +95,7 @@ impl Standing {
             used: Instant::now(),
             written,
             has_ticking_config,
+            is_electing: false,
             lead,
             is_stopped,
         }

@@ -89,12 +89,14 @@ impl RaftGroups {
                 Ok(group.serve_in_order(|raft| append(raft, request).boxed()))
             }
             Kind::Vote | Kind::PreVote => {
-                let request = message::read_vote(&mut fields)?;
+                let own = replica.read().member.as_ref().and_then(|member| member.vote);
+                let request = message::read_vote(&mut fields, own)?;
                 check_sender(from, request.vote.leader_id.voted_for)?;
                 unless_unconfirmed(group.trust.votes_for(request.last_log_id.as_ref()))?;
-                if !request.leadership_transfer && group.has_live_leader(&replica) {
+                if request.leadership_transfer_from.is_none() && group.has_live_leader(&replica) {
                     return Ok(ready(refusal(&replica)));
                 }
+                group.note_election();
                 Ok(group.serve_in_order(move |raft| vote(raft, head, request).boxed()))
             }
             Kind::Transfer => {
@@ -137,7 +139,7 @@ pub(super) fn log_vote((topic_id, partition): ReplicaKey, node: NodeId, vote: &V
 }
 
 async fn append(raft: Handle, request: AppendEntriesRequest<RaftTypes>) -> Result<Vec<Bytes>, ServeError> {
-    Ok(vec![message::append_response(&raft.append_entries(request).await.map_err(stopped)?)?])
+    Ok(vec![message::append_response(&raft.append_entries(request).await.map_err(stopped)?)])
 }
 
 async fn vote(raft: Handle, head: Head, request: VoteRequest<RaftTypes>) -> Result<Vec<Bytes>, ServeError> {

@@ -185,7 +185,7 @@ impl RaftGroups {
     pub(crate) fn enable_sessions(&self) {
         if !self.sessions().is_enabled.swap(true, Ordering::AcqRel) {
             for (_, (group, _)) in self.all_running().iter().filter(|(_, (group, _))| group.is_watched()) {
-                group.loaded().inspect(|raft| raft.runtime_config().tick(false));
+                group.loaded().inspect(|raft| group.set_timers(raft));
                 group.stir();
             }
         }

@@ -89,7 +89,7 @@ impl RaftGroups {
             node: group.node,
             term: member.epoch().unsigned_abs().into(),
             voters: members.iter().flat_map(|members| members.voter_ids()).collect(),
-            learners: members.iter().flat_map(|members| members.learner_ids()).collect(),
+            learners: members.iter().flat_map(|members| members.non_write_voter_ids()).collect(),
             is_changing: member.is_changing(),
             followers: Vec::new(),
             commit_index: member.applied.map(|id| id.index),
@@ -121,7 +121,7 @@ impl RaftGroups {
             node: group.node,
             term: metrics.current_term,
             voters: membership.voter_ids().collect(),
-            learners: membership.learner_ids().collect(),
+            learners: membership.non_write_voter_ids().collect(),
             is_changing: membership.get_joint_config().len() > 1
                 || metrics.membership_config != metrics.committed_membership_config,
             followers: followers.collect(),
@@ -274,6 +274,12 @@ pub(super) async fn change_membership(
     retain: bool,
 ) -> Result<(), RaftGroupError> {
     group.member.await_lease(&group.raft).await;
+    // openraft refuses a change until the instance has committed its first entry.
+    let end = metrics(&group.raft).last_log_index;
+    let is_settled = |known: &RaftMetrics<RaftTypes>| {
+        known.state != ServerState::Leader || known.cluster_committed.map(|id| id.index) >= end
+    };
+    let _ = group.raft.wait(Some(group.member.timing.stretch(CATCH_UP_WITHIN))).metrics(is_settled, "a commit").await;
     let current = metrics(&group.raft).membership_config;
     if current.membership().get_node(&group.node).is_none() {
         return Err(RaftGroupError::NotLeader { leader: None });

@@ -103,7 +103,8 @@ impl RaftLogReader<RaftTypes> for LogStore {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.vote())
+        let has_no_lease = self.0.read().member.as_ref().is_some_and(|member| member.has_no_lease);
+        Ok(self.vote().map(|vote| Vote { committed: vote.committed && !has_no_lease, ..vote }))
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
@@ -169,6 +170,13 @@ impl RaftLogStorage<RaftTypes> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        // A new instance has learnt again that its vote is committed.
+        if vote.committed && self.vote() == Some(*vote) {
+            if !self.0.role().leads() {
+                self.0.take_role_of(vote);
+            }
+            return Ok(());
+        }
         // The vote must not become durable before earlier entries that bypass the journal.
         let flushed = self.0.flush_unjournaled().await;
         let durable = flushed.and_then(|()| self.0.write_vote(vote)).inspect_err(|error| self.0.group_ends(error))?;

@@ -230,10 +230,12 @@ impl RaftGroup {
         let pause = {
             let mut standing = self.standing.lock();
             let pause = (PAUSE_MIN * 2_u32.saturating_pow(standing.attempts).min(1 << 10)).min(ELECTION_PAUSE_MAX);
+            let pause = self.timing.stretch(pause);
             standing.attempts += 1;
             (standing.campaign_at, standing.used) = (Instant::now() + pause + self.jitter(pause), Instant::now());
             pause
         };
+        self.note_election();
         let raft = self.raft().await.ok()?;
         let (mut changes, term) = (raft.server_metrics(), metrics(&raft).current_term);
         raft.trigger().elect(true).await.ok()?;

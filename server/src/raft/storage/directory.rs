@@ -321,6 +321,11 @@ impl Storage {
         self.shared.free_space.reserve_bytes
     }
 
+    /// The number of this start.
+    pub(crate) fn boot_epoch(&self) -> i32 {
+        self.boot_epoch
+    }
+
     /// The contents of `meta.properties`.
     pub fn properties(&self) -> Arc<MetaProperties> {
         self.properties.load_full()

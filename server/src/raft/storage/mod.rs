@@ -9,6 +9,7 @@ mod checkpoint;
 mod clock_file;
 pub(super) mod compaction;
 pub(super) mod directory;
+mod doubts;
 mod flush;
 mod free_space;
 mod leftovers;

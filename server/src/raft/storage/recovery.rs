@@ -2,9 +2,10 @@
 //!
 //! Frames are always rewritten, because after `kill -9` or a failed sync the page cache can show bytes that are not on
 //! disk. Complete frames after the checkpoint are kept only if the journal is damaged or the log bypasses it. `logs`
-//! opens the individual logs.
+//! opens the individual logs, and `torn` makes up for a torn tail.
 
 mod logs;
+mod torn;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,7 +19,7 @@ use crate::{
     journal::{
         self, Damage, Journal, JournalConfig, Lsn, OwnedRecord, Record, ReplicaId, SyncedLog, TornTail, Truncations,
     },
-    log::{AppendError, InternalKind, Log},
+    log::{AppendError, InternalKind, Log, SurplusFrame},
     os::{
         disk::{FileSystem, SharedDisk},
         random::Random,
@@ -91,6 +92,11 @@ struct Rebuild<'a> {
     starts: BTreeMap<ReplicaId, i64>,
     /// Each replica's last `Synced` record.
     synced_logs: BTreeMap<ReplicaId, SyncedLog>,
+    /// The Raft index after each replica's last frame in the journal.
+    next_indexes: BTreeMap<ReplicaId, u64>,
+    /// The frames from there on, and the bytes that may still be read for other logs.
+    surplus: BTreeMap<ReplicaId, Vec<SurplusFrame>>,
+    surplus_bytes_left: usize,
     /// The truncations in the journal.
     truncates: Truncations,
     /// The replicas that the journal deletes. They are neither opened nor created, because another replica may own
@@ -138,6 +144,9 @@ pub(in crate::raft) fn recover(
         installs: recovery.installs().clone(),
         starts: recovery.log_starts().clone(),
         synced_logs: recovery.synced_logs().clone(),
+        next_indexes: recovery.next_indexes().clone(),
+        surplus: BTreeMap::new(),
+        surplus_bytes_left: if recovery.torn().is_some() && !damaged { torn::SURPLUS_BYTES_MAX } else { 0 },
         truncates: recovery.truncates().clone(),
         deletes: recovery.deletes().clone(),
         former_topics: BTreeMap::new(),
@@ -157,10 +166,11 @@ pub(in crate::raft) fn recover(
         rebuild.adopt(recovery.end())?;
     }
     let torn = recovery.torn();
-    rebuild.mark_unconfirmed(torn, Lsn(u64::MAX));
-    if super::lost_creations::are_possible(disk, dir) {
-        rebuild.mark_unconfirmed(Some(TornTail { only: None }), Lsn(u64::MAX));
-    } else if damaged {
+    let skipped_epochs = if rebuild.last_boot_epoch < super::restore::SKIPPING_EPOCH_MAX { skipped_epochs } else { 0 };
+    let boot_epoch = rebuild.last_boot_epoch.saturating_add(1 + skipped_epochs);
+    rebuild.note_doubts(torn, recovery.tail(), boot_epoch)?;
+    rebuild.append_surplus()?;
+    if damaged && !super::lost_creations::are_possible(disk, dir) {
         super::lost_creations::note_damage(disk, dir)?;
     }
     rebuild.give_up_members(recovery.damage());
@@ -175,7 +185,7 @@ pub(in crate::raft) fn recover(
         rebuild.refuse_given_up();
     }
     rebuild.report();
-    let Rebuild { mut replicas, former_topics, next_replica_id, last_boot_epoch, replay_from, repaired, .. } = rebuild;
+    let Rebuild { mut replicas, former_topics, next_replica_id, replay_from, repaired, .. } = rebuild;
     for found in replicas.values_mut() {
         // A damaged journal is discarded at once, so it cannot keep records for later.
         found.lacks_records &= !damaged && matches!(found.state, State::Failed(_));
@@ -183,8 +193,7 @@ pub(in crate::raft) fn recover(
         found.last.lsn = found.last.lsn.min(recovery.end());
     }
     let replayed = recovery.end().0.saturating_sub(replay_from.0);
-    let skipped_epochs = if last_boot_epoch < super::restore::SKIPPING_EPOCH_MAX { skipped_epochs } else { 0 };
-    let boot_epoch = last_boot_epoch.saturating_add(1 + skipped_epochs);
+
     let journal = recovery.start(boot_epoch, random.u64())?;
     // This record overwrites the torn bytes, so it must carry the information that they existed.
     let started = journal.append(&Record::BootEpoch { epoch: boot_epoch, torn, nonce: random.u64() }, None)?;

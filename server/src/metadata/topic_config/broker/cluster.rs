@@ -55,6 +55,16 @@ pub(super) const CLUSTER: &[BrokerSetting] = &[
     setting("cordoned.log.dirs", List, Some(""),
         "With any value, the broker gets no new partitions. `tidemark cluster drain` sets it, and a file cannot.")
         .dynamic(),
+    setting("controller.quorum.election.timeout.ms", Int, Some("1000"),
+        "How long a leader may be silent before the others prepare an election, for the metadata and for all partitions. \
+         Give all brokers the same value, of at least four [round trips](clusters.md#slow-networks). Less than 1000 \
+         counts as 1000."),
+    setting("controller.quorum.fetch.timeout.ms", Int, Some("2000"),
+        "Half of this takes the place of `controller.quorum.election.timeout.ms`, if that is shorter."),
+    setting("tidemark.recovery.wait.ms", Long, Some("-1"),
+        "How long a partition [waits for an absent broker](clusters.md#power-cuts-and-writecaching) that may have the only \
+         copy of acknowledged records. It then continues, and reports a possible loss. With -1, an operator decides.")
+        .valid(Min(-1)).added_later(),
     setting("broker.heartbeat.interval.ms", Int, Some("2000"),
         "How often a broker sends a heartbeat to the controller."),
     setting("broker.session.timeout.ms", Int, Some("9000"),

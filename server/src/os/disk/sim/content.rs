@@ -129,9 +129,10 @@ fn apply(bytes: &mut Vec<u8>, change: &Change, keep_sector: impl Fn(usize) -> bo
     match change {
         Change::SetLen(len) => bytes.resize(*len, 0),
         Change::Write { offset, bytes: new } => {
-            for (place, sector) in new.chunks(SECTOR).enumerate() {
+            let (first, rest) = new.split_at(new.len().min(SECTOR - offset % SECTOR));
+            for (place, sector) in first.chunks(SECTOR).chain(rest.chunks(SECTOR)).enumerate() {
                 if keep_sector(place) {
-                    let at = offset + place * SECTOR;
+                    let at = ((offset / SECTOR + place) * SECTOR).max(*offset);
                     let end = at + sector.len();
                     if bytes.len() < end {
                         bytes.resize(end, 0);

@@ -17,11 +17,15 @@ fn newest_file(disk: &SimDisk) -> PathBuf {
     files.filter(|file| !records(disk, file).is_empty()).max().unwrap()
 }
 
-/// The disk of a killed process, with the last journal record corrupted.
+/// The disk of a killed process, with the last journal record corrupted, and also its copy in the segment.
 fn corrupted(disk: &SimDisk) -> SimDisk {
     let (left, file) = (disk.process_killed(), newest_file(disk));
     let (at, _, len) = *records(&left, &file).last().unwrap();
     left.corrupt(&file, at + 72 + len / 2, 1);
+    let dir = Path::new("/data/broker/t-0");
+    let segments = left.read_dir(dir).unwrap().into_iter().filter(|file| file.name.ends_with(".log"));
+    let (name, size) = segments.map(|file| (file.name, file.len as usize)).max().unwrap();
+    left.corrupt(&dir.join(name), size - 1, 1);
     left
 }
 

@@ -44,7 +44,11 @@ impl Rebuild<'_> {
             quarantined: replica.quarantined.clone(),
             lsn: since,
             unjournaled: replica.unjournaled,
-            member: replica.member.clone().map(|kept| RecoveredMember { vote: replica.vote, kept }),
+            member: replica.member.clone().map(|kept| RecoveredMember {
+                vote: replica.vote,
+                kept,
+                ..Default::default()
+            }),
         };
         if self.installs.get(&id).is_some_and(|install| *install > since) {
             self.await_install(id, RecoveredReplica::new(key, dir, State::Deleted, last));
@@ -57,6 +61,9 @@ impl Rebuild<'_> {
             end,
             ..replica.clone()
         });
+        if !replica.unjournaled {
+            self.read_surplus((id, key), &dir, &newer.as_ref().unwrap_or(replica).end);
+        }
         let state = match self.open_captured(newer.as_ref().unwrap_or(replica), key, missed) {
             Ok(log) => State::Open(log),
             Err(error) => self.refuse(&dir, error)?,
@@ -268,6 +275,7 @@ impl Rebuild<'_> {
             self.await_install(replica, RecoveredReplica::new(key, dir, State::Deleted, nothing));
             return Ok(());
         }
+        self.read_surplus((replica, key), &dir, &LogEnd::default());
         let found = match self.make(key, &dir, member.as_ref()) {
             Ok(log) => {
                 let last = CapturedState { member, ..CapturedState::of(&log, lsn) };
