@@ -1,6 +1,6 @@
 //! Measures MQTT beside Mosquitto, which must be on the PATH, and registered devices against their goals.
 //!
-//! `--only NAME` runs one of `publishers`, `subscribers`, `idle`, `tls`, `restart`, `posts`, `reconnects`, `commands` and
+//! `--only NAME` runs one of `bursts`, `publishers`, `subscribers`, `idle`, `tls`, `restart`, `posts`, `reconnects`, `commands` and
 //! `logins`.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 

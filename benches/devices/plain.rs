@@ -11,7 +11,7 @@ use std::{
 use futures_util::{TryStreamExt, stream::FuturesUnordered};
 use harness::{
     BrokerOptions, Process, block_on, free_address,
-    mqtt::{Connect, Message, Mqtt, PUBACK, QOS1, QOS2, packet, text},
+    mqtt::{Connect, Message, Mqtt, PUBACK, QOS1, QOS2, RETAIN, packet, text},
     until,
 };
 use rustls::{
@@ -29,7 +29,9 @@ use crate::{
 /// Gets the broker's address, its process and the duration.
 type Load = fn(SocketAddr, u32, Duration) -> Result<f64, Failure>;
 
-const LOADS: [(&str, Load); 4] = [
+const LOADS: [(&str, Load); 6] = [
+    ("one client's bursts of 500 at QoS 1, messages/s", |address, _, time| Ok(bursts(address, time, QOS1))),
+    ("the same bursts retained, messages/s", |address, _, time| Ok(bursts(address, time, QOS1 | RETAIN))),
     ("1,000 publishers at QoS 1, messages/s", publishers),
     ("1,000 subscribers at QoS 0, CPU ms/message", |address, pid, time| subscribers(address, pid, time, 0)),
     ("1,000 subscribers at QoS 1, CPU ms/message", |address, pid, time| subscribers(address, pid, time, 1)),
@@ -129,6 +131,20 @@ fn publishers(address: SocketAddr, _: u32, time: Duration) -> Result<f64, Failur
     let all: FuturesUnordered<_> = (0..).zip(clients).map(|(number, client)| publish(number, client)).collect();
     let counts: Vec<_> = block_on(tokio::task::unconstrained(all.try_collect()))?;
     Ok(counts.iter().sum::<f64>() / began.elapsed().as_secs_f64())
+}
+
+/// Each burst has 500 names, and follows the last acknowledgement of the one before.
+fn bursts(address: SocketAddr, time: Duration, flags: u8) -> f64 {
+    let message =
+        |id| Message { id, ..Message::new(flags, &format!("plant/{id}/state"), &"x".repeat(100)) }.encode(true);
+    let (burst, mut publisher, began, mut count) =
+        (Vec::from_iter((1..=500).flat_map(message)), client(address), Instant::now(), 0.0);
+    while began.elapsed() < time {
+        publisher.send(&burst);
+        (0..500).for_each(|_| _ = publisher.expect(PUBACK));
+        count += 500.0;
+    }
+    count / began.elapsed().as_secs_f64()
 }
 
 /// A message is published when all subscribers have the one before it, so no broker can combine writes.

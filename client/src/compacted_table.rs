@@ -140,15 +140,9 @@ impl CompactedTable {
                 if changes.iter().all(is_stored) {
                     return Ok(());
                 }
-                let record = |(key, value): (String, _)| ProducerRecord { value, ..ProducerRecord::new("").key(key) };
-                let records: Vec<_> = changes.iter().cloned().map(record).collect();
-                match self.client.append_if_ends_at(&self.topic, self.partition, position.next_offset, &records).await {
-                    Ok(ConditionalAppend::Appended { next_offset }) => {
-                        position.next_offset = next_offset;
-                        self.rows.send_modify(|rows| self.apply(rows, changes));
-                        return Ok(());
-                    }
-                    Ok(ConditionalAppend::EndsElsewhere { .. }) => {
+                match self.append(&mut position, changes.clone()).await {
+                    Ok(true) => return Ok(()),
+                    Ok(false) => {
                         backoff
                             .pause(ClientError::Invalid(format!("other writers keep changing topic {}", self.topic)))
                             .await?;
@@ -161,6 +155,37 @@ impl CompactedTable {
                 }
             }
         })
+    }
+
+    /// Makes one attempt of [`Self::update`] on the rows as they were last read, which saves its read. If another writer
+    /// was faster, this reads the newer rows and returns false.
+    ///
+    /// # Errors
+    /// A request failed. The changes may still have been committed.
+    pub fn try_update<'a>(
+        &'a self,
+        decide: &'a mut (dyn FnMut(&Rows) -> RowChanges + Send),
+    ) -> BoxFuture<'a, Result<bool, ReadError>> {
+        Box::pin(async move {
+            let mut position = self.position.lock().await;
+            let changes = decide(&self.rows());
+            if changes.is_empty() || self.append(&mut position, changes).await? {
+                return Ok(true);
+            }
+            self.read_to_end(&mut position).await.map(|()| false)
+        })
+    }
+
+    /// Returns false if the partition does not end at the position.
+    async fn append(&self, position: &mut Position, changes: RowChanges) -> Result<bool, ClientError> {
+        let record = |(key, value): (String, _)| ProducerRecord { value, ..ProducerRecord::new("").key(key) };
+        let records: Vec<_> = changes.iter().cloned().map(record).collect();
+        let appended =
+            self.client.append_if_ends_at(&self.topic, self.partition, position.next_offset, &records).await?;
+        let ConditionalAppend::Appended { next_offset } = appended else { return Ok(false) };
+        position.next_offset = next_offset;
+        self.rows.send_modify(|rows| self.apply(rows, changes));
+        Ok(true)
     }
 
     /// Changes the rows only at the end, so the future is cancel-safe.

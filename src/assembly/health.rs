@@ -54,7 +54,7 @@ impl HealthSource for Readings {
 
 /// The losses that MQTT and the devices have met, until the metadata has them.
 pub(super) struct GatewayLosses {
-    state: LocalState,
+    pub state: LocalState,
     by_id: Mutex<BTreeMap<String, Loss>>,
 }
 

@@ -2,14 +2,18 @@
 
 use std::{
     net::{IpAddr, Ipv4Addr},
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 
 use futures_util::future::BoxFuture;
 use tidemark_client::{
     ClientConfig, Traffic,
-    wire::{Secret, health::Loss},
+    wire::{
+        Secret,
+        health::{HealthSource, Loss},
+        scram::Mechanism,
+    },
 };
 use tidemark_gateway::embedded::{Actor, AutoCreation, LocalBroker, Metric, Permission, TopicView};
 use tidemark_link::Link;
@@ -163,6 +167,19 @@ impl LocalBroker for ThisBroker {
 
     fn report_loss(&self, loss: Loss) {
         self.losses.add(loss);
+    }
+
+    fn add_health_source(&self, source: Weak<dyn HealthSource>) {
+        self.losses.state.add_health_source(source);
+    }
+
+    fn is_registered(&self, id: i32) -> bool {
+        self.metadata.image().broker(id).is_some()
+    }
+
+    fn has_user(&self, user: &str) -> bool {
+        let image = self.metadata.image();
+        Mechanism::ALL.into_iter().any(|mechanism| image.scram_credential(user, mechanism).is_some())
     }
 
     fn may(&self, actor: &Actor, permission: Permission<'_>) -> bool {

@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
 use tidemark_devices::DeviceService;
 use tidemark_gateway::{ByteStream, Logins, Tls, Unverified};
-use tidemark_mqtt::{Incoming, MqttConfig, Rules};
+use tidemark_mqtt::{Incoming, MqttConfig, MqttOptions, Rules};
 use tidemark_server::{
     config::{self, Config, ConfigError, OptionalPort, PortKind, mqtt_connections_max},
     node::Node,
@@ -18,10 +18,12 @@ use super::{Settings, bound, bridge, connector::LocalClients, devices, http_host
 use crate::{failure::Failure, socket};
 
 const MAP: &str = "tidemark.mqtt.map";
+const REFUSED: &str = "tidemark.mqtt.refused";
 
 /// The MQTT broker before its start. Its ports refuse connections until then.
 pub(super) struct EmbeddedMqtt {
     config: MqttConfig,
+    options: MqttOptions,
     login_required: Option<bool>,
     ports: Vec<(OptionalPort, Listener)>,
 }
@@ -53,6 +55,7 @@ impl EmbeddedMqtt {
             _ => settings.interpret(|settings| {
                 Ok(Some(Self {
                     config: read(settings)?,
+                    options: MqttOptions { drops_refused: settings.text(REFUSED).eq_ignore_ascii_case("drop") },
                     login_required: bridge::login_required(settings, "tidemark.mqtt.login.required")?,
                     ports,
                 }))
@@ -88,7 +91,12 @@ impl EmbeddedMqtt {
         }
         let cluster = devices.cluster().await.map_err(Failure::new)?;
         let all = all.take_until(async move { drop(stopped.wait_for(|stopped| *stopped).await) }).boxed();
-        Ok(tasks::spawn(TaskKind::Listener, tidemark_mqtt::serve(cluster, devices, self.config, all)).map(drop).boxed())
+        Ok(tasks::spawn(
+            TaskKind::Listener,
+            tidemark_mqtt::serve_with(cluster, devices, self.config, self.options, all),
+        )
+        .map(drop)
+        .boxed())
     }
 }
 

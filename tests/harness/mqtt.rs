@@ -58,6 +58,8 @@ pub struct Connect<'a> {
     pub properties: &'a [u8],
     /// The topic of a will at QoS 1, whose payload is the client id, and its delay.
     pub will: Option<(&'a str, u32)>,
+    /// Whether the will is retained.
+    pub retains_will: bool,
     /// The user name and the password.
     pub login: Option<(&'a str, &'a str)>,
 }
@@ -78,7 +80,9 @@ impl<'a> Connect<'a> {
         let properties = |id, number: u32, more| {
             if self.is_v3 { Vec::new() } else { with_len(&[&[id][..], &number.to_be_bytes(), more].concat()) }
         };
-        let flags = u8::from(self.expiry_s == 0) << 1 | self.will.map_or(0, |_| 0x0C) | self.login.map_or(0, |_| 0xC0);
+        let flags = u8::from(self.expiry_s == 0) << 1
+            | self.will.map_or(0, |_| 0x0C | u8::from(self.retains_will) << 5)
+            | self.login.map_or(0, |_| 0xC0);
         let mut payload = vec![properties(0x11, self.expiry_s, self.properties), text(self.id)];
         payload.extend(
             self.will

@@ -2,7 +2,11 @@
 
 pub mod clusters;
 mod delivery;
+mod model;
 mod packets;
 mod permissions;
+mod refused;
+mod retained;
+mod rule_changes;
 mod sessions;
 pub mod setup;

@@ -48,6 +48,8 @@ fn acls_and_user_levels_decide_about_each_message() {
     broker.run("acl allow bob read news").success();
     ann.publish("news/a", "allowed");
     bob.gets("allowed");
+    broker.run("user remove bob").success();
+    assert_eq!(bob.end(), Some(0x87));
 
     broker.run("quota set ann --produce 1kB").success();
     ann.publish("news/a", &"x".repeat(100_000));

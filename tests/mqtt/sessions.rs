@@ -96,7 +96,8 @@ fn a_stopping_broker_stores_the_positions_and_ended_sessions_leave_nothing() {
     let broker = broker.restart();
     client(&broker).publish("a", "2");
     Connect { expiry_s: 1, ..Connect::persistent("s") }.to(broker.port("mqtt")).gets("2");
-    until("the session has expired", || metric(&broker, "mqtt_sessions_bytes") == 0);
+    // Each row counts at least 100 bytes, and the one with the broker's rules stays.
+    until("the session has expired", || metric(&broker, "mqtt_sessions_bytes") < 200);
 }
 
 #[test]

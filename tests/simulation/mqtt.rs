@@ -1,5 +1,6 @@
 //! A publisher and a subscriber at QoS 2, which move their sessions between the brokers in the middle of exchanges. Each
-//! message must arrive once and in order, and no session may be forgotten.
+//! message must arrive once and in order, and no session may be forgotten. A third client retains a rising number, which must
+//! never fall behind the last acknowledged one.
 
 use std::{
     cell::Cell,
@@ -8,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use harness::mqtt::{Connect, DUP, Message, PUBCOMP, PUBREC, PUBREL, QOS2, packet, text};
+use harness::mqtt::{Connect, DUP, Message, PUBACK, PUBCOMP, PUBREC, PUBREL, QOS1, QOS2, RETAIN, packet, text};
 use tidemark_record::varint;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -126,6 +127,35 @@ impl Session {
         }
     }
 
+    /// Each connection that it leaves may still have an older number on its way.
+    async fn retain(mut self) {
+        let (mut number, mut acknowledged) = (0_u64, 0);
+        while self.apps.next_write(500).await {
+            number += 1;
+            self.send(&Message::new(QOS1 | RETAIN, "state", &number.to_string()).encode(false)).await;
+            if self.apps.random.one_in(10)
+                || !matches!(self.read().await, Some((PUBACK, body)) if body.get(2) < Some(&0x80))
+            {
+                self.reconnect().await;
+            } else {
+                acknowledged = number;
+            }
+        }
+        self.apps.pause(5000).await;
+        while acknowledged > 0 {
+            self.reconnect().await;
+            self.send(&packet(0x82, &[&[0, 1, 0], &text("state"), &[0]])).await;
+            while let Some(packet) = self.read().await {
+                if let Some(Message { flags: RETAIN, payload, .. }) = Message::decode(&packet, false) {
+                    return assert!(
+                        payload.parse::<u64>().unwrap() >= acknowledged,
+                        "{payload} is retained after {acknowledged}"
+                    );
+                }
+            }
+        }
+    }
+
     async fn receive(mut self, total: &Cell<Option<u64>>) {
         let (mut count, mut unreleased) = (0, BTreeSet::new());
         while total.get() != Some(count) {
@@ -165,7 +195,9 @@ impl Client {
         }
         async move {
             let (publisher, total) = (Session::open(&self.apps, "publisher").await, Cell::new(None));
-            tokio::join!(async { total.set(Some(publisher.publish().await)) }, subscriber.receive(&total));
+            tokio::join!(async { total.set(Some(publisher.publish().await)) }, subscriber.receive(&total), async {
+                Session::open(&self.apps, "retainer").await.retain().await
+            });
         }
     }
 }

@@ -44,6 +44,7 @@ type Link = (Connection, Option<i16>);
 pub struct IdempotentWriter {
     client: Client,
     retry: RetryConfig,
+    only_fences: bool,
     /// By broker id. All requests to a broker are pipelined on one connection.
     links: Mutex<HashMap<i32, Arc<OnceCell<Link>>>>,
     pub(super) fallback: Fallback,
@@ -58,9 +59,17 @@ impl IdempotentWriter {
             fallback: Fallback::new(client.clone()),
             client,
             retry,
+            only_fences: false,
             links: Mutex::default(),
             shared: SharedBatches::default(),
         }
+    }
+
+    /// Promises that no record is sent again after its call has returned, so that a new leader need not read the stamps of
+    /// a whole day. Gaps are then always allowed.
+    #[must_use]
+    pub fn only_fencing(self) -> Self {
+        Self { only_fences: true, ..self }
     }
 
     /// Returns the number of partitions of a topic. Like a producer, it lets the broker create a missing topic. Cached
@@ -112,7 +121,8 @@ impl IdempotentWriter {
         was_sent: bool,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, ClientError>> {
         Box::pin(async move {
-            let allow_gaps = i8::from(gaps == Gaps::Allow);
+            let allow_gaps =
+                if self.only_fences { crate::wire::append::ONLY_FENCES } else { i8::from(gaps == Gaps::Allow) };
             let request =
                 &IdempotentAppendRequest { topic: topic.to_owned(), partition, allow_gaps, records: batch(records)? };
             self.retrying(topic, |is_retry| async move {

@@ -40,7 +40,7 @@ fields! {
         topic: String,
         /// The partition.
         partition: i32,
-        /// 1 if a producer's sequence numbers may have gaps in this partition, otherwise 0.
+        /// 1 if a producer's sequence numbers may have gaps in this partition, otherwise 0, or [`ONLY_FENCES`].
         allow_gaps: i8,
         /// One uncompressed batch without a producer id, with at most [`RECORDS_MAX`] records, each with a stamp.
         records: Bytes,
@@ -111,6 +111,10 @@ exchanges! {
     30012 "DescribeSequence": DescribeSequenceRequest => DescribeSequenceResponse;
     30013 "DescribeReadiness": DescribeReadinessRequest => DescribeReadinessResponse;
 }
+
+/// As `allow_gaps`, this allows gaps, and says that no retry and no write of an earlier epoch is late by more than seconds.
+/// Older brokers take it for 1.
+pub const ONLY_FENCES: i8 = 2;
 
 /// The maximum number of records in an [`IdempotentAppendRequest`].
 pub const RECORDS_MAX: usize = 10_000;

@@ -1,6 +1,10 @@
 //! The parts that all connections share, and what happens to a session after its connection: wills and expiry.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures_util::{
     FutureExt,
@@ -8,7 +12,8 @@ use futures_util::{
 };
 use tidemark_client::KafkaError;
 use tidemark_gateway::embedded::Actor;
-use tokio::time::sleep;
+use tidemark_system::Mutex;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     delivery::{Hub, SharedSubscriptions, Subscription},
@@ -17,7 +22,8 @@ use crate::{
     refusal::{Reason, Result},
     retained::Retained,
     services::Services,
-    session::{Claim, Session, SessionStore},
+    session::{Claim, Session, SessionStore, WillState},
+    signal::USER_REMOVED,
 };
 
 /// The search for due sessions looks at all of them, so it runs no more often than this.
@@ -25,13 +31,23 @@ const SEARCH_PAUSE: Duration = Duration::from_millis(250);
 /// The wall clock may jump during a longer wait.
 const WAIT_MAX_MS: i64 = 60_000;
 const CLOSED_AT_ONCE: usize = 128;
+/// A broker that has not responded within this time counts as failed, if one of its wills is in the way.
+const RESPONSE_WAIT: Duration = Duration::from_secs(3);
+/// How long its response holds.
+const RESPONSE_LASTS: Duration = Duration::from_millis(20);
+/// How long a retained message waits for an earlier will.
+const WILL_WAIT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Broker {
     pub services: Arc<Services>,
     pub hub: Arc<Hub>,
     pub shared: SharedSubscriptions,
-    pub retained: Retained,
+    pub retained: Arc<Retained>,
     pub sessions: Arc<SessionStore>,
+    /// The users that have logged in with a stored password, as principals.
+    pub users: Mutex<BTreeSet<Arc<str>>>,
+    /// When each other broker has last responded.
+    responded: Mutex<BTreeMap<i32, Instant>>,
 }
 
 impl Broker {
@@ -41,8 +57,11 @@ impl Broker {
             shared: SharedSubscriptions::new(services.clone()),
             retained: Retained::start(services.clone()),
             sessions: SessionStore::start(services.clone()),
+            users: Mutex::default(),
+            responded: Mutex::default(),
             services,
         });
+        broker.services.cluster.spawn(broker.clone().disconnect_removed_users().boxed());
         broker.services.cluster.spawn(broker.clone().close_due_sessions().boxed());
         broker
     }
@@ -52,7 +71,7 @@ impl Broker {
     }
 
     /// Publishes and removes the will, with the permissions that its client has now. Only a temporary failure is an error.
-    pub fn publish_will<'a>(&'a self, claim: &'a Claim, session: &'a mut Session) -> BoxFuture<'a, Result> {
+    pub fn publish_will<'a>(&'a self, claim: &'a mut Claim, session: &'a mut Session) -> BoxFuture<'a, Result> {
         Box::pin(async move {
             let (Some(will), (principal, client_id)) = (session.will.take(), claim.names()) else { return Ok(()) };
             let identity = Identity::new(
@@ -60,9 +79,12 @@ impl Broker {
                 Actor { principal: principal.into(), address: will.address },
                 client_id.to_owned(),
             );
-            match self.publisher(&identity).write(will.message.content, None).await {
+            let fenced = claim.fenced_writes().filter(|_| will.message.content.retain);
+            match async { self.publisher(&identity).queue(will.message.content, fenced).await?.await }.await {
                 Ok(()) => (self.services.metrics.published)(1),
-                Err(refusal) if refusal.reason == Reason::Unavailable => return Err(refusal),
+                Err(refusal) if matches!(refusal.reason, Reason::Unavailable | Reason::TakenOver) => {
+                    return Err(refusal);
+                }
                 Err(refusal) => {
                     (self.services.metrics.refused)(1);
                     self.services.warn(format_args!("the will of {identity} is dropped: {refusal}"));
@@ -80,7 +102,7 @@ impl Broker {
             if session.will.is_some() && session.lifetime.due_ms(now_ms) <= now_ms {
                 // This fails if the client is on another broker by now, and that broker has dealt with the will.
                 claim.save(&session).await?;
-                self.publish_will(&claim, &mut session).await?;
+                self.publish_will(&mut claim, &mut session).await?;
             }
             if !session.lifetime.has_expired(now_ms) {
                 return claim.release(Some(&session)).await;
@@ -119,12 +141,60 @@ impl Broker {
         })
     }
 
+    /// Publishes the wills of those of these sessions that have lost their connections, so that a newer retained message
+    /// comes after them. A client that returns under another id is usually faster than the controller fences its broker.
+    pub fn publish_earlier_wills(&self, sessions: Vec<Arc<str>>) -> BoxFuture<'_, Result> {
+        Box::pin(async move {
+            let (cluster, began) = (&self.services.cluster, Instant::now());
+            for key in sessions {
+                while began.elapsed() < WILL_WAIT {
+                    let failed = match self.sessions.will_state(&key, cluster.now_ms()) {
+                        WillState::Settled => break,
+                        WillState::Elsewhere(owner) if self.responds(owner).await => break,
+                        WillState::Elsewhere(owner) => Some(owner),
+                        WillState::Due => None,
+                    };
+                    // Whoever has taken the session in the meantime publishes the will.
+                    self.close_due(key.clone(), failed)
+                        .await
+                        .or_else(|refusal| if refusal.reason == Reason::TakenOver { Ok(()) } else { Err(refusal) })?;
+                    sleep(Duration::from_millis(5)).await;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    async fn responds(&self, broker: i32) -> bool {
+        if self.responded.lock().get(&broker).is_some_and(|at| at.elapsed() < RESPONSE_LASTS) {
+            return true;
+        }
+        let responds = matches!(
+            timeout(RESPONSE_WAIT, self.services.cluster.client.admin().describe_broker(broker)).await,
+            Ok(Ok(_))
+        );
+        self.responded.lock().extend(responds.then(|| (broker, Instant::now())));
+        responds
+    }
+
+    async fn disconnect_removed_users(self: Arc<Self>) {
+        let broker = &self.services.cluster.broker;
+        let mut metadata = broker.changes();
+        while metadata.changed().await.is_ok() {
+            let is_removed = |principal: &Arc<str>| !broker.has_user(principal.split_once(':').unwrap_or_default().1);
+            let removed: Vec<_> = self.users.lock().extract_if(.., is_removed).collect();
+            removed.iter().for_each(|principal| _ = self.sessions.signal_all(&format!("{principal}\n"), USER_REMOVED));
+        }
+    }
+
     async fn close_due_sessions(self: Arc<Self>) {
         let (cluster, mut metadata) = (&self.services.cluster, self.services.cluster.broker.changes());
         loop {
+            // After a failure, the next connection tries again.
+            let _ = self.sessions.record_rules().await;
             let (due, next_ms) = self.sessions.due(cluster.now_ms());
             for keys in due.chunks(CLOSED_AT_ONCE) {
-                let closing: Vec<_> = keys.iter().map(|key| self.close_due(key.clone()).boxed()).collect();
+                let closing: Vec<_> = keys.iter().map(|key| self.close_due(key.clone(), None).boxed()).collect();
                 if let Some(refusal) = join_all(closing).await.into_iter().find_map(Result::err) {
                     self.services.warn(format_args!("a will or the end of an MQTT session is delayed: {refusal}"));
                 }
@@ -141,8 +211,8 @@ impl Broker {
         }
     }
 
-    async fn close_due(&self, key: Arc<str>) -> Result {
-        let Some(claim) = self.sessions.claim_due(key).await? else { return Ok(()) };
+    async fn close_due(&self, key: Arc<str>, failed: Option<i32>) -> Result {
+        let Some(claim) = self.sessions.claim_due(key, failed).await? else { return Ok(()) };
         let session = claim.stored().unwrap_or_default();
         self.close(claim, session).await
     }

@@ -24,3 +24,10 @@ pub struct MqttConfig {
     /// The size of all retained messages.
     pub retained_bytes_max: usize,
 }
+
+/// The further values of `tidemark.mqtt.*`. Build it with `..Default::default()`, because it may gain fields.
+#[derive(Debug, Clone, Default)]
+pub struct MqttOptions {
+    /// Whether a message that can never be accepted is acknowledged and dropped, if its client cannot be told.
+    pub drops_refused: bool,
+}

@@ -11,6 +11,7 @@ use tidemark_gateway::{
 use tokio::time::Instant;
 
 use crate::{
+    former_rules::RuleChange,
     message::Sender,
     refusal::{Reason, Result},
     rules::{self, Rules, Target},
@@ -22,6 +23,8 @@ pub(crate) struct Identity {
     pub actor: Actor,
     pub client_id: String,
     pub sender: Sender,
+    /// The replaced rules in whose topics the session may have messages.
+    pub former: Box<[Arc<RuleChange>]>,
     confinement: Option<Box<Confinement>>,
 }
 
@@ -67,6 +70,7 @@ impl Identity {
         };
         Self {
             confinement: tenant.map(confine),
+            former: Box::default(),
             sender: Sender { client_id: client_id.clone().into(), user: user.to_owned().into() },
             services,
             actor,
@@ -80,6 +84,21 @@ impl Identity {
 
     pub fn rules(&self) -> &Rules {
         self.confinement.as_ref().map_or(&self.services.config.rules, |own| &own.rules)
+    }
+
+    /// Returns the changes of this client's rules, oldest first.
+    pub fn rule_changes(&self) -> Vec<Arc<RuleChange>> {
+        if self.confinement.is_some() { Vec::new() } else { self.services.former_rules.all() }
+    }
+
+    /// Returns where the messages for a filter are under the current rules and under these former ones.
+    pub fn targets(&self, filter: &str, former: &[Arc<RuleChange>]) -> Vec<Target> {
+        former
+            .iter()
+            .map(|change| &change.rules)
+            .chain([self.rules()])
+            .flat_map(|rules| rules.targets(filter))
+            .collect()
     }
 
     /// Whether a table has room for `more` bytes of this client. `prefix` and the scope begin the keys of its tenant.

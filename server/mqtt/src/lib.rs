@@ -10,13 +10,15 @@
 //! | `session` | stored sessions and their owners |
 //! | `delivery` | reads the log for subscribers |
 //! | `publisher`, `retained` | write messages |
-//! | `identity`, `rules` | decide which topic has a message, and who may use it |
+//! | `refused` | reports the clients that a refused message holds up |
+//! | `identity`, `rules`, `former_rules` | decide which topic has a message, and who may use it |
 //! | `socket`, `packet` | the wire format |
 
 mod broker;
 mod config;
 mod connection;
 mod delivery;
+mod former_rules;
 pub mod fuzz;
 mod hono;
 mod identity;
@@ -27,6 +29,7 @@ mod packet;
 mod port;
 mod publisher;
 mod refusal;
+mod refused;
 mod retained;
 mod rules;
 mod services;
@@ -35,6 +38,6 @@ mod signal;
 mod socket;
 mod timer;
 
-pub use config::MqttConfig;
-pub use port::{Handshake, Incoming, serve};
+pub use config::{MqttConfig, MqttOptions};
+pub use port::{Handshake, Incoming, serve, serve_with};
 pub use rules::Rules;

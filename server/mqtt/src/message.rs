@@ -51,7 +51,8 @@ fn is_reserved(header: &str) -> bool {
 /// Returns the name under which subscribers get a record.
 pub(crate) fn name_of(record: &Record) -> Option<&str> {
     let header = record.headers.iter().find(|header| header.name == TOPIC);
-    name::text(header.map_or(&record.key, |header| &header.value).as_ref()?).filter(|name| name::is_name(name))
+    name::text(header.map_or(&record.key, |header| &header.value).as_ref()?)
+        .filter(|name| name::is_name(name) && !name::is_reserved(name))
 }
 
 impl Message {

@@ -56,6 +56,25 @@ pub(crate) fn fixed_prefix(filter: &str) -> &str {
     filter.find(['+', '#']).map_or(filter, |wildcard| &filter[..wildcard])
 }
 
+/// Whether some name matches both filters.
+pub(crate) fn overlap(one: &str, other: &str) -> bool {
+    let (mut one, mut other) = (one.split('/'), other.split('/'));
+    loop {
+        match (one.next(), other.next()) {
+            (Some("#"), _) | (_, Some("#")) | (None, None) => return true,
+            (Some(left), Some(right)) if left == right || left == "+" || right == "+" => {}
+            _ => return false,
+        }
+    }
+}
+
+/// Whether clients must not publish under a name. Mosquitto's bridges announce their state below `$SYS`.
+pub(crate) fn is_reserved(name: &str) -> bool {
+    name.starts_with('$')
+        && (matches("$SYS/#", name) || matches("$share/#", name))
+        && !matches("$SYS/broker/connection/+/state", name)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

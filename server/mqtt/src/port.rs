@@ -12,7 +12,7 @@ use tokio::{
 
 use crate::{
     broker::Broker,
-    config::MqttConfig,
+    config::{MqttConfig, MqttOptions},
     connection::Connection,
     hono::DeviceConnection,
     login::{log_in_device, log_in_user},
@@ -41,11 +41,22 @@ pub fn serve(
     cluster: Arc<LocalCluster>,
     devices: Arc<DeviceService>,
     config: MqttConfig,
+    incoming: Incoming,
+) -> BoxFuture<'static, ()> {
+    serve_with(cluster, devices, config, MqttOptions::default(), incoming)
+}
+
+/// Like [`serve`], with further settings.
+pub fn serve_with(
+    cluster: Arc<LocalCluster>,
+    devices: Arc<DeviceService>,
+    config: MqttConfig,
+    options: MqttOptions,
     mut incoming: Incoming,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let [places, surplus] = [config.connections_max, SURPLUS_MAX].map(|count| Arc::new(Semaphore::new(count)));
-        let broker = Broker::start(Arc::new(Services::new(cluster.clone(), config)));
+        let broker = Broker::start(Arc::new(Services::new(cluster.clone(), config, options)));
         while let Some((address, handshake)) = incoming.next().await {
             let place = places.clone().try_acquire_owned();
             let has_place = place.is_ok();
@@ -67,7 +78,7 @@ pub fn serve(
         }
         drop(incoming);
         let began = Instant::now();
-        while broker.sessions.signal_all(STOPPING) && began.elapsed() < STOP_WITHIN {
+        while broker.sessions.signal_all("", STOPPING) && began.elapsed() < STOP_WITHIN {
             sleep(Duration::from_millis(20)).await;
         }
     })

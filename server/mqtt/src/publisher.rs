@@ -1,22 +1,53 @@
 //! Writes the messages of clients to the log.
 
-use futures_util::future::BoxFuture;
-use tidemark_client::{IdempotentWriter, KafkaError, ProducerRecord, StampedRecord};
+use std::{
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+use futures_util::{FutureExt, future::BoxFuture};
+use tidemark_client::{KafkaError, ProducerRecord, StampedRecord, partition_by_key};
 use tidemark_gateway::embedded::{PendingWrite, digest};
 use tidemark_record::dedup::{Stamp, Verdict};
 
 use crate::{
     identity::Identity,
     message::Message,
+    name,
     packet::{Publish, property},
     refusal::{Reason, Refusal, Result},
-    retained::Retained,
+    retained::{Admission, Retained},
     rules::Target,
+    session::FencedWrites,
 };
 
 pub(crate) struct Publisher<'a> {
     pub identity: &'a Identity,
-    pub retained: &'a Retained,
+    pub retained: &'a Arc<Retained>,
+}
+
+/// A queued message. It resolves when its record is committed, and a retained one when the table has it, too.
+pub(crate) enum Write {
+    Plain(PendingWrite),
+    Other(BoxFuture<'static, Result>),
+}
+
+impl Future for Write {
+    type Output = Result;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result> {
+        match &mut *self {
+            Self::Plain(write) => write.poll_unpin(context).map(|written| Ok(written.map(drop)?)),
+            Self::Other(write) => write.poll_unpin(context),
+        }
+    }
+}
+
+async fn complete(admission: Option<Admission>, offset: Option<i64>) -> Result {
+    let Some(admission) = admission else { return Ok(()) };
+    // The record is committed, so the client must not hear of a refusal.
+    admission.complete(offset).await.map_err(|refusal| Reason::Unavailable.with(refusal.text.into_owned()))
 }
 
 impl Publisher<'_> {
@@ -26,12 +57,15 @@ impl Publisher<'_> {
             !is_text || str::from_utf8(&content.payload).is_ok(),
             "the payload is marked as UTF-8, but it is not",
         )?;
+        Reason::NotAuthorized
+            .unless(!name::is_reserved(&content.name), "the topics below $SYS and $share belong to the broker")?;
         self.identity.authorize_publish(&content.name)
     }
 
-    /// Checks a message, and creates its topic if that is missing.
-    async fn prepare(&self, content: Publish) -> Result<(Message, Target)> {
-        let (target, cluster) = (self.check(&content)?, &self.identity.services.cluster);
+    /// Checks a message, creates its topic if that is missing, and returns its record.
+    async fn prepare(&self, content: Publish) -> Result<(ProducerRecord, Option<Admission>)> {
+        let mut admission = content.retain.then(|| self.retained.admit());
+        let (target, cluster) = (self.check(&content).map_err(Refusal::into_final)?, &self.identity.services.cluster);
         let topic = &target.topic;
         let create = || {
             if self.identity.scope().is_empty() {
@@ -40,63 +74,67 @@ impl Publisher<'_> {
                 cluster.create(topic, None, &[])
             }
         };
-        if cluster.broker.topic(topic).is_none()
-            && let Err(error) = create().await
-        {
+        let created = match cluster.broker.topic(topic) {
+            Some(view) => Ok(view),
+            None => create().await,
+        };
+        let view = created.map_err(|error| {
             let reason = match error.kafka_error().map(|error| error.code) {
                 Some(KafkaError::TOPIC_AUTHORIZATION_FAILED) => Reason::NotAuthorized,
                 Some(KafkaError::UNKNOWN_TOPIC_OR_PARTITION) => Reason::InvalidTopicName,
-                _ => return Err(Refusal::from(error)),
+                _ => return Refusal::from(error),
             };
-            return Err(reason.with(format!("the Kafka topic {topic} does not exist, and this client cannot create it; run `tidemark topic create {topic}`")));
+            reason.with(format!(
+        "the Kafka topic {topic} does not exist, and this client cannot create it; run `tidemark topic create {topic}`"
+    ))
+        })?;
+        let partition = partition_by_key(target.key.as_ref().unwrap_or(&content.name).as_bytes(), view.partitions);
+        let (message, mut marker) =
+            (Message { content, sender: self.identity.sender.clone(), published_ms: cluster.now_ms() }, None);
+        if let Some(admission) = &mut admission {
+            marker = Some(admission.prepare(self.identity, &message, topic, (view.id, partition)).boxed().await?);
         }
-        Ok((Message { content, sender: self.identity.sender.clone(), published_ms: cluster.now_ms() }, target))
+        let mut record = message.into_record(target).partition(partition);
+        record.headers.extend(marker);
+        Ok((record, admission))
     }
 
-    /// Queues a message that is not retained.
-    pub async fn queue(&self, content: Publish) -> Result<PendingWrite> {
-        let (message, target) = self.prepare(content).await?;
-        Ok(self.identity.services.cluster.queue(message.into_record(target)).await?)
-    }
-
-    /// Commits a message, unless the log has it under the same `ticket`.
-    ///
-    /// A retained message is committed before its record. A new subscription reads them in the other order, so it gets at
-    /// least one of the two.
-    pub fn write(&self, content: Publish, ticket: Option<i64>) -> BoxFuture<'_, Result> {
-        Box::pin(async move {
-            let id = ticket.map(|ticket| {
-                digest(&[
-                    &ticket.to_be_bytes(),
-                    &content.id.to_be_bytes(),
-                    content.name.as_bytes(),
-                    &[0],
-                    &content.payload,
-                ])
-            });
-            let (message, target) = self.prepare(content).await?;
-            let replacement =
-                if message.content.retain { Some(self.retained.store(self.identity, &message).await?) } else { None };
-            let written = self.append(message.into_record(target), id).await;
-            if let (Some(replacement), Err(refusal)) = (replacement, &written)
-                && refusal.reason != Reason::Unavailable
-            {
-                self.retained.undo(replacement).await?;
-            }
-            written
+    /// Queues a message. It keeps its order only among those that have the same `fenced`.
+    pub async fn queue(&self, content: Publish, fenced: Option<Arc<FencedWrites>>) -> Result<Write> {
+        let (record, admission) = self.prepare(content).await?;
+        if let Some(fenced) = fenced {
+            let written = fenced.queue(record);
+            return Ok(Write::Other(async { complete(admission, Some(written.await?)).await }.boxed()));
+        }
+        let written = self.identity.services.cluster.queue(record).await?;
+        Ok(match admission {
+            None => Write::Plain(written),
+            admission => Write::Other(async { complete(admission, written.await?.offset).await }.boxed()),
         })
     }
 
-    async fn append(&self, record: ProducerRecord, stamp_id: Option<u128>) -> Result {
-        let cluster = &self.identity.services.cluster;
-        let Some(id) = stamp_id else { return Ok(cluster.queue(record).await?.await.map(drop)?) };
-        let records =
-            [StampedRecord { record, stamp: Stamp { id, fingerprint: 0, sent_ms: cluster.now_ms(), sequence: None } }];
-        let topic = &records[0].record.topic;
-        let partition =
-            IdempotentWriter::partition_of(&records[0], cluster.broker.topic(topic).map_or(1, |view| view.partitions));
-        let verdicts = cluster.append_stamped(topic, partition, &records).await?;
-        let is_stored = matches!(verdicts[..], [Verdict::Written(_) | Verdict::Duplicate(_)]);
-        Reason::Unavailable.unless(is_stored, "an earlier attempt to write this message has not finished")
+    /// Commits a message, unless the log has it under the same `ticket`.
+    pub fn write_once(&self, content: Publish, ticket: i64) -> BoxFuture<'_, Result> {
+        Box::pin(async move {
+            let id = digest(&[
+                &ticket.to_be_bytes(),
+                &content.id.to_be_bytes(),
+                content.name.as_bytes(),
+                &[0],
+                &content.payload,
+            ]);
+            let ((record, admission), cluster) = (self.prepare(content).await?, &self.identity.services.cluster);
+            let records = [StampedRecord {
+                record,
+                stamp: Stamp { id, fingerprint: 0, sent_ms: cluster.now_ms(), sequence: None },
+            }];
+            let record = &records[0].record;
+            match cluster.append_stamped(&record.topic, record.partition.unwrap_or(0), &records).await?[..] {
+                [Verdict::Written(at)] => complete(admission, Some(at.offset)).await,
+                // The window of the first attempt has not been closed without it.
+                [Verdict::Duplicate(_)] => Ok(()),
+                _ => Err(Reason::Unavailable.because("an earlier attempt to write this message has not finished")),
+            }
+        })
     }
 }

@@ -40,17 +40,19 @@ pub(crate) enum Reason {
 pub(crate) struct Refusal {
     pub reason: Reason,
     pub text: Cow<'static, str>,
+    /// The message itself is the cause, so that no repeat can succeed under the same settings and permissions.
+    pub is_final: bool,
 }
 
 pub(crate) type Result<T = ()> = std::result::Result<T, Refusal>;
 
 impl Reason {
     pub const fn because(self, text: &'static str) -> Refusal {
-        Refusal { reason: self, text: Cow::Borrowed(text) }
+        Refusal { reason: self, text: Cow::Borrowed(text), is_final: false }
     }
 
     pub fn with(self, text: String) -> Refusal {
-        Refusal { reason: self, text: text.into() }
+        Refusal { reason: self, text: text.into(), is_final: false }
     }
 
     /// Refuses unless a condition holds.
@@ -59,14 +61,24 @@ impl Reason {
     }
 }
 
+/// Kafka's codes MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE and INVALID_RECORD.
+const FINAL_CODES: [i16; 3] = [KafkaError::MESSAGE_TOO_LARGE, 18, 87];
+
 impl Refusal {
+    pub fn into_final(self) -> Self {
+        Self { is_final: true, ..self }
+    }
+
     fn of_cluster(error: &dyn fmt::Display, cause: Option<&KafkaError>, is_temporary: bool) -> Self {
         let reason = match cause.map(|cause| cause.code) {
             Some(KafkaError::TOPIC_AUTHORIZATION_FAILED) => Reason::NotAuthorized,
             _ if is_temporary => Reason::Unavailable,
             _ => Reason::ImplementationSpecific,
         };
-        reason.with(error.to_string())
+        Self {
+            is_final: !is_temporary && cause.is_some_and(|cause| FINAL_CODES.contains(&cause.code)),
+            ..reason.with(error.to_string())
+        }
     }
 }
 
@@ -102,6 +114,6 @@ impl From<DeviceError> for Refusal {
             Cause::Unavailable | Cause::DiskFull => Reason::Unavailable,
             _ => Reason::Unspecified,
         };
-        reason.with(error.text)
+        Self { is_final: matches!(error.cause, Cause::Invalid | Cause::TooLarge), ..reason.with(error.text) }
     }
 }

@@ -62,6 +62,14 @@ impl Rules {
         Ok(Self(rules))
     }
 
+    /// Returns what [`Self::parse`] reads, which leaves out the last rule.
+    pub(crate) fn texts(&self) -> Vec<String> {
+        let text = |rule: &Rule| {
+            format!("{} {} {}", rule.levels.join("/"), rule.topic, rule.key.as_deref().unwrap_or_default())
+        };
+        self.0.iter().take(self.0.len().saturating_sub(1)).map(text).collect()
+    }
+
     pub(crate) fn all_to(topic: String) -> Self {
         Self(vec![Rule { levels: vec!["#".to_owned()], topic, key: None }])
     }

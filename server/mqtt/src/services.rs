@@ -2,6 +2,7 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
+use tidemark_client::IdempotentWriter;
 use tidemark_gateway::{
     MemoryBudget,
     embedded::{LocalCluster, Metric},
@@ -9,18 +10,30 @@ use tidemark_gateway::{
 use tidemark_system::Mutex;
 use tokio::time::Instant;
 
-use crate::config::MqttConfig;
+use crate::{
+    config::{MqttConfig, MqttOptions},
+    former_rules::FormerRules,
+    refusal::Refusal,
+    refused::RefusedClients,
+};
 
 /// The memory for incomplete packets that are larger than [`SMALL_PACKET_BYTES`].
 const LARGE_PACKETS_BYTES: usize = 128 << 20;
 const SMALL_PACKET_BYTES: usize = 32 << 10;
+/// A write fails after this time, which is enough for an election.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(15);
 const WARNINGS_MAX: u32 = 20;
 const WARNINGS_PERIOD: Duration = Duration::from_secs(10);
 
 pub(crate) struct Services {
     pub cluster: Arc<LocalCluster>,
     pub config: MqttConfig,
+    pub options: MqttOptions,
     pub metrics: Metrics,
+    /// Writes the records that a later connection of the same session must be able to stop.
+    pub fenced_writer: IdempotentWriter,
+    pub former_rules: FormerRules,
+    pub refused_clients: Arc<RefusedClients>,
     pub large_packets: MemoryBudget,
     /// The start of the period, and the warnings in it.
     warnings: Mutex<(Instant, u32)>,
@@ -31,6 +44,7 @@ pub(crate) struct Metrics {
     pub closed: Metric,
     pub published: Metric,
     pub refused: Metric,
+    pub discarded: Metric,
     pub delivered: Metric,
     pub dropped: Metric,
     pub missed: Metric,
@@ -38,13 +52,14 @@ pub(crate) struct Metrics {
 }
 
 impl Services {
-    pub fn new(cluster: Arc<LocalCluster>, config: MqttConfig) -> Self {
+    pub fn new(cluster: Arc<LocalCluster>, config: MqttConfig, options: MqttOptions) -> Self {
         let metric = |name, help| cluster.broker.metric(name, help);
         let metrics = Metrics {
             connections: metric("tidemark_mqtt_connections", "open MQTT connections"),
             closed: metric("tidemark_mqtt_connections_refused_total", "connections that the broker refused or closed"),
             published: metric("tidemark_mqtt_published_total", "messages that were committed"),
             refused: metric("tidemark_mqtt_publishes_refused_total", "messages that were refused or not confirmed"),
+            discarded: metric("tidemark_mqtt_publishes_dropped_total", "refused messages whose clients were not told"),
             delivered: metric("tidemark_mqtt_delivered_total", "messages that were sent to subscribers"),
             dropped: metric(
                 "tidemark_mqtt_dropped_total",
@@ -57,7 +72,29 @@ impl Services {
             backlog_reads: metric("tidemark_mqtt_backlog_reads_total", "fetches for single sessions that were behind"),
         };
         let large_packets = MemoryBudget::new(LARGE_PACKETS_BYTES).exempting(SMALL_PACKET_BYTES);
-        Self { cluster, config, metrics, large_packets, warnings: Mutex::new((Instant::now(), 0)) }
+        let refused_clients = Arc::<RefusedClients>::default();
+        cluster.broker.add_health_source(Arc::downgrade(&refused_clients) as _);
+        Self {
+            fenced_writer: IdempotentWriter::new(cluster.client.clone(), PATIENCE).only_fencing(),
+            former_rules: FormerRules::default(),
+            warnings: Mutex::new((Instant::now(), 0)),
+            cluster,
+            config,
+            options,
+            metrics,
+            refused_clients,
+            large_packets,
+        }
+    }
+
+    /// Decides about a refused message whose client cannot be told. Returns whether to go on as if it were committed.
+    pub fn drops(&self, client: &dyn fmt::Display, name: &str, refusal: &Refusal) -> bool {
+        let drops = self.options.drops_refused && refusal.is_final;
+        if drops {
+            (self.metrics.discarded)(1);
+            self.warn(format_args!("a message of {client} to {name:.200} is dropped: {refusal}"));
+        }
+        drops
     }
 
     /// Logs a warning. Clients can cause any number of them, so those beyond a limit get the level `debug`.

@@ -1,7 +1,7 @@
 //! Wakes a connection's task and tells it why. It is much smaller than a channel.
 
 use std::{
-    sync::atomic::{AtomicU8, Ordering},
+    sync::atomic::{AtomicI64, AtomicU8, Ordering},
     task::Context,
 };
 
@@ -11,13 +11,17 @@ use futures_util::task::AtomicWaker;
 pub(crate) const WORK: u8 = 1;
 /// The row that names the session's owner has changed.
 pub(crate) const OWNER_CHANGED: u8 = 2;
-/// The client has connected to this broker again.
+/// The client has connected again.
 pub(crate) const TAKEN_OVER: u8 = 4;
 pub(crate) const STOPPING: u8 = 8;
+/// The client's user was removed.
+pub(crate) const USER_REMOVED: u8 = 16;
 
 #[derive(Default)]
 pub(crate) struct Signal {
     flags: AtomicU8,
+    /// The epoch of the connection's claim, once it has one.
+    pub epoch: AtomicI64,
     waker: AtomicWaker,
 }
 

@@ -18,12 +18,14 @@ use tokio::{
 
 use crate::{
     packet::{self, Encoder, Packet, Publish},
-    refusal::{Reason, Result},
+    refusal::{Reason, Refusal, Result},
     services::Services,
 };
 
 /// The size of the names of all topic aliases.
 const ALIAS_BYTES_MAX: usize = 128 << 10;
+/// The part of an oversized PUBLISH that is kept, which is enough for the longest name and the packet id.
+const HEAD_BYTES: usize = 66 << 10;
 const READ_BYTES: usize = 16 << 10;
 /// How long a client has to read its last packets and to close its side.
 const LINGER: Duration = Duration::from_secs(1);
@@ -32,6 +34,10 @@ pub(crate) struct Socket {
     stream: Box<dyn ByteStream>,
     services: Arc<Services>,
     input: BytesMut,
+    /// The bytes of an oversized PUBLISH that were removed from the input.
+    skipped: usize,
+    /// The name of the PUBLISH for which the connection ends.
+    pub refused_name: Option<Box<str>>,
     reservation: Reservation,
     pub packet_bytes_max: u32,
     /// The name of each alias from 1 on, or an empty one.
@@ -49,6 +55,8 @@ impl Socket {
         Self {
             packet_bytes_max: services.config.packet_bytes_max,
             aliases: Vec::new(),
+            skipped: 0,
+            refused_name: None,
             stream,
             services,
             input,
@@ -62,10 +70,16 @@ impl Socket {
     /// Returns the length of the next packet if all of it has arrived. Memory is taken only for bytes that have.
     pub fn complete_len(&mut self) -> Result<Option<usize>> {
         let Some(len) = packet::packet_len(&self.input)? else { return Ok(None) };
-        let len_max = self.packet_bytes_max;
-        if len > len_max as usize {
-            return Err(Reason::PacketTooLarge.with(format!("the packet has {len} bytes, and the limit is {len_max}")));
+        if len > self.packet_bytes_max as usize {
+            if !(self.services.options.drops_refused && self.input[0] >> 4 == 3) {
+                self.refused_name = published_name(&self.input);
+                return Err(self.too_large(len));
+            } else if (HEAD_BYTES..len - self.skipped).contains(&self.input.len()) {
+                self.skipped += self.input.len() - HEAD_BYTES;
+                self.input.truncate(HEAD_BYTES);
+            }
         }
+        let len = len - self.skipped;
         let is_complete = len <= self.input.len();
         let reserved =
             self.reservation.resize(&self.services.large_packets, if is_complete { 0 } else { self.input.len() });
@@ -73,16 +87,28 @@ impl Socket {
         Ok(is_complete.then_some(len))
     }
 
+    fn too_large(&self, len: usize) -> Refusal {
+        Reason::PacketTooLarge
+            .with(format!("the packet has {len} bytes, and the limit is {}", self.packet_bytes_max))
+            .into_final()
+    }
+
     /// Returns the next packet after CONNECT if all of it has arrived.
     pub fn next_packet(&mut self) -> Result<Option<Packet>> {
         let Some(len) = self.complete_len()? else { return Ok(None) };
-        let mut packet = packet::decode(&self.take(len), &mut { self.out.version })?;
-        match &mut packet {
-            Packet::Publish(publish) => self.resolve_alias(publish)?,
+        let (bytes, len) = (self.take(len), len + std::mem::take(&mut self.skipped));
+        let decoded = packet::decode(&bytes, &mut { self.out.version });
+        Ok(Some(match decoded.inspect_err(|_| self.refused_name = published_name(&bytes))? {
+            Packet::Publish(mut publish) => {
+                self.resolve_alias(&mut publish)?;
+                match len > self.packet_bytes_max as usize {
+                    true => Packet::Oversized(Box::new((publish, self.too_large(len)))),
+                    false => Packet::Publish(publish),
+                }
+            }
             Packet::Connect(_) => return Err(Reason::ProtocolError.because("the client has sent CONNECT twice")),
-            _ => {}
-        }
-        Ok(Some(packet))
+            packet => packet,
+        }))
     }
 
     fn resolve_alias(&mut self, publish: &mut Publish) -> Result {
@@ -163,12 +189,19 @@ impl Socket {
     }
 
     /// Queues DISCONNECT and logs it, if the broker has ended the connection.
-    pub fn report_end(&mut self, client: &dyn std::fmt::Display, result: Result) {
+    pub fn report_end(&mut self, client: &dyn std::fmt::Display, address: std::net::IpAddr, result: Result) {
         if let Err(refusal) = result {
             self.out.disconnect(&refusal);
+            self.refused_name
+                .iter()
+                .for_each(|name| self.services.refused_clients.note(client, address, name, &refusal));
             if refusal.reason != Reason::ShuttingDown {
                 (self.services.metrics.closed)(1);
-                self.services.warn(format_args!("{client} is disconnected: {refusal}"));
+                let cause = self
+                    .refused_name
+                    .as_ref()
+                    .map(|name| format!(" for a message to {:.200}", name.escape_debug().to_string()));
+                self.services.warn(format_args!("{client} is disconnected{}: {refusal}", cause.unwrap_or_default()));
             }
         }
     }
@@ -184,4 +217,14 @@ impl Socket {
         })
         .await;
     }
+}
+
+/// Returns as much of the name as the bytes have, if they begin a PUBLISH.
+fn published_name(bytes: &[u8]) -> Option<Box<str>> {
+    let (_, rest) = bytes.split_first().filter(|(first, _)| *first >> 4 == 3)?;
+    let body = &rest[rest.iter().position(|byte| byte & 0x80 == 0)? + 1..];
+    let name = body
+        .split_first_chunk()
+        .map_or(&[][..], |(len, name)| &name[..name.len().min(u16::from_be_bytes(*len).into())]);
+    Some(String::from_utf8_lossy(name).into())
 }

@@ -57,8 +57,8 @@ pub(super) fn find(context: &RequestContext, name: &str, index: i32) -> Result<A
 }
 
 /// Waits briefly for the partition's table of stamps.
-pub(super) async fn deduplicator(partition: Arc<Partition>) -> Result<Deduplicator, Rejection> {
-    Ok(timeout(LOAD_TIMEOUT, partition.deduplicator())
+pub(super) async fn deduplicator(partition: Arc<Partition>, only_fences: bool) -> Result<Deduplicator, Rejection> {
+    Ok(timeout(LOAD_TIMEOUT, partition.deduplicator_for(only_fences))
         .await
         .map_err(|_| ResponseError::CoordinatorLoadInProgress)??)
 }

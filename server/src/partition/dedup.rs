@@ -41,6 +41,8 @@ struct State {
     /// The leader epoch in which the table matches the log. `None` if it must be loaded.
     epoch: Option<i32>,
     table: Table,
+    /// The load has read only the end of the log.
+    is_partial: bool,
     /// The wall clock at the load, and the moment of it.
     loaded: Option<(i64, Instant)>,
     used_ms: i64,
@@ -67,10 +69,16 @@ impl Partition {
     /// # Errors
     /// This broker is not the leader, or the log cannot be read.
     pub async fn deduplicator(self: Arc<Self>) -> Result<Deduplicator, AppendError> {
+        self.deduplicator_for(false).await
+    }
+
+    /// With `only_fences`, the table need not know more than the last records, which loads much faster.
+    pub(crate) async fn deduplicator_for(self: Arc<Self>, only_fences: bool) -> Result<Deduplicator, AppendError> {
+        let is_loaded = |state: &State, epoch| state.epoch == Some(epoch) && (only_fences || !state.is_partial);
         let slot = Arc::clone(self.dedup.0.get_or_init(Arc::default));
         loop {
             let state = Arc::clone(&slot).read_owned().await;
-            if state.lock().epoch == Some(self.leading_epoch()?) {
+            if is_loaded(&state.lock(), self.leading_epoch()?) {
                 let now_ms = state.lock().now_ms();
                 state.lock().used_ms = now_ms;
                 return Ok(Deduplicator { partition: self, state, now_ms });
@@ -78,11 +86,17 @@ impl Partition {
             drop(state);
             let state = Arc::clone(&slot).write_owned().await;
             let (epoch, partition) = (self.leading_epoch()?, Arc::clone(&self));
-            if state.lock().epoch != Some(epoch) {
+            if !is_loaded(&state.lock(), epoch) {
                 let load = tasks::spawn(TaskKind::Dedup, async move {
                     let loaded @ (now_ms, _) = (partition.clock.wall_ms(), Instant::now());
-                    let table = partition.load_table(epoch, now_ms).await?;
-                    *state.lock() = State { epoch: Some(epoch), table, loaded: Some(loaded), used_ms: now_ms };
+                    let table = partition.load_table(epoch, now_ms, only_fences).await?;
+                    *state.lock() = State {
+                        epoch: Some(epoch),
+                        table,
+                        is_partial: only_fences,
+                        loaded: Some(loaded),
+                        used_ms: now_ms,
+                    };
                     Ok::<_, AppendError>(())
                 });
                 load.await.map_err(|_| AppendError::NotLeader)??;

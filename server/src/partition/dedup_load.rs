@@ -14,15 +14,20 @@ use super::{append::AppendError, fetch::FetchError, partition::Partition};
 const LOAD_BYTES: usize = 256 * 1024;
 /// The same for a search, which usually needs only a few records from each place.
 const SEARCH_BYTES: usize = 32 * 1024;
+/// The offsets that a partial load reads. A write of a replaced writer is late by seconds at most.
+const PARTIAL_OFFSETS: i64 = 500_000;
 /// How long a load waits for the end of the log to be committed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Partition {
-    pub(super) async fn load_table(&self, epoch: i32, now_ms: i64) -> Result<Table, AppendError> {
+    pub(super) async fn load_table(&self, epoch: i32, now_ms: i64, is_partial: bool) -> Result<Table, AppendError> {
         let (end, times, since_ms) = (self.log_end_offset(), self.segment_times(), now_ms - WINDOW_MS);
         timeout(COMMIT_TIMEOUT, self.waiters.committed(end)).await.map_err(|_| AppendError::NotLeader)??;
         let recent = self.replica.read_log(|log| log.first_offset_written_since(since_ms)).await?;
         let mut offset = times.first_misdated_since(since_ms).map_or(recent, |first| first.min(recent));
+        if is_partial {
+            offset = offset.max(end - PARTIAL_OFFSETS);
+        }
         let mut table = Table::default();
         while offset < end {
             offset = self

@@ -1,11 +1,18 @@
 //! What a gateway needs from the broker in its process.
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{
+    net::IpAddr,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use futures_util::future::BoxFuture;
 use tidemark_client::{
     ClientConfig, Traffic,
-    wire::{Secret, health::Loss},
+    wire::{
+        Secret,
+        health::{HealthSource, Loss},
+    },
 };
 use tokio::{sync::watch, task::JoinHandle};
 use uuid::Uuid;
@@ -104,6 +111,19 @@ pub trait LocalBroker: Send + Sync {
 
     /// Reports a loss until an operator acknowledges it.
     fn report_loss(&self, _loss: Loss) {}
+
+    /// Reports the problems of a part until it is dropped.
+    fn add_health_source(&self, _source: Weak<dyn HealthSource>) {}
+
+    /// Whether a broker belongs to the cluster, even if it is down.
+    fn is_registered(&self, broker: i32) -> bool {
+        self.is_up(broker)
+    }
+
+    /// Whether the metadata has a password for this user.
+    fn has_user(&self, _user: &str) -> bool {
+        false
+    }
 
     /// Whether the broker has an authorizer. Without one, everybody has every permission.
     fn has_acls(&self) -> bool;

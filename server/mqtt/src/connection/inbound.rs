@@ -9,13 +9,13 @@ use std::{
 
 use futures_util::FutureExt;
 use tidemark_client::Traffic;
-use tidemark_gateway::embedded::PendingWrite;
 use tokio::time::Instant;
 
 use super::Connection;
 use crate::{
     packet::{Ack, Publish},
-    refusal::{Reason, Result},
+    publisher::Write,
+    refusal::{Reason, Refusal, Result},
 };
 
 /// With this many uncommitted bytes, the broker stops reading from the client.
@@ -28,6 +28,9 @@ const USED_IDS_MAX: usize = 4096;
 pub(super) struct Inbound {
     uncommitted: VecDeque<Uncommitted>,
     bytes: usize,
+    /// Whether the uncommitted messages have gone through the claim's fence.
+    is_fenced: bool,
+    has_answered: bool,
     /// The first QoS 2 message of this connection.
     first_id: Option<u16>,
     /// The client has released that, so it has had the time to send its repeats.
@@ -36,11 +39,17 @@ pub(super) struct Inbound {
     pub paused_until: Option<Instant>,
 }
 
-struct Uncommitted {
+/// What the answer to a message needs.
+struct Label {
     id: u16,
     qos: u8,
+    name: String,
+}
+
+struct Uncommitted {
+    label: Label,
     bytes: usize,
-    write: PendingWrite,
+    write: Write,
 }
 
 impl Connection<'_> {
@@ -72,71 +81,100 @@ impl Connection<'_> {
         if let Some(Err(error)) =
             self.device.as_ref().map(|own| own.devices.count_message(&own.client, publish.payload.len()))
         {
-            poll_fn(|context| self.poll_commits(context)).await?;
-            return self.answer(id, qos, Err(error.into()));
-        } else if qos == 2 && self.is_persistent() {
+            return self.refuse(publish, error.into()).await;
+        }
+        let rivals = if publish.retain { self.claim.rival_wills(&publish.name) } else { Vec::new() };
+        if !rivals.is_empty() {
+            self.answering(self.broker.publish_earlier_wills(rivals)).await??;
+        }
+        let label = Label { id, qos, name: publish.name.clone() };
+        if qos == 2 && self.is_persistent() {
             // If the broker fails before the session is stored, the repeat gets the same number, so the log recognises it. The
             // number must not depend on other messages, because Paho's clients send new ones before their repeats.
             let uses = self.session.used_ids.iter().filter(|used| **used == id).count();
-            let written = publisher.write(publish, Some(self.session.ticket.wrapping_add(uses as i64))).await;
+            let written = publisher.write_once(publish, self.session.ticket.wrapping_add(uses as i64)).await;
             if written.is_ok() {
                 self.session.unreleased.insert(id);
                 self.session.used_ids.push(id);
                 self.inbound.first_id.get_or_insert(id);
                 self.must_save = true;
             }
-            return self.answer(id, qos, written);
-        } else if publish.retain {
-            poll_fn(|context| self.poll_commits(context)).await?;
-            self.session.unreleased.extend((qos == 2).then_some(id));
-            return self.answer(id, qos, publisher.write(publish, None).await);
+            return self.answer(label, written);
         }
-        let mut queuing = pin!(publisher.queue(publish));
-        let queued = poll_fn(|context| match queuing.as_mut().poll(context) {
-            Poll::Ready(queued) => Poll::Ready(Result::Ok(queued)),
-            Poll::Pending => {
-                let _ = self.poll_commits(context)?;
-                Poll::Pending
-            }
-        });
-        match queued.await? {
+        // Messages keep their order only on the same way.
+        let follows_fenced = self.inbound.is_fenced && !self.inbound.uncommitted.is_empty();
+        let fenced = (publish.retain || follows_fenced).then(|| self.claim.fenced_writes()).flatten();
+        if fenced.is_some() && !follows_fenced {
+            poll_fn(|context| self.poll_commits(context)).await?;
+        }
+        self.inbound.is_fenced = fenced.is_some();
+        match self.answering(pin!(publisher.queue(publish, fenced))).await? {
             Ok(write) => {
                 self.session.unreleased.extend((qos == 2).then_some(id));
-                self.inbound.uncommitted.push_back(Uncommitted { id, qos, bytes, write });
+                self.inbound.uncommitted.push_back(Uncommitted { label, bytes, write });
                 self.inbound.bytes += bytes;
                 Ok(())
             }
             Err(refusal) => {
                 poll_fn(|context| self.poll_commits(context)).await?;
-                self.answer(id, qos, Err(refusal))
+                self.answer(label, Err(refusal))
             }
         }
     }
 
+    /// Refuses a message in its turn.
+    pub(super) async fn refuse(&mut self, Publish { id, qos, name, .. }: Publish, refusal: Refusal) -> Result {
+        poll_fn(|context| self.poll_commits(context)).await?;
+        self.answer(Label { id, qos, name }, Err(refusal))
+    }
+
+    /// Awaits some work, and meanwhile answers the earlier messages, which may hold the memory that it waits for.
+    async fn answering<T>(&mut self, mut work: impl Future<Output = T> + Unpin) -> Result<T> {
+        poll_fn(|context| match work.poll_unpin(context) {
+            Poll::Ready(result) => Poll::Ready(Ok(result)),
+            Poll::Pending => {
+                let _ = self.poll_commits(context)?;
+                Poll::Pending
+            }
+        })
+        .await
+    }
+
     /// Answers the messages that are committed, and resolves when none is left.
     pub(super) fn poll_commits(&mut self, context: &mut Context<'_>) -> Poll<Result> {
-        while let Some(Uncommitted { id, qos, bytes, write }) = self.inbound.uncommitted.front_mut() {
-            let (id, qos, written) = (*id, *qos, ready!(write.poll_unpin(context)));
-            self.inbound.bytes -= *bytes;
-            self.inbound.uncommitted.pop_front();
-            self.answer(id, qos, written.map(drop).map_err(Into::into))?;
+        while let Some(first) = self.inbound.uncommitted.front_mut() {
+            let written = ready!(first.write.poll_unpin(context));
+            if let Some(Uncommitted { label, bytes, .. }) = self.inbound.uncommitted.pop_front() {
+                self.inbound.bytes -= bytes;
+                self.answer(label, written)?;
+            }
         }
         self.inbound.uncommitted.shrink_to(4);
         Poll::Ready(Ok(()))
     }
 
     /// A failure ends the connection if the client cannot be told otherwise, or if it should send the message again.
-    fn answer(&mut self, id: u16, qos: u8, result: Result) -> Result {
-        let services = &self.broker.services;
+    fn answer(&mut self, Label { id, qos, name }: Label, mut result: Result) -> Result {
+        let (services, identity) = (&self.broker.services, &self.subscriber.identity);
+        if !std::mem::replace(&mut self.inbound.has_answered, true) && result.is_ok() {
+            services.refused_clients.forget(identity, identity.actor.address, &name);
+        }
         (if result.is_ok() { &services.metrics.published } else { &services.metrics.refused })(1);
-        if let Err(refusal) = &result {
+        if let Err(refusal) = &mut result {
             if qos == 2 {
                 self.session.unreleased.remove(&id);
             }
-            if qos == 0 || !self.socket.out.is_v5() || refusal.reason == Reason::Unavailable {
+            if qos > 0 && self.socket.out.is_v5() && !matches!(refusal.reason, Reason::Unavailable | Reason::TakenOver)
+            {
+                services.warn(format_args!("a message of {identity} is refused: {refusal}"));
+                // An acknowledgement has no code for the size of its packet.
+                if refusal.reason == Reason::PacketTooLarge {
+                    refusal.reason = Reason::ImplementationSpecific;
+                }
+            } else if !services.drops(identity, &name, refusal) {
+                self.socket.refused_name.get_or_insert(name.into());
                 return result;
             }
-            services.warn(format_args!("a message of {} is refused: {refusal}", self.subscriber.identity));
         }
         if qos > 0 {
             self.socket.out.ack(if qos == 1 { Ack::Acknowledged } else { Ack::Received }, id, result.as_ref().err());

@@ -13,7 +13,7 @@ use crate::{
     login::{Login, negotiate},
     message::Message,
     packet::Connect,
-    refusal::Result,
+    refusal::{Reason, Result},
     session::{Lifetime, Session, Will},
     socket::Socket,
     timer::Timer,
@@ -32,9 +32,16 @@ impl<'a> Connection<'a> {
     ) -> Result<Box<Self>> {
         let (services, cluster, is_v5) = (&broker.services, &broker.services.cluster, socket.out.is_v5());
         let properties = negotiate(services, &mut connect, socket)?;
-        let identity = Identity::new(services.clone(), actor, std::mem::take(&mut connect.client_id));
+        let has_stored_password = connect.password.is_some()
+            && connect.user.as_deref() == Some(actor.user())
+            && cluster.broker.has_user(actor.user());
+        let mut identity = Identity::new(services.clone(), actor, std::mem::take(&mut connect.client_id));
         connect.will.iter().try_for_each(|(will, _)| broker.publisher(&identity).check(will).map(drop))?;
         let mut claim = broker.sessions.enter(&identity.actor.principal, &identity.client_id).await;
+        if has_stored_password {
+            broker.users.lock().insert(identity.actor.principal.clone());
+            Reason::BadLogin.unless(cluster.broker.has_user(identity.actor.user()), "the user was removed")?;
+        }
         claim.acquire().await?;
 
         let (stored, now_ms) = (claim.stored(), cluster.now_ms());
@@ -45,7 +52,7 @@ impl<'a> Connection<'a> {
         let mut earlier = stored.unwrap_or_default();
         let continues = !connect.clean_start && !earlier.lifetime.has_expired(now_ms);
         if !continues || earlier.lifetime.due_ms(now_ms) <= now_ms {
-            broker.publish_will(&claim, &mut earlier).await?;
+            broker.publish_will(&mut claim, &mut earlier).await?;
         }
         let (mut session, ended) = match continues {
             true => (earlier, Vec::new()),
@@ -54,7 +61,11 @@ impl<'a> Connection<'a> {
                 earlier.subscriptions,
             ),
         };
+        let last_epoch = session.lifetime.epoch;
+        identity.adopt_former_rules(continues.then_some((last_epoch, &session.positions)));
         let ends = broker.hub.ends(&identity, &session.subscriptions).await?;
+        broker.hub.report_abandoned(&identity, &session.positions, &ends).await;
+        identity.add_first_positions(&session.subscriptions, last_epoch, &ends, &mut session.positions);
         let mut outbound = Outbound::new(&connect, is_v5, services.config.aliases_max);
         outbound.restore(broker, &identity, &session).await?;
         let (will, will_delay_s) = connect.will.take().unzip();
@@ -66,16 +77,17 @@ impl<'a> Connection<'a> {
             claim.save(&session).await?;
         }
         broker.delete_unused_groups(identity.scope(), &ended).await?;
-        socket.out.accept_connection(continues, &properties)?;
 
         let subscriber = Arc::new(Subscriber { identity, signal: claim.signal.clone(), outbox: Mutex::default() });
         let (subscriptions, positions) =
             (std::mem::take(&mut session.subscriptions), std::mem::take(&mut session.positions));
-        subscriptions
-            .iter()
-            .filter(|one| one.is_shared())
-            .for_each(|one| broker.shared.join(&subscriber, one, outbound.window));
-        broker.hub.resume(&subscriber, subscriptions, &positions, &ends);
+        let shared: Vec<_> = subscriptions.iter().filter(|one| one.is_shared()).cloned().collect();
+        let starts = broker.hub.resume(&subscriber, subscriptions, &positions, &ends);
+        let included = if starts.is_empty() { Ok(()) } else { broker.retained.include(&starts).await };
+        included
+            .and_then(|()| socket.out.accept_connection(continues, &properties))
+            .inspect_err(|_| drop(broker.hub.unsubscribe(&subscriber, None)))?;
+        shared.iter().for_each(|one| broker.shared.join(&subscriber, one, outbound.window));
         let left_ms = expires_ms.map(|expires_ms| expires_ms.saturating_sub(now_ms).clamp(0, LOGIN_MAX_MS) as u64);
         let silence_max = Duration::from_millis(u64::from(connect.keep_alive_s) * 1500);
         Ok(Box::new(Self {
@@ -84,6 +96,8 @@ impl<'a> Connection<'a> {
             heard_at: Instant::now(),
             login_ends_at: left_ms.map(|ms| Instant::now() + Duration::from_millis(ms)),
             must_save: false,
+            ending: None,
+            has_stored_password,
             device,
             save_at: None,
             timer: Timer::new(silence_max),

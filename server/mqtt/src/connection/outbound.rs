@@ -97,7 +97,7 @@ impl Outbound {
                         .and_then(|fetched| fetched.records().flatten().find(|record| record.offset == *offset));
                     let record = record.filter(|record| record.timestamp_ms == *timestamp_ms);
                     (services.metrics.missed)(record.is_none().into());
-                    record.and_then(|record| Entry::of_record(identity.rules(), topic, &record))
+                    record.and_then(|record| Entry::of_record(services, identity.rules(), (topic, *partition), &record))
                 }
             };
             let message = entry.filter(|entry| identity.may_receive(&entry.target)).map(|entry| entry.message);
@@ -145,7 +145,12 @@ impl Connection<'_> {
         let Outbound { may_have_more, in_flight, window, in_flight_bytes, unsent_bytes, paused_until, .. } =
             &self.outbound;
         let has_window = in_flight.len() < *window && *in_flight_bytes < WINDOW_BYTES_MAX;
-        *may_have_more && has_window && *unsent_bytes < TURN_BYTES && paused_until.is_none() && !self.socket.is_broken
+        *may_have_more
+            && has_window
+            && *unsent_bytes < TURN_BYTES
+            && paused_until.is_none()
+            && !self.socket.is_broken
+            && self.ending.is_none()
     }
 
     pub(super) fn send_messages(&mut self) {

@@ -16,8 +16,9 @@ use crate::{
     delivery::Subscriber,
     login::DeviceLogin,
     packet::{Ack, Packet},
-    refusal::{Reason, Result},
+    refusal::{Reason, Refusal, Result},
     session::{Claim, Session},
+    signal::{USER_REMOVED, WORK},
     socket::Socket,
     timer::Timer,
 };
@@ -30,6 +31,11 @@ const RESPONSE_BYTES_MAX: usize = 16 << 10;
 const SAVE_AFTER: Duration = Duration::from_secs(5);
 /// The same for positions that have only passed the messages of others.
 const IDLE_SAVE_AFTER: Duration = Duration::from_secs(300);
+
+/// A connection that must end first handles what its client has sent, until the client is silent for this long.
+const ENDING_SILENCE: Duration = Duration::from_millis(20);
+/// It does not do that for longer than another broker waits for it.
+const ENDING_MAX: Duration = Duration::from_secs(2);
 
 pub(crate) struct Connection<'a> {
     pub(super) broker: &'a Broker,
@@ -48,6 +54,9 @@ pub(crate) struct Connection<'a> {
     pub(super) silence_max: Duration,
     pub(super) login_ends_at: Option<Instant>,
     pub(super) timer: Timer,
+    pub(super) has_stored_password: bool,
+    /// Why the connection ends, and when at the latest.
+    pub(super) ending: Option<Box<(Refusal, Instant)>>,
 }
 
 impl<'a> Connection<'a> {
@@ -111,6 +120,7 @@ impl<'a> Connection<'a> {
     fn handle(&mut self, packet: Packet) -> Result<Option<BoxFuture<'_, Result>>> {
         match packet {
             Packet::Publish(publish) => return Ok(Some(self.publish(publish).boxed())),
+            Packet::Oversized(oversized) => return Ok(Some(self.refuse(oversized.0, oversized.1).boxed())),
             Packet::Subscribe { id, subscription_id, filters } => {
                 return Ok(Some(self.subscribe(id, subscription_id, filters).boxed()));
             }
@@ -141,7 +151,14 @@ impl<'a> Connection<'a> {
 
     /// Sends the output, and resolves when the loop has something to do. Returns false at the end of the stream.
     fn poll_progress(&mut self, context: &mut Context<'_>) -> Poll<Result<bool>> {
-        self.outbound.may_have_more |= self.claim.poll_signal(context)?;
+        let flags = self.claim.poll_signal(context)?;
+        self.outbound.may_have_more |= flags & WORK != 0;
+        if flags & USER_REMOVED != 0 && self.has_stored_password {
+            self.session.will = None;
+            return Poll::Ready(Err(Reason::NotAuthorized.because("the user was removed")));
+        } else if let Err(refusal) = Claim::check_flags(flags) {
+            self.ending.get_or_insert_with(|| Box::new((refusal, Instant::now() + ENDING_MAX)));
+        }
         self.device
             .iter_mut()
             .try_for_each(|device| device.poll_allowed(context))
@@ -175,7 +192,11 @@ impl<'a> Connection<'a> {
         if self.is_persistent() && self.save_at.is_none() {
             self.save_at = Some(Instant::now() + IDLE_SAVE_AFTER);
         }
-        let others = [self.save_at, self.login_ends_at, self.inbound.paused_until, self.outbound.paused_until];
+        let ends_at = self.ending.as_ref().map(|ending| ending.1.min(self.heard_at + ENDING_SILENCE));
+        if let Some(ending) = self.ending.as_ref().filter(|_| ends_at <= Some(Instant::now())) {
+            return Poll::Ready(Err(ending.0.clone()));
+        }
+        let others = [ends_at, self.save_at, self.login_ends_at, self.inbound.paused_until, self.outbound.paused_until];
         let silent_at = self.heard_at + self.silence_max;
         let next = others.into_iter().flatten().fold(silent_at, Instant::min);
         let Some(now) = self.timer.poll_until(context, next, silent_at)? else { return Poll::Pending };
@@ -210,7 +231,7 @@ impl<'a> Connection<'a> {
                     services.warn(format_args!("the session of {identity} keeps its earlier state: {refusal}"));
                 }
             }
-            socket.report_end(identity, result);
+            socket.report_end(identity, identity.actor.address, result);
         })
     }
 }

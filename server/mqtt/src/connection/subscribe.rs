@@ -27,7 +27,7 @@ impl Connection<'_> {
             let wanted = Subscription { filter, options, id, since_ms, starts: Vec::new(), retained_cursor: None };
             let mut admitted = self.admit(&wanted, &added);
             if admitted.is_ok() && wanted.is_shared() {
-                admitted = broker.shared.open(&self.subscriber, &wanted.filter).await;
+                admitted = broker.shared.open(&self.subscriber, &wanted).await;
             }
             match &admitted {
                 Ok(()) => self.replace_or_add(wanted, &mut added),
@@ -40,12 +40,17 @@ impl Connection<'_> {
             }
             results.push(admitted.map(|()| options.qos()));
         }
-        let ends = broker.hub.ends(&self.subscriber.identity, &added).await?;
-        broker.hub.subscribe(&self.subscriber, added, &ends);
+        let mut concerned = added.clone();
+        concerned.extend(
+            self.subscriber.outbox.lock().subscriptions.iter().filter(|one| one.retained_cursor.is_some()).cloned(),
+        );
+        broker.retained.await_admitted().await;
+        let ends = broker.hub.ends(&self.subscriber.identity, &concerned).await?;
+        let starts = broker.hub.subscribe(&self.subscriber, added, &ends);
         let shared: Vec<_> =
             self.subscriber.outbox.lock().subscriptions.iter().filter(|one| one.is_shared()).cloned().collect();
         shared.iter().for_each(|one| broker.shared.join(&self.subscriber, one, self.outbound.window));
-        broker.retained.table.refresh().await?;
+        broker.retained.include(&starts).await?;
         // The stored sessions also show whether a shared subscription still has a member.
         self.must_save |= self.is_persistent() || !shared.is_empty();
         self.socket.out.subscribed(packet_id, &results);

@@ -6,8 +6,8 @@ use futures_util::FutureExt;
 use tidemark_client::{Position, Record};
 use tokio::time::{sleep, timeout};
 
-use super::{Hub, PartitionId, Subscriber, feed::after};
-use crate::{message, name, signal::WORK};
+use super::{Hub, Subscriber, feed::after};
+use crate::{former_rules::PartitionId, message, name, signal::WORK};
 
 /// A partition without a leader gives its turn to others after this time.
 const TURN: Duration = Duration::from_secs(2);
@@ -18,7 +18,10 @@ impl Hub {
     /// Starts one fetch if the session is behind. The connection calls this whenever its outbox is empty.
     pub fn refill(self: &Arc<Self>, subscriber: &Arc<Subscriber>) {
         let mut outbox = subscriber.outbox.lock();
-        let Some(first) = outbox.own_positions.iter().position(|own| own.is_behind && !outbox.is_reading) else {
+        let is_due = |own: &super::outbox::OwnPosition| {
+            own.is_behind && !outbox.is_reading && !outbox.is_held(own.partition, own.position.offset)
+        };
+        let Some(first) = outbox.own_positions.iter().position(is_due) else {
             return;
         };
         let (partition, position) = (outbox.own_positions[first].partition, outbox.own_positions[first].position);
@@ -62,8 +65,8 @@ impl Hub {
                     .is_some_and(|terms| terms.qos > 0 || position.offset >= connected_at)
             });
             let is_taken = queued.is_none_or(|queued| outbox.push(&queued, self.memory.is_scarce()));
-            if let Some(own) = outbox.own_position(partition).filter(|_| is_taken) {
-                expected = after(position, record);
+            if let Some(own) = outbox.own_position(partition) {
+                expected = after(position, record.filter(|_| is_taken));
                 own.position = expected;
             }
             is_taken
@@ -74,8 +77,10 @@ impl Hub {
     /// Lets the feed serve a session that has reached it. Otherwise this returns the session's position.
     fn rejoin(&self, subscriber: &Subscriber, partition: PartitionId) -> Option<Position> {
         let (state, mut outbox) = (self.state.lock(), subscriber.outbox.lock());
+        let barrier = outbox.barriers.iter().filter_map(|barrier| barrier.get(&partition).copied()).max().unwrap_or(0);
         let own = outbox.own_position(partition)?;
-        own.is_behind = state.feeds.get(&partition).is_some_and(|(_, of_feed)| own.position.offset < of_feed.offset);
+        own.is_behind =
+            state.feeds.get(&partition).is_some_and(|(_, of_feed)| own.position.offset < of_feed.offset.max(barrier));
         own.is_behind.then_some(own.position)
     }
 }

@@ -5,15 +5,12 @@ use std::sync::Arc;
 use tidemark_client::Record;
 use tidemark_gateway::Reservation;
 use tokio::sync::mpsc;
-use uuid::Uuid;
 
 use crate::{
     message::{self, Message},
     rules::{Rules, Target},
+    services::Services,
 };
-
-/// A topic's id and a partition. A topic that is created again has other partitions.
-pub(crate) type PartitionId = (Uuid, i32);
 
 /// A message that all its subscribers share.
 pub(crate) struct Entry {
@@ -27,11 +24,16 @@ impl Entry {
         Some(Self { target: rules.target(&message.content.name).ok()?, message, memory: Reservation::default() })
     }
 
-    /// The rules must map the record's name to its topic. Otherwise the writers of one topic could publish under the
-    /// names of another.
-    pub fn of_record(rules: &Rules, topic: &str, record: &Record) -> Option<Self> {
+    /// The rules must map the record's name to its topic, or must have done so when it was written. Otherwise the writers
+    /// of one topic could publish under the names of another.
+    pub fn of_record(services: &Services, rules: &Rules, (topic, index): (&str, i32), record: &Record) -> Option<Self> {
         let name = message::name_of(record)?;
-        let target = rules.target(name).ok().filter(|target| target.topic == topic);
+        let place = || Some(((services.cluster.broker.topic(topic)?.id, index), record.offset, record.timestamp_ms));
+        // The rules of a tenant's devices never change.
+        let target = match std::ptr::eq(rules, &services.config.rules) {
+            true => services.former_rules.target(rules, name, topic, place),
+            false => rules.target(name).ok().filter(|target| target.topic == topic),
+        };
         let target =
             target.unwrap_or_else(|| Target { topic: topic.to_owned(), is_confined: true, ..Target::default() });
         Some(Self { message: Message::of_record(name, record), target, memory: Reservation::default() })

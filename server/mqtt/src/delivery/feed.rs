@@ -7,8 +7,8 @@ use tidemark_client::{
 };
 use tokio::{task::coop::consume_budget, time::sleep};
 
-use super::{Hub, PartitionId, hub::Feeds};
-use crate::message;
+use super::{Hub, hub::Feeds};
+use crate::{former_rules::PartitionId, message};
 
 const FETCH_BYTES: i32 = 256 << 10;
 const FETCH_WAIT: Duration = Duration::from_secs(20);

@@ -11,12 +11,15 @@ use tidemark_gateway::MemoryBudget;
 use tidemark_system::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
-use super::{
-    Entry, PartitionId, Subscriber, Subscription,
-    index::Index,
-    outbox::{OwnPosition, Queued},
+use super::{Entry, Subscriber, Subscription, index::Index, outbox::Queued};
+use crate::{
+    former_rules::{Offsets, PartitionId},
+    identity::Identity,
+    name,
+    refusal::Result,
+    rules,
+    services::Services,
 };
-use crate::{identity::Identity, refusal::Result, rules, services::Services};
 
 /// The memory for the messages in all outboxes.
 const QUEUES_BYTES: usize = 128 << 20;
@@ -94,7 +97,13 @@ impl Hub {
         })
     }
 
-    fn register(&self, state: &mut State, subscriber: &Arc<Subscriber>, subscriptions: &[Subscription], ends: &Feeds) {
+    pub(super) fn register(
+        &self,
+        state: &mut State,
+        subscriber: &Arc<Subscriber>,
+        subscriptions: &[Subscription],
+        ends: &Feeds,
+    ) {
         for (partition, (topic, end)) in ends {
             if !state.feeds.contains_key(partition) {
                 // Earlier subscribers read a new partition from its beginning, also if the feed has not noticed it yet.
@@ -113,42 +122,35 @@ impl Hub {
         }
     }
 
-    /// Adds subscriptions that begin at `ends`.
-    pub fn subscribe(&self, subscriber: &Arc<Subscriber>, subscriptions: Vec<Subscription>, ends: &Feeds) {
+    /// Adds subscriptions that begin at `ends`, and returns what the table of retained messages must have for them. `ends`
+    /// also has the partitions of the subscriptions that still await their retained messages.
+    pub fn subscribe(&self, subscriber: &Arc<Subscriber>, subscriptions: Vec<Subscription>, ends: &Feeds) -> Offsets {
         let mut state = self.state.lock();
+        let read = state.feeds_of(&subscriber.identity.patterns(&subscriber.outbox.lock().subscriptions));
         self.register(&mut state, subscriber, &subscriptions, ends);
-        let (mut outbox, mut starts) = (subscriber.outbox.lock(), Vec::new());
+        let (mut outbox, mut starts, mut ahead) = (subscriber.outbox.lock(), Offsets::new(), Vec::new());
         for (partition, (_, end)) in ends {
             let of_feed = state.feeds[partition].1;
-            let start = end.offset.max(of_feed.offset);
-            starts.extend((outbox.position(*partition, of_feed).offset < start).then_some((*partition, start)));
+            let start = end
+                .offset
+                .max(of_feed.offset)
+                .max(outbox.own_position(*partition).map_or(0, |own| own.position.offset));
+            starts.insert(*partition, start);
+            ahead.extend((outbox.position(*partition, of_feed).offset < start).then_some((*partition, start)));
+        }
+        // An older message that the session has yet to get must not come after the retained one.
+        let mut awaiting =
+            outbox.subscriptions.iter().chain(&subscriptions).filter(|one| one.retained_cursor.is_some());
+        let has_backlog = ahead.iter().any(|(partition, _)| read.iter().any(|(own, _)| own == partition));
+        if !outbox.barriers.is_empty()
+            || (has_backlog
+                && awaiting.any(|one| outbox.subscriptions.iter().any(|old| name::overlap(&old.filter, &one.filter))))
+        {
+            outbox.add_barrier(starts.clone(), &state.feeds);
         }
         outbox.subscriptions.reserve_exact(subscriptions.len());
-        outbox
-            .subscriptions
-            .extend(subscriptions.into_iter().map(|one| Subscription { starts: starts.clone(), ..one }));
-    }
-
-    /// Continues a stored session. A partition without a stored position has appeared in the meantime.
-    pub fn resume(
-        &self,
-        subscriber: &Arc<Subscriber>,
-        subscriptions: Vec<Subscription>,
-        stored: &[(PartitionId, Position)],
-        ends: &Feeds,
-    ) {
-        let (mut state, patterns) = (self.state.lock(), subscriber.identity.patterns(&subscriptions));
-        self.register(&mut state, subscriber, &subscriptions, ends);
-        let mut outbox = subscriber.outbox.lock();
-        outbox.subscriptions = subscriptions;
-        for (partition, of_feed) in state.feeds_of(&patterns) {
-            let position = stored.iter().find(|(own, _)| *own == partition).map_or(beginning(partition), |own| own.1);
-            let connected_at = ends.get(&partition).map_or(0, |(_, end)| end.offset);
-            if position != of_feed {
-                // A fetch also shows whether the log still has the position.
-                outbox.own_positions.push(OwnPosition { partition, position, is_behind: true, connected_at });
-            }
-        }
+        outbox.subscriptions.extend(subscriptions.into_iter().map(|one| Subscription { starts: ahead.clone(), ..one }));
+        starts
     }
 
     /// Removes and returns the subscriptions with these filters, or all.
@@ -188,7 +190,7 @@ impl Hub {
         position: Position,
         record: &Record,
     ) -> Option<Arc<Queued>> {
-        let mut entry = Entry::of_record(&self.services.config.rules, topic, record)?;
+        let mut entry = Entry::of_record(&self.services, &self.services.config.rules, (topic, partition.1), record)?;
         // Without memory, each outbox still takes a few messages, so that no subscriber can stop the others.
         let _ = entry.memory.resize(&self.memory, entry.message.size());
         Some(Arc::new(Queued { entry: Arc::new(entry), partition, position }))
@@ -196,7 +198,7 @@ impl Hub {
 }
 
 impl State {
-    fn feeds_of(&self, patterns: &[String]) -> Vec<(PartitionId, Position)> {
+    pub(super) fn feeds_of(&self, patterns: &[String]) -> Vec<(PartitionId, Position)> {
         let own =
             self.feeds.iter().filter(|(_, (topic, _))| patterns.iter().any(|pattern| rules::includes(pattern, topic)));
         own.map(|(partition, (_, position))| (*partition, *position)).collect()
@@ -205,10 +207,10 @@ impl State {
 
 impl Identity {
     /// Returns the patterns of the topics that the feed must read for these subscriptions.
-    fn patterns(&self, subscriptions: &[Subscription]) -> Vec<String> {
+    pub(super) fn patterns(&self, subscriptions: &[Subscription]) -> Vec<String> {
         let mut patterns = Vec::new();
         for subscription in subscriptions.iter().filter(|one| !one.is_shared()) {
-            for target in self.rules().targets(&subscription.filter) {
+            for target in self.targets(&subscription.filter, &self.former) {
                 if !patterns.contains(&target.topic) {
                     patterns.push(target.topic);
                 }

@@ -10,10 +10,11 @@ mod feed;
 mod hub;
 mod index;
 mod outbox;
+mod resume;
 mod shared;
 mod worker;
 
-pub(crate) use entry::{Delivery, Entry, Lease, PartitionId, Source, Terms};
+pub(crate) use entry::{Delivery, Entry, Lease, Source, Terms};
 pub(crate) use hub::Hub;
 pub(crate) use outbox::{Subscriber, Subscription};
 pub(crate) use shared::SharedSubscriptions;

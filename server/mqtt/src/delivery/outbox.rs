@@ -5,8 +5,9 @@ use std::{collections::VecDeque, sync::Arc};
 use tidemark_client::Position;
 use tidemark_system::Mutex;
 
-use super::{Delivery, Entry, PartitionId, Terms};
+use super::{Delivery, Entry, Terms, hub::Feeds};
 use crate::{
+    former_rules::{Offsets, PartitionId},
     identity::Identity,
     message::Message,
     name,
@@ -79,6 +80,8 @@ pub(crate) struct Outbox {
     pub(super) queue: VecDeque<Arc<Queued>>,
     bytes: usize,
     pub(super) own_positions: Vec<OwnPosition>,
+    /// The session gets all messages below each of these before any later one, and retained messages after the last.
+    pub(super) barriers: Vec<Offsets>,
     /// A task is reading the backlog.
     pub(super) is_reading: bool,
     pub(super) leased: VecDeque<Delivery>,
@@ -98,18 +101,62 @@ impl Outbox {
         queued.or(own.map(|own| own.position)).unwrap_or(of_feed)
     }
 
+    /// The session reads up to a barrier by itself, because the feed would not tell it when it has passed it.
+    pub(super) fn add_barrier(&mut self, barrier: Offsets, feeds: &Feeds) {
+        for (&partition, &end) in &barrier {
+            let Some(&(_, of_feed)) = feeds.get(&partition) else { continue };
+            self.own_positions
+                .retain(|own| own.partition != partition || own.is_behind || own.position.offset > of_feed.offset);
+            match self.own_position(partition) {
+                Some(own) => own.is_behind |= own.position.offset < end,
+                None if of_feed.offset < end => self.own_positions.push(OwnPosition {
+                    partition,
+                    position: of_feed,
+                    is_behind: true,
+                    connected_at: 0,
+                }),
+                None => {}
+            }
+        }
+        self.barriers.push(barrier);
+    }
+
+    /// Whether a barrier holds back the record at this offset.
+    pub(super) fn is_held(&self, partition: PartitionId, offset: i64) -> bool {
+        self.barriers.iter().any(|barrier| barrier.get(&partition).is_some_and(|end| offset >= *end))
+    }
+
+    /// Removes the barriers that the session has reached.
+    fn pass_barriers(&mut self) {
+        while let Some(barrier) = self.barriers.first() {
+            let is_below =
+                |partition, position: Position| barrier.get(&partition).is_some_and(|end| position.offset < *end);
+            if self.queue.iter().any(|one| is_below(one.partition, one.position))
+                || self.own_positions.iter().any(|own| own.is_behind && is_below(own.partition, own.position))
+            {
+                return;
+            }
+            self.barriers.remove(0);
+        }
+    }
+
     /// The log has lost its records from `position` on, and will use their offsets again.
     pub(super) fn truncate(&mut self, partition: PartitionId, position: Position) {
         let starts = self.subscriptions.iter_mut().flat_map(|subscription| &mut subscription.starts);
         starts.filter(|(own, _)| *own == partition).for_each(|(_, start)| *start = position.offset.min(*start));
+        self.barriers
+            .iter_mut()
+            .filter_map(|barrier| barrier.get_mut(&partition))
+            .for_each(|end| *end = position.offset.min(*end));
         if let Some(own) = self.own_position(partition).filter(|own| own.position.offset > position.offset) {
             own.position = position;
         }
     }
 
-    /// Returns false if the queue is full.
+    /// Returns false if the queue is full, or if the message must wait behind a barrier.
     pub(super) fn push(&mut self, queued: &Arc<Queued>, is_scarce: bool) -> bool {
-        let has_room = self.bytes < if is_scarce { SCARCE_QUEUE_BYTES_MAX } else { QUEUE_BYTES_MAX };
+        let has_room = self.bytes < if is_scarce { SCARCE_QUEUE_BYTES_MAX } else { QUEUE_BYTES_MAX }
+            && !self.is_held(queued.partition, queued.position.offset);
         if has_room {
             self.bytes += queued.entry.message.size();
             self.queue.push_back(queued.clone());
@@ -165,7 +212,10 @@ impl Subscriber {
     /// Takes one step towards the next message. Returns `None` if nothing waits.
     pub fn step(&self, retained: &Retained) -> Option<Option<Delivery>> {
         let (mut outbox, identity) = (self.outbox.lock(), &self.identity);
-        if let Some(one) = outbox.subscriptions.iter_mut().find(|one| one.retained_cursor.is_some()) {
+        outbox.pass_barriers();
+        if outbox.barriers.is_empty()
+            && let Some(one) = outbox.subscriptions.iter_mut().find(|one| one.retained_cursor.is_some())
+        {
             let message = retained.step(identity, &one.filter, &mut one.retained_cursor);
             let message = message.filter(|message| !one.options.no_local() || message.sender != identity.sender);
             let entry = message.and_then(|message| Entry::of_retained(identity.rules(), message));

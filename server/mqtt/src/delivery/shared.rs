@@ -12,7 +12,7 @@ use super::{
     Subscriber, Subscription,
     worker::{Member, Worker},
 };
-use crate::{identity::Identity, name, refusal::Result, services::Services};
+use crate::{identity::Identity, name, refusal::Result, rules::Target, services::Services};
 
 pub(crate) struct SharedSubscriptions {
     services: Arc<Services>,
@@ -25,8 +25,15 @@ struct Group {
     task: JoinHandle<()>,
 }
 
-fn topics(identity: &Identity, filter: &str) -> Vec<String> {
-    let targets = identity.rules().targets(name::shared_filter(filter).unwrap_or_default());
+/// A group that is older than a change of the rules also keeps reading its former topics.
+pub(super) fn targets(identity: &Identity, subscription: &Subscription) -> Vec<Target> {
+    let mut former = identity.rule_changes();
+    former.retain(|change| subscription.since_ms <= change.at_ms || !change.pending.is_empty());
+    identity.targets(name::shared_filter(&subscription.filter).unwrap_or_default(), &former)
+}
+
+fn topics(identity: &Identity, subscription: &Subscription) -> Vec<String> {
+    let targets = targets(identity, subscription);
     targets.iter().flat_map(|target| identity.services.topics(&target.topic)).map(|(topic, _)| topic).collect()
 }
 
@@ -36,10 +43,10 @@ impl SharedSubscriptions {
     }
 
     /// Creates the group at the ends of its topics, unless it exists.
-    pub fn open<'a>(&'a self, subscriber: &'a Subscriber, filter: &'a str) -> BoxFuture<'a, Result> {
+    pub fn open<'a>(&'a self, subscriber: &'a Subscriber, wanted: &'a Subscription) -> BoxFuture<'a, Result> {
         Box::pin(async move {
-            let group = &[subscriber.identity.scope(), filter].concat();
-            for topic in topics(&subscriber.identity, filter) {
+            let group = &[subscriber.identity.scope(), &wanted.filter].concat();
+            for topic in topics(&subscriber.identity, wanted) {
                 if subscriber.identity.may_read(&topic, None) {
                     Queue::new(self.services.cluster.client.clone(), group, &topic)
                         .open(Some(OffsetSpec::Latest))
@@ -83,11 +90,13 @@ impl SharedSubscriptions {
 }
 
 /// Runs a worker for each topic of a group.
-async fn serve(founder: Arc<Subscriber>, first: Subscription, mut members: watch::Receiver<Vec<Member>>) {
+async fn serve(founder: Arc<Subscriber>, mut first: Subscription, mut members: watch::Receiver<Vec<Member>>) {
     let (identity, services) = (&founder.identity, &founder.identity.services);
     let (mut workers, mut metadata) = (Vec::<(String, JoinHandle<()>)>::new(), services.cluster.broker.changes());
     loop {
-        for topic in topics(identity, &first.filter) {
+        first.since_ms =
+            members.borrow().iter().map(|member| member.subscription.since_ms).fold(first.since_ms, i64::min);
+        for topic in topics(identity, &first) {
             if workers.iter().all(|(known, _)| *known != topic) {
                 let worker = Worker::new(identity, &first, &topic, members.clone());
                 workers.push((topic, services.cluster.spawn(worker.run().boxed())));

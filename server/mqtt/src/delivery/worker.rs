@@ -50,7 +50,8 @@ impl Member {
 pub(super) struct Worker {
     services: Arc<Services>,
     queue: Queue,
-    rules: Rules,
+    /// The rules of a tenant's devices.
+    rules: Option<Rules>,
     filter: String,
     topic: String,
     /// The `{user}` levels that a member must be allowed to read.
@@ -75,11 +76,11 @@ impl Worker {
     pub fn new(identity: &Identity, first: &Subscription, topic: &str, members: watch::Receiver<Vec<Member>>) -> Self {
         let filter = name::shared_filter(&first.filter).unwrap_or_default().to_owned();
         let services = identity.services.clone();
-        let targets = identity.rules().targets(&filter).into_iter();
+        let targets = super::shared::targets(identity, first).into_iter();
         let (held, leases, leases_by_member, finished, returned) = Default::default();
         Self {
             queue: Queue::new(services.cluster.client.clone(), &[identity.scope(), &first.filter].concat(), topic),
-            rules: identity.rules().clone(),
+            rules: (!identity.scope().is_empty()).then(|| identity.rules().clone()),
             owners: targets.filter(|target| rules::includes(&target.topic, topic)).map(|target| target.owner).collect(),
             topic: topic.to_owned(),
             from: Some(OffsetSpec::Timestamp(first.since_ms)),
@@ -150,7 +151,12 @@ impl Worker {
         match received {
             Ok(records) if !records.is_empty() => {
                 for (receipt, acquired) in records {
-                    match Entry::of_record(&self.rules, &self.topic, &acquired.record) {
+                    match Entry::of_record(
+                        &self.services,
+                        self.rules.as_ref().unwrap_or(&self.services.config.rules),
+                        (&self.topic, acquired.partition),
+                        &acquired.record,
+                    ) {
                         Some(entry)
                             if !entry.target.is_confined
                                 && name::matches(&self.filter, &entry.message.content.name) =>

@@ -112,6 +112,7 @@ impl<'a> DeviceConnection<'a> {
     async fn handle(&mut self, packet: Packet) -> Result {
         match packet {
             Packet::Publish(publish) => self.publish(publish).await?,
+            Packet::Oversized(oversized) => self.refuse_oversized(oversized.0, &oversized.1).await?,
             Packet::Subscribe { id, subscription_id: 0, filters } => self.subscribe(id, filters).boxed().await?,
             Packet::Unsubscribe { id, filters } => {
                 let existed: Vec<_> =
@@ -132,7 +133,7 @@ impl<'a> DeviceConnection<'a> {
     /// Sends acknowledgements and commands until a packet has arrived. Returns `None` at the end of the stream.
     fn poll_packet(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Packet>>> {
         loop {
-            self.claim.poll_signal(context)?;
+            Claim::check_flags(self.claim.poll_signal(context)?)?;
             self.login.poll_allowed(context)?;
             let has_room = |own: &Self| own.paused_until.is_none() && own.uncommitted.len() < UNCOMMITTED_MAX;
             self.heard_at = if has_room(self) { self.heard_at } else { Instant::now() };
@@ -193,7 +194,7 @@ impl<'a> DeviceConnection<'a> {
         while let Err(refusal) = poll_fn(|context| self.poll_commits(context)).await {
             result = result.and(Err(refusal));
         }
-        self.socket.report_end(&self.describe(), result);
+        self.socket.report_end(&self.describe(), self.login.client.address, result);
         // After a failure, the search for due sessions releases the claim.
         let _ = self.claim.release(None).await;
     }

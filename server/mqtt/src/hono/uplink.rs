@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures_util::{FutureExt, future::BoxFuture};
-use tidemark_devices::{DeviceError, Kind, Upload};
+use tidemark_devices::{Cause, DeviceError, Kind, Upload};
 use tokio::time::Instant;
 
 use super::{
@@ -20,7 +20,7 @@ use crate::{
         Ack, Outgoing, Publish,
         property::{self, Value},
     },
-    refusal::{Reason, Result},
+    refusal::{Reason, Refusal, Result},
 };
 
 /// What a record counts against a quota besides its payload and its topic.
@@ -80,6 +80,16 @@ impl DeviceConnection<'_> {
         if has_failed { poll_fn(|context| self.poll_commits(context)).await } else { Ok(()) }
     }
 
+    pub(super) async fn refuse_oversized(
+        &mut self,
+        Publish { name, id, qos, .. }: Publish,
+        refusal: &Refusal,
+    ) -> Result {
+        let error = Cause::TooLarge.because(refusal.text.clone());
+        self.uncommitted.push_back(Uncommitted { name, id, qos, commit: async { Err(error) }.boxed() });
+        poll_fn(|context| self.poll_commits(context)).await
+    }
+
     /// Answers the messages that are committed or refused, and resolves when none is left.
     pub(super) fn poll_commits(&mut self, context: &mut Context<'_>) -> Poll<Result> {
         while let Some(first) = self.uncommitted.front_mut() {
@@ -98,7 +108,17 @@ impl DeviceConnection<'_> {
         match (address.property("on-error").as_deref(), self.send_error(message, &address, &error)) {
             (Some("skip-ack"), _) => {}
             (choice, is_told) if choice == Some("disconnect") || !(is_told || choice == Some("ignore")) => {
-                return Err(error.into());
+                let refusal = Refusal::from(error);
+                if choice == Some("disconnect")
+                    || message.qos == 2
+                    || !self.broker.services.drops(&self.describe(), &message.name, &refusal)
+                {
+                    self.socket.refused_name.get_or_insert(message.name.as_str().into());
+                    return Err(refusal);
+                } else if message.qos == 1 {
+                    self.socket.out.ack(Ack::Acknowledged, message.id, Some(&refusal));
+                }
+                return Ok(());
             }
             _ if message.qos == 1 => {
                 self.socket.out.ack(Ack::Acknowledged, message.id, Some(&Reason::Unspecified.with(error.text.clone())))

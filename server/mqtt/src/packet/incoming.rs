@@ -13,6 +13,8 @@ pub(crate) enum Version {
 pub(crate) enum Packet {
     Connect(Box<Connect>),
     Publish(Publish),
+    /// A PUBLISH whose payload the socket has skipped.
+    Oversized(Box<(Publish, crate::refusal::Refusal)>),
     Ack {
         kind: Ack,
         id: u16,

@@ -1,7 +1,11 @@
 //! Sessions in the topic `__tidemark_mqtt_sessions`: `state` is their format, and `store` decides who may write one.
 
+mod fenced;
+mod rule_changes;
 mod state;
 mod store;
+mod wills;
 
+pub(crate) use fenced::FencedWrites;
 pub(crate) use state::{Flight, Lifetime, Session, Will};
-pub(crate) use store::{Claim, SessionStore};
+pub(crate) use store::{Claim, SessionStore, WillState};

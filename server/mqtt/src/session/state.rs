@@ -7,7 +7,8 @@ use tidemark_client::Position;
 use tidemark_record::{FieldReader, fields::FieldWriter};
 
 use crate::{
-    delivery::{PartitionId, Source, Subscription, Terms},
+    delivery::{Source, Subscription, Terms},
+    former_rules::PartitionId,
     message::Message,
     packet::Options,
 };
@@ -113,6 +114,12 @@ impl Session {
         out.finish().into()
     }
 
+    pub(super) fn name_of_retained_will(row: &Bytes) -> Option<String> {
+        let fields = &mut FieldReader::new(row);
+        Lifetime::read(fields)?.will_delay_s?;
+        Message::read(fields, row).filter(|will| will.content.retain).map(|will| will.content.name)
+    }
+
     pub fn decode(row: &Bytes) -> Option<Self> {
         let fields = &mut FieldReader::new(row);
         let mut session = Self { lifetime: Lifetime::read(fields)?, ..Self::default() };
@@ -136,13 +143,13 @@ impl Session {
     }
 }
 
-fn write_offset(out: &mut FieldWriter, ((topic_id, partition), offset): &(PartitionId, i64)) {
+pub(super) fn write_offset(out: &mut FieldWriter, ((topic_id, partition), offset): &(PartitionId, i64)) {
     out.uuid(topic_id);
     out.int(*partition);
     out.long(*offset);
 }
 
-fn read_offset(fields: &mut FieldReader<'_>) -> Option<(PartitionId, i64)> {
+pub(super) fn read_offset(fields: &mut FieldReader<'_>) -> Option<(PartitionId, i64)> {
     Some(((fields.uuid()?, fields.int()?), fields.long()?))
 }
 

@@ -4,7 +4,11 @@
 //! stamps with one id. A broker claims the session by writing the owner's row with a higher epoch, after which the
 //! partition's leader refuses the records of all earlier owners. The state that the broker reads next is therefore final.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -20,28 +24,41 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{Lifetime, Session, state::VERSION};
+use super::{Lifetime, Session, fenced::FencedWrites, rule_changes, state::VERSION, wills::RetainedWills};
 use crate::{
     identity::Identity,
     refusal::{Reason, Refusal, Result},
     services::Services,
-    signal::{OWNER_CHANGED, STOPPING, Signal, TAKEN_OVER, WORK},
+    signal::{OWNER_CHANGED, STOPPING, Signal, TAKEN_OVER},
 };
 
 const TOPIC: &str = MQTT_SESSIONS.name;
 const OWNER: &str = "o/";
 const STATE: &str = "s/";
-/// A client that has just left another broker gives it this time to store the last positions.
-const HANDOVER_WAIT: Duration = Duration::from_millis(300);
+/// A tombstone with this prefix, an epoch and a session's key asks the owner of that epoch to give the session up.
+const WANTED: &str = "w/";
+/// The owner gets this time to write the messages that it has received, and to store the last positions.
+const HANDOVER_WAIT: Duration = Duration::from_millis(2500);
 const CLAIM_ATTEMPTS: u32 = 50;
 
-const TAKEN_OVER_ELSEWHERE: Refusal = Reason::TakenOver.because("another broker has taken over the session");
-const CONTENDED: Refusal = Reason::Unavailable.because("another write of this session has not finished");
+pub(super) const TAKEN_OVER_ELSEWHERE: Refusal = Reason::TakenOver.because("another broker has taken over the session");
+pub(super) const CONTENDED: Refusal = Reason::Unavailable.because("another write of this session has not finished");
 
 pub(crate) struct SessionStore {
-    services: Arc<Services>,
+    pub(super) services: Arc<Services>,
     pub table: StateTable,
     local: Arc<Local>,
+    pub(super) has_recorded_rules: sync::OnceCell<()>,
+}
+
+/// Whether the will of a session is about to be published.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WillState {
+    /// It is published, removed or delayed, or its client is connected to this broker.
+    Settled,
+    /// Its client is connected to this other broker, unless that has just failed.
+    Elsewhere(i32),
+    Due,
 }
 
 /// The signal of a session's newest connection, and the lock that its connections hold one after another.
@@ -51,6 +68,7 @@ type Slot = (Arc<Signal>, Arc<sync::Mutex<()>>);
 struct Local {
     slots: Mutex<BTreeMap<Arc<str>, Slot>>,
     owners_changed: Notify,
+    wills: RetainedWills,
 }
 
 /// The exclusive use of a session on this broker, and with an epoch also in the cluster.
@@ -61,6 +79,7 @@ pub(crate) struct Claim {
     pub signal: Arc<Signal>,
     epoch: Option<i64>,
     next_number: i64,
+    fenced: Option<Arc<FencedWrites>>,
     _turn: OwnedMutexGuard<()>,
 }
 
@@ -82,36 +101,91 @@ fn lifetime(row: &Bytes) -> Option<Lifetime> {
     Lifetime::read(&mut FieldReader::new(row))
 }
 
+/// Returns the highest epoch of all sessions.
+pub(super) fn epoch_max(rows: &Rows) -> i64 {
+    rows_under(rows, STATE).filter_map(|(_, row)| lifetime(row)).map(|own| own.epoch).max().unwrap_or(0)
+}
+
+impl Local {
+    fn observe(&self, key: &str, old: Option<&Bytes>, new: Option<&Bytes>) {
+        let slots = self.slots.lock();
+        if let Some(key) = key.strip_prefix(OWNER) {
+            slots.get(key).into_iter().for_each(|(signal, _)| signal.raise(OWNER_CHANGED));
+            self.owners_changed.notify_one();
+        } else if let Some(key) = key.strip_prefix(STATE) {
+            self.wills.observe(key, old, new);
+            if old.is_none() || !slots.contains_key(key) {
+                self.owners_changed.notify_one();
+            }
+        } else if let Some((epoch, key)) = key.strip_prefix(WANTED).and_then(|rest| rest.split_once('/'))
+            && let Some((signal, _)) = slots.get(key)
+            && epoch.parse() == Ok(signal.epoch.load(Ordering::Relaxed))
+        {
+            signal.raise(TAKEN_OVER);
+        }
+    }
+}
+
 impl SessionStore {
     pub fn start(services: Arc<Services>) -> Arc<Self> {
         let size = services.cluster.broker.metric("tidemark_mqtt_sessions_bytes", "the size of all stored sessions");
         let local = Arc::<Local>::default();
-        let observer = local.clone();
+        let (observer, of_rules) = (local.clone(), services.clone());
         let table = StateTable::start(
             services.cluster.clone(),
             TOPIC,
             size,
-            Box::new(move |key, old, _| {
-                match key.strip_prefix(OWNER) {
-                    Some(key) => {
-                        observer.slots.lock().get(key).into_iter().for_each(|(signal, _)| signal.raise(OWNER_CHANGED))
-                    }
-                    None if old.is_some() && observer.slots.lock().contains_key(key.trim_start_matches(STATE)) => {
-                        return;
-                    }
-                    None => {}
-                }
-                observer.owners_changed.notify_one();
+            Box::new(move |key, old, new| {
+                observer.observe(key, old, new);
+                rule_changes::observe(&of_rules.former_rules, key, new);
             }),
         );
-        Arc::new(Self { services, table, local })
+        let store = Arc::new(Self { services, table, local, has_recorded_rules: sync::OnceCell::new() });
+        store.services.cluster.broker.add_health_source(Arc::downgrade(&store) as _);
+        store
     }
 
-    /// Returns false if this broker has no session in use.
-    pub fn signal_all(&self, flag: u8) -> bool {
+    /// Whether any session was ever stored.
+    pub(super) fn exists(&self) -> bool {
+        self.services.cluster.broker.topic(TOPIC).is_some()
+    }
+
+    /// Signals the sessions in use whose keys have a prefix. Returns false if there is none.
+    pub fn signal_all(&self, prefix: &str, flag: u8) -> bool {
         let slots = self.local.slots.lock();
-        slots.values().for_each(|(signal, _)| signal.raise(flag));
-        !slots.is_empty()
+        let meant = slots.range(Arc::<str>::from(prefix)..).take_while(|(key, _)| key.starts_with(prefix));
+        meant.map(|(_, (signal, _))| signal.raise(flag)).fold(false, |_, ()| true)
+    }
+
+    pub(super) fn owner_epoch(&self, key: &str) -> Option<i64> {
+        owner(&self.table.rows(), key).map(|(epoch, _)| epoch)
+    }
+
+    /// A connection's epoch must be above this, so that it shows the connection to be newer than all changes of the rules.
+    pub(super) fn epoch_min(&self) -> i64 {
+        self.services.former_rules.all().last().map_or(0, |change| change.epoch_max)
+    }
+
+    pub fn will_state(&self, key: &str, now_ms: i64) -> WillState {
+        let (rows, broker) = (self.table.rows(), &self.services.cluster.broker);
+        let stored = rows.get(&[STATE, key].concat()).and_then(lifetime);
+        let Some(stored) = stored.filter(|own| own.will_delay_s.is_some() && own.due_ms(now_ms) <= now_ms) else {
+            return WillState::Settled;
+        };
+        match owner(&rows, key).filter(|(epoch, _)| *epoch == stored.epoch && stored.closed_ms.is_none()) {
+            Some((_, owner)) if owner != broker.id() && broker.is_up(owner) => WillState::Elsewhere(owner),
+            Some((epoch, _))
+                if self
+                    .local
+                    .slots
+                    .lock()
+                    .get(key)
+                    .is_some_and(|(signal, _)| signal.epoch.load(Ordering::Relaxed) == epoch) =>
+            {
+                WillState::Settled
+            }
+            _ => WillState::Due,
+        }
     }
 
     /// Resolves when the result of [`Self::due`] may have changed.
@@ -135,14 +209,22 @@ impl SessionStore {
             std::mem::replace(&mut slot.0, signal.clone()).raise(TAKEN_OVER);
             slot.1.clone()
         };
-        Claim { _turn: lock.lock_owned().await, store: self.clone(), key, signal, epoch: None, next_number: 0 }
+        Claim {
+            _turn: lock.lock_owned().await,
+            store: self.clone(),
+            key,
+            signal,
+            epoch: None,
+            next_number: 0,
+            fenced: None,
+        }
     }
 
     /// Returns when a session without a connection on this broker needs attention.
-    fn due_ms(&self, rows: &Rows, key: &str, now_ms: i64) -> i64 {
+    fn due_ms(&self, rows: &Rows, key: &str, now_ms: i64, failed: Option<i32>) -> i64 {
         let broker = &self.services.cluster.broker;
         match owner(rows, key) {
-            Some((_, owner)) if owner == broker.id() || !broker.is_up(owner) => now_ms,
+            Some((_, owner)) if owner == broker.id() || !broker.is_up(owner) || failed == Some(owner) => now_ms,
             Some(_) => i64::MAX,
             None => rows.get(&[STATE, key].concat()).and_then(lifetime).map_or(i64::MAX, |own| own.due_ms(now_ms)),
         }
@@ -158,27 +240,29 @@ impl SessionStore {
                 key.strip_prefix(OWNER).map_or_else(|| (key.trim_start_matches(STATE), closed()), |key| (key, now_ms));
             if due_ms > now_ms {
                 next_ms = next_ms.min(due_ms);
-            } else if !self.local.slots.lock().contains_key(key) && self.due_ms(&rows, key, now_ms) <= now_ms {
+            } else if !self.local.slots.lock().contains_key(key) && self.due_ms(&rows, key, now_ms, None) <= now_ms {
                 due.push(key.into());
             }
         }
         (due, next_ms)
     }
 
-    /// Claims a session that is due, unless anybody else has claimed it since it was read.
-    pub async fn claim_due(self: &Arc<Self>, key: Arc<str>) -> Result<Option<Claim>> {
+    /// Claims a session that is due, unless anybody else has claimed it since it was read. `failed` is a broker that
+    /// does not respond, although it is not fenced yet.
+    pub async fn claim_due(self: &Arc<Self>, key: Arc<str>, failed: Option<i32>) -> Result<Option<Claim>> {
         let mut claim = {
             let mut slots = self.local.slots.lock();
             let (signal, lock) = Slot::default();
             let (false, Ok(turn)) = (slots.contains_key(&key), lock.clone().try_lock_owned()) else { return Ok(None) };
             slots.insert(key.clone(), (signal.clone(), lock));
-            Claim { store: self.clone(), key, signal, epoch: None, next_number: 0, _turn: turn }
+            Claim { store: self.clone(), key, signal, epoch: None, next_number: 0, fenced: None, _turn: turn }
         };
         self.table.refresh().await?;
         let now_ms = self.services.cluster.now_ms();
         // The epoch is read first. If the session changes in between, the claim fails.
         let epoch = claim.last_epoch();
-        let Some(epoch) = epoch.filter(|_| self.due_ms(&self.table.rows(), &claim.key, now_ms) <= now_ms) else {
+        let Some(epoch) = epoch.filter(|_| self.due_ms(&self.table.rows(), &claim.key, now_ms, failed) <= now_ms)
+        else {
             return Ok(None);
         };
         claim.write_owner(epoch.saturating_add(1)).await?;
@@ -226,12 +310,27 @@ impl Claim {
         self.owner().map(|(epoch, _)| epoch).max(self.row().as_ref().and_then(lifetime).map(|own| own.epoch))
     }
 
-    /// Returns whether there may be something to send, or why the connection must end.
-    pub fn poll_signal(&self, context: &std::task::Context<'_>) -> Result<bool> {
+    /// Returns the flags that were raised, or an error if another broker has the session.
+    pub fn poll_signal(&self, context: &std::task::Context<'_>) -> Result<u8> {
         let flags = self.signal.take(context);
+        if flags & OWNER_CHANGED != 0 && self.is_lost() { Err(TAKEN_OVER_ELSEWHERE) } else { Ok(flags) }
+    }
+
+    /// Fails if the flags say that the connection must end.
+    pub fn check_flags(flags: u8) -> Result {
         Reason::ShuttingDown.unless(flags & STOPPING == 0, "the broker is stopping")?;
-        Reason::TakenOver.unless(flags & TAKEN_OVER == 0, "another connection has the same client id")?;
-        if flags & OWNER_CHANGED != 0 && self.is_lost() { Err(TAKEN_OVER_ELSEWHERE) } else { Ok(flags & WORK != 0) }
+        Reason::TakenOver.unless(flags & TAKEN_OVER == 0, "another connection has the same client id")
+    }
+
+    /// Returns the other sessions that have a retained will with this name.
+    pub fn rival_wills(&self, name: &str) -> Vec<Arc<str>> {
+        self.store.local.wills.rivals(&self.key, name)
+    }
+
+    /// A single broker needs no fence, because a connection waits for the writes of its predecessor.
+    pub fn fenced_writes(&mut self) -> Option<Arc<FencedWrites>> {
+        let epoch = self.epoch.filter(|_| !self.store.services.cluster.broker.is_alone())?;
+        Some(self.fenced.get_or_insert_with(|| FencedWrites::new(self.store.clone(), self.key.clone(), epoch)).clone())
     }
 
     pub fn is_lost(&self) -> bool {
@@ -241,15 +340,17 @@ impl Claim {
     /// Takes the session from any other broker. A single broker writes nothing until there is something to store.
     pub async fn acquire(&mut self) -> Result {
         let (store, broker) = (&self.store, &self.store.services.cluster.broker);
+        store.record_rules().await?;
         store.table.refresh().await?;
         if broker.is_alone() && self.last_epoch().is_none() {
             return Ok(());
-        } else if self.row().is_some()
-            && self.owner().is_some_and(|(_, owner)| owner != broker.id() && broker.is_up(owner))
+        } else if let Some((epoch, _)) = self.owner().filter(|(_, owner)| *owner != broker.id() && broker.is_up(*owner))
         {
             let mut rows = store.table.subscribe();
-            let _ =
-                timeout(HANDOVER_WAIT, async { while self.owner().is_some() && rows.changed().await.is_ok() {} }).await;
+            store.table.put(format!("{WANTED}{epoch}/{}", self.key), None).await?.await?;
+            let released =
+                async { while store.owner_epoch(&self.key) == Some(epoch) && rows.changed().await.is_ok() {} };
+            let _ = timeout(HANDOVER_WAIT, released).await;
         }
         self.raise_epoch().await.map(drop)
     }
@@ -257,8 +358,14 @@ impl Claim {
     fn raise_epoch(&mut self) -> BoxFuture<'_, Result<i64>> {
         Box::pin(async move {
             self.store.table.create().await?;
+            self.store.record_rules().await?;
             // The leader also remembers the epochs of deleted sessions, and the time is usually above them.
-            let mut epoch = self.last_epoch().unwrap_or(0).saturating_add(1).max(self.store.services.cluster.now_ms());
+            let mut epoch = self
+                .last_epoch()
+                .unwrap_or(0)
+                .max(self.store.epoch_min())
+                .saturating_add(1)
+                .max(self.store.services.cluster.now_ms());
             for attempt in 0..CLAIM_ATTEMPTS {
                 match self.write_owner(epoch).await? {
                     _ if self.epoch.is_some() => {
@@ -278,6 +385,7 @@ impl Claim {
         let row =
             [&[VERSION][..], &epoch.to_be_bytes(), &self.store.services.cluster.broker.id().to_be_bytes()].concat();
         self.next_number = 0;
+        self.signal.epoch.store(epoch, Ordering::Relaxed);
         let verdict = self.append(epoch, vec![(OWNER, Some(row.into()))]).await?;
         if matches!(verdict, Verdict::Written(_) | Verdict::Duplicate(Some(_))) {
             self.epoch = Some(epoch);

@@ -25,7 +25,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: CompareStampsReq
         }
         let stamps: Option<Vec<_>> = request.stamps.iter().map(|stamp| Stamp::decode(stamp.text.as_bytes())).collect();
         let stamps = stamps.ok_or(ResponseError::InvalidRequest)?;
-        Ok(writable_partition::deduplicator(partition).await?.compare(&stamps).await?)
+        Ok(writable_partition::deduplicator(partition, false).await?.compare(&stamps).await?)
     };
     HandlerAction::Exclusive(Box::pin(async move {
         let response = match compared.await {

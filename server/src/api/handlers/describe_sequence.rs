@@ -18,7 +18,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeSequence
     let DescribeSequenceRequest { topic, partition, producer } = request;
     let (partition, version) = (writable_partition::find(context, &topic, partition), context.version);
     HandlerAction::Exclusive(Box::pin(async move {
-        let deduplicator = async { writable_partition::deduplicator(partition?).await }.await;
+        let deduplicator = async { writable_partition::deduplicator(partition?, false).await }.await;
         let unknown = DescribeSequenceResponse { epoch: -1, ..Default::default() };
         let response = match deduplicator.map(|deduplicator| deduplicator.last_sequence(producer.as_u128())) {
             Ok(Some(Sequence { epoch, number, resume_at })) => {

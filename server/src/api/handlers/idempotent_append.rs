@@ -40,7 +40,10 @@ pub(in crate::api) fn handle(context: &RequestContext, request: IdempotentAppend
         timeout(COMMIT_TIMEOUT, partition.wait_for_capacity_for(request.records.len()))
             .await
             .map_err(|_| ResponseError::RequestTimedOut)?;
-        Ok(writable_partition::deduplicator(partition).await?.append(request.records, gaps).await?)
+        Ok(writable_partition::deduplicator(partition, request.allow_gaps == tidemark_wire::append::ONLY_FENCES)
+            .await?
+            .append(request.records, gaps)
+            .await?)
     });
     match appended.as_mut().now_or_never() {
         Some(appended) => respond(appended, version),

@@ -17,7 +17,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: SkipSequenceRequ
     let SkipSequenceRequest { topic, partition, producer, epoch, next } = request;
     let (partition, version) = (writable_partition::find(context, &topic, partition), context.version);
     HandlerAction::Exclusive(Box::pin(async move {
-        let deduplicator = async { writable_partition::deduplicator(partition?).await }.await;
+        let deduplicator = async { writable_partition::deduplicator(partition?, false).await }.await;
         let response = match deduplicator.map(|deduplicator| deduplicator.skip(producer.as_u128(), epoch, next)) {
             Ok(()) => SkipSequenceResponse::default(),
             Err(Rejection { error_code, error_message }) => SkipSequenceResponse { error_code, error_message },

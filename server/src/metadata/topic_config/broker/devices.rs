@@ -3,7 +3,7 @@
 use super::setting::{BrokerSetting, setting};
 use crate::metadata::topic_config::{
     ConfigKind::{Int, Long, String},
-    Constraint::{Min, Range},
+    Constraint::{Min, OneOf, Range},
 };
 
 #[rustfmt::skip]
@@ -18,6 +18,10 @@ pub(super) const MQTT: &[BrokerSetting] = &[
     setting("tidemark.mqtt.login.required", String, Some("auto"),
         "Whether an MQTT client without credentials is refused: `true`, `false` or `auto`. With `auto`, it is unless \
          a Kafka listener would admit it without a login and a certificate."),
+    setting("tidemark.mqtt.refused", String, Some("disconnect"),
+        "What happens to a [message that can never be accepted](mqtt.md#refusals-and-limits), if its client cannot be \
+         told. `disconnect` closes the connection, and `drop` acknowledges, drops and counts the message.")
+        .valid(OneOf(&["disconnect", "drop"])).added_later(),
     setting("tidemark.mqtt.connections.max", Long, None,
         "The number of open MQTT connections.")
         .valid(Range(1, 10_000_000)).shown("three quarters of the limit of open files, at most one for each 32 KiB of memory"),

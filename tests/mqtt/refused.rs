@@ -1,0 +1,85 @@
+//! Messages that can never be accepted, from clients that cannot be told.
+
+use harness::{Broker, BrokerOptions, mqtt::*};
+
+use super::setup::{client, metric, options, records};
+use crate::program::cli;
+
+fn strict() -> BrokerOptions {
+    options()
+        .set("tidemark.mqtt.map", "secret/# -,small/# small,missing/# missing")
+        .set("auto.create.topics.enable", "false")
+}
+
+fn started(options: BrokerOptions) -> Broker {
+    let broker = options.start();
+    ["topic create mqtt", "topic create small --config max.message.bytes=1000"]
+        .iter()
+        .for_each(|line| drop(cli(&broker, line).success()));
+    broker
+}
+
+fn sensor(broker: &Broker) -> Mqtt {
+    Connect { is_v3: true, ..Connect::persistent("sensor-7") }.to(broker.port("mqtt"))
+}
+
+fn hopeless(flags: u8) -> [Message; 4] {
+    [("secret/a", 1), ("camera", 1_200_000), ("small/a", 5000), ("$SYS/broker/uptime", 1)]
+        .map(|(name, len)| Message::new(flags, name, &"x".repeat(len)))
+}
+
+#[test]
+fn a_client_that_is_disconnected_again_and_again_is_reported() {
+    let broker = started(strict());
+    let attempt = || hopeless(QOS1).iter().for_each(|message| assert_eq!(sensor(&broker).try_publish(message), None));
+    attempt();
+    cli(&broker, "cluster status --check").success();
+    attempt();
+    let check = cli(&broker, "cluster status --check");
+    assert_eq!(check.code, Some(1));
+    for message in hopeless(QOS1) {
+        let is_about = |line: &str| {
+            ["sensor-7", &message.topic, "tidemark.mqtt.refused=drop"].iter().all(|part| line.contains(part))
+        };
+        assert!(check.out.lines().any(is_about), "{}", check.out);
+    }
+    sensor(&broker).publish("camera", "small enough");
+    assert!(!cli(&broker, "cluster status").success().contains("camera"));
+}
+
+#[test]
+fn a_setting_drops_such_messages_but_no_others() {
+    let broker = started(strict().set("tidemark.mqtt.refused", "drop").set("tidemark.mqtt.retained.bytes.max", "10"));
+    let mut client = sensor(&broker);
+    for flags in [0, QOS1, QOS2] {
+        for message in hopeless(flags) {
+            client.send(&[message.encode(true), Message::new(0, "good", "1").encode(true)].concat());
+            if flags > 0 {
+                client.expect(if flags == QOS1 { PUBACK } else { PUBREC });
+            }
+        }
+    }
+    client.publish("good", "last");
+    assert_eq!((records(&broker, "mqtt").len(), metric(&broker, "mqtt_publishes_dropped_total")), (13, 12));
+    for passing in [Message::new(QOS1, "missing/a", "1"), Message::new(QOS1 | RETAIN, "full", "1")] {
+        assert_eq!(sensor(&broker).try_publish(&passing), None);
+    }
+    let mut told = super::setup::client(&broker);
+    assert_eq!(hopeless(QOS1).map(|message| told.try_publish(&message).unwrap()), [0x87, 0x83, 0x83, 0x87]);
+}
+
+#[test]
+fn the_brokers_own_names_are_closed_to_clients() {
+    let broker = options().start();
+    let (mut publisher, mut subscriber) = (client(&broker), client(&broker).subscribed("$SYS/#", 0));
+    for name in ["$SYS", "$SYS/a", "$share/g/a"] {
+        assert_eq!(publisher.try_publish(&Message::new(QOS1, name, "x")), Some(0x87));
+        assert_eq!(
+            Connect { will: Some((name, 0)), ..Connect::default() }.try_to(broker.port("mqtt")).unwrap_err(),
+            Some(0x87)
+        );
+    }
+    cli(&broker, "produce mqtt $SYS/a:forged -k :").success();
+    ["$SYSTEM/a", "$SYS/broker/connection/site/state"].iter().for_each(|name| publisher.publish(name, "1"));
+    subscriber.gets("1");
+}

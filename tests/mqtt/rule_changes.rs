@@ -1,0 +1,60 @@
+//! Sessions whose messages wait while `--mqtt-map` changes.
+
+use harness::{Broker, until};
+
+use super::setup::{client, options, resume, three};
+use crate::program::cli;
+
+fn publish(broker: &Broker, payloads: &str) {
+    let mut publisher = client(broker);
+    payloads.split(' ').for_each(|payload| publisher.publish("cmd/a", payload));
+}
+
+#[test]
+fn waiting_messages_arrive_in_order_under_other_rules_and_nothing_else_does() {
+    let data = tempfile::tempdir().unwrap();
+    let start = |rules| options().data(data.path()).set("tidemark.mqtt.map", rules).start();
+    let mut broker = start("");
+    ["early", "late"].iter().for_each(|id| resume(&broker, id).subscribed("cmd/#", 1).disconnect());
+    resume(&broker, "worker").subscribed("$share/g/cmd/#", 1).disconnect();
+    publish(&broker, "1 2 3 4 5");
+    cli(&broker, "produce commands cmd/a:too-early -k :").success();
+    broker.terminate();
+
+    let mut broker = start("cmd/# commands");
+    resume(&broker, "worker").gets("1 2 3 4 5");
+    cli(&broker, "produce mqtt cmd/a:forged -k :").success();
+    publish(&broker, "6");
+    let (mut early, fresh) = (resume(&broker, "early"), resume(&broker, "fresh").subscribed("cmd/#", 1));
+    early.gets("1 2 3 4 5 6");
+    [early, fresh].into_iter().for_each(|session| session.disconnect());
+    resume(&broker, "early").disconnect();
+    publish(&broker, "7");
+    broker.terminate();
+
+    let broker = start("");
+    publish(&broker, "8");
+    ["early", "fresh"].iter().for_each(|id| resume(&broker, id).gets("7 8"));
+    resume(&broker, "late").gets("1 2 3 4 5 6 7 8");
+    cli(&broker, "cluster status --check").success();
+}
+
+#[test]
+fn a_rolling_change_is_reported_until_it_is_complete_and_loses_nothing() {
+    let mut three = three();
+    resume(three.broker(1), "s").subscribed("cmd/#", 1).disconnect();
+    for id in 1..=3 {
+        publish(three.broker(id), &format!("old-{id}"));
+        three.stop(id);
+        three.change(id, |options| options.set("tidemark.mqtt.map", "cmd/# commands"));
+        three.start_again(&[id]);
+        publish(three.broker(id), &format!("new-{id}"));
+        until("the report is right", || {
+            three.run(&["cluster", "status"]).success().contains("other rules") == (id < 3)
+        });
+    }
+    let mut session = resume(three.broker(1), "s");
+    let mut payloads = [(); 6].map(|()| session.receive().payload);
+    payloads.sort();
+    assert_eq!(payloads.join(" "), "new-1 new-2 new-3 old-1 old-2 old-3");
+}
