@@ -54,6 +54,9 @@ pub(crate) struct Import {
     /// utf-8 or windows-1252
     #[arg(long, value_name = "NAME")]
     charset: Option<String>,
+    /// skip or keep a last row that begins with a word such as Total [default: skip]
+    #[arg(long, value_name = "WHAT")]
+    totals: Option<String>,
     #[command(flatten)]
     access: Access,
 }
@@ -138,6 +141,7 @@ impl Import {
             ("separator", self.separator.as_deref()),
             ("header_line", self.header_line.as_deref()),
             ("charset", self.charset.as_deref()),
+            ("totals", self.totals.as_deref()),
         ] {
             value.map(|value| options.set(name, value)).transpose().map_err(|cause| cause.0)?;
         }

@@ -170,7 +170,7 @@ impl ExportCommand {
             Some(Position::Offset(offset)) => Some(offset).filter(|offset| looks_like_time(*offset)),
             _ => None,
         }) {
-            output::note(&format!("{offset} counts as an offset; a time is written @{offset}"));
+            output::note(&format!("{offset} may be an offset or a time; a time is written @{offset}"));
         }
         match (self.format, path) {
             _ if is_directory => Ok(Format::Parquet),

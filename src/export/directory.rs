@@ -57,6 +57,10 @@ impl Directory {
             if known.as_ref() != Some(&settings) && !self.files.add_settings(number + 1, &settings)? {
                 continue;
             }
+            columns
+                .changes_since(&known.and_then(|known| known.columns).unwrap_or_default())
+                .iter()
+                .for_each(|note| meter.note(note));
             let (mut done, mut result) = (0, Ok(()));
             for (part, start) in range.parts.iter().zip(starts) {
                 match self.export_part((&range, &columns), (part.clone(), start), (&meter, done), is_first).await {

@@ -190,6 +190,7 @@ impl Produce {
             headers: self.header.iter().map(|(name, value)| Header::new(name, value.clone())).collect(),
             partition: self.partition,
             timestamp_ms: self.timestamp,
+            ..LineFormat::default()
         }
     }
 }

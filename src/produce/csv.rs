@@ -25,7 +25,7 @@ impl FromArgMatches for CsvArguments {
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
         let mut given =
-            CsvOptions::ALL.into_iter().filter_map(|(name, _)| Some((name, matches.get_one::<String>(name)?)));
+            CsvOptions::all().into_iter().filter_map(|(name, _)| Some((name, matches.get_one::<String>(name)?)));
         let set = given.try_for_each(|(name, value)| self.0.set(name, value));
         set.map_err(|cause| clap::Error::raw(error::ErrorKind::InvalidValue, cause))
     }
@@ -36,10 +36,13 @@ impl Args for CsvArguments {
         let argument = |(name, meaning): (&'static str, &'static str)| {
             // clap keeps names for the life of the program.
             let long: &'static str = name.replace('_', "-").leak();
-            let argument = Arg::new(name).long(long).value_name("VALUE").allow_hyphen_values(name == "time_zone");
+            let argument = Arg::new(name)
+                .long(long)
+                .value_name("VALUE")
+                .allow_hyphen_values(matches!(name, "time_zone" | "missing"));
             argument.help(meaning).requires("csv").help_heading("Options of --csv")
         };
-        command.args(CsvOptions::ALL.map(argument))
+        command.args(CsvOptions::all().into_iter().map(argument))
     }
 
     fn augment_args_for_update(command: Command) -> Command {

@@ -1,7 +1,7 @@
 //! Parses a JSON line into a record. It accepts the output of `consume --json`, `kcat -J`, `rpk` and the HTTP bridge.
 //! Values other than strings keep their exact text, so numbers are never reformatted. `crate::json` writes JSON.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
@@ -13,10 +13,26 @@ use crate::time;
 
 const BASE64: &str = "base64";
 
-/// Parses an object with `value` and optionally `key`, `headers` and `timestamp`. Other fields are ignored, so the
-/// output of `consume --json` is valid input.
-pub(super) fn parse(line: &[u8], topic: &str) -> Result<ProducerRecord, String> {
+/// The members that say where a record was read, beside its offset. They are not meant to be stored.
+const PLACE: [&str; 7] = ["topic", "partition", "offset", "time", "ts", "tstype", "broker"];
+const STORED: [&str; 6] = ["value", "value_encoding", "key", "key_encoding", "headers", "timestamp"];
+/// The most ignored members that are named.
+const IGNORED_MAX: usize = 20;
+
+/// Parses an object with `value` and optionally `key`, `headers` and `timestamp`. The output of `consume --json` is
+/// valid input. The names of other members are added to `ignored`.
+pub(super) fn parse(line: &[u8], topic: &str, ignored: &mut BTreeSet<String>) -> Result<ProducerRecord, String> {
     let fields = object(line)?;
+    for (name, _) in fields.0.iter().filter(|(name, _)| !STORED.contains(&&**name)) {
+        let is_used = if name == "payload" {
+            fields.get("value").is_none()
+        } else {
+            PLACE.contains(&&**name) && fields.get("offset").is_some()
+        };
+        if !is_used && ignored.len() < IGNORED_MAX {
+            ignored.insert(format!("`{:.40}`", name.escape_debug().to_string()));
+        }
+    }
     let mut record = ProducerRecord::new(topic);
     // kcat calls the value `payload`.
     let payload = fields.get("payload").filter(|_| fields.get("value").is_none());
@@ -191,7 +207,7 @@ mod tests {
     use crate::json;
 
     fn read(line: &str) -> Result<ProducerRecord, String> {
-        parse(line.as_bytes(), "t")
+        parse(line.as_bytes(), "t", &mut BTreeSet::new())
     }
 
     #[test]

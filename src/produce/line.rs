@@ -1,5 +1,7 @@
 //! Converts one line of `input` into a record.
 
+use std::{cell::RefCell, collections::BTreeSet};
+
 use bytes::Bytes;
 use tidemark_client::{Header, ProducerRecord};
 
@@ -22,6 +24,8 @@ pub(super) struct LineFormat {
     pub partition: Option<i32>,
     /// The timestamp for records that have none.
     pub timestamp_ms: Option<i64>,
+    /// The members of JSON lines that were reported as not stored.
+    pub ignored: RefCell<BTreeSet<String>>,
 }
 
 impl LineFormat {
@@ -36,11 +40,24 @@ impl LineFormat {
                 return Ok(None);
             }
         }
-        let mut record = if self.json { json_line::parse(line, &self.topic)? } else { self.text(line)? };
+        let mut record = if self.json { self.envelope(line)? } else { self.text(line)? };
         record.headers.extend(self.headers.iter().cloned());
         record.partition = self.partition;
         record.timestamp_ms = record.timestamp_ms.or(self.timestamp_ms);
         Ok(Some(record))
+    }
+
+    fn envelope(&self, line: &[u8]) -> Result<ProducerRecord, String> {
+        let mut ignored = self.ignored.borrow_mut();
+        let reported = ignored.len();
+        let record = json_line::parse(line, &self.topic, &mut ignored)?;
+        if ignored.len() > reported {
+            let names = Vec::from_iter(ignored.iter().cloned()).join(", ");
+            crate::output::note(&format!(
+                "--json stores only value, key, headers and timestamp, and drops {names}; leave out --json to store whole lines"
+            ));
+        }
+        Ok(record)
     }
 
     fn text(&self, line: &[u8]) -> Result<ProducerRecord, String> {

@@ -6,12 +6,19 @@ use std::{
     thread,
 };
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use harness::{Broker, now_ms, requests::produce, until};
 use serde_json::{Value, json};
 use tidemark_record::Compression;
 
-use super::setup::{Table, column, get, objects, run, write};
+use super::setup::{Table, column, feed, get, objects, run, write};
 use crate::program;
+
+const GUID: &str = "01010101-0101-0101-0101-010101010101";
+
+fn binary(bytes: &[u8]) -> Value {
+    json!({"base64": STANDARD.encode(bytes)})
+}
 
 /// Returns the entry of a schema with one field, as a registry stores and serves it.
 fn entry(id: u8, name: &str, field_type: &str) -> Value {
@@ -38,6 +45,10 @@ fn registry() -> SocketAddr {
             let (status, body) = match head.first() {
                 _ if !head.iter().any(|line| line.ends_with("Basic dXNlcjpzZWNyZXQ=")) => (401, json!({})),
                 Some(line) if line.starts_with("GET /schemas/ids/1 ") => (200, entry(1, "t", "int")),
+                Some(line) if line.starts_with("GET /schemas/ids/1?subject=wet-value ") => {
+                    (200, entry(1, "percent", "int"))
+                }
+                Some(line) if line.starts_with(&format!("GET /schemas/guids/{GUID} ")) => (200, entry(1, "t", "int")),
                 _ => (404, json!({"error_code": 40403})),
             };
             let length = body.to_string().len();
@@ -120,4 +131,79 @@ fn a_selected_field_has_the_type_of_its_schema_also_if_that_is_late() {
     write(&broker, "_schemas", &format!("k:{}\n", entry(1, "t", "long")));
     run(&broker, &line).success();
     assert_eq!(column(&Table::read_all(lake.path())[0].rows, "t"), json!([31]));
+}
+
+#[test]
+fn a_route_passes_no_record_whose_schema_it_has_not_seen() {
+    let broker = program::broker().start();
+    let register = |id| write(&broker, "_schemas", &format!("k:{}\n", entry(id, "t", "int")));
+    [1, 2].into_iter().for_each(register);
+    // Each key looks like another id. The last record has a schema that is not there yet.
+    let line = |n: u64| {
+        format!(
+            "{}\n",
+            json!({"key": binary(&((n % 150 + 9) << 24).to_be_bytes()), "value": binary(&[0, 0, 0, 0, 1 + (n / 200) as u8, 80])})
+        )
+    };
+    feed(&broker, "produce t --json", &(0..401).map(line).collect::<String>()).success();
+    run(&broker, r#"route add r --from t --to u --where "value.t > 30" --schemas-topic _schemas"#).success();
+    run(&broker, r#"route add s --from t --to v --where "value.t > 30 OR offset = 400" --schemas-topic _schemas"#)
+        .success();
+    let copied = |topic| run(&broker, &format!("consume {topic} --read-committed")).success().lines().count();
+    until("the route waits", || {
+        copied("u") == 400 && run(&broker, "route list").out.contains("offset 400 waits for its schema")
+    });
+    until("the route that needs no value goes on", || copied("v") == 401);
+    register(3);
+    until("the last record is copied", || copied("u") == 401);
+}
+
+#[test]
+fn the_subject_tells_the_context_and_a_header_may_name_the_schema() {
+    let broker = program::broker().start();
+    for (subject, name) in [(":.b:wet-value", "percent"), ("t-value", "t")] {
+        let mut entry = entry(1, name, "int");
+        (entry["subject"], entry["guid"]) = (subject.into(), GUID.into());
+        write(&broker, "_schemas", &format!("k:{entry}\n"));
+    }
+    ["wet", "site.wet", "t", "other"].into_iter().for_each(|topic| write_avro(&broker, topic, &[(1, 5)]));
+    for id in [&[0, 0, 0, 0, 1][..], &[1; 17]] {
+        feed(
+            &broker,
+            "produce t --json",
+            &json!({"value": binary(&[10]), "headers": {"__value_schema_id": binary(id)}}).to_string(),
+        )
+        .success();
+    }
+    let consume = |line: &str| run(&broker, &format!("consume {line}"));
+    for source in
+        ["--schemas-topic _schemas".to_owned(), format!("--schema-registry http://user:secret@{}", registry())]
+    {
+        assert_eq!(consume(&format!("t {source}")).success(), "{\"t\":5}\n".repeat(3));
+        assert_eq!(consume(&format!("wet {source}")).success(), "{\"percent\":5}\n");
+    }
+    assert!(consume("other --schemas-topic _schemas").err.contains("name the context, as in topic _schemas:.b"));
+    for line in ["site.wet --schemas-topic _schemas", "other --schemas-topic _schemas:.b"] {
+        assert_eq!(consume(line).success(), "{\"percent\":5}\n");
+    }
+    run(&broker, "route add r --from other --to u --select value.percent --schemas-topic _schemas:.b").success();
+    until("the route uses the context", || consume("u").success() == "{\"percent\":5}\n");
+}
+
+#[test]
+fn an_int_that_becomes_a_double_gets_a_column_for_its_fractions() {
+    let (broker, lake) = (program::broker().start(), tempfile::tempdir().unwrap());
+    write(&broker, "_schemas", &format!("k:{}\nk:{}\n", entry(1, "t", "int"), entry(2, "t", "double")));
+    let export = || run(&broker, &format!("export t -o {}/ --schemas-topic _schemas", lake.path().display())).success();
+    write_avro(&broker, "t", &[(1, 20)]);
+    export();
+    write_avro(&broker, "t", &[(1, 21)]);
+    feed(
+        &broker,
+        "produce t --json",
+        &json!({"value": binary(&[&[0, 0, 0, 0, 2][..], &21.5_f64.to_le_bytes()].concat())}).to_string(),
+    )
+    .success();
+    export();
+    assert_eq!(column(&Table::read_all(lake.path())[1].rows, "t_double"), json!([21.0, 21.5]));
 }

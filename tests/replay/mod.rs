@@ -2,6 +2,7 @@
 //! DuckDB and SQLite.
 
 mod avro;
+mod column_types;
 mod csv;
 mod downloads;
 mod exports;

@@ -91,7 +91,8 @@ impl Table {
         let cell = |field: Field| match field {
             Field::Null => Value::Null,
             Field::Bool(truth) => truth.into(),
-            Field::Long(number) | Field::TimestampMillis(number) => number.into(),
+            Field::Long(number) | Field::TimestampMillis(number) | Field::TimestampMicros(number) => number.into(),
+            Field::Double(number) if number.is_nan() => "not a number".into(),
             Field::Double(number) => number.into(),
             Field::Str(text) => text.into(),
             other => panic!("a table has no column like {other:?}"),

@@ -36,7 +36,7 @@ impl Selection {
         if condition.or(columns).or(schemas_topic).is_none() {
             return Ok(None);
         }
-        schemas_topic.map(|name| path::topic(&name.replace('*', "_"))).transpose()?;
+        schemas_topic.map(|name| path::topic(&name.replace(['*', ':'], "_"))).transpose()?;
         let query = Arc::new(tidemark_query::Query::parse(condition, columns)?);
         Ok(Some(Self { query, schemas_topic: schemas_topic.map(str::to_owned) }))
     }

@@ -4,7 +4,11 @@ use std::{borrow::Cow, cmp::Ordering};
 
 use jiff::Timestamp;
 
-use crate::{Type, json, language::Arithmetic, time};
+use crate::{
+    Type, json,
+    language::Arithmetic,
+    time::{self, Unit, Written},
+};
 
 /// The result of an expression.
 #[derive(Debug, Clone, PartialEq)]
@@ -53,8 +57,20 @@ impl<'a> Value<'a> {
 
     /// Takes milliseconds since 1970. Returns `None` beyond the years 0 to 9999, which RFC 3339 cannot write.
     pub fn from_ms(ms: i64) -> Option<Self> {
-        const YEAR_0_MS: i64 = -62_167_219_200_000;
-        Timestamp::from_millisecond(ms).ok().filter(|_| ms >= YEAR_0_MS).map(Self::Time)
+        Self::from_nanoseconds(i128::from(ms) * 1_000_000)
+    }
+
+    /// Takes nanoseconds since 1970, within the same years. [`Self::Time`] cannot hold the last day of 9999, which
+    /// databases use for "never", so that becomes RFC 3339 text.
+    pub fn from_nanoseconds(count: i128) -> Option<Self> {
+        const YEAR_0: i128 = -62_167_219_200_000_000_000;
+        match count {
+            ..YEAR_0 => None,
+            _ if count <= Timestamp::MAX.as_nanosecond() => Timestamp::from_nanosecond(count).ok().map(Self::Time),
+            _ => Some(Self::Text(
+                format!("{:.*}Z", fraction_digits(count).into(), Written::from_nanoseconds(count)?.local).into(),
+            )),
+        }
     }
 
     pub(crate) fn from_double(number: f64) -> Self {
@@ -93,6 +109,12 @@ impl<'a> Value<'a> {
         }
     }
 
+    /// Returns NaN or an infinity. JSON has these only as text.
+    pub fn not_finite(&self) -> Option<f64> {
+        let Self::Text(text) = self else { return None };
+        text.ends_with(char::is_alphabetic).then(|| text.parse().ok())?
+    }
+
     pub(crate) fn double(&self) -> Option<f64> {
         match self.number()? {
             Value::Integer(number) => Some(number as f64),
@@ -103,11 +125,38 @@ impl<'a> Value<'a> {
 
     /// Returns a time, or text that spells one.
     pub fn time(&self) -> Option<Timestamp> {
+        if let Value::Time(time) = Value::from_nanoseconds(self.nanoseconds()?)? { Some(time) } else { None }
+    }
+
+    /// Returns the nanoseconds since 1970 of a time, or of text that spells one.
+    pub fn nanoseconds(&self) -> Option<i128> {
         match self {
-            Self::Time(time) => Some(*time),
-            Self::Text(text) => time::exact_date(text).ok(),
+            Self::Time(time) => Some(time.as_nanosecond()),
+            Self::Text(text) => Written::parse(text).map(Written::nanoseconds),
             _ => None,
         }
+    }
+
+    /// Like [`Self::nanoseconds`], and also reads a number. Without `unit`, its size tells what it counts.
+    fn nanoseconds_in(&self, unit: Option<Unit>) -> Option<i128> {
+        match self {
+            Self::Integer(_) | Self::Double(_) | Self::Digits(_) => {
+                unit.unwrap_or(Unit::of(self.double()?)).read(&self.clone().into_text())
+            }
+            _ => self.nanoseconds(),
+        }
+    }
+
+    /// Converts to a time. `spelling` is the name of a unit, a format of `strptime`, or empty.
+    pub(crate) fn to_time(&self, spelling: &str) -> Option<Value<'static>> {
+        let unit = Unit::named(spelling);
+        Value::from_nanoseconds(match self {
+            _ if spelling.contains('%') => Written::with_format(spelling, &self.clone().into_text())?.nanoseconds(),
+            Self::Text(text) if parse_number(text.trim()).is_some() => {
+                Value::Digits(text.trim()).nanoseconds_in(unit)?
+            }
+            _ => self.nanoseconds_in(unit)?,
+        })
     }
 
     fn bytes(&self) -> Option<&[u8]> {
@@ -123,7 +172,7 @@ impl<'a> Value<'a> {
     pub(crate) fn compare(&self, other: &Value<'_>) -> Option<Ordering> {
         if let Some((one, two)) = self.bytes().zip(other.bytes()) {
             let is_date = |text: &[u8]| matches!(text, [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _, ..]);
-            let times = (is_date(one) && is_date(two)).then(|| self.time().zip(other.time())).flatten();
+            let times = (is_date(one) && is_date(two)).then(|| self.nanoseconds().zip(other.nanoseconds())).flatten();
             return Some(times.map_or_else(|| one.cmp(two), |(one, two)| one.cmp(&two)));
         }
         if let (Self::Digits(one), Value::Digits(two)) = (self, other)
@@ -133,7 +182,9 @@ impl<'a> Value<'a> {
         }
         match (self, other) {
             (Self::Boolean(one), Value::Boolean(other)) => Some(one.cmp(other)),
-            (Self::Time(_) | Self::Text(_), Value::Time(_) | Value::Text(_)) => Some(self.time()?.cmp(&other.time()?)),
+            (Self::Time(_), _) | (_, Value::Time(_)) => {
+                Some(self.nanoseconds_in(None)?.cmp(&other.nanoseconds_in(None)?))
+            }
             _ => match (self.number()?, other.number()?) {
                 (Value::Integer(one), Value::Integer(other)) => Some(one.cmp(&other)),
                 (Value::Integer(one), Value::Double(other)) => compare_exactly(one, other),
@@ -187,9 +238,10 @@ impl<'a> Value<'a> {
         let number = spelled.as_ref().unwrap_or(&self);
         match to {
             Type::Integer => number.integer().map(Self::Integer),
+            Type::Double if self.not_finite().is_some() => Some(self),
             Type::Double => number.exact_double().map(Self::Double),
             Type::Boolean => number.integer().filter(|bit| matches!(bit, 0 | 1)).map(|bit| Self::Boolean(bit == 1)),
-            Type::Time => number.integer().map_or_else(|| self.time().map(Self::Time), Self::from_ms),
+            Type::Time => self.to_time(""),
             _ => Some(Self::Text(self.into_text())),
         }
     }
@@ -229,10 +281,12 @@ impl<'a> Value<'a> {
 
     /// Writes a time as RFC 3339 with milliseconds, or with more digits if it has them.
     pub fn write_time(out: &mut Vec<u8>, time: Timestamp) {
-        let nanoseconds = time.subsec_nanosecond();
-        let digits = [(1_000_000, 3), (1000, 6)].into_iter().find(|(unit, _)| nanoseconds % unit == 0);
-        time::write(out, time, digits.map_or(9, |(_, digits)| digits));
+        time::write(out, time, fraction_digits(time.subsec_nanosecond().into()));
     }
+}
+
+fn fraction_digits(nanoseconds: i128) -> u8 {
+    [(1_000_000, 3), (1000, 6)].into_iter().find(|(unit, _)| nanoseconds % unit == 0).map_or(9, |(_, digits)| digits)
 }
 
 /// Parses digits as an integer if they are one, and otherwise as a finite double.

@@ -5,21 +5,23 @@ use std::{
     sync::Arc,
 };
 
-use serde::{Deserialize, Serialize};
 use tidemark_query::{Query, Row, Value, json};
 
-use crate::kind::Kind;
+use crate::{
+    kind::Kind,
+    shape::{FIELDS_MAX, Shape},
+};
 
-/// The most fields that get a column.
-pub(crate) const FIELDS_MAX: usize = 1000;
+/// The names of columns. Most readers ignore their case.
+#[derive(Debug)]
+pub(crate) struct Names(HashSet<String>);
 
-/// What a sample has decided about a table. An incremental export stores it as JSON, and only adds fields to it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shape {
-    /// The type of each item in the query's list of columns.
-    pub(crate) selected: Vec<Kind>,
-    /// The path of each field in the values. The empty path stands for a value that is not an object.
-    pub(crate) fields: Vec<(Vec<String>, Kind)>,
+impl Names {
+    /// Returns the name, with a number if it is taken.
+    pub fn add(&mut self, name: &str) -> String {
+        let mut names = [name.to_owned()].into_iter().chain((2..).map(|number| format!("{name}_{number}")));
+        names.find(|name| self.0.insert(name.to_lowercase())).unwrap_or_default()
+    }
 }
 
 /// Finds the number of a field by its path.
@@ -47,14 +49,15 @@ impl Tree {
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Source {
+pub(crate) enum Source {
     Topic,
     Partition,
     Offset,
     Timestamp,
     Key,
     Selected(usize),
-    Field,
+    Field(usize),
+    Further,
     Raw,
 }
 
@@ -62,12 +65,17 @@ enum Source {
 pub(crate) struct Column {
     pub name: String,
     pub kind: Kind,
-    source: Source,
+    pub source: Source,
+    /// The numbers of the columns that have the same values in other types.
+    further: Vec<usize>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Columns {
     pub list: Vec<Column>,
+    pub names: Names,
+    /// The items of the query's list that have no column yet.
+    untyped: Vec<usize>,
     /// The columns of the fields, if the table has those.
     fields: Option<Tree>,
     query: Arc<Query>,
@@ -89,17 +97,18 @@ pub(crate) fn has_fields(query: &Query) -> bool {
 impl Columns {
     pub fn new(query: Arc<Query>, shape: &Shape, keeps_digits: bool) -> Self {
         let (mut list, mut fields, selected) = (Vec::new(), Tree::default(), query.columns().unwrap_or_default());
-        // Most readers ignore the case of names. The names that the user has chosen, and `_raw`, are taken first.
-        let mut taken: HashSet<_> = selected.iter().map(|column| column.name.to_lowercase()).collect();
-        let mut column = |name: &str, kind, source| {
-            let mut names = [name.to_owned()].into_iter().chain((2..).map(|number| format!("{name}_{number}")));
-            Column { name: names.find(|name| taken.insert(name.to_lowercase())).unwrap_or_default(), kind, source }
-        };
+        // The names that the user has chosen, those that the shape has fixed, and `_raw` are taken first.
+        let fixed = selected.iter().map(|column| &column.name).chain(shape.further.iter().map(|further| &further.name));
+        let (mut names, mut untyped) = (Names(fixed.map(|name| name.to_lowercase()).collect()), Vec::new());
+        let named = |name: &str, kind, source| Column { name: name.to_owned(), kind, source, further: Vec::new() };
+        let mut column = |name: &str, kind, source| named(&names.add(name), kind, source);
         let raw = column("_raw", Kind::Text, Source::Raw);
         for item in selected.iter().enumerate().map(Some).chain(selected.is_empty().then_some(None)) {
             if let Some((index, item)) = item.filter(|(_, item)| item.result().is_some()) {
-                let kind = shape.selected.get(index).copied().unwrap_or(Kind::Any);
-                list.push(Column { name: item.name.clone(), kind, source: Source::Selected(index) });
+                match shape.selected.get(index).copied().unwrap_or(Some(Kind::Any)) {
+                    Some(kind) => list.push(named(&item.name, kind, Source::Selected(index))),
+                    None => untyped.push(index),
+                }
                 continue;
             }
             list.extend([
@@ -109,30 +118,47 @@ impl Columns {
                 column("_timestamp", Kind::Millis, Source::Timestamp),
                 column("_key", Kind::Text, Source::Key),
             ]);
-            for (path, kind) in &shape.fields {
+            for (index, (path, kind)) in shape.fields.iter().enumerate() {
                 fields.at(path).number = Some(list.len());
-                list.push(column(&name_of(path), *kind, Source::Field));
+                list.push(column(&name_of(path), *kind, Source::Field(index)));
             }
         }
+        for further in &shape.further {
+            let number = list.len();
+            if let Some(first) = list.iter_mut().find(|column| column.name == further.of) {
+                first.further.push(number);
+                // Text can also hold the values of the new type.
+                if first.kind == Kind::Text {
+                    first.kind = Kind::Any;
+                }
+            }
+            list.push(named(&further.name, further.kind, Source::Further));
+        }
         list.push(raw);
-        Self { list, fields: has_fields(&query).then_some(fields), query, keeps_digits }
+        Self { list, names, untyped, fields: has_fields(&query).then_some(fields), query, keeps_digits }
     }
 
     pub fn cells<'a>(&'a self, row: &Row<'a>) -> Cells<'a> {
-        let mut cells = Cells { values: Vec::with_capacity(self.list.len()), misfit: None };
+        let mut cells = Cells { values: vec![Value::Null; self.list.len()], misfit: None };
         let readable = |bytes: Option<&'a [u8]>| bytes.map_or(Value::Null, |bytes| Value::Text(json::readable(bytes)));
         let (mut bytes_left, mut needs_whole_record) = (Query::columns_bytes_max(row), false);
-        for column in &self.list {
-            let value = match column.source {
+        for selected in self.untyped.iter().map(|index| &self.query.columns().unwrap_or_default()[*index]) {
+            if (selected.evaluate(row) != Value::Null) | row.take_unreadable() {
+                needs_whole_record |= selected.uses_key_or_headers();
+                cells.refuse(&selected.name);
+            }
+        }
+        for (number, column) in self.list.iter().enumerate() {
+            cells.values[number] = match column.source {
                 Source::Topic => Value::Text(row.topic.into()),
                 Source::Partition => Value::Integer(row.partition.into()),
                 Source::Offset => Value::Integer(row.record.offset),
                 Source::Timestamp => row.timestamp(),
                 Source::Key => readable(row.record.key.as_deref()),
-                Source::Field | Source::Raw => Value::Null,
+                Source::Field(_) | Source::Further | Source::Raw => continue,
                 Source::Selected(index) => {
                     let selected = &self.query.columns().unwrap_or_default()[index];
-                    let cell = column.kind.fit(selected.evaluate(row), self.keeps_digits);
+                    let cell = self.fit(&mut cells, number, selected.evaluate(row));
                     let left = bytes_left.checked_sub(if let Some(Value::Text(text)) = &cell { text.len() } else { 0 });
                     bytes_left = left.unwrap_or(0);
                     let is_read = !row.take_unreadable();
@@ -142,7 +168,6 @@ impl Columns {
                     })
                 }
             };
-            cells.values.push(value);
         }
         match (&self.fields, self.fields.as_ref().and_then(|_| row.members())) {
             (Some(tree), Some(members)) => self.fill(&mut cells, tree, members),
@@ -157,6 +182,15 @@ impl Columns {
             };
         }
         cells
+    }
+
+    /// Returns the cell for a column, and sets those of its further columns.
+    fn fit<'a>(&self, cells: &mut Cells<'a>, number: usize, value: Value<'a>) -> Option<Value<'a>> {
+        for further in &self.list[number].further {
+            cells.values[*further] =
+                self.list[*further].kind.fit(value.clone(), self.keeps_digits).unwrap_or(Value::Null);
+        }
+        self.list[number].kind.fit(value, self.keeps_digits)
     }
 
     fn fill<'a>(&self, cells: &mut Cells<'a>, tree: &Tree, members: &[json::Member<'a>]) {
@@ -184,7 +218,7 @@ impl Columns {
             return;
         }
         let column = tree.and_then(|tree| tree.number);
-        match column.and_then(|number| Some((number, self.list[number].kind.fit(value, self.keeps_digits)?))) {
+        match column.and_then(|number| Some((number, self.fit(cells, number, value)?))) {
             Some((number, cell)) => cells.values[number] = cell,
             None => drop(cells.refuse(column.map_or(name, |number| &self.list[number].name))),
         }

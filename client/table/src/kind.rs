@@ -19,9 +19,32 @@ pub(crate) enum Kind {
     Millis,
     /// A time in microseconds.
     Micros,
+    /// A time in nanoseconds, which must lie between the years 1678 and 2261.
+    Nanos,
 }
 
 impl Kind {
+    /// Returns the nanoseconds in one step of a time.
+    pub fn time_unit(self) -> Option<i128> {
+        match self {
+            Self::Millis => Some(1_000_000),
+            Self::Micros => Some(1000),
+            Self::Nanos => Some(1),
+            _ => None,
+        }
+    }
+
+    /// Returns the end of the name of a further column with this type.
+    pub fn suffix(self) -> &'static str {
+        match self {
+            Self::Boolean => "boolean",
+            Self::Integer => "bigint",
+            Self::Double => "double",
+            Self::Text | Self::Any => "text",
+            Self::Millis | Self::Micros => "timestamp",
+            Self::Nanos => "timestamp_ns",
+        }
+    }
     /// Returns the cell for a value, or `None` if it would lose something. `keeps_digits` leaves numbers as they were sent.
     pub fn fit(self, value: Value<'_>, keeps_digits: bool) -> Option<Value<'_>> {
         match (self, &value) {
@@ -33,11 +56,13 @@ impl Kind {
             (Self::Double, Value::Integer(_) | Value::Double(_) | Value::Digits(_)) => {
                 value.exact_double().map(|number| if keeps_digits { value } else { Value::Double(number) })
             }
-            (Self::Millis | Self::Micros, _) => {
-                let unit = if self == Self::Millis { 1_000_000 } else { 1000 };
-                value.time().filter(|time| time.subsec_nanosecond() % unit == 0).map(Value::Time)
+            (Self::Double, _) => {
+                value.not_finite().map(|number| if keeps_digits { value } else { Value::Double(number) })
             }
-            _ => None,
+            _ => {
+                let (unit, count) = (self.time_unit()?, value.nanoseconds()?);
+                Value::from_nanoseconds(count).filter(|_| count % unit == 0 && i64::try_from(count / unit).is_ok())
+            }
         }
     }
 }
@@ -52,9 +77,12 @@ pub(crate) struct Votes {
     numbers: u64,
     texts: u64,
     times: u64,
+    /// The texts that stand for NaN or an infinity.
+    not_finite: u64,
     has_large_integer: bool,
     has_fraction: bool,
     has_micros: bool,
+    has_nanos: bool,
 }
 
 impl Votes {
@@ -63,15 +91,18 @@ impl Votes {
         self.stated = Some(if self.stated.is_none_or(|earlier| earlier == stated) { stated } else { Type::Number });
     }
 
-    pub fn is_stated(&self) -> bool {
-        self.stated.is_some()
+    pub fn stated(&self) -> Option<Type> {
+        self.stated
     }
 
     pub fn add(&mut self, value: &Value<'_>) {
         self.values += u64::from(*value != Value::Null);
         if self.stated == Some(Type::Time) || matches!(value, Value::Time(_)) {
-            self.has_micros |= value.time().is_some_and(|time| time.subsec_nanosecond() % 1_000_000 != 0);
+            let count = value.nanoseconds().unwrap_or(0);
+            self.has_micros |= count % 1_000_000 != 0;
+            self.has_nanos |= count % 1000 != 0;
         }
+        self.not_finite += u64::from(value.not_finite().is_some());
         match value {
             Value::Boolean(_) => self.booleans += 1,
             Value::Text(_) => self.texts += 1,
@@ -89,9 +120,14 @@ impl Votes {
     }
 
     /// Returns the stated type, or else that of nine in ten values. Numbers are doubles, because devices print 21.0 as 21.
-    pub fn kind(&self) -> Option<Kind> {
+    /// An incremental export keeps its types, so it leaves room for finer times in Avro, and takes NaN alone for a number.
+    pub fn kind(&self, is_incremental: bool) -> Option<Kind> {
         let is_usual = |count: u64| count >= self.values - self.values / 10;
-        let time = if self.has_micros { Kind::Micros } else { Kind::Millis };
+        let time = match (self.has_nanos, self.has_micros || is_incremental && self.times == 0) {
+            (true, _) => Kind::Nanos,
+            (_, true) => Kind::Micros,
+            _ => Kind::Millis,
+        };
         Some(match self.stated {
             Some(Type::Boolean) => Kind::Boolean,
             Some(Type::Integer) => Kind::Integer,
@@ -100,11 +136,34 @@ impl Votes {
             Some(Type::Time) => time,
             _ if self.values == 0 => return None,
             _ if is_usual(self.numbers) && self.has_large_integer && !self.has_fraction => Kind::Integer,
-            _ if is_usual(self.numbers) => Kind::Double,
+            _ if is_usual(self.numbers + self.not_finite) && (self.numbers > 0 || is_incremental) => Kind::Double,
             _ if is_usual(self.booleans) => Kind::Boolean,
             _ if is_usual(self.texts) => Kind::Text,
             _ if is_usual(self.times) => time,
             _ => Kind::Any,
         })
+    }
+
+    /// Returns the type that these values need besides those of the columns which their field has already.
+    pub fn further_kind(&self, known: &[Kind]) -> Option<Kind> {
+        let kind = match self.kind(true)? {
+            _ if self.values == self.not_finite => return None,
+            // The round in which a field changes has values of both types.
+            Kind::Any | Kind::Text
+                if self.numbers > 0 && self.numbers >= self.values / 10 && !known.contains(&Kind::Double) =>
+            {
+                Kind::Double
+            }
+            Kind::Text => Kind::Any,
+            kind => kind,
+        };
+        let holds = |column: &Kind| match (*column, kind) {
+            (Kind::Integer, Kind::Double) => !self.has_fraction && self.stated != Some(Type::Double),
+            (Kind::Double, Kind::Integer) => !self.has_large_integer,
+            (Kind::Text, Kind::Any) | (Kind::Nanos | Kind::Micros, Kind::Micros | Kind::Millis) => true,
+            (Kind::Millis, Kind::Micros) => !self.has_micros,
+            (column, kind) => column == kind,
+        };
+        (!known.iter().any(holds)).then_some(kind)
     }
 }

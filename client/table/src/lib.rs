@@ -19,10 +19,10 @@ mod range;
 mod report;
 mod sample;
 mod scan;
+mod shape;
 mod text;
 
 pub use chart::{Buckets, Plot, timeline};
-pub use columns::Shape;
 pub use config::{ExportConfig, Format, sample_size};
 pub use csv_input::{CsvError, CsvInput, CsvOptions, CsvRow};
 pub use export::Export;
@@ -30,3 +30,4 @@ pub use parquet::next_cursor_of;
 pub use range::{Part, TableRange, is_pattern, topics_matching};
 pub use report::{ExportError, Report};
 pub use sample::sample;
+pub use shape::Shape;

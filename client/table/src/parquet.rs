@@ -69,6 +69,7 @@ impl ParquetWriter {
                 Kind::Text | Kind::Any => (Physical::BYTE_ARRAY, Some(LogicalType::String)),
                 Kind::Millis => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MILLIS))),
                 Kind::Micros => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MICROS))),
+                Kind::Nanos => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::NANOS))),
             };
             if physical == Physical::INT64 {
                 // Offsets and times rarely repeat.
@@ -92,13 +93,17 @@ impl ParquetWriter {
                 Value::Integer(number) => buffer.integers.push(*number),
                 Value::Double(number) => buffer.doubles.push(*number),
                 Value::Time(time) if *kind == Kind::Millis => buffer.integers.push(time.as_millisecond()),
-                Value::Time(time) => buffer.integers.push(time.as_microsecond()),
+                Value::Time(_) | Value::Text(_) if kind.time_unit().is_some() => {
+                    buffer
+                        .integers
+                        .extend(cell.nanoseconds().zip(kind.time_unit()).map(|(count, unit)| (count / unit) as i64));
+                }
                 Value::Text(text) => {
                     buffer.text.extend_from_slice(text.as_bytes());
                     buffer.text_ends.push(buffer.text.len());
                     self.bytes += text.len();
                 }
-                Value::Null | Value::Digits(_) | Value::Bytes(_) | Value::Json(_) => {}
+                Value::Null | Value::Time(_) | Value::Digits(_) | Value::Bytes(_) | Value::Json(_) => {}
             }
         }
     }

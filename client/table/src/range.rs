@@ -7,6 +7,7 @@ use tidemark_client::{
     Bound, Client, Cursor, Event, Isolation, Missed, Next, Position, TopicReader, TopicReaderConfig, admin::OffsetSpec,
     wire::own_topics::is_reserved,
 };
+use tidemark_query::time;
 
 use crate::ExportError;
 
@@ -53,7 +54,8 @@ pub struct TableRange {
 }
 
 impl TableRange {
-    /// Resolves the partitions, the bounds and the isolation level of `config` in each topic.
+    /// Resolves the partitions, the bounds and the isolation level of `config` in each topic. An offset far beyond the end of
+    /// every partition counts as a time if it is one between 2010 and 2100.
     ///
     /// # Errors
     /// The bounds are reversed, a topic or a partition is unknown, or a request failed.
@@ -63,6 +65,7 @@ impl TableRange {
         config: &'a TopicReaderConfig,
     ) -> BoxFuture<'a, Result<Self, ExportError>> {
         Box::pin(async move {
+            let config = &with_times(client, topics, config).await?;
             if config.is_reversed() {
                 return Err(ExportError::Reversed);
             }
@@ -101,6 +104,31 @@ impl TableRange {
         (is_one_topic && self.timestamps.is_none())
             .then(|| self.parts.iter().map(|part| (part.partition, position(part))).collect())
     }
+}
+
+/// Replaces the offsets that must have been meant as times.
+async fn with_times(
+    client: &Client,
+    topics: &[String],
+    config: &TopicReaderConfig,
+) -> Result<TopicReaderConfig, ExportError> {
+    const PLAUSIBLE_MS: Range<i64> = 1_262_304_000_000..4_102_444_800_000;
+    let mut config = config.clone();
+    // An end may be far beyond the log on purpose, so it is an offset if the start is one.
+    let mut may_be_time = true;
+    for bound in [&mut config.from, &mut config.to] {
+        let Bound::Offset(number) = *bound else { continue };
+        if let Some(ms) =
+            time::of_search(&number.to_string()).ok().filter(|ms| may_be_time && PLAUSIBLE_MS.contains(ms))
+        {
+            let whole = TableRange::resolve(client, topics, &TopicReaderConfig::default()).await?;
+            if whole.parts.iter().all(|part| part.end < number / 2) {
+                *bound = Bound::Timestamp(ms);
+            }
+        }
+        may_be_time = !matches!(bound, Bound::Offset(1..));
+    }
+    Ok(config)
 }
 
 async fn parts_of(

@@ -8,9 +8,10 @@ use tidemark_query::{AvroSchema, Decoder, Query, Row, Type, Value, json};
 
 use crate::{
     ExportConfig, ExportError, Part, Shape, TableRange,
-    columns::{FIELDS_MAX, Tree, has_fields},
+    columns::{Columns, Source, Tree, has_fields},
     kind::{Kind, Votes},
     scan,
+    shape::FIELDS_MAX,
 };
 
 /// The longest name of a field that gets a column, and the deepest one. Deeper objects stay JSON.
@@ -36,7 +37,7 @@ pub fn sample<'a>(
         let wanted = config.sample.div_ceil(parts.len().max(1) as u64).max(RECORDS_MIN.min(config.sample));
         let samples = [(); 2].map(|()| Sample::new(&config.query));
         let mut sampler = Sampler { client, config, range, decoder: config.decoder(), samples, read: 0, progress };
-        for part in parts.into_iter().filter(|_| known.is_none() || has_fields(&config.query)) {
+        for part in parts {
             if let Some(start) = sampler.read(part, Order::Arrival, wanted).await? {
                 sampler.read(&Part { start, ..part.clone() }, Order::NewestFirst, wanted).await?;
             }
@@ -50,8 +51,14 @@ pub fn sample<'a>(
         {
             return Err(ExportError::Undecoded(undecoded.first));
         }
-        // A table without rows gets the columns of the records that do not match.
-        Ok(if matching.records > 0 || known.is_some() { matching } else { others }.shape(known, config.is_incremental))
+        // A table without rows gets the columns of the records that do not match, unless it would keep their types.
+        let mut sample =
+            if matching.records > 0 || known.is_some() || config.is_incremental { matching } else { others };
+        let mut shape = sample.shape(known, config.is_incremental);
+        if config.is_incremental {
+            sample.widen(&mut shape, &config.query);
+        }
+        Ok(shape)
     })
 }
 
@@ -140,7 +147,7 @@ impl Sample {
         if !has_fields(query) || row.record.value.is_none() {
             return;
         }
-        match row.members().filter(|_| !self.is_stated(&[])) {
+        match row.members().filter(|_| self.stated(&[]) != Some(Type::Any)) {
             Some(members) => self.add_members(&mut Vec::new(), members),
             None => self.votes(&[]).into_iter().for_each(|votes| votes.add(&row.value())),
         }
@@ -150,7 +157,7 @@ impl Sample {
         for (name, text) in members {
             path.push(name.to_string());
             match json::members(text)
-                .filter(|inner| !inner.is_empty() && path.len() < DEPTH_MAX && !self.is_stated(path))
+                .filter(|inner| !inner.is_empty() && path.len() < DEPTH_MAX && self.stated(path).is_none())
             {
                 Some(inner) => self.add_members(path, &inner),
                 None => self.votes(path).into_iter().for_each(|votes| votes.add(&Value::from_json(text))),
@@ -163,8 +170,8 @@ impl Sample {
         path.iter().try_fold(&self.tree, |tree, name| tree.members.get(name))?.number
     }
 
-    fn is_stated(&self, path: &[String]) -> bool {
-        self.find(path).is_some_and(|number| self.fields[number].1.is_stated())
+    fn stated(&self, path: &[String]) -> Option<Type> {
+        self.fields[self.find(path)?].1.stated()
     }
 
     /// Returns `None` for a field beyond the limits.
@@ -177,19 +184,35 @@ impl Sample {
         Some(&mut self.fields[number?].1)
     }
 
-    pub fn shape(mut self, known: Option<&Shape>, is_incremental: bool) -> Shape {
-        let selected = self.selected.iter().map(|votes| votes.kind().unwrap_or(Kind::Any)).collect();
-        let mut shape = known.cloned().unwrap_or(Shape { selected, fields: Vec::new() });
-        for (path, votes) in self.fields {
+    /// Adds columns for the fields whose values have outgrown their types.
+    fn widen(&self, shape: &mut Shape, query: &Arc<Query>) {
+        let Columns { list, mut names, .. } = Columns::new(query.clone(), shape, false);
+        for column in list {
+            let votes = match column.source {
+                Source::Selected(index) => self.selected.get(index),
+                Source::Field(index) => self.find(&shape.fields[index].0).map(|number| &self.fields[number].1),
+                _ => None,
+            };
+            votes.into_iter().for_each(|votes| shape.widen((&column.name, column.kind), votes, &mut names));
+        }
+    }
+
+    pub fn shape(&mut self, known: Option<&Shape>, is_incremental: bool) -> Shape {
+        let mut shape = known.cloned().unwrap_or_default();
+        shape.selected.resize(self.selected.len(), None);
+        for (kind, votes) in shape.selected.iter_mut().zip(&self.selected) {
+            *kind = kind.or(votes.kind(is_incremental)).or((!is_incremental).then_some(Kind::Any));
+        }
+        for (path, votes) in &self.fields {
             // A null in place of an object needs no column.
-            let kind = match votes.kind() {
-                None if is_incremental || !self.tree.at(&path).members.is_empty() => continue,
+            let kind = match votes.kind(is_incremental) {
+                None if is_incremental || !self.tree.at(path).members.is_empty() => continue,
                 // A line of text may happen to be a number.
                 Some(Kind::Text) if path.is_empty() => Kind::Any,
                 kind => kind.unwrap_or(Kind::Any),
             };
-            if shape.fields.len() < FIELDS_MAX && shape.fields.iter().all(|(other, _)| *other != path) {
-                shape.fields.push((path, kind));
+            if shape.fields.len() < FIELDS_MAX && shape.fields.iter().all(|(other, _)| other != path) {
+                shape.fields.push((path.clone(), kind));
             }
         }
         shape

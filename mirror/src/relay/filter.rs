@@ -46,7 +46,7 @@ pub(super) async fn prepare(
 ) -> Result<Prepared, String> {
     let (mut output, mut sources) = (Output::new(bytes_max), fetched.batches());
     let (mut work, mut taken, mut next_offset) = (0, 0, fetched.next_offset);
-    for record in fetched.records() {
+    for (index, record) in fetched.records().enumerate() {
         let record = record.map_err(|error| error.to_string())?;
         if taken > TAKEN_BYTES_MAX {
             next_offset = record.offset;
@@ -57,7 +57,12 @@ pub(super) async fn prepare(
             work = 0;
             yield_now().await;
         }
-        let matching = filter.apply(&fetched.topic, fetched.partition, record).await;
+        let (offset, matching) = (record.offset, filter.apply(&fetched.topic, fetched.partition, record).await);
+        // The records before one that must wait are copied first.
+        if matching.is_err() && index > 0 {
+            next_offset = offset;
+            break;
+        }
         let Some(record) = matching.map_err(|error| error.to_string())? else { continue };
         sources = &sources[sources.partition_point(|batch| batch.header.last_offset() < record.offset)..];
         let source = sources.first().ok_or("a record lies beyond its batch")?;

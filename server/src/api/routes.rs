@@ -44,7 +44,7 @@ impl fmt::Debug for RunningRoutes {
 
 /// Returns what a route does with which topics.
 pub(super) fn permissions_of(route: &Route) -> impl Iterator<Item = (Operation, &str)> {
-    let read = [&route.source.0].into_iter().chain(&route.schemas_topic).map(|topic| (Operation::Read, topic.as_str()));
+    let read = [&*route.source.0].into_iter().chain(route.topic_with_schemas()).map(|topic| (Operation::Read, topic));
     read.chain([(Operation::Write, route.target.0.as_str())])
 }
 

@@ -28,8 +28,8 @@ impl Controller {
         check(&image, name, &route)?;
         // The topics are looked up last, because a client creates a missing target and asks again.
         features::check_level(&image, &[MetadataRecord::Route { name: name.to_owned(), route: None }])?;
-        let topic = |name: &String| image.topic(name).ok_or_else(|| ControllerError::NoSuchTopic(name.clone()));
-        route.schemas_topic.iter().try_for_each(|name| topic(name).map(drop))?;
+        let topic = |name: &str| image.topic(name).ok_or_else(|| ControllerError::NoSuchTopic(name.to_owned()));
+        route.topic_with_schemas().into_iter().try_for_each(|name| topic(name).map(drop))?;
         let (source, target) = (topic(&route.source.0)?, topic(&route.target.0)?);
         if target.mirror.as_ref().is_some_and(|mirror| mirror.state != MirrorState::Promoted) {
             return Err(InvalidRequest(format!(

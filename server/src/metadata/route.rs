@@ -37,6 +37,10 @@ pub struct Route {
 }
 
 impl Route {
+    /// Returns the topic with the schemas, without the context that may follow its name.
+    pub(crate) fn topic_with_schemas(&self) -> Option<&str> {
+        self.schemas_topic.as_ref()?.split(':').next()
+    }
     pub(super) fn write(&self, out: &mut FieldWriter) {
         for (name, id) in [&self.source, &self.target, &self.state] {
             out.text(name);

@@ -34,14 +34,16 @@ pub(super) fn is_csv(head: &Parts) -> bool {
 
 pub(super) fn describe_csv(route: Route) -> Route {
     let describe = |route: Route, (name, meaning)| route.query(name, string(), &format!("For CSV. {meaning}."));
-    CsvOptions::ALL.into_iter().fold(route.body("text/csv", string()), describe)
+    CsvOptions::all().into_iter().fold(route.body("text/csv", string()), describe)
 }
 
 impl Items {
     /// Takes the options of CSV from the query, and the character set also from `Content-Type`.
     pub(super) fn csv(head: &Parts, row_bytes_max: usize) -> Result<Self, Problem> {
-        let (names, mut options) =
-            (CsvOptions::ALL.map(|(name, _)| name), CsvOptions::new(|name| format!("the parameter {name}")));
+        let (names, mut options) = (
+            Vec::from_iter(CsvOptions::all().into_iter().map(|(name, _)| name)),
+            CsvOptions::new(|name| format!("the parameter {name}")),
+        );
         let (query, charset) = (Query::parse_known(head.uri.query(), &names)?, media_type::charset(&head.headers));
         let media_type = head.headers.get(CONTENT_TYPE).and_then(|value| media_type::parse(value.to_str().ok()?));
         let has_no_header =

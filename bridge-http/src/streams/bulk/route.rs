@@ -82,7 +82,7 @@ impl Upload {
         if headers.contains_key(RECORD_TOMBSTONE) {
             return Err(Problem::new(Kind::InvalidHeader, "to upload tombstones, send envelopes whose value is null"));
         }
-        let options = CsvOptions::ALL.map(|(name, _)| name);
+        let options = Vec::from_iter(CsvOptions::all().into_iter().map(|(name, _)| name));
         let options: &[&str] = if items::is_csv(head) { &options } else { &[] };
         let (template, identity) = (record_from_request(head, None, &bridge.config, options)?, Identity::of(headers)?);
         let mut reader = Reader::new(bridge, head, template.clone(), body)?;

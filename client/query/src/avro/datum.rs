@@ -2,12 +2,12 @@
 //! numbers that JSON lacks become text.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use jiff::{SignedDuration, Timestamp, civil, tz::TimeZone};
+use jiff::{SignedDuration, civil};
 use num_bigint::{BigInt, Sign};
 use tidemark_record::{FieldReader, varint};
 
 use super::parse::{Logical, Node};
-use crate::{Value, json};
+use crate::{Value, json, time::Written};
 
 /// The size of the JSON. It also bounds the work, because an array of nulls needs no input.
 const JSON_BYTES_MAX: usize = 16 << 20;
@@ -147,12 +147,12 @@ fn text(value: &dyn ToString) -> Value<'static> {
 
 fn of_number(count: i64, logical: Option<Logical>) -> Option<Value<'static>> {
     let span = |unit_nanos: i32| SignedDuration::from_nanos(count).checked_mul(unit_nanos);
-    let at = |unit_nanos| Timestamp::from_duration(span(unit_nanos)?).ok();
+    let at = |unit_nanos: i32| i128::from(count) * i128::from(unit_nanos);
     Some(match logical {
         Some(Logical::Date) => text(&civil::date(1970, 1, 1).checked_add(SignedDuration::from_hours(24 * count)).ok()?),
         Some(Logical::TimeOfDay(unit)) => text(&civil::Time::MIN.checked_add(span(unit)?).ok()?),
-        Some(Logical::Timestamp(unit)) => at(unit).map_or(Value::Integer(count), Value::Time),
-        Some(Logical::LocalTimestamp(unit)) => text(&at(unit)?.to_zoned(TimeZone::UTC).datetime()),
+        Some(Logical::Timestamp(unit)) => Value::from_nanoseconds(at(unit)).unwrap_or(Value::Integer(count)),
+        Some(Logical::LocalTimestamp(unit)) => text(&Written::from_nanoseconds(at(unit))?.local),
         _ => Value::Integer(count),
     })
 }

@@ -64,13 +64,18 @@ impl AvroSchema {
             Node::Union(variants) => match variants[..] {
                 [only] => return self.collect(only, path, fields),
                 [null, only] | [only, null] if is_null(null) => return self.collect(only, path, fields),
+                // A topic with several kinds of events has the fields of them all.
+                _ if path.is_empty() => {
+                    variants.iter().for_each(|variant| self.collect(*variant, path, fields));
+                    return fields.retain(|(path, _)| !path.is_empty());
+                }
                 _ => Type::Number,
             },
             Node::Boolean => Type::Boolean,
             Node::Int(None) | Node::Long(None) => Type::Integer,
             Node::Float | Node::Double => Type::Double,
             Node::Bytes(_, Some(Logical::Decimal { .. } | Logical::BigDecimal)) => Type::Number,
-            // A column of times has microseconds.
+            // Not all readers of Parquet know nanoseconds, so those stay text unless they are cast.
             Node::Long(Some(Logical::Timestamp(1000..))) => Type::Time,
             Node::Array(_) | Node::Map(_) | Node::Record(_) | Node::Bytes(_, Some(Logical::Duration)) | Node::Null => {
                 Type::Any

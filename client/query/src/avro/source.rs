@@ -1,18 +1,17 @@
 //! Where schemas come from: the HTTP API of a registry, or the topic in which a registry keeps them.
 
-use std::{collections::HashMap, fmt, sync::Arc};
+use std::{fmt, sync::Arc};
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
-use tidemark_client::{Bound, Client, Cursor, Event, HttpEndpoint, Order, ReadError, TopicReader, TopicReaderConfig};
+use tidemark_client::{Client, HttpEndpoint, ReadError};
 use tidemark_system::Mutex;
 
-use super::Schemas;
+use super::{Schemas, name::Wanted, topic::SchemasTopic};
 
+const ESCAPED: &percent_encoding::AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 /// The largest response of a registry.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
-/// The most bytes of schemas that are kept from a topic.
-const TOPIC_BYTES_MAX: usize = 32 << 20;
 
 /// The source of the schemas cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -65,7 +64,7 @@ impl SchemaSource {
     }
 
     /// Reads a registry's topic. Each site has its own ids, so a `*` in `name` stands for what the `*` in `pattern` matches
-    /// in the topic of a record.
+    /// in the topic of a record. The name may end with one of Confluent's contexts, as `_schemas:.plant` does.
     ///
     /// # Errors
     /// `name` has a `*`, and `pattern` does not have exactly one.
@@ -85,32 +84,17 @@ impl SchemaSource {
         let (name, mut last) = (name.replace('*', site.unwrap_or_default()), last.lock());
         last.take_if(|(known, _)| *known != name);
         let new = || {
-            let topic =
-                SchemasTopic { client: client.clone(), name: name.clone(), cursor: None, entries: HashMap::new() };
+            let topic = Box::new(SchemasTopic::new(client.clone(), &name));
             (name.clone(), Arc::new(Schemas::new(Origin::Topic(topic))))
         };
         last.get_or_insert_with(new).1.clone()
     }
 }
 
-/// A way to name a schema.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) enum Wanted {
-    Id(u64),
-    /// A subject and a version.
-    Version(String, i64),
-}
-
-impl Wanted {
-    pub(super) fn version_of(entry: &Value) -> Option<Self> {
-        Some(Self::Version(entry["subject"].as_str()?.to_owned(), entry["version"].as_i64()?))
-    }
-}
-
 #[derive(Debug)]
 pub(super) enum Origin {
     Registry(Box<HttpEndpoint>),
-    Topic(SchemasTopic),
+    Topic(Box<SchemasTopic>),
 }
 
 impl fmt::Display for Origin {
@@ -123,77 +107,54 @@ impl fmt::Display for Origin {
 }
 
 impl Origin {
-    /// Returns an object with the member `schema`, and maybe `schemaType` and `references`.
-    pub(super) async fn get(&mut self, wanted: &Wanted) -> Result<Option<Value>, SchemaError> {
-        let name = self.to_string();
+    /// Returns an object with the member `schema`, and maybe `subject`, `schemaType` and `references`. Returns several if
+    /// `subject` does not tell the context of an id.
+    pub(super) async fn get(&mut self, wanted: &Wanted, subject: &str) -> Result<Vec<Value>, SchemaError> {
+        let (name, encoded) = (self.to_string(), |text| utf8_percent_encode(text, ESCAPED));
         let endpoint = match self {
-            Self::Topic(topic) => return topic.get(wanted).await,
+            Self::Topic(topic) => return topic.get(wanted, subject).await,
             Self::Registry(endpoint) => endpoint,
         };
-        let path = match wanted {
-            Wanted::Id(id) if i32::try_from(*id).is_err() => return Ok(None),
-            Wanted::Id(id) => format!("/schemas/ids/{id}"),
+        let paths = match wanted {
+            Wanted::Id(id) if i32::try_from(*id).is_err() => vec![],
+            // The subject chooses the context. Some registries find nothing if the schema has another subject.
+            Wanted::Id(id) => {
+                vec![format!("/schemas/ids/{id}?subject={}", encoded(subject)), format!("/schemas/ids/{id}")]
+            }
+            Wanted::Guid(_) => vec![format!("/schemas/guids/{wanted}")],
             Wanted::Version(subject, version) => {
-                format!("/subjects/{}/versions/{version}?deleted=true", utf8_percent_encode(subject, NON_ALPHANUMERIC))
+                vec![format!("/subjects/{}/versions/{version}?deleted=true", encoded(subject))]
             }
         };
-        let failed = |cause: String| SchemaError::Registry(format!("{name} {cause}"));
-        let response = endpoint.get(&path, RESPONSE_BYTES_MAX).await;
-        let (status, body) = response.map_err(|cause| failed(format!("cannot be reached: {cause}")))?;
-        let body: Value = serde_json::from_slice(&body).unwrap_or_default();
-        // A registry says what it lacks with a code of five digits. Any other 404 comes from a wrong URL.
-        match (status, body["error_code"].as_u64()) {
-            (200, _) if body["schema"].is_string() => Ok(Some(body)),
-            (404, Some(40400..40500)) => Ok(None),
-            (401 | 403, _) => {
-                Err(failed(format!("refuses the request with {status}; write USER:PASSWORD@ before the host")))
+        let mut found = Ok(None);
+        for path in paths {
+            found = ask(endpoint, &name, &path).await?;
+            if matches!(found, Ok(Some(_))) {
+                break;
             }
-            _ => Err(failed(format!("responds with {status} and without a schema; check its URL"))),
         }
+        found.map(Vec::from_iter)
     }
 }
 
-/// What was read of a registry's topic.
-#[derive(Debug)]
-pub(super) struct SchemasTopic {
-    client: Client,
-    name: String,
-    cursor: Option<Cursor>,
-    entries: HashMap<Wanted, bytes::Bytes>,
-}
-
-impl SchemasTopic {
-    async fn get(&mut self, wanted: &Wanted) -> Result<Option<Value>, SchemaError> {
-        if !self.entries.contains_key(wanted) {
-            self.catch_up().await?;
+/// The inner error is a refusal of this request, so another one may succeed.
+async fn ask(
+    endpoint: &HttpEndpoint,
+    name: &str,
+    path: &str,
+) -> Result<Result<Option<Value>, SchemaError>, SchemaError> {
+    let failed = |cause: String| SchemaError::Registry(format!("{name} {cause}"));
+    let response = endpoint.get(path, RESPONSE_BYTES_MAX).await;
+    let (status, body) = response.map_err(|cause| failed(format!("cannot be reached: {cause}")))?;
+    let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+    // A registry says what it lacks with a code of five digits. Any other 404 comes from a wrong URL.
+    let found = match (status, body["error_code"].as_u64()) {
+        (200, _) if body["schema"].is_string() => Ok(Some(body)),
+        (404, Some(40400..40500)) => Ok(None),
+        (401 | 403, _) => {
+            Err(failed(format!("refuses the request with {status}; write USER:PASSWORD@ before the host")))
         }
-        Ok(self.entries.get(wanted).and_then(|entry| serde_json::from_slice(entry).ok()))
-    }
-
-    /// Deleted schemas are kept, because old records still have their ids.
-    async fn catch_up(&mut self) -> Result<(), SchemaError> {
-        let from = self.cursor.take().map_or(Bound::Earliest, Bound::Cursor);
-        let config =
-            TopicReaderConfig { from, order: Order::Arrival, fetch_bytes: 1 << 20, ..TopicReaderConfig::default() };
-        let mut reader = TopicReader::open(self.client.clone(), &self.name, config).await?;
-        let mut bytes = self.entries.values().map(bytes::Bytes::len).sum::<usize>() / 2;
-        while let Some(event) = reader.next().await? {
-            let Event::Record(_, record) = event else { continue };
-            let text = record.value.unwrap_or_default();
-            let entry: Value = serde_json::from_slice(&text).unwrap_or_default();
-            let Some(id) = entry["id"].as_u64().filter(|_| entry["schema"].is_string()) else { continue };
-            bytes += text.len();
-            if bytes > TOPIC_BYTES_MAX {
-                let limit = TOPIC_BYTES_MAX >> 20;
-                return Err(SchemaError::Registry(format!(
-                    "topic {} has over {limit} MiB of schemas; use its registry",
-                    self.name
-                )));
-            }
-            let names = Wanted::version_of(&entry).into_iter().chain([Wanted::Id(id)]);
-            self.entries.extend(names.map(|name| (name, text.clone())));
-        }
-        self.cursor = Some(reader.cursor());
-        Ok(())
-    }
+        _ => Err(failed(format!("responds with {status} and without a schema; check its URL"))),
+    };
+    if matches!(status, 429 | 500..) { found.map(Ok) } else { Ok(found) }
 }

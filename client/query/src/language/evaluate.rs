@@ -93,6 +93,9 @@ fn apply<'a>(operator: &Operator, first: Value<'a>, second: &Value<'_>) -> Optio
     Some(match (operator, first) {
         (Operator::Arithmetic(operator), first) => first.compute(*operator, second)?,
         (Operator::Cast(to), first) => first.cast(*to)?,
+        (Operator::ToTimestamp, first) => {
+            first.to_time(if let Value::Text(spelling) = second { spelling } else { "" })?
+        }
         (Operator::Like(pattern), Value::Text(text) | Value::Json(text)) => Value::Boolean(pattern.is_match(&text)),
         (Operator::Like(pattern), Value::Digits(digits)) => Value::Boolean(pattern.is_match(digits)),
         (Operator::Lower, Value::Text(text) | Value::Json(text)) => Value::Text(text.to_lowercase().into()),

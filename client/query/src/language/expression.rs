@@ -100,6 +100,8 @@ pub(super) enum Operator {
     Between,
     Like(Regex),
     Cast(Type),
+    /// Reads a time in the unit or the format that the second operand names.
+    ToTimestamp,
     Coalesce,
     Lower,
     Upper,
@@ -167,7 +169,10 @@ impl Expression {
     fn read_as_time(&mut self) -> Result<(), Mistake> {
         if let Operator::Literal(Value::Text(text)) = &self.operator {
             let time = time::exact_date(text).or_else(|cause| mistake(&self.at, cause))?;
-            (self.operator, self.result) = (Operator::Literal(Value::Time(time)), Type::Time);
+            let Some(time) = Value::from_nanoseconds(time) else {
+                return mistake(&self.at, "this time lies outside the years 0 to 9999");
+            };
+            (self.operator, self.result) = (Operator::Literal(time), Type::Time);
         }
         Ok(())
     }
@@ -190,6 +195,20 @@ fn check(operator: &Operator, operands: &mut [Expression]) -> Result<Type, Mista
         Operator::Field(Field::Timestamp) => Type::Time,
         Operator::Literal(_) | Operator::Field(_) | Operator::Path(..) => Type::Any,
         Operator::Cast(to) => *to,
+        Operator::ToTimestamp => match operands.get(1).map(|spelling| (&spelling.operator, &spelling.at)) {
+            Some((Operator::Literal(Value::Text(text)), _))
+                if text.contains('%') || time::Unit::named(text).is_some() =>
+            {
+                Type::Time
+            }
+            Some((_, at)) => {
+                return mistake(
+                    at,
+                    format!("write {} in single quotes, or a format such as '%d/%m/%Y'", time::Unit::NAMES),
+                );
+            }
+            None => Type::Time,
+        },
         Operator::And | Operator::Or | Operator::Not => all(operands, Type::Boolean).map(|()| Type::Boolean)?,
         Operator::Like(_) => all(operands, Type::Text).map(|()| Type::Boolean)?,
         Operator::Lower | Operator::Upper => all(operands, Type::Text).map(|()| Type::Text)?,

@@ -276,7 +276,13 @@ impl<'a> Parser<'a> {
             "ABS" => (Operator::Abs, 1),
             "FLOOR" => (Operator::Floor, 1),
             "ROUND" => (Operator::Round, 2),
-            _ => return mistake(&at, "the functions are CAST, COALESCE, LOWER, UPPER, ABS, FLOOR and ROUND"),
+            "TO_TIMESTAMP" => (Operator::ToTimestamp, 2),
+            _ => {
+                return mistake(
+                    &at,
+                    "the functions are CAST, COALESCE, LOWER, UPPER, ABS, FLOOR, ROUND and TO_TIMESTAMP",
+                );
+            }
         };
         let operands = self.list()?;
         match operands.get(count_max) {

@@ -1,15 +1,10 @@
 //! Collects the first bytes of a file until they decide its dialect, and then turns each row into a record.
 
-use std::collections::HashSet;
-
-use tidemark_query::json;
-
 use super::{
     CsvError, CsvOptions,
-    cells::{CellKind, decimal_mark},
     layout::{Head, Layout},
-    rows::{Row, Rows},
-    times::Times,
+    rows::Rows,
+    table::Table,
 };
 
 /// The most bytes that decide the dialect.
@@ -87,38 +82,32 @@ impl CsvInput {
         }
         let Some((rows, table)) = &mut self.table else { return Ok(None) };
         loop {
+            if let Some(row) = table.layout.body.ready.pop_front() {
+                return Ok(Some((row.line, table.record(&row, &self.options))));
+            }
             let mut rest = &self.bytes.0[self.bytes.1..];
             let row = match rows.next(&mut rest) {
                 Ok(None) if self.is_complete => rows.finish(),
                 row => row,
             };
             self.bytes.1 = self.bytes.0.len() - rest.len();
-            let Some(row) = row.map_err(CsvError)? else { return Ok(None) };
-            // A logger writes the header again after each start.
-            if row.line >= table.layout.data_line
-                && table.layout.header.as_ref().is_none_or(|header| header.cells != row.cells)
-            {
-                return Ok(Some((row.line, table.record(&row, &self.options))));
+            let Layout { body, header, data_line, .. } = &mut table.layout;
+            match row.map_err(CsvError)? {
+                Some(row) if header.as_ref().is_some_and(|header| row.line <= header.line) => {}
+                Some(row) => body.push(row, *data_line),
+                None => {
+                    if self.is_complete {
+                        body.finish();
+                    }
+                    return Ok(None);
+                }
             }
         }
     }
 
-    /// Returns sentences about the lines that were skipped, the cells that stayed text, and the times that were guessed.
+    /// Returns sentences about the lines that were skipped, the cells that were not taken as they are, and the guesses.
     pub fn notes(&self) -> Vec<String> {
-        let Some((_, Table { layout, strays, time, .. })) = &self.table else { return Vec::new() };
-        let skipped = match layout.skipped[..] {
-            [] => None,
-            [line] => Some(format!("line {line} was skipped, because it stands above the data")),
-            [first, .., last] => Some(format!(
-                "{} lines from {first} to {last} were skipped, because they stand above the data",
-                layout.skipped.len()
-            )),
-        };
-        let strays = strays.map(|(count, line)| {
-            format!("cells that do not have the type of their column stayed text: {count}, the first on line {line}")
-        });
-        let guessed = time.as_ref().and_then(|(_, times)| times.note());
-        skipped.into_iter().chain(strays).chain(guessed).collect()
+        self.table.as_ref().map_or_else(Vec::new, |(_, table)| table.notes(&self.options))
     }
 
     fn decide(&mut self) -> Result<(), CsvError> {
@@ -163,152 +152,4 @@ fn other_file(bytes: &[u8]) -> Option<&'static str> {
         [b'{', b'"', ..] | [b'[', b'{', ..] => Some("the file is JSON, not CSV"),
         _ => None,
     }
-}
-
-/// What is known of a file once its dialect is decided.
-struct Table {
-    layout: Layout,
-    /// The JSON before the cell of each column, its kind, and whether the header has a name for it.
-    columns: Vec<(Vec<u8>, CellKind, bool)>,
-    mark: Option<u8>,
-    /// Whether a space follows each separator.
-    is_spaced: bool,
-    key: Option<usize>,
-    time: Option<(Vec<usize>, Times)>,
-    /// The number of cells that stayed text, and the line of the first.
-    strays: Option<(u64, u64)>,
-}
-
-impl Table {
-    fn new(mut layout: Layout, options: &CsvOptions) -> Result<Self, CsvError> {
-        if let Some(row) = layout.header.iter().chain(&layout.sample).find(|row| row.is_garbled) {
-            return Err(garbled(row, options));
-        }
-        let (names, sample) = (unique_names(&layout.names), &layout.sample);
-        let is_empty = names.is_empty();
-        let find = |option, list: &Option<String>| {
-            find_columns(&names, option, list.as_deref().filter(|_| !is_empty), options)
-        };
-        let (key, time) = (find("key_column", &options.key_column)?, find("time_column", &options.time_column)?);
-        if key.len() > 1 {
-            return Err(options.unclear("a record has only one key", "key_column", "one column"));
-        }
-        let texts = find("text_columns", &options.text_columns)?;
-        let typed: Vec<usize> = (0..names.len()).filter(|column| !texts.contains(column)).collect();
-        let mark = decimal_mark(&layout, &typed, options)?;
-        if let Some(row) = sample
-            .iter()
-            .find(|row| row.width() > names.len())
-            .filter(|_| sample.iter().filter(|row| row.width() > names.len()).count() > sample.len() / 10)
-        {
-            return Err(options.unclear(too_wide(row, names.len()), "separator", "the character between the cells"));
-        }
-        let column = |(index, name): (usize, &String)| {
-            let mut json = Vec::new();
-            json::write_text(&mut json, name);
-            json.push(b':');
-            let kind = if texts.contains(&index) {
-                CellKind::Text
-            } else {
-                CellKind::of(sample.iter().map(|row| row.cell(index)), mark)
-            };
-            (json, kind, !layout.names[index].trim().is_empty())
-        };
-        let columns = names.iter().enumerate().map(column).collect();
-        let times = || Times::find(&sample.iter().map(|row| joined(row, &time)).collect::<Vec<_>>(), options);
-        let times = (!time.is_empty()).then(times).transpose()?;
-        let is_spaced = layout.names.len() > 1 && layout.names[1..].iter().all(|name| name.starts_with(' '));
-        layout.sample = Vec::new();
-        Ok(Self {
-            layout,
-            columns,
-            mark,
-            is_spaced,
-            key: key.first().copied(),
-            time: times.map(|times| (time, times)),
-            strays: None,
-        })
-    }
-
-    fn record(&mut self, row: &Row, options: &CsvOptions) -> Result<CsvRow, String> {
-        if row.is_garbled {
-            return Err(garbled(row, options).0);
-        } else if let Some(cause) = stray_quote(row) {
-            return Err(cause);
-        } else if row.width() > self.columns.len() {
-            return Err(too_wide(row, self.columns.len()));
-        }
-        let time = self.time.as_mut().map(|(columns, times)| {
-            let text = joined(row, columns);
-            times.read(&text).ok_or_else(|| format!("{text:.60?} is not a time like those of the first rows"))
-        });
-        let (timestamp_ms, mut value) = (time.transpose()?, vec![b'{']);
-        for (index, (name, kind, is_named)) in self.columns.iter().enumerate() {
-            let cell = if self.is_spaced { row.cell(index) } else { row.cells.get(index).map_or("", String::as_str) };
-            if *is_named || !row.cell(index).is_empty() {
-                value.extend((value.len() > 1).then_some(b','));
-                value.extend_from_slice(name);
-                if !kind.write(&mut value, cell, self.mark) {
-                    self.strays.get_or_insert((0, row.line)).0 += 1;
-                }
-            }
-        }
-        value.push(b'}');
-        let key = self.key.map(|column| row.cell(column).to_owned()).filter(|key| !key.is_empty());
-        Ok(CsvRow { key, timestamp_ms, value })
-    }
-}
-
-fn garbled(row: &Row, options: &CsvOptions) -> CsvError {
-    options.unclear(format!("line {} is not UTF-8", row.line), "charset", "windows-1252 if that is its character set")
-}
-
-fn stray_quote(row: &Row) -> Option<String> {
-    row.stray_quote.map(|line| match line == row.line {
-        true => {
-            format!("text follows a closing quote on line {line}; quote the whole cell, and double the quotes in it")
-        }
-        false => format!("a quote on line {} is not closed, so lines {0} to {line} are not written", row.line),
-    })
-}
-
-fn too_wide(row: &Row, columns: usize) -> String {
-    format!("the row on line {} has {} cells, but the table has {columns} columns", row.line, row.width())
-}
-
-fn joined(row: &Row, columns: &[usize]) -> String {
-    columns.iter().map(|column| row.cell(*column)).collect::<Vec<_>>().join(" ")
-}
-
-fn unique_names(names: &[String]) -> Vec<String> {
-    let mut taken = HashSet::new();
-    let unique = |(index, name): (usize, &String)| {
-        let name = if name.trim().is_empty() { format!("column_{}", index + 1) } else { name.trim().to_owned() };
-        let mut numbered = [name.clone()].into_iter().chain((index + 1..).map(|number| format!("{name}_{number}")));
-        numbered.find(|name| taken.insert(name.clone())).unwrap_or_default()
-    };
-    names.iter().enumerate().map(unique).collect()
-}
-
-/// Finds one column, or several with commas between them. The case of a name counts only if two differ in nothing else.
-fn find_columns(
-    names: &[String],
-    option: &str,
-    list: Option<&str>,
-    options: &CsvOptions,
-) -> Result<Vec<usize>, CsvError> {
-    let find = |wanted: &str| {
-        let similar = || names.iter().position(|name| name.to_lowercase() == wanted.trim().to_lowercase());
-        names.iter().position(|name| name == wanted.trim()).or_else(similar)
-    };
-    let Some(list) = list else { return Ok(Vec::new()) };
-    let all = || (list == "*" && option == "text_columns").then(|| (0..names.len()).collect());
-    let found = find(list).map(|column| vec![column]).or_else(all).or_else(|| list.split(',').map(find).collect());
-    found.ok_or_else(|| {
-        options.unclear(
-            format!("the file has no column {list:.60?}"),
-            option,
-            &format!("one of: {:.400}", names.join(", ")),
-        )
-    })
 }

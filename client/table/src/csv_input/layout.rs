@@ -7,12 +7,16 @@ use std::collections::HashSet;
 
 use super::{
     CsvError, CsvOptions,
+    body::Body,
     cells::is_missing,
     options::name_of,
     rows::{Row, Rows},
 };
 
 const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
+
+/// The most lines above the data that are recognised if they come again.
+const PREAMBLE_MAX: usize = 20;
 
 /// The first bytes of a file.
 #[derive(Clone, Copy)]
@@ -58,6 +62,8 @@ pub(super) struct Layout {
     pub skipped: Vec<u64>,
     /// The first rows with data.
     pub sample: Vec<Row>,
+    /// The reader of the rows below the header, before the first.
+    pub body: Body,
 }
 
 impl Layout {
@@ -124,13 +130,25 @@ impl Layout {
         let data_line = options.data_line.unwrap_or(0).max(header.as_ref().map_or(0, |header| header.line + 1));
         let data_line = data_line.max(rows.first().map_or(0, |first| first.line));
         let is_repeated = |row: &Row| header.as_ref().is_some_and(|header| header.cells == row.cells);
-        let (skipped, sample): (Vec<_>, Vec<_>) =
-            rows.into_iter().filter(|row| !is_repeated(row)).partition(|row| row.line < data_line);
-        let names = match (&options.columns, &header) {
+        let above: Vec<_> = rows.iter().filter(|row| row.line < data_line && !is_repeated(row)).collect();
+        let skipped = above.iter().map(|row| row.line).collect();
+        let preamble = header
+            .iter()
+            .chain(above.into_iter().take(PREAMBLE_MAX).filter(|_| header.is_some()))
+            .map(|row| row.cells.clone())
+            .collect();
+        let mut names: Vec<String> = match (&options.columns, &header) {
             (Some(names), _) => names.split(',').map(str::to_owned).collect(),
             (None, header) => header.as_ref().map(|header| header.cells.clone()).unwrap_or_default(),
         };
-        Ok(Self { separator, header, names, data_line, skipped: skipped.iter().map(|row| row.line).collect(), sample })
+        let in_file = header.as_ref().map(|header| &header.cells).filter(|cells| cells.len() == names.len());
+        let body = Body::new(in_file.unwrap_or(&names), preamble, options);
+        let mut first = body.clone();
+        rows.into_iter()
+            .filter(|row| header.as_ref().is_none_or(|header| row.line > header.line))
+            .for_each(|row| first.push(row, data_line));
+        names.extend(first.names.drain(names.len()..));
+        Ok(Self { separator, header, names, data_line, skipped, sample: first.ready.into(), body })
     }
 
     /// Whether the data rows have as many cells as there are names, with few exceptions.
@@ -148,7 +166,7 @@ fn median(rows: &[Row], size: impl Fn(&Row) -> usize) -> usize {
 }
 
 /// Whether a cell begins like a number, a date or a time.
-fn has_digits(cell: &str) -> bool {
+pub(super) fn has_digits(cell: &str) -> bool {
     cell.trim_start_matches(['+', '-', '.', ',']).starts_with(|c: char| c.is_ascii_digit())
 }
 

@@ -14,7 +14,9 @@ pub struct CsvOptions {
     pub(super) key_column: Option<String>,
     pub(super) time_column: Option<String>,
     pub(super) time_format: Option<String>,
-    pub(super) time_zone: TimeZone,
+    pub(super) time_zone: Option<TimeZone>,
+    pub(super) missing: Vec<String>,
+    pub(super) keeps_totals: bool,
     pub(super) is_windows_1252: bool,
     pub(super) sample_rows: usize,
     /// Returns the name of an option as the user writes it.
@@ -27,7 +29,16 @@ pub struct CsvOptions {
 pub struct CsvError(pub String);
 
 impl CsvOptions {
-    /// The name and the meaning of each option.
+    /// Returns the name and the meaning of each option.
+    pub fn all() -> Vec<(&'static str, &'static str)> {
+        let more = [
+            ("missing", "Further markers for a missing value, such as -9999, with spaces between them"),
+            ("totals", "skip or keep the rows of totals; the default is skip"),
+        ];
+        [&Self::ALL[..], &more].concat()
+    }
+
+    /// The first twelve options of [`Self::all`].
     pub const ALL: [(&str, &str); 12] = [
         ("separator", "The character between cells, or comma, semicolon, tab or space"),
         ("decimal", "The decimal mark: point or comma"),
@@ -37,7 +48,10 @@ impl CsvOptions {
         ("text_columns", "The columns that stay text, with commas between them, or * for all"),
         ("key_column", "The column with the key of each record"),
         ("time_column", "The column with the timestamp of each record, or two such as date,time"),
-        ("time_format", "The spelling of times, such as %d/%m/%Y %H:%M"),
+        (
+            "time_format",
+            "The spelling of times, such as %d/%m/%Y %H:%M, or the unit of numbers: s, ms, us, ns or excel",
+        ),
         ("time_zone", "The zone of times that name none, such as Europe/Berlin or +01:00; the default is UTC"),
         ("charset", "utf-8 or windows-1252"),
         ("sample_rows", "The number of rows that decide the dialect before any is written; the default is 100"),
@@ -47,8 +61,10 @@ impl CsvOptions {
     pub fn new(spell: fn(&str) -> String) -> Self {
         let (separator, decimal, header_line, data_line, columns, text_columns, key_column, time_column, time_format) =
             Default::default();
-        let (time_zone, is_windows_1252, sample_rows) = (TimeZone::UTC, false, 100);
+        let (time_zone, is_windows_1252, sample_rows) = (None, false, 100);
         Self {
+            missing: Vec::new(),
+            keeps_totals: false,
             separator,
             decimal,
             header_line,
@@ -65,7 +81,7 @@ impl CsvOptions {
         }
     }
 
-    /// Sets one of [`Self::ALL`].
+    /// Sets one of [`Self::all`].
     ///
     /// # Errors
     /// The value is invalid.
@@ -89,8 +105,17 @@ impl CsvOptions {
             "time_column" => self.time_column = text,
             "time_format" => self.time_format = text,
             "time_zone" => {
-                self.time_zone =
-                    zone(value).ok_or_else(|| wrong("an offset such as +01:00, or a zone in /usr/share/zoneinfo"))?
+                self.time_zone = Some(
+                    zone(value).ok_or_else(|| wrong("an offset such as +01:00, or a zone in /usr/share/zoneinfo"))?,
+                )
+            }
+            "missing" => self.missing = value.split_whitespace().map(str::to_owned).collect(),
+            "totals" => {
+                self.keeps_totals = ["skip", "keep"]
+                    .iter()
+                    .position(|word| word.eq_ignore_ascii_case(value))
+                    .ok_or_else(|| wrong("skip or keep"))?
+                    == 1
             }
             "charset" => {
                 self.is_windows_1252 = match value.to_ascii_lowercase().replace(['-', '_'], "").as_str() {
@@ -102,6 +127,14 @@ impl CsvOptions {
             _ => return Err(CsvError(format!("{spelled} is not an option of CSV"))),
         }
         Ok(())
+    }
+
+    /// Whether the user has named this cell as a marker for a missing value.
+    pub(super) fn is_marker(&self, cell: &str) -> bool {
+        self.missing.iter().any(|marker| {
+            marker.eq_ignore_ascii_case(cell)
+                || marker.parse::<f64>().is_ok_and(|number| cell.replace(',', ".").parse() == Ok(number))
+        })
     }
 
     pub(super) fn spell(&self, name: &str) -> String {
@@ -135,7 +168,6 @@ pub(super) fn name_of(character: u8) -> &'static str {
     NAMES.into_iter().find(|(_, byte)| *byte == character).map_or("", |(name, _)| name)
 }
 
-fn zone(text: &str) -> Option<TimeZone> {
-    let offset = || jiff::fmt::strtime::parse("%:z", text).ok()?.offset().map(Offset::to_time_zone);
-    if text.eq_ignore_ascii_case("utc") { Some(TimeZone::UTC) } else { offset().or_else(|| TimeZone::get(text).ok()) }
+pub(super) fn zone(text: &str) -> Option<TimeZone> {
+    tidemark_query::time::offset(text).map(Offset::to_time_zone).or_else(|| TimeZone::get(text).ok())
 }

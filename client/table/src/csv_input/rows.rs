@@ -3,7 +3,7 @@
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder};
 
 /// The most cells in a row.
-const CELLS_MAX: usize = 16_384;
+pub(super) const CELLS_MAX: usize = 16_384;
 /// The characters from 0x80 to 0x9f in Windows-1252. All others are those of Unicode.
 const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
 
@@ -17,6 +17,9 @@ pub(super) struct Row {
     pub is_garbled: bool,
     /// The line on which text follows a closing quote. The parser joins the two, and may have joined rows as well.
     pub stray_quote: Option<u64>,
+    /// Whether it has fewer cells than its header.
+    pub is_short: bool,
+    pub has_line_end: bool,
 }
 
 impl Row {
@@ -138,7 +141,7 @@ impl Rows {
 
     /// Returns the last row if it has no line end.
     pub fn finish(&mut self) -> Result<Option<Row>, String> {
-        let row = self.next(&mut &b"\n"[..])?;
+        let row = self.next(&mut &b"\n"[..])?.map(|row| Row { has_line_end: false, ..row });
         self.begun.take().map_or(Ok(row), |line| Err(format!("a quote in the row on line {line} is never closed")))
     }
 
@@ -161,6 +164,14 @@ impl Rows {
             *first = first.trim_start_matches(['\u{feff}', '\u{1a}']).trim_matches('"').to_owned();
         }
         (self.text.1, self.ends.1, self.begun) = (0, 0, None);
-        Row { line, cells, follows_blank: line > self.ended + 1, is_garbled, stray_quote: self.stray_quote.take() }
+        Row {
+            line,
+            cells,
+            follows_blank: line > self.ended + 1,
+            is_garbled,
+            stray_quote: self.stray_quote.take(),
+            is_short: false,
+            has_line_end: true,
+        }
     }
 }

@@ -134,6 +134,10 @@ fn times_are_read_in_their_usual_spellings() {
         ("1795428000;", "UTC"),
         ("1795428000.000;", "UTC"),
         ("1795428000000;", "UTC"),
+        ("2026-11-23;10:00:00 UTC", "+05:00"),
+        ("23 Nov 2026;05:00:00", "GMT-05:00"),
+        ("22/11/2026;24:00:00", "-10:00"),
+        ("46349,458333333;", "+01:00"),
     ] {
         let columns = if cells.ends_with(';') { "day" } else { "day,clock" };
         let row = rows(format!("day;clock;n\n{cells};1\n"), &[("time_column", columns), ("time_zone", zone)]);
@@ -148,13 +152,84 @@ fn times_are_read_in_their_usual_spellings() {
 fn times_in_a_change_of_the_clocks_are_mentioned() {
     let mut options = CsvOptions::new(str::to_owned);
     options.set("time_column", "at").unwrap();
-    options.time_zone = jiff::tz::TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+    options.time_zone = jiff::tz::TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").ok();
     let mut input = CsvInput::new(options, 100);
     input.push(b"at\n2026-10-25T02:30\n2026-10-25T02:00\n2026-10-25T03:00\n");
     input.finish();
     let times = [(); 3].map(|()| input.next_row().unwrap().unwrap().1.unwrap().timestamp_ms.unwrap());
     assert_eq!(times.map(|ms| (ms - times[0]) / 60_000), [0, 30, 90]);
     assert!(input.notes()[0].ends_with("guessed: 2, the first is 2026-10-25T02:30:00"), "{:?}", input.notes());
+}
+
+fn notes(text: &str) -> String {
+    let mut input = CsvInput::new(CsvOptions::new(str::to_owned), 100);
+    input.push(text.as_bytes());
+    input.finish();
+    while input.next_row().unwrap().is_some() {}
+    input.notes().join("\n")
+}
+
+#[test]
+fn hourly_rows_get_both_hours_of_the_night_in_which_the_clocks_go_back() {
+    let cases: [(&[u8], &[i64]); 4] = [
+        (&[1, 2, 2, 3], &[0, 1, 2, 3]),
+        (&[3, 2, 2, 1], &[3, 2, 1, 0]),
+        (&[2, 2], &[1, 2]),
+        (&[1, 1, 2, 2, 2, 2], &[0, 0, 1, 1, 2, 2]),
+    ];
+    for (clock, expected) in cases {
+        let mut options = CsvOptions::new(str::to_owned);
+        options.time_zone = jiff::tz::TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").ok();
+        let mut times = times::Times::find("at", &[], &options).unwrap();
+        let hours = clock
+            .iter()
+            .map(|hour| (times.read(&format!("2026-10-25 0{hour}:00")).unwrap() - 1_792_882_800_000) / 3_600_000);
+        assert_eq!(hours.collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
+fn the_header_or_an_option_names_the_zone_and_the_unit() {
+    let name = "Date Time, GMT-04:00";
+    assert!(
+        rows(format!("\"{name}\",t\n11/23/2026 06:00:00 AM,1\n"), &[("time_column", name)])[0]
+            .starts_with("2 1795428000000 ")
+    );
+    assert!(rows("at,t\n45000,1\n", &[("time_column", "at"), ("time_format", "s")])[0].starts_with("2 45000000 "));
+}
+
+#[test]
+fn a_later_header_applies_to_the_rows_below_it() {
+    for count in [9, 150] {
+        for (later, expected) in [
+            ("id,h,t\nb,50,21\n", r#"{"id":"b","t":21,"h":50}"#),
+            ("H, ID\n50,b\n", r#"{"id":"b","t":null,"h":50}"#),
+            ("id,p,t,h\nb,1.5,21,50\n", r#"{"id":"b","t":21,"h":50,"p":1.5}"#),
+            ("id,f,rh\nb,70,50\n", r#"{"id":"b","t":null,"h":null,"f":70,"rh":50}"#),
+        ] {
+            let text = format!("Logger 7\nid,t,h\n{}Logger 7\n{later}", "a,20,40\n".repeat(count));
+            assert_eq!(values(&text, &[])[count - 1..], [r#"{"id":"a","t":20,"h":40}"#, expected], "{later}");
+            assert!(notes(&text).contains("later headers"), "{later}");
+            assert_eq!(values(&text, &[("data_line", &(count + 5).to_string())]), [expected]);
+        }
+    }
+}
+
+#[test]
+fn totals_markers_and_cut_rows_are_not_taken_for_readings() {
+    let text = "id,t\na,1.5\nb,NAN\nc,-9999.0\nTotal,1.5\nAverage:,1.5\n";
+    assert_eq!(values(text, &[("missing", "-9999")])[1..], [r#"{"id":"b","t":null}"#, r#"{"id":"c","t":null}"#]);
+    assert!(
+        notes(text).contains("totals were skipped: 2, the first on line 5") && notes(text).contains("became null: 1")
+    );
+    assert_eq!(values(text, &[("totals", "keep")]).len(), 5);
+    assert_eq!(values("id\npump-1\npump-2\nTotal\n", &[("text_columns", "*")]).len(), 2);
+    assert_eq!(values("phase,w\nL1,1\ntotal,1\nL1,2\ntotal,2\n", &[]).len(), 4);
+    assert_eq!(values("country,n\nNA,1\n", &[]), [r#"{"country":"NA","n":1}"#]);
+    let cut = |end| format!("id,t,h\n{}{end}", "a,21.5,40.5\n".repeat(5));
+    assert!(rows(cut("b,2"), &[])[5].starts_with("7 the row is cut"));
+    assert!(notes(&cut("b,2\n")).contains("fewer cells") && notes(&cut("b,21.5,4")).contains("line 7 may be cut"));
+    assert_eq!(notes(&cut("b,21.5,40.5")), "");
 }
 
 #[test]

@@ -1,125 +1,182 @@
 //! Finds how a column spells its times, and reads them.
 
-use std::sync::Arc;
+use std::ops::Range;
 
 use jiff::{
-    Timestamp, civil,
-    fmt::strtime,
+    civil,
     tz::{AmbiguousOffset, TimeZone},
 };
-use tidemark_client::timestamp;
+use tidemark_query::time::{Unit, Written};
 
-use super::{CsvError, CsvOptions};
+use super::{CsvError, CsvOptions, options::zone};
 
-/// The spellings of a date that need a format. The last two differ only in the order of day and month.
-const DATES: [&str; 6] = ["%Y-%m-%d", "%Y/%m/%d", "%Y.%m.%d", "%d.%m.%Y", "%d/%m/%Y", "%m/%d/%Y"];
-const CLOCKS: [&str; 5] = [" %H:%M:%S%.f", " %H:%M", " %I:%M:%S %p", " %I:%M %p", ""];
+/// The spellings that only a sample can tell apart, in pairs.
+const DATES: [&str; 4] = ["%d/%m/%Y", "%m/%d/%Y", "%d-%m-%Y", "%m-%d-%Y"];
+/// The years from 2001 to 2099. Other numbers need their unit: they may count seconds since a start, or be dates such as
+/// 202612241000.
+const PLAUSIBLE_MS: Range<i64> = 978_307_200_000..4_102_444_800_000;
+const HOUR_MS: i64 = 3_600_000;
 
 #[derive(Debug, Clone)]
 enum Spelling {
-    /// RFC 3339, with or without the offset, or seconds or milliseconds since 1970.
+    /// A date with only one meaning, or a number whose size tells its unit.
     Standard,
     /// A date, and any clock after it.
     Date(&'static str),
-    Given(Arc<str>),
+    Given(String),
+    Unit(Unit),
 }
 
 #[derive(Debug)]
 pub(super) struct Times {
     spelling: Spelling,
     zone: TimeZone,
-    last_ms: Option<i64>,
+    /// The last two different times, each with the number of its rows.
+    recent: [Option<(i64, u64)>; 2],
     /// The number of times that fall into a change of the clocks, and the first one.
     guessed: Option<(u64, civil::DateTime)>,
+    notes: Vec<String>,
 }
 
 impl Times {
-    /// Chooses the spelling that explains most of the sample.
-    pub fn find(sample: &[String], options: &CsvOptions) -> Result<Self, CsvError> {
-        let new = |spelling| Self { spelling, zone: options.time_zone.clone(), last_ms: None, guessed: None };
+    /// Chooses the spelling that explains most of the sample. `name` is that of the column.
+    pub fn find(name: &str, sample: &[String], options: &CsvOptions) -> Result<Self, CsvError> {
+        let (zone, mut notes) = zone_of(name, options);
+        let new = |spelling| Self { spelling, zone: zone.clone(), recent: [None; 2], guessed: None, notes: Vec::new() };
         let spellings = match &options.time_format {
-            Some(format) => vec![Spelling::Given(format.as_str().into())],
+            Some(format) => vec![Unit::named(format).map_or_else(|| Spelling::Given(format.clone()), Spelling::Unit)],
+            None if are_days(name, sample) => {
+                notes.push(format!("the numbers in {name:.60?} were read as a spreadsheet's days since 1900"));
+                vec![Spelling::Unit(Unit::Excel)]
+            }
             None => [Spelling::Standard].into_iter().chain(DATES.map(Spelling::Date)).collect(),
         };
-        let read = |spelling: &Spelling| sample.iter().map(|text| new(spelling.clone()).read(text)).collect::<Vec<_>>();
-        let count = |times: &[Option<i64>]| times.iter().flatten().count();
-        let mut all: Vec<_> = spellings.into_iter().map(|spelling| (read(&spelling), spelling)).collect();
-        all.sort_by_key(|(times, _)| std::cmp::Reverse(count(times)));
-        let (times, best) = all.remove(0);
-        let example =
-            sample.iter().zip(&times).find(|(_, time)| time.is_none()).map(|(text, _)| text).or(sample.first());
-        let unclear = |cause: &str, advice| {
-            Err(options.unclear(format!("{:.60?} {cause}", example.map_or("", String::as_str)), "time_format", advice))
+        let unread = |spelling: &Spelling| {
+            sample.iter().filter(|text| new(spelling.clone()).read(text).is_none()).collect::<Vec<_>>()
         };
-        match all.first() {
-            _ if 2 * count(&times) < sample.len() => {
+        let mut all: Vec<_> = spellings.into_iter().map(|spelling| (unread(&spelling), spelling)).collect();
+        all.sort_by_key(|(unread, _)| unread.len());
+        let (unread, best) = all.remove(0);
+        let example = unread.first().copied().or(sample.first()).map_or("", String::as_str);
+        let unclear =
+            |cause: &str, advice| Err(options.unclear(format!("{example:.60?} {cause}"), "time_format", advice));
+        match (&best, all.first()) {
+            _ if 2 * unread.len() > sample.len() && is_number(example) => unclear(
+                "is not a time in a known unit",
+                &format!("a spelling such as %Y%m%d%H%M, or to {}", Unit::NAMES),
+            ),
+            _ if 2 * unread.len() > sample.len() => {
                 unclear("is not a time in a known spelling", "one such as '%d/%m/%y %H:%M'")
             }
             // The first of January reads the same in both orders, but later rows may not.
-            Some((other, Spelling::Date(date)))
-                if *date == DATES[5] && count(other) == count(&times) && !sample.is_empty() =>
-            {
-                unclear(
-                    "may have the day or the month first",
-                    "its spelling, such as '%d/%m/%Y %H:%M' or '%m/%d/%Y %H:%M'",
-                )
-            }
-            _ => Ok(new(best)),
+            (Spelling::Date(_), Some((other, _))) if other.len() == unread.len() => unclear(
+                "may have the day or the month first",
+                "its spelling, such as '%d/%m/%Y %H:%M' or '%m/%d/%Y %H:%M'",
+            ),
+            _ => Ok(Self { notes, ..new(best) }),
         }
     }
 
     /// Returns milliseconds since 1970, unless the text is no time or an earlier one.
     pub fn read(&mut self, text: &str) -> Option<i64> {
-        let ms = match &self.spelling.clone() {
-            Spelling::Standard if text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') => since_1970(text),
-            Spelling::Standard => {
-                text.parse().ok().map(Timestamp::as_millisecond).or_else(|| self.local(text.parse().ok()?))
+        let digits = || text.replace(',', ".");
+        let ms = match &self.spelling {
+            Spelling::Standard if is_number(text) => {
+                in_ms(Unit::of(digits().parse().ok()?).read(&digits())?).filter(|ms| PLAUSIBLE_MS.contains(ms))
             }
-            Spelling::Date(date) => CLOCKS.iter().find_map(|clock| self.formatted(&format!("{date}{clock}"), text)),
-            Spelling::Given(format) => self.formatted(format, text),
-        };
-        self.last_ms = ms.or(self.last_ms);
-        ms.filter(|ms| *ms >= 0)
+            Spelling::Standard => self.resolve(Written::parse(text)?),
+            Spelling::Date(date) => self.resolve(Written::with_date(date, text)?),
+            Spelling::Given(format) => self.resolve(Written::with_format(format, text)?),
+            Spelling::Unit(Unit::Excel) => self.resolve(Written::from_nanoseconds(Unit::Excel.read(&digits())?)?),
+            Spelling::Unit(unit) => in_ms(unit.read(&digits())?),
+        }?;
+        match &mut self.recent {
+            [_, Some((last, rows))] if *last == ms => *rows += 1,
+            [_, last] => self.recent = [*last, Some((ms, 1))],
+        }
+        (ms >= 0).then_some(ms)
     }
 
-    /// Returns a sentence about the times that were guessed, if there are any.
-    pub fn note(&self) -> Option<String> {
-        self.guessed.map(|(count, first)| {
+    /// Returns sentences about what was guessed.
+    pub fn notes(&self) -> impl Iterator<Item = String> {
+        self.notes.iter().cloned().chain(self.guessed.map(|(count, first)| {
             format!(
                 "times that occur twice or never because the clocks changed were guessed: {count}, the first is {first}"
             )
+        }))
+    }
+
+    fn resolve(&mut self, time: Written) -> Option<i64> {
+        if time.offset.is_some() {
+            return in_ms(time.nanoseconds());
+        }
+        let found = self.zone.to_ambiguous_timestamp(time.local);
+        if found.is_ambiguous() {
+            self.guessed.get_or_insert((0, time.local)).0 += 1;
+        }
+        let first = found.compatible().ok()?.as_millisecond();
+        Some(if matches!(found.offset(), AmbiguousOffset::Fold { .. }) {
+            self.choose(first, found.later().ok()?.as_millisecond())
+        } else {
+            first
         })
     }
 
-    fn formatted(&mut self, format: &str, text: &str) -> Option<i64> {
-        let parsed = strtime::parse(format, text).ok()?;
-        parsed.to_timestamp().ok().map(Timestamp::as_millisecond).or_else(|| self.local(parsed.to_datetime().ok()?))
-    }
-
-    /// When the clocks go back, an hour occurs twice. A time in it is the second one if the first lies before the last row.
-    fn local(&mut self, time: civil::DateTime) -> Option<i64> {
-        let found = self.zone.to_ambiguous_timestamp(time);
-        if found.is_ambiguous() {
-            self.guessed.get_or_insert((0, time)).0 += 1;
-        }
-        let first = found.compatible().ok()?.as_millisecond();
-        let is_second = matches!(found.offset(), AmbiguousOffset::Fold { .. }) && self.last_ms > Some(first);
-        Some(if is_second { found.later().ok()?.as_millisecond() } else { first }).filter(|_| time.year() >= 1969)
+    /// When the clocks go back, an hour occurs twice. Returns the time that continues the rows before it.
+    fn choose(&self, first: i64, second: i64) -> i64 {
+        let [before, Some((last, rows))] = self.recent else { return first };
+        let descends = before.map_or(last > second, |(before, _)| before > last);
+        let (near, far) = if descends { (second, first) } else { (first, second) };
+        // Hourly times never step back. They repeat instead, more often than the hour before had rows.
+        let repeats = before
+            .map_or(first % (HOUR_MS / 2) == 0, |(before, usual)| (last - before).abs() >= HOUR_MS && rows >= usual);
+        let has_passed = if descends { last < near } else { last > near };
+        if has_passed || last == near && repeats { far } else { near }
     }
 }
 
-/// Reads seconds or milliseconds from 2001 to 2099. Other numbers are refused: they count seconds since a start or days in
-/// a spreadsheet, or they are dates such as 202612241000.
-fn since_1970(text: &str) -> Option<i64> {
-    const PLAUSIBLE_MS: std::ops::Range<i64> = 978_307_200_000..4_102_444_800_000;
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let whole: i64 = whole.parse().ok()?;
-    let ms = match timestamp::for_record(whole) {
-        Err(other) if other.unit == "seconds" => {
-            other.milliseconds + format!("{fraction:0<3.3}").parse::<i64>().ok()?
-        }
-        Err(other) => other.milliseconds,
-        Ok(ms) => ms,
+fn in_ms(nanoseconds: i128) -> Option<i64> {
+    nanoseconds.div_euclid(1_000_000).try_into().ok()
+}
+
+fn is_number(text: &str) -> bool {
+    text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b',')) && text.matches(['.', ',']).count() <= 1
+}
+
+/// Whether numbers are a spreadsheet's dates. Seconds since a start look the same, except for a long fraction or a name.
+fn are_days(name: &str, sample: &[String]) -> bool {
+    let is_plausible = |text: &&String| {
+        Unit::Excel.read(&text.replace(',', ".")).and_then(in_ms).is_some_and(|ms| PLAUSIBLE_MS.contains(&ms))
     };
-    PLAUSIBLE_MS.contains(&ms).then_some(ms)
+    let has_long_fraction =
+        |text: &String| text.split_once(['.', ',']).is_some_and(|(_, fraction)| fraction.len() >= 5);
+    let is_named = ["date", "datum"].iter().any(|word| name.to_lowercase().contains(word));
+    2 * sample.iter().filter(is_plausible).count() > sample.len() && (is_named || sample.iter().any(has_long_fraction))
+}
+
+/// Returns the zone of a column, which its name may state, as `Date Time, GMT-04:00` does.
+fn zone_of(name: &str, options: &CsvOptions) -> (TimeZone, Vec<String>) {
+    let joined = name.replace(" +", "+").replace("T -", "T-").replace("C -", "C-");
+    let mut words = joined.split([' ', ',', ';', '(', ')', '[', ']']);
+    let is_exact = |word: &&str| word.contains(['/', '+', '-']) || ["UTC", "GMT"].contains(word);
+    let stated = words.clone().filter(is_exact).find_map(|word| Some((word, zone(word)?)));
+    let option = options.spell("time_zone");
+    // Abbreviations such as CST and IST have several meanings.
+    let is_abbreviation = |word: &&str| {
+        (3..=4).contains(&word.len())
+            && word.bytes().all(|byte| byte.is_ascii_uppercase())
+            && word.ends_with(['T', 'Z'])
+    };
+    match (options.time_zone.clone(), stated) {
+        (Some(given), Some((word, stated))) if given != stated => {
+            (given, vec![format!("{option} was used instead of the zone {word} in the header")])
+        }
+        (Some(zone), _) | (None, Some((_, zone))) => (zone, Vec::new()),
+        (None, None) => {
+            let note = words.find(is_abbreviation).map(|word| {
+                format!("times without an offset were read as UTC, although the header has {word}; set {option}")
+            });
+            (TimeZone::UTC, Vec::from_iter(note))
+        }
+    }
 }

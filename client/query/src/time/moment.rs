@@ -1,9 +1,11 @@
-//! Parses and formats times and durations.
+//! The times and durations in the arguments of commands and in the parameters of requests.
 
 use std::time::Duration;
 
-use jiff::{Timestamp, civil, fmt::temporal::DateTimePrinter, tz::TimeZone};
+use jiff::{Timestamp, fmt::temporal::DateTimePrinter};
 use tidemark_client::timestamp;
+
+use super::{Unit, Written};
 
 /// An absolute or relative point in time, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,45 +29,50 @@ impl Moment {
     /// `1h30m` or `-1h30m`.
     pub fn parse(text: &str) -> Result<Self, String> {
         if let Some(absolute) = text.strip_prefix('@') {
-            return number(absolute)
-                .map_or_else(|| date(absolute), |number| number.map(timestamp::for_search))
-                .map(Self::At);
+            return of_search(absolute).map(Self::At);
         }
         if let Some(back) = text.strip_prefix('-') {
             return span_ms(back).map(Self::Ago);
         }
-        // Only dates contain a hyphen or a colon.
-        if text.contains(['-', ':']) { date(text).map(Self::At) } else { span_ms(text).map(Self::Ago) }
+        // No duration has one of these characters.
+        if text.contains(['-', ':', '/', ' ']) || text.matches('.').count() == 2 {
+            date(text).map(Self::At)
+        } else {
+            span_ms(text).map(Self::Ago)
+        }
     }
 }
 
-/// Parses the timestamp of a new record: a date, or milliseconds since 1970.
+/// Parses the timestamp of a new record: a date, milliseconds since 1970, or a number with its unit.
 pub fn of_record(text: &str) -> Result<i64, String> {
-    let stored = |number| timestamp::for_record(number).map_err(|cause| cause.to_string());
-    number(text).map_or_else(|| date(text), |number| number.and_then(stored))
+    match text.parse() {
+        Ok(number @ 0..) => timestamp::for_record(number).map_err(|cause| cause.to_string()),
+        _ => counted(text, false).map_or_else(|| date(text), Ok),
+    }
 }
 
-/// Parses a number. Returns `None` if the text is not all digits.
-fn number(text: &str) -> Option<Result<i64, String>> {
-    let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    digits.then(|| text.parse().map_err(|_| format!("`{text}` milliseconds are out of range")))
+/// Parses the time of a search into milliseconds: a date, or a number since 1970 with or without its unit.
+pub fn of_search(text: &str) -> Result<i64, String> {
+    counted(text, true).map_or_else(|| date(text), Ok)
+}
+
+/// Reads a number such as `1798400000s` as milliseconds.
+fn counted(text: &str, guesses_unit: bool) -> Option<i64> {
+    let (digits, name) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+    let unit = if name.is_empty() && guesses_unit { Unit::of(digits.parse().ok()?) } else { Unit::named(name)? };
+    unit.read(digits)?.div_euclid(1_000_000).try_into().ok()
 }
 
 /// Parses a date with an optional time and offset, such as `2026-11-23T10:00:00Z`. The default zone is UTC.
 pub fn date(text: &str) -> Result<i64, String> {
-    exact_date(text).map(Timestamp::as_millisecond)
+    exact_date(text).map(|count| count.div_euclid(1_000_000) as i64)
 }
 
-/// Like [`date`], with all digits of the fraction.
-pub(crate) fn exact_date(text: &str) -> Result<Timestamp, String> {
-    if let Ok(timestamp) = text.parse() {
-        return Ok(timestamp);
-    }
-    let civil = text.parse::<civil::DateTime>().map_err(|cause| {
-        format!("`{text}` is not a time ({cause}): write 2026-11-23T10:00:00Z, 2026-11-23 or milliseconds since 1970")
-    })?;
-    let zoned = civil.to_zoned(TimeZone::UTC).map_err(|cause| format!("`{text}` is out of range ({cause})"))?;
-    Ok(zoned.timestamp())
+/// Like [`date`], in nanoseconds.
+pub(crate) fn exact_date(text: &str) -> Result<i128, String> {
+    Written::parse(text).map(Written::nanoseconds).ok_or_else(|| {
+        format!("`{text:.60}` is not a time: write 2026-11-23T10:00:00Z, 2026-11-23 or milliseconds since 1970")
+    })
 }
 
 /// Parses a duration such as `90s`, `1h30m` or `2d`.
@@ -173,6 +180,31 @@ mod tests {
         ] {
             let message = Moment::parse(text).expect_err(text);
             assert!(message.contains("write"), "{text}: {message}");
+        }
+    }
+
+    #[test]
+    fn every_spelling_with_one_meaning_is_read() {
+        for text in [
+            "2026-11-23 10:00:00 UTC",
+            "2026-11-23 05:00 GMT-5",
+            "2026-11-23 11:00:00 +0100 CET",
+            "23 Nov 2026 10:00:00",
+            "23-NOV-2026 10:00",
+            "Mon, 23 Nov 2026 10:00:00 GMT",
+            "November 23, 2026 10:00 AM",
+            "23.11.2026 10:00",
+            "2026/11/23 10:00:00",
+            "2026-11-22T24:00:00-10:00",
+            "1795428000s",
+            "1795428000000000us",
+            "46349.41667excel",
+        ] {
+            assert_eq!((of_search(text), of_record(text)), (Ok(TEN), Ok(TEN)), "{text}");
+        }
+        assert_eq!(["1795428000.25", "1795428000250000000"].map(of_search), [Ok(TEN + 250), Ok(TEN + 250)]);
+        for text in ["01/02/2026", "23.11.26", "2026-11-23 24:00:01", "2026-11-23 10:00 CST", "2026-11-23 10:00 +25"] {
+            assert!(of_search(text).is_err(), "{text}");
         }
     }
 
