@@ -87,6 +87,11 @@ fn advice(error: &KafkaError) -> Option<&'static str> {
             "use at most as many replicas as there are brokers (`--replication-factor 1`), or start more brokers; `tidemark cluster status` shows the running ones"
         }
         KafkaError::NON_EMPTY_GROUP => "stop its consumers first; `tidemark group describe GROUP` shows them",
+        KafkaError::SASL_AUTHENTICATION_FAILED
+            if error.to_string().contains(&tidemark_server::auth::LoginError::KEYS_UNAVAILABLE.to_string()) =>
+        {
+            "try again later; the broker's log says why it cannot load the keys"
+        }
         KafkaError::SASL_AUTHENTICATION_FAILED => {
             "check the credentials in the client's settings; the broker's log has the details"
         }

@@ -8,7 +8,7 @@ use tidemark_bridge_http::{
     Peers, Tls,
 };
 use tidemark_server::{
-    auth::{Login, Principal},
+    auth::{Login, LoginError, Principal},
     config::Config,
     net::{ClientCertificate, HttpAdmission, Requirements, TlsAcceptor},
     node::{BridgeStream, LocalConnector, Node},
@@ -99,20 +99,27 @@ struct BrokerLogins {
 }
 
 impl BrokerLogins {
-    async fn verify(&self, credential: Credential, address: IpAddr) -> Option<Login> {
+    async fn verify(&self, credential: Credential, address: IpAddr) -> Result<Login, LoginFailure> {
         let none = ClientCertificate::default();
         let certificate = self.certificate.as_ref().unwrap_or(&none);
-        match credential {
+        let login = match credential {
             Credential::None => self.admission.without_login(certificate, address, self.login_required),
             Credential::Password { user, password } => {
                 self.admission.password((&user, &password), certificate, address).await.ok()
             }
-            Credential::Token(token) => self.admission.bearer(&token, certificate, address).await.ok(),
+            Credential::Token(token) => match self.admission.bearer(&token, certificate, address).await {
+                Err(error) if error == LoginError::KEYS_UNAVAILABLE => {
+                    let (address, cause) = ("the identity provider".to_owned(), error.to_string());
+                    return Err(LoginFailure::Unavailable(tidemark_client::ClientError::Connect { address, cause }));
+                }
+                verified => verified.ok(),
+            },
             // Another broker has admitted this caller.
             Credential::Connection(Identity { principal, expires_ms }) => {
-                Some(Login { principal: Principal::parse(&principal)?, expires_ms })
+                Principal::parse(&principal).map(|principal| Login { principal, expires_ms })
             }
-        }
+        };
+        login.ok_or(LoginFailure::Rejected)
     }
 }
 
@@ -126,7 +133,7 @@ impl Logins for BrokerLogins {
             return Box::pin(async { Ok(None) });
         }
         Box::pin(async move {
-            let login = self.verify(credential, address).await.ok_or(LoginFailure::Rejected)?;
+            let login = self.verify(credential, address).await?;
             let session_key = match &login.principal {
                 // An ACL can name a host, so the addresses of a principal must not share a connection.
                 principal if self.has_acls => format!("{address} {}", principal.as_str()),

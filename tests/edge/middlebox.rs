@@ -67,7 +67,7 @@ pub fn proxy(target: SocketAddr) -> SocketAddr {
     serve(move |mut client| {
         let head: Vec<String> =
             BufReader::new(&client).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
-        let has = |line: &str| head.iter().any(|own| own == line);
+        let has = |line: &str| head.iter().any(|own| own.eq_ignore_ascii_case(line));
         if !has("CONNECT core.invalid:7443 HTTP/1.1") || !has("Proxy-Authorization: Basic dXNlcjpwQHNz") {
             return client.write_all(b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n");
         }

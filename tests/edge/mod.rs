@@ -4,7 +4,7 @@ mod clusters;
 mod confinement;
 mod enrolment;
 mod keys;
-mod middlebox;
+pub mod middlebox;
 mod services;
 pub mod sites;
 mod table;

@@ -134,12 +134,13 @@ async fn certificates_work_as_values_and_renewed_files_are_reloaded() {
     assert!(is_admin(config).await);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_token_comes_from_the_provider_once_for_all_connections() {
     let (broker, provider) = (start(""), TcpListener::bind("127.0.0.1:0").unwrap());
     let settings = format!(
         "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=http://{}/token\n\
-         sasl.jaas.config=OAuthBearerLoginModule required clientId=shop clientSecret=SECRET scope='a b';",
+         sasl.jaas.config=OAuthBearerLoginModule required clientId=shop clientSecret='SECRET +' scope='a b';\n\
+         sasl.oauthbearer.header.urlencode=true",
         provider.local_addr().unwrap()
     );
     let body = json!({"access_token": broker.workspace.read("token"), "expires_in": 3600}).to_string();
@@ -148,7 +149,7 @@ async fn a_token_comes_from_the_provider_once_for_all_connections() {
         for mut socket in provider.incoming().flatten() {
             let mut lines = BufReader::new(socket.try_clone().unwrap()).lines().map_while(Result::ok);
             let head: String = lines.by_ref().take_while(|line| !line.is_empty()).collect();
-            let status = if head.contains(&BASE64_STANDARD.encode("shop:SECRET")) { 200 } else { 401 };
+            let status = if head.contains(&BASE64_STANDARD.encode("shop:SECRET+%2B")) { 200 } else { 401 };
             write!(socket, "HTTP/1.1 {status} \r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
             let _ = sender.send((status, lines.collect::<String>()));
         }

@@ -4,28 +4,24 @@ use std::{error::Error, time::Duration};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use http_body_util::{BodyExt, Limited};
-use hyper::{Method, Request, StatusCode, Uri, client::conn::http1, header};
-use hyper_util::rt::TokioIo;
+
+use hyper::{Method, Request, StatusCode, Uri, header};
+
 use percent_encoding::percent_decode_str;
-use tokio::time::timeout;
 
 use super::{SettingError, advice::explain, tls::Tls};
-use crate::{
-    stream::{self, Stream},
-    wire::Secret,
-};
+use crate::wire::Secret;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 type Failure = Box<dyn Error + Send + Sync>;
 
-/// An HTTP or HTTPS server. Each request has its own connection and 10 s, and redirects are not followed.
+/// An HTTP or HTTPS server. Each request has its own connection and 20 s, and redirects are not followed. HTTPS uses
+/// `HTTPS_PROXY`.
 #[derive(Debug)]
 pub struct HttpEndpoint {
-    /// The host as the URL has it, without a user.
-    authority: String,
+    /// The scheme and the host as the URL has them, without a user.
+    origin: String,
     /// The `host:port` of the URL.
     address: String,
     /// The path and the query of the URL.
@@ -61,7 +57,7 @@ impl HttpEndpoint {
         let (account, host) = authority.as_str().rsplit_once('@').unzip();
         let port = url.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
         Ok(Some(Self {
-            authority: host.unwrap_or(authority.as_str()).to_owned(),
+            origin: format!("{scheme}://{}", host.unwrap_or(authority.as_str())),
             address: format!("{}:{port}", authority.host()),
             target: url.path_and_query().map_or("/", |target| target.as_str()).to_owned(),
             tls,
@@ -97,36 +93,18 @@ impl HttpEndpoint {
         form: String,
         bytes_max: usize,
     ) -> Result<(StatusCode, Bytes), Failure> {
-        let mut request = Request::builder().method(method).uri(target);
-        request = request.header(header::HOST, &self.authority).header(header::ACCEPT, "application/json");
+        let mut request = Request::builder()
+            .method(method)
+            .uri([&self.origin, target].concat())
+            .header(header::ACCEPT, "application/json");
         if let Some(authorization) = &self.authorization {
             request = request.header(header::AUTHORIZATION, authorization.expose());
         }
         if !form.is_empty() {
             request = request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
         }
-        let request = request.body(form)?;
-        timeout(REQUEST_TIMEOUT, self.exchange(request, bytes_max)).await?
-    }
-
-    fn exchange(
-        &self,
-        request: Request<String>,
-        bytes_max: usize,
-    ) -> BoxFuture<'_, Result<(StatusCode, Bytes), Failure>> {
-        Box::pin(async move {
-            let mut stream: Box<dyn Stream> = Box::new(stream::tcp(self.address.clone()).await?);
-            if let Some(tls) = &self.tls {
-                stream = tls.encrypt(&self.address, stream).await?;
-            }
-            let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-            let exchange = async move {
-                let (head, body) = sender.send_request(request).await?.into_parts();
-                Ok((head.status, Limited::new(body, bytes_max).collect().await?.to_bytes()))
-            };
-            // The connection ends when `exchange` drops the sender, and its errors also reach `exchange`.
-            tokio::join!(exchange, connection).0
-        })
+        let limits = tidemark_web::Limits { bytes: bytes_max, time: REQUEST_TIMEOUT };
+        Ok(Box::pin(tidemark_web::send(request.body(form)?, self.tls.as_ref().map(Tls::config), limits)).await?)
     }
 }
 

@@ -105,6 +105,11 @@ impl Tls {
         Ok(stream.get_ref().1.peer_certificates().and_then(<[_]>::first).map(|own| own.to_vec()))
     }
 
+    /// Returns the configuration for a handshake that the HTTP client runs.
+    pub(super) fn config(&self) -> Arc<ClientConfig> {
+        self.current().config.clone()
+    }
+
     fn current(&self) -> Arc<Loaded> {
         let mut loaded = self.loaded.lock();
         let stores = loaded.0.read_again();

@@ -18,6 +18,7 @@ use crate::{ClientError, retry::after, wire::Secret};
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
 const CLIENT_SECRET: &str = "sasl.oauthbearer.client.credentials.client.secret";
+const URLENCODE: &str = "sasl.oauthbearer.header.urlencode";
 const RESPONSE_BYTES_MAX: usize = 256 * 1024;
 
 pub(crate) enum TokenSource {
@@ -59,7 +60,13 @@ impl TokenSource {
         let missing = |key| SettingError::new(key, "the token endpoint needs this setting");
         let id = find(&[CLIENT_ID, "sasl.oauthbearer.client.id"], "clientid").ok_or_else(|| missing(CLIENT_ID))?;
         let secret = find(&[CLIENT_SECRET, "sasl.oauthbearer.client.secret"], "clientsecret");
-        let account = format!("{id}:{}", secret.ok_or_else(|| missing(CLIENT_SECRET))?);
+        let parts = [id, secret.ok_or_else(|| missing(CLIENT_SECRET))?];
+        let account = match properties.get(URLENCODE).map_or(Ok(false), |text| text.trim().to_ascii_lowercase().parse())
+        {
+            Ok(true) => parts.map(|part| String::from_iter(form_urlencoded::byte_serialize(part.as_bytes()))).join(":"),
+            Ok(false) => parts.join(":"),
+            Err(_) => return Err(SettingError::new(URLENCODE, "the value must be true or false")),
+        };
         let scope = find(&["sasl.oauthbearer.scope"], "scope")
             .map(|scope| format!("&scope={}", utf8_percent_encode(scope, NON_ALPHANUMERIC)));
         server.authorization = Some(basic(account.as_bytes()));

@@ -46,6 +46,12 @@ pub enum LoginError {
     Invalid(&'static str),
 }
 
+impl LoginError {
+    /// The token may be right, but the broker lacks the keys to tell.
+    pub const KEYS_UNAVAILABLE: Self =
+        Self::Token("cannot be checked, because the broker cannot load the keys of the identity provider");
+}
+
 impl From<ScramError> for LoginError {
     fn from(error: ScramError) -> Self {
         match error {

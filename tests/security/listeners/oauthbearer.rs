@@ -95,6 +95,7 @@ fn login(server: &Server, token: &str) -> Result<(Client, i64), String> {
 struct Provider {
     key_id: Option<u8>,
     requests: usize,
+    delay: std::time::Duration,
 }
 
 fn start_provider(keystore: &str, key_id: Option<u8>) -> (String, Arc<Mutex<Provider>>) {
@@ -108,7 +109,7 @@ fn start_provider(keystore: &str, key_id: Option<u8>) -> (String, Arc<Mutex<Prov
             .with_single_cert(chain, key)
             .unwrap(),
     );
-    let provider = Arc::new(Mutex::new(Provider { key_id, requests: 0 }));
+    let provider = Arc::new(Mutex::new(Provider { key_id, ..Provider::default() }));
     let shared = provider.clone();
     std::thread::spawn(move || {
         for socket in listener.incoming().flatten() {
@@ -116,6 +117,7 @@ fn start_provider(keystore: &str, key_id: Option<u8>) -> (String, Arc<Mutex<Prov
             if BufReader::new(&mut stream).lines().map_while(Result::ok).any(|line| line.is_empty()) {
                 let mut provider = shared.lock();
                 provider.requests += 1;
+                std::thread::sleep(provider.delay);
                 let (status, body) = provider.key_id.map_or((503, String::new()), |id| (200, key_set(id)));
                 let _ = stream.write_all(
                     format!("HTTP/1.1 {status} \r\ncontent-length: {}\r\n\r\n{body}", body.len()).as_bytes(),
@@ -185,7 +187,7 @@ fn a_new_key_is_fetched_at_once_but_invented_key_ids_cause_few_requests() {
     let server = start(&dir, &url, "");
     let accepts = |key_id| login(&server, &token(key_id, &Value::Null)).is_ok();
     assert!(accepts(1));
-    *provider.lock() = Provider { key_id: Some(2), requests: 0 };
+    *provider.lock() = Provider { key_id: Some(2), ..Provider::default() };
     assert!(accepts(2) && !accepts(1));
     provider.lock().key_id = None;
     assert!(!(3..60).any(accepts));
@@ -199,12 +201,23 @@ fn the_broker_starts_without_its_provider_and_refreshes_the_keys_later() {
     let (url, provider) = start_provider(&dir.authority.issue("127.0.0.1"), None);
     let server = start(&dir, &url, "sasl.oauthbearer.jwks.endpoint.refresh.ms=200");
     let token = token(1, &Value::Null);
-    assert!(login(&server, &token).is_err());
+    assert!(login(&server, &token).is_err_and(|cause| cause.contains("cannot load the keys of the identity provider")));
     server.await_log(&["cannot load the JWKS", "503"]);
     provider.lock().key_id = Some(1);
     eventually("the key is loaded", TIMEOUT, || login(&server, &token).ok());
     provider.lock().key_id = Some(2);
     eventually("the key is withdrawn", TIMEOUT, || login(&server, &token).err());
+}
+
+#[test]
+fn slow_keys_are_loaded_through_the_proxy_of_the_environment() {
+    let mut dir = Directory::new();
+    let (url, provider) = start_provider(&dir.authority.issue("core.invalid"), Some(1));
+    provider.lock().delay = std::time::Duration::from_secs(6);
+    let proxy = crate::edge::middlebox::proxy(url.split('/').nth(2).unwrap().parse().unwrap());
+    dir.variables = vec![("https_proxy", format!("http://user:p%40ss@{proxy}"))];
+    let server = start(&dir, "https://core.invalid:7443/keys", "tidemark.login.timeout.ms=60000");
+    assert_eq!(login(&server, &token(1, &Value::Null)).err(), None);
 }
 
 #[test]

@@ -23,11 +23,14 @@ connection.failed.authentication.delay.ms=0
 pub struct Directory {
     dir: TempDir,
     pub authority: Authority,
+    /// The environment of the brokers that start from now on.
+    pub variables: Vec<(&'static str, String)>,
 }
 
 impl Directory {
     pub fn new() -> Self {
-        let directory = Self { dir: tempfile::tempdir().unwrap(), authority: Authority::new("clients") };
+        let directory =
+            Self { variables: Vec::new(), dir: tempfile::tempdir().unwrap(), authority: Authority::new("clients") };
         directory.write("ca.pem", &directory.authority.pem);
         directory.write("server.pem", directory.authority.issue("localhost"));
         directory
@@ -48,7 +51,7 @@ impl Directory {
     pub fn start(&self, settings: &[&str]) -> Server {
         self.write("server.properties", DEFAULTS.to_owned() + &settings.join("\n"));
         let mut command = Command::new(BINARY);
-        command.current_dir(self.path());
+        command.current_dir(self.path()).envs(self.variables.clone());
         command.args(["server", "--config", "server.properties", "--log", "info,tidemark_server::net=debug"]);
         Server { process: Process::start(command) }
     }

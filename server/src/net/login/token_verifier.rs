@@ -4,8 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use tokio::{
-    sync::Mutex,
-    time::{Instant, sleep, timeout},
+    sync::watch,
+    time::{Instant, timeout},
 };
 
 use crate::{
@@ -17,7 +17,6 @@ use crate::{
     os::{clock::Clock, network::DocumentSource},
 };
 
-const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// An unknown key id causes at most one fetch in this period.
 const UNKNOWN_KEY_PERIOD: Duration = Duration::from_secs(60);
 /// The number of unknown key ids that may cause a fetch in one period. Any client can invent key ids.
@@ -43,60 +42,83 @@ pub struct TokenConfig {
 pub struct TokenVerifier {
     config: TokenConfig,
     keys: ArcSwap<KeySet>,
-    /// The key ids that recently caused a fetch. The lock is held during every fetch, so that concurrent logins share
-    /// one fetch and an older key set never replaces a newer one.
-    unknown_keys: Mutex<Vec<(Option<String>, Instant)>>,
+    fetches: watch::Sender<Fetches>,
     log_limit: LogLimit,
+}
+
+/// Only one task fetches. Logins therefore share a fetch, and do not cancel it when they time out.
+#[derive(Debug, Default)]
+struct Fetches {
+    finished: u64,
+    /// Whether no fetch is running or has been asked for.
+    is_idle: bool,
+    has_failed: bool,
+    /// The key ids that recently caused a fetch.
+    unknown_keys: Vec<(Option<String>, Instant)>,
 }
 
 impl TokenVerifier {
     /// Creates a verifier that has no keys yet.
     pub fn new(config: TokenConfig) -> Self {
-        Self { config, keys: ArcSwap::default(), unknown_keys: Mutex::default(), log_limit: LogLimit::default() }
+        Self { config, keys: ArcSwap::default(), fetches: watch::Sender::default(), log_limit: LogLimit::default() }
     }
 
     /// Fetches the keys now and then periodically. Never returns.
     pub async fn refresh_periodically(self: Arc<Self>) {
         let mut backoff = self.config.retry_backoff;
         loop {
-            let turn = self.unknown_keys.lock().await;
-            let succeeded = self.refresh().await;
-            drop(turn);
-            if succeeded {
-                backoff = self.config.retry_backoff;
-                sleep(self.config.refresh_interval).await;
+            let has_failed = !self.refresh().await;
+            self.fetches.send_modify(|fetches| {
+                (fetches.finished, fetches.is_idle, fetches.has_failed) = (fetches.finished + 1, true, has_failed)
+            });
+            let pause = if has_failed { backoff } else { self.config.refresh_interval };
+            backoff = if has_failed {
+                backoff.saturating_mul(2).min(self.config.retry_backoff_max)
             } else {
-                sleep(backoff).await;
-                backoff = backoff.saturating_mul(2).min(self.config.retry_backoff_max);
-            }
+                self.config.retry_backoff
+            };
+            let _ = timeout(pause, self.fetches.subscribe().wait_for(|fetches| !fetches.is_idle)).await;
+            self.fetches.send_modify(|fetches| fetches.is_idle = false);
         }
     }
 
     pub(super) async fn verify(&self, token: &str, clock: &Clock) -> Result<Login, LoginError> {
         let token = Token::parse(token)?;
-        if !self.keys.load().contains(token.key_id()) {
-            // After a timeout the key is still unknown, which the verification reports.
-            let _ = timeout(FETCH_TIMEOUT, self.refresh_for(token.key_id())).await;
+        let is_unknown = || !self.keys.load().contains(token.key_id());
+        if is_unknown() {
+            self.await_fetch().await;
+        }
+        if is_unknown() {
+            self.ask_for(token.key_id());
+            self.await_fetch().await;
+            if is_unknown() && self.fetches.borrow().has_failed {
+                return Err(LoginError::KEYS_UNAVAILABLE);
+            }
         }
         token.verify(&self.keys.load(), &self.config.rules, clock.wall_ms())
     }
 
-    /// Fetches the keys early, because the provider may have started to use a new one.
-    async fn refresh_for(&self, key_id: Option<&str>) {
-        let mut unknown = self.unknown_keys.lock().await;
-        unknown.retain(|(_, since)| since.elapsed() < UNKNOWN_KEY_PERIOD);
-        let may_fetch = unknown.len() < UNKNOWN_KEYS_MAX && unknown.iter().all(|(id, _)| id.as_deref() != key_id);
-        if may_fetch && !self.keys.load().contains(key_id) {
-            unknown.push((key_id.map(str::to_owned), Instant::now()));
-            self.refresh().await;
-        }
+    /// Waits for a fetch that is running. If the login times out meanwhile, its client connects again.
+    async fn await_fetch(&self) {
+        let finished = self.fetches.borrow().finished;
+        let _ = self.fetches.subscribe().wait_for(|fetches| fetches.is_idle || fetches.finished > finished).await;
+    }
+
+    /// Has the keys fetched early, because the provider may have started to use a new one.
+    fn ask_for(&self, key_id: Option<&str>) {
+        self.fetches.send_modify(|Fetches { unknown_keys, is_idle, .. }| {
+            unknown_keys.retain(|(_, since)| since.elapsed() < UNKNOWN_KEY_PERIOD);
+            if unknown_keys.len() < UNKNOWN_KEYS_MAX && unknown_keys.iter().all(|(id, _)| id.as_deref() != key_id) {
+                unknown_keys.push((key_id.map(str::to_owned), Instant::now()));
+                *is_idle = false;
+            }
+        });
     }
 
     /// Returns whether the fetch succeeded.
     async fn refresh(&self) -> bool {
         let source = &self.config.source;
-        let document = timeout(FETCH_TIMEOUT, source.read()).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
-        match document.map_err(|error| error.to_string()).and_then(|document| KeySet::parse(&document)) {
+        match source.read().await.map_err(|error| error.to_string()).and_then(|document| KeySet::parse(&document)) {
             Ok(keys) => {
                 self.keys.store(Arc::new(keys));
                 true

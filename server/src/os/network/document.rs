@@ -3,21 +3,15 @@
 use std::{
     fmt,
     io::{self, Read},
-    net::IpAddr,
     path::{Path, PathBuf},
 };
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::{Request, StatusCode, Uri, client::conn::http1, header};
-use hyper_util::rt::TokioIo;
+use hyper::{Request, StatusCode, Uri};
+
 use tidemark_properties::shown_path;
 use tidemark_tls::Store;
 
-use super::{
-    Stream,
-    tls::{TlsStream, web_client},
-};
+use super::tls::web_client;
 
 /// The bundle of all public certificate authorities takes about 220 KiB.
 const DOCUMENT_BYTES_MAX: usize = 2 << 20;
@@ -43,12 +37,12 @@ impl DocumentSource {
             return Some(Self::File(path.strip_prefix("//").unwrap_or(path).into()));
         }
         let url: Uri = url.parse().ok()?;
-        let is_local = host(&url) == "localhost" || host(&url).parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let is_local = tidemark_web::is_loopback(&url);
         let is_protected = matches!((url.scheme_str()?, is_local), ("https", _) | ("http", true));
         (is_protected && !url.authority()?.as_str().contains('@')).then_some(Self::Web { url, truststore })
     }
 
-    /// Reads the document. The caller limits the duration.
+    /// Reads the document. A server has a minute.
     ///
     /// # Errors
     /// The document is unavailable or larger than 2 MiB.
@@ -81,37 +75,11 @@ pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     if bytes.len() > DOCUMENT_BYTES_MAX { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(bytes) }
 }
 
-fn host(url: &Uri) -> &str {
-    url.host().unwrap_or_default().trim_matches(['[', ']'])
-}
-
 async fn get(url: &Uri, truststore: Option<&Store>) -> io::Result<Vec<u8>> {
-    let stream = match url.scheme_str() {
-        Some("http") => Stream::connect(host(url), url.port_u16().unwrap_or(80)).await?,
-        _ => TlsStream::connect(web_client(truststore)?, host(url), url.port_u16().unwrap_or(443), host(url)).await?,
-    };
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-    let request = Request::get(url.path_and_query().map_or("/", |path| path.as_str()))
-        .header(header::HOST, url.authority().map_or("", |authority| authority.as_str()))
-        .header(header::USER_AGENT, "tidemark")
-        .body(Empty::<Bytes>::new())
-        .map_err(io::Error::other)?;
-    let download = async {
-        let response = sender.send_request(request).await.map_err(io::Error::other)?;
-        if response.status() != StatusCode::OK {
-            return Err(io::Error::other(format!("the server responded with {}", response.status())));
-        }
-        let body = Limited::new(response.into_body(), DOCUMENT_BYTES_MAX).collect().await;
-        Ok(body.map_err(io::Error::other)?.to_bytes().to_vec())
-    };
-    // The download reports any error that affects it. A server may close abruptly after a complete response.
-    let drive = async {
-        let _ = connection.await;
-        std::future::pending().await
-    };
-    tokio::select! {
-        biased;
-        body = download => body,
-        never = drive => never,
+    let tls = (url.scheme_str() == Some("https")).then(|| web_client(truststore)).transpose()?;
+    let limits = tidemark_web::Limits { bytes: DOCUMENT_BYTES_MAX, time: std::time::Duration::from_secs(60) };
+    match tidemark_web::send(Request::get(url).body(String::new()).map_err(io::Error::other)?, tls, limits).await? {
+        (StatusCode::OK, body) => Ok(body.into()),
+        (status, _) => Err(io::Error::other(format!("the server responded with {status}"))),
     }
 }
