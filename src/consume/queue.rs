@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use tidemark_client::{
-    Client, ClientError, KafkaError, ShareConsumer, ShareConsumerConfig,
-    queue::{Acknowledgement, Queue, QueueRecord},
+    Client, ShareConsumer, ShareConsumerConfig,
+    queue::{Acknowledgement, QueueRecord},
 };
 use tokio::time::Instant;
 
 use super::{group::signals, print::Printer};
-use crate::{failure::Failure, output, position::Position, time};
+use crate::{failure::Failure, output, position::Position, queue::open};
 
 const RECORDS_MAX: u64 = 500;
 /// Polls grow while their records are printed within this time, and shrink otherwise. A slow reader of stdout then does
@@ -26,6 +26,12 @@ pub(super) async fn work(
 ) -> Result<(), Failure> {
     for topic in topics {
         open(&client, group, topic, from).await?;
+    }
+    if rustix::fs::fstat(std::io::stdout()).is_ok_and(|out| rustix::fs::FileType::from_raw_mode(out.st_mode).is_fifo())
+    {
+        output::note(
+            "records are accepted once they are in the pipe; `tidemark queue work` accepts each after its work",
+        );
     }
     let (mut terminate, mut interrupt) = signals()?;
     let (mut consumer, mut count, mut is_confirmed) =
@@ -56,25 +62,6 @@ pub(super) async fn work(
     tokio::select! {
         left = consumer.close() => result.and(left.map_err(Failure::from)),
         _ = interrupt.recv() => result,
-    }
-}
-
-/// Gives a new queue its start offsets.
-async fn open(client: &Client, group: &str, topic: &str, from: Option<Position>) -> Result<(), Failure> {
-    let no_offset =
-        || Failure::new("a queue begins at earliest, latest or a time").next("`tidemark group reset` sets an offset");
-    let start = from.map(|from| from.offset_spec(time::now_ms()).ok_or_else(no_offset)).transpose()?;
-    match Queue::new(client.clone(), group, topic).open(start).await {
-        Err(ClientError::UnsupportedVersion { .. }) if from.is_some() => {
-            Err(Failure::new("this broker takes the start of a queue only from the group's settings")
-                .next(format!("leave --from out, and run `tidemark queue set {group} --from POSITION`")))
-        }
-        Err(ClientError::UnsupportedVersion { .. }) => Ok(()),
-        Err(error) if error.kafka_error().is_some_and(|error| error.code == KafkaError::GROUP_ID_NOT_FOUND) => {
-            Err(Failure::new(format!("{group} is a consumer group"))
-                .next("use --group, or choose another name for the queue"))
-        }
-        opened => Ok(opened?),
     }
 }
 

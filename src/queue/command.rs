@@ -2,11 +2,12 @@
 
 use clap::Subcommand;
 
-use super::{describe::Describe, redrive::Redrive, set::Set};
+use super::{describe::Describe, redrive::Redrive, set::Set, work::Work};
 use crate::{connect, failure::Failure};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {
+    Work(Work),
     Set(Set),
     Describe(Describe),
     Redrive(Redrive),
@@ -15,6 +16,7 @@ pub(crate) enum QueueCommand {
 impl QueueCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self {
+            Self::Work(work) => connect::run(work.run()),
             Self::Set(set) => connect::run(set.run()),
             Self::Describe(describe) => connect::run(describe.run()),
             Self::Redrive(redrive) => connect::run(redrive.run()),

@@ -2,8 +2,11 @@
 
 mod command;
 mod describe;
+mod job;
 mod redrive;
 mod set;
 mod settings;
+mod work;
 
 pub(crate) use command::QueueCommand;
+pub(crate) use work::open;

@@ -23,12 +23,12 @@ Examples:
   tidemark queue redrive workers
   tidemark queue redrive workers --topic jobs
 
-The originals of the queue's dead letters get a new set of attempts, at their old offsets. Nothing is produced, so other \
-groups see no change. The letters stay in their topic, and each is redriven only once. The exit code is 1 if a dead \
-record could not be redriven.
+The originals of the queue's dead letters get a new set of attempts, at their old offsets, so other groups see no change. If \
+an original has left the log, the copy in its letter is appended to the topic instead. The letters stay in their topic, and \
+each is redriven only once. The exit code is 1 if a dead record could not be redriven.
 
 With --json, a line per topic:
-  {\"topic\":\"jobs\",\"redriven\":3,\"gone\":0,\"postponed\":0,\"without_letter\":0}";
+  {\"topic\":\"jobs\",\"redriven\":3,\"gone\":0,\"postponed\":0,\"without_letter\":0,\"appended\":0}";
 
 /// Delivers the dead records of a queue again
 #[derive(Debug, Args)]
@@ -42,6 +42,9 @@ pub(crate) struct Redrive {
     /// Read the letters from this topic, such as the copy of the source's letters after a promotion
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
+    /// Give up the records whose originals have left the log, so that other consumers do not get them again
+    #[arg(long)]
+    no_append: bool,
     /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
@@ -65,14 +68,24 @@ impl Redrive {
         let mut result = Ok(());
         for topic in if self.topic.is_empty() { &read } else { &self.topic } {
             let bar = progress::bar(output::progress_is_seen(), None, Unit::Records);
-            let report = Queue::new(client.clone(), group, topic).redrive(letters, &|| bar.inc(1)).await;
+            let report =
+                Queue::new(client.clone(), group, topic).redrive_with(letters, !self.no_append, &|| bar.inc(1)).await;
             bar.finish_and_clear();
             let report = report?;
-            let (line, RedriveReport { redriven, gone, postponed, without_letter, .. }) =
+            let (line, RedriveReport { redriven, gone, postponed, without_letter, appended, not_appended, .. }) =
                 (queue::redriven(topic, &report), report);
             output::result(self.json, &line, &format!("topic {topic}: {redriven} redriven"))?;
+            if appended > 0 {
+                output::note(&format!(
+                    "topic {topic}: {appended} had left the log and were appended to it, so other consumers get them again too"
+                ));
+            }
+            let refusal = not_appended.map(|cause| format!(" and cannot be appended ({cause})")).unwrap_or_default();
             for (count, why) in [
-                (gone, format!("the original has left the log; `tidemark consume {letters}` shows the letters")),
+                (
+                    gone,
+                    format!("the original has left the log{refusal}; `tidemark consume {letters}` shows the letters"),
+                ),
                 (
                     postponed,
                     "the queue is full, or the letter is not written yet; run the command again later".to_owned(),

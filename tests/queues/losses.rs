@@ -90,5 +90,5 @@ fn records_that_reuse_the_offsets_of_a_lost_log_are_delivered() {
         ["3", "4", "5", "6", "7"]
     );
     assert!(counts(&broker, ["removed"])[0] >= 1);
-    cli(&broker, "queue redrive q").fails_with("2 not redriven");
+    cli(&broker, "queue redrive q --no-append").fails_with("2 not redriven");
 }

@@ -1,6 +1,7 @@
 //! Share groups with real processes. The suite `differential` compares their protocol with Kafka's.
 
 mod clusters;
+mod commands;
 mod dead_letters;
 mod http;
 mod losses;

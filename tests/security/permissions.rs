@@ -11,7 +11,7 @@ use tidemark_client::wire::{
     copy_history::DescribeCopyHistoryRequest,
     devices::ManageDevicesRequest,
     edge::{AlterNamespaceRequest, OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
-    health::{ACKNOWLEDGE, AlterLossesRequest, RECORD, ReleasePartitionsRequest},
+    health::{ACKNOWLEDGE, AlterLossesRequest, FindLostOriginalsRequest, RECORD, ReleasePartitionsRequest},
     mirror::*,
     progress::{ExportQueueRequest, ImportProgressRequest, PartitionProgress},
     queue::{
@@ -93,6 +93,11 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
         .needs(READ, queue)
         .needs(READ, COPY),
         case::<RedriveRecordsRequest>(move |request, _| {
+            (request.group_id, request.topic_id) = (queue.1.into(), copy_id)
+        })
+        .needs(READ, queue)
+        .needs(READ, COPY),
+        case::<FindLostOriginalsRequest>(move |FindLostOriginalsRequest { redrive: request }, _| {
             (request.group_id, request.topic_id) = (queue.1.into(), copy_id)
         })
         .needs(READ, queue)

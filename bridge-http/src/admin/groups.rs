@@ -58,8 +58,9 @@ pub(super) async fn redrive(call: &Call) -> Result<Value, Problem> {
     };
     let (letters, mut reports) = (dead_letter_topic(call).await?.ok_or_else(none)?, Vec::new());
     for topic in queue::topics(&call.admin, &call.name).await? {
-        let report =
-            Queue::new(call.bridge.session.client.clone(), &call.name, &topic).redrive(&letters, &|| ()).await?;
+        let report = Queue::new(call.bridge.session.client.clone(), &call.name, &topic)
+            .redrive_with(&letters, true, &|| ())
+            .await?;
         reports.push(queue::redriven(&topic, &report));
     }
     Ok(json!({"topics": reports}))

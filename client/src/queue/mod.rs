@@ -21,6 +21,7 @@
 
 mod consumer;
 mod heartbeat;
+mod lost_originals;
 #[allow(clippy::module_inception)]
 mod queue;
 mod receipt;

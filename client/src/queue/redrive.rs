@@ -1,4 +1,5 @@
-//! Reads dead letters, and makes their originals available again. Nothing is produced, so other groups see no change.
+//! Reads dead letters, and makes their originals available again. Other groups see no change, except through
+//! `lost_originals`.
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_wire::queue::{
@@ -27,10 +28,14 @@ pub struct RedriveReport {
     pub postponed: i64,
     /// The other dead records. They have no letter in this topic, or an earlier redrive has found them gone.
     pub without_letter: i64,
+    /// Those of the redriven records that were appended to the topic, because their originals had left the log.
+    pub appended: i64,
+    /// Why a record that is gone was not appended.
+    pub not_appended: Option<String>,
 }
 
 /// Returns the queue id, the number and the original offset of a dead letter. Its own headers follow the original's.
-fn origin(letter: &Record) -> Option<(i64, (i64, i64))> {
+pub(super) fn origin(letter: &Record) -> Option<(i64, (i64, i64))> {
     let (queue_id, number) = header(letter, ID_HEADER)?.split_once(':')?;
     Some((queue_id.parse().ok()?, (number.parse().ok()?, header(letter, OFFSET_HEADER)?.parse().ok()?)))
 }
@@ -50,6 +55,20 @@ impl Queue {
         dead_letter_topic: &'a str,
         progress: &'a (dyn Fn() + Sync),
     ) -> BoxFuture<'a, Result<RedriveReport, ReadError>> {
+        self.redrive_with(dead_letter_topic, false, progress)
+    }
+
+    /// Like [`Self::redrive`]. With `appends`, a record whose original has left the log is taken from its letter and
+    /// appended to the topic, where all consumers see it. That needs Write and DescribeConfigs on the topic.
+    ///
+    /// # Errors
+    /// As [`Self::redrive`].
+    pub fn redrive_with<'a>(
+        &'a self,
+        dead_letter_topic: &'a str,
+        appends: bool,
+        progress: &'a (dyn Fn() + Sync),
+    ) -> BoxFuture<'a, Result<RedriveReport, ReadError>> {
         async move {
             let mut partitions = Vec::new();
             for (_, status) in self.describe().await? {
@@ -61,8 +80,7 @@ impl Queue {
             }
             let continuation =
                 self.client.admin().describe_continuations(&[&self.topic]).await?.and_then(|mut all| all.pop());
-            let config = TopicReaderConfig { order: Order::Arrival, ..TopicReaderConfig::default() };
-            let mut reader = TopicReader::open(self.client.clone(), dead_letter_topic, config).await?;
+            let mut reader = self.read_letters(dead_letter_topic).await?;
             while let Some(event) = reader.next().await? {
                 progress();
                 if let Event::Record(_, letter) = event
@@ -79,9 +97,14 @@ impl Queue {
                         .push((number, places.map_or(offset, |places| places.first().map_or(-1, |place| place.start))));
                 }
             }
-            for (status, mut letters) in partitions {
+            for (_, letters) in &mut partitions {
                 letters.sort_unstable();
                 letters.dedup();
+            }
+            if appends {
+                self.append_lost(dead_letter_topic, &mut partitions, &mut report, progress).await?;
+            }
+            for (status, letters) in partitions {
                 let (mut left, mut postponed) = (status.counts.dead(), 0);
                 for letters in letters.chunks(ENTRIES_MAX) {
                     // Later letters must not overtake postponed ones.
@@ -113,15 +136,28 @@ impl Queue {
         .boxed()
     }
 
+    pub(super) async fn read_letters(&self, topic: &str) -> Result<TopicReader, ReadError> {
+        TopicReader::open(
+            self.client.clone(),
+            topic,
+            TopicReaderConfig { order: Order::Arrival, ..TopicReaderConfig::default() },
+        )
+        .await
+    }
+
+    pub(super) fn redrive_request(&self, status: &QueueStatus, letters: &[(i64, i64)]) -> RedriveRecordsRequest {
+        let QueueStatus { topic_id, partition, queue_id, .. } = *status;
+        let letters = letters.iter().map(|&(number, offset)| LetterOrigin { number, offset }).collect();
+        RedriveRecordsRequest { group_id: self.group.clone(), topic_id, partition, queue_id, letters }
+    }
+
     async fn redrive_once(
         &self,
         status: &QueueStatus,
         letters: &[(i64, i64)],
     ) -> Result<RedriveRecordsResponse, ClientError> {
-        let QueueStatus { topic_id, partition, queue_id, .. } = *status;
-        let letters = letters.iter().map(|&(number, offset)| LetterOrigin { number, offset }).collect();
-        let request = RedriveRecordsRequest { group_id: self.group.clone(), topic_id, partition, queue_id, letters };
-        let (leader, _) = self.client.cluster().leader(&self.topic, partition, Creation::Never).await?;
+        let request = self.redrive_request(status, letters);
+        let (leader, _) = self.client.cluster().leader(&self.topic, status.partition, Creation::Never).await?;
         let mut response = self.call(leader, Purpose::Coordinator, &request, RESPONSE_WAIT).await?;
         self.check(response.error_code, response.error_message.take()).map(|()| response)
     }

@@ -10,6 +10,7 @@ use super::{
     broker::BrokerProblem,
     own_message::{exchanges, fields},
 };
+use crate::queue::RedriveRecordsRequest;
 
 /// Something that moves records. The check, the console, the metrics and the reports of an edge all show what it
 /// returns. Neither method may wait.
@@ -59,6 +60,22 @@ fields! {
         /// Changes nothing, and needs only Describe on the cluster.
         only_lists: bool,
     }
+    /// Asks which dead letters a redrive would find without their originals. It needs the same permissions.
+    FindLostOriginalsRequest {
+        /// The redrive, which is not carried out.
+        redrive: RedriveRecordsRequest,
+    }
+
+    /// The response to FindLostOriginals.
+    FindLostOriginalsResponse {
+        /// Kafka's error code.
+        error_code: i16,
+        /// The error message.
+        error_message: Option<String>,
+        /// The numbers of the letters.
+        numbers: Vec<i64>,
+    }
+
     /// The response to ReleasePartitions.
     ReleasePartitionsResponse {
         /// Kafka's error code.
@@ -96,10 +113,12 @@ fields! {
 exchanges! {
     30110 "AlterLosses": AlterLossesRequest => AlterLossesResponse;
     30111 "ReleasePartitions": ReleasePartitionsRequest => ReleasePartitionsResponse;
+    30112 "FindLostOriginals": FindLostOriginalsRequest => FindLostOriginalsResponse;
 }
 
 /// Key, first and last version of each request.
-pub const VERSIONS: [(i16, i16, i16); 2] = [(AlterLossesRequest::KEY, 0, 0), (ReleasePartitionsRequest::KEY, 0, 0)];
+pub const VERSIONS: [(i16, i16, i16); 3] =
+    [(AlterLossesRequest::KEY, 0, 0), (ReleasePartitionsRequest::KEY, 0, 0), (FindLostOriginalsRequest::KEY, 0, 0)];
 
 impl Loss {
     /// Returns a loss of this cluster, of unknown size.

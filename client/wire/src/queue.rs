@@ -291,6 +291,9 @@ exchanges! {
     30074 "UpdateQueueState": UpdateQueueStateRequest => UpdateQueueStateResponse;
 }
 
+/// In place of an offset in a redrive: the letter's record has been appended to the topic again.
+pub const APPENDED: i64 = i64::MAX;
+
 /// Key, first and last version of each request.
 pub const VERSIONS: [(i16, i16, i16); 5] = [
     (ReceiveRecordsRequest::KEY, 0, 0),

@@ -8,7 +8,7 @@ use tidemark_wire::{
 };
 
 use super::BrokerServices;
-use crate::raft::{AbsentVoters, RaftGroups};
+use crate::partition::{AbsentVoters, RaftGroups};
 
 /// A message names no more partitions.
 const NAMES_MAX: usize = 5;

@@ -68,3 +68,5 @@ pub use validate::RecordErrors;
 pub use waiters::{CommitError, CommitFuture, FetchWaiter};
 
 pub use crate::log::{ProducerConditions, VerifiedAt};
+
+pub(crate) use crate::raft::{AbsentVoters, RaftGroups};

@@ -256,6 +256,14 @@ impl SharePartition {
         })?
     }
 
+    /// Returns the numbers of the letters that a redrive would count as gone.
+    pub fn lost_originals(&self, queue_id: i64, letters: &[LetterOrigin]) -> Result<Vec<i64>, QueueError> {
+        self.with(|Guarded { states, .. }, _| match states.queue_id == queue_id {
+            true => states.lost_originals(letters, self.partition.log_start_offset()),
+            false => Vec::new(),
+        })
+    }
+
     pub(super) fn status(&self) -> Result<QueueStatus, QueueError> {
         self.with(|guarded, at| {
             guarded.states.follow_log_start(self.partition.log_start_offset());

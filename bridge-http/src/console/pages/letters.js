@@ -44,7 +44,7 @@ function redrive(view) {
   ask(view, {
     title: `Redrive the dead records of ${view.name}?`,
     verb: 'Redrive',
-    text: 'The workers of this queue get them again. Other consumers do not.',
+    text: 'The workers of this queue get them again. Other consumers get only those that retention has removed.',
     async run() {
       const { topics } = await request('v1/admin/groups:redrive', { method: 'POST', query: { group: view.name } });
       return () => tell('The redrive has finished', table('Outcome', OUTCOMES, topics));

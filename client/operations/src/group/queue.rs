@@ -29,8 +29,12 @@ pub fn topics<'a>(admin: &'a Admin, group: &'a str) -> Pending<'a, Vec<String>> 
 }
 
 /// Returns the object that `queue redrive --json` documents.
-pub fn redriven(topic: &str, RedriveReport { redriven, gone, postponed, without_letter, .. }: &RedriveReport) -> Value {
-    json!({"topic": topic, "redriven": redriven, "gone": gone, "postponed": postponed, "without_letter": without_letter})
+pub fn redriven(
+    topic: &str,
+    RedriveReport { redriven, gone, postponed, without_letter, appended, .. }: &RedriveReport,
+) -> Value {
+    json!({"topic": topic, "redriven": redriven, "gone": gone, "postponed": postponed, "without_letter": without_letter,
+        "appended": appended})
 }
 
 impl QueueState {

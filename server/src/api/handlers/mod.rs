@@ -56,6 +56,7 @@ pub(super) mod export_metadata;
 pub(super) mod export_queue;
 pub(super) mod fetch;
 pub(super) mod find_coordinator;
+pub(super) mod find_lost_originals;
 pub(super) mod heartbeat;
 pub(super) mod idempotent_append;
 pub(super) mod import_progress;

@@ -52,7 +52,7 @@ impl Demand {
         let (wanted, failures) = (self.records.min(room), i32::from(run.failures));
         // From half the limit on, deliveries shrink and come alone, so that a record which crashes its worker does not
         // use up the attempts of its neighbours.
-        let halvings = failures + 1 - (attempts_max - attempts_max / 2).max(2);
+        let halvings = failures + 1 - (attempts_max - attempts_max / 2).max(1);
         if wanted <= 0 || (halvings > 0 && self.has_acquired) {
             return 0;
         }

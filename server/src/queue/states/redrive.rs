@@ -1,7 +1,7 @@
 //! Numbers dead letters, and makes their originals available again. A letter gets its number before it is written, so
 //! one that a new leader writes a second time is still redriven only once.
 
-use tidemark_wire::queue::{LetterOrigin, RedriveRecordsResponse};
+use tidemark_wire::queue::{APPENDED, LetterOrigin, RedriveRecordsResponse};
 
 use super::states::{RecordStates, Run, len};
 
@@ -35,6 +35,19 @@ impl RecordStates {
         self.tidy();
     }
 
+    fn is_gone(&self, number: i64, offset: i64, log_start_offset: i64) -> bool {
+        offset != APPENDED && (offset < log_start_offset || self.lost.includes(number, offset))
+    }
+
+    /// Returns the numbers of the letters that have not been redriven, and whose originals have left the log.
+    pub fn lost_originals(&self, letters: &[LetterOrigin], log_start_offset: i64) -> Vec<i64> {
+        let open = self.redrive_number..self.letter_number + self.unwritten_letters();
+        let lost = letters.iter().filter(|letter| {
+            open.contains(&letter.number) && self.is_gone(letter.number, letter.offset, log_start_offset)
+        });
+        lost.map(|letter| letter.number).collect()
+    }
+
     /// Gives the originals of letters a new set of attempts.
     pub fn redrive(&mut self, letters: &[LetterOrigin], log_start_offset: i64) -> RedriveRecordsResponse {
         let (mut result, next_number) =
@@ -42,11 +55,11 @@ impl RecordStates {
         for &LetterOrigin { number, offset } in letters {
             match () {
                 () if !(self.redrive_number..next_number).contains(&number) => continue,
-                () if self.runs.len() >= RUNS_MAX => {
+                () if self.runs.len() >= RUNS_MAX && (offset != APPENDED || result.postponed > 0) => {
                     result.postponed += 1;
                     continue;
                 }
-                () if offset < log_start_offset || self.lost.includes(number, offset) => result.gone += 1,
+                () if self.is_gone(number, offset, log_start_offset) => result.gone += 1,
                 () => {
                     // After a reset, the record may be waiting already.
                     if offset < self.next_offset && self.run_at(offset).is_none() {
