@@ -9,9 +9,8 @@ permissions:
 
 jobs:
   packages:
-    # The packages need at least the glibc of this system, which is older than that of Debian 12.
-    runs-on: ubuntu-22.04
-    timeout-minutes: 90
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
     env:
       # src/code_order.ld lists the symbols of this compiler. Run `tests/deploy/run release` before you change it.
       RUSTUP_TOOLCHAIN: 1.95.0
@@ -21,7 +20,16 @@ jobs:
         run: grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: sudo apt-get update && sudo apt-get install -y gcc-aarch64-linux-gnu qemu-user
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target aarch64-unknown-linux-gnu
-      - run: deploy/debian/build amd64 arm64
+      # A package needs the glibc of the system that has built it, and the runner's is too new for Debian 12.
+      - name: Build the packages on Debian 12
+        run: |
+          mkdir -p target/packages
+          docker run --rm -v "$PWD:/source" -w /source -e CARGO_TARGET_DIR=/build -e OUTPUT=/source/target/packages \
+            -e RUSTUP_TOOLCHAIN "rust:$RUSTUP_TOOLCHAIN-bookworm" sh -ec '
+              apt-get update && apt-get install -y gcc-aarch64-linux-gnu qemu-user
+              rustup target add aarch64-unknown-linux-gnu
+              git config --global safe.directory /source
+              deploy/debian/build amd64 arm64'
       - run: deploy/image/build amd64 arm64
       - run: helm package deploy/helm/tidemark --destination target/packages
       - name: Try the image under Docker, and the package under systemd

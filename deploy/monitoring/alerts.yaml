@@ -10,6 +10,16 @@ groups:
           summary: '{{ $labels.job }} has no controller.'
           runbook: docs/alerts.md#tidemarknocontroller
 
+      - alert: TidemarkNoTargets
+        expr: >-
+          (count by (job) (max_over_time(up{job=~".*tidemark.*"}[1d])) unless count by (job) (up))
+          or on () absent(up{job=~".*tidemark.*"})
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Prometheus finds no broker of {{ or $labels.job "Tidemark" }}.'
+          runbook: docs/alerts.md#tidemarknotargets
+
       - alert: TidemarkPartitionsOffline
         expr: max by (job) (tidemark_partitions_offline) > 0
         for: 1m

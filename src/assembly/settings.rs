@@ -178,8 +178,37 @@ fn read_file(path: &Path) -> Result<Vec<Property>, Failure> {
     let bytes = std::fs::read(path).map_err(|cause| {
         Failure::new(format!("--config {}: {cause}", shown_path(path))).next("name a file that can be read")
     })?;
-    tidemark_properties::parse(&bytes).map_err(|cause| {
-        Failure::new(format!("--config {}, {cause}", path.display()))
-            .next("the file holds lines of key=value, in the form of Kafka's server.properties")
-    })
+    let advice = "the file must have lines of key=value, in the form of Kafka's server.properties";
+    let properties = tidemark_properties::parse(&bytes)
+        .map_err(|cause| Failure::new(format!("--config {}, {cause}", path.display())).next(advice))?;
+    // Almost any text is valid in that form. Another broker's file would give an open broker, whatever it forbids.
+    const OF_MOSQUITTO: [&str; 10] = [
+        "allow_anonymous",
+        "password_file",
+        "acl_file",
+        "psk_file",
+        "require_certificate",
+        "per_listener_settings",
+        "include_dir",
+        "plugin",
+        "auth_plugin",
+        "certfile",
+    ];
+    if let Some(Property { key, line, .. }) =
+        properties.iter().find(|one| OF_MOSQUITTO.contains(&&*one.key.to_lowercase()))
+    {
+        let cause = format!(
+            "--config {}, line {line}: {key} is a setting of Mosquitto, which Tidemark does not apply",
+            path.display()
+        );
+        return Err(Failure::new(cause).next("docs/mqtt.md describes the ports, logins and ACLs for MQTT"));
+    }
+    let is_ours = |key: String| {
+        broker_setting(&key).is_some() || key.starts_with("tidemark.") || key.starts_with("config.providers")
+    };
+    if properties.len() > 1 && !properties.iter().any(|one| is_ours(one.key.to_lowercase())) {
+        return Err(Failure::new(format!("--config {}: no line has a setting of Kafka or Tidemark", path.display()))
+            .next(advice));
+    }
+    Ok(properties)
 }

@@ -109,6 +109,7 @@ impl LocalCluster {
         let (path, temporary) = (self.dir.join(FILE), self.dir.join("cluster.json.tmp"));
         #[allow(clippy::disallowed_methods, reason = "this is the command's file, not a broker's data")]
         let saved = std::fs::create_dir_all(&self.dir)
+            .and_then(|()| std::fs::write(self.dir.join("bootstrap"), self.bootstrap() + "\n"))
             .and_then(|()| std::fs::write(&temporary, text))
             .and_then(|()| std::fs::rename(&temporary, &path));
         saved.map_err(|cause| {

@@ -31,7 +31,7 @@ pub(super) fn complete(settings: &mut Settings) {
     // The container's network decides who reaches these ports. HTTP and MQTT still need their own consent.
     default("tidemark.allow.plaintext.listeners", "true");
     if !has_directory {
-        default("log.dirs", data_directory());
+        default("log.dirs", super::mounted::data_directory());
     }
     if listeners.is_empty() {
         let advertised = if advertised.is_empty() { "PLAINTEXT://localhost:9092" } else { &advertised };
@@ -52,31 +52,10 @@ pub(super) fn complete(settings: &mut Settings) {
             .filter(|host| !host.is_empty())
             .unwrap_or_else(|| rustix::system::uname().nodename().to_string_lossy().into_owned());
         if settings.get("tidemark.raft.listener").is_none() {
-            settings.set("tidemark.raft.listener", &format!("0.0.0.0:{own}"));
+            settings.set("tidemark.raft.listener", &format!(":{own}"));
             settings.values.entry("tidemark.raft.advertised".to_owned()).or_insert(format!("{host}:{own}"));
         }
     }
-}
-
-/// Returns the first of the usual directories that lies on a volume.
-fn data_directory() -> &'static str {
-    const USUAL: [&str; 5] = [
-        "/var/lib/tidemark",
-        "/var/lib/kafka/data",
-        "/bitnami/kafka/data",
-        "/tmp/kafka-logs",
-        "/tmp/kraft-combined-logs",
-    ];
-    let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    let volumes =
-        || mounts.lines().filter_map(|line| line.split(' ').nth(1)).filter(|path| !["/", "/tmp"].contains(path));
-    USUAL
-        .into_iter()
-        .find(|usual| volumes().any(|volume| std::path::Path::new(usual).starts_with(volume)))
-        .unwrap_or_else(|| {
-            tracing::warn!("the records will be lost with this container; mount a volume at {}", USUAL[0]);
-            USUAL[0]
-        })
 }
 
 /// Returns the name, the host and the port of each listener.

@@ -8,7 +8,8 @@ use super::command::Server;
 use crate::{assembly::Settings, failure::Failure};
 
 pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
-    let mut settings = Settings::read(server.config.as_deref(), &[])?;
+    let mounted = if server.container { super::mounted::file(server.config.as_deref())? } else { None };
+    let mut settings = Settings::read(server.config.as_deref().or(mounted), &[])?;
     if server.env || server.container {
         super::environment::read(&mut settings)?;
     }
@@ -69,6 +70,7 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
     settings.proxy_of_environment = variable(["https_proxy", "HTTPS_PROXY"]).map(|url| Proxy::parse(&url, &exceptions));
     if server.container {
         super::container::complete(&mut settings);
+        super::mounted::check_data(&settings, mounted)?;
     }
     Ok(settings)
 }

@@ -9,6 +9,7 @@ mod command;
 mod container;
 mod environment;
 mod flags;
+mod mounted;
 mod standalone_bridge;
 mod systemd;
 

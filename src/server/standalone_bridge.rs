@@ -1,11 +1,6 @@
 //! `tidemark bridge`: runs the HTTP bridge without a broker, in front of any Kafka-compatible cluster.
 
-use std::{
-    io::Write,
-    net::{SocketAddr, ToSocketAddrs},
-    path::PathBuf,
-    sync::Arc,
-};
+use std::{io::Write, net::SocketAddr, path::PathBuf, sync::Arc};
 
 use clap::Args;
 use serde_json::json;
@@ -138,9 +133,13 @@ impl StandaloneBridge {
             Some((scheme @ ("https" | "http"), address)) => (scheme == "https", address.trim_end_matches('/')),
             _ => (has_keystore, text.as_str()),
         };
-        let mut addresses =
-            address.to_socket_addrs().map_err(|cause| failure(&cause.to_string()).next("use --http HOST:PORT"))?;
-        let address = addresses.next().ok_or_else(|| failure("the host has no address"))?;
+        let wrong = |cause: &str| failure(cause).next("use --http HOST:PORT");
+        let (host, port) = address
+            .rsplit_once(':')
+            .and_then(|(host, port)| Some((host, port.parse().ok()?)))
+            .ok_or_else(|| wrong("it has no port"))?;
+        let address = tidemark_server::os::network::address_to_bind(host.trim_matches(['[', ']']), port)
+            .map_err(|cause| wrong(&cause.to_string()))?;
         let allows_plaintext = self.allow_plaintext
             || settings.get("tidemark.allow.plaintext").is_some_and(|value| value.eq_ignore_ascii_case("true"));
         if !(has_tls || allows_plaintext || address.ip().is_loopback()) {

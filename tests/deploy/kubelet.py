@@ -24,6 +24,8 @@ class Kubelet:
         self.pods, self.containers, self.ready, self.workers, self.is_running = {}, {}, set(), {}, True
         # The number of ready pods after each stop of a broker, and its exit code.
         self.stops = []
+        # The names of the pods that get no node.
+        self.pending = set()
 
     def call(self, path, method="GET", body=None):
         headers = {
@@ -45,7 +47,9 @@ class Kubelet:
                 while self.is_running:
                     self.pods = {pod["metadata"]["uid"]: pod for pod in self.call("pods")["items"]}
                     self.workers |= {
-                        uid: pool.submit(self.run_pod, pod) for uid, pod in self.pods.items() if uid not in self.workers
+                        uid: pool.submit(self.run_pod, pod)
+                        for uid, pod in self.pods.items()
+                        if uid not in self.workers and pod["metadata"]["name"] not in self.pending
                     }
                     for worker in filter(lambda one: one.done(), self.workers.values()):
                         worker.result()

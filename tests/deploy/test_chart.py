@@ -41,6 +41,14 @@ def test_the_broker_accepts_the_rendered_settings(values, tmp_path):
     )
 
 
+def test_pods_take_a_priority_and_more_volumes_and_listen_on_both_versions_of_ip():
+    objects = rendered("--set priorityClassName=high,extraVolumes[0].name=keys,extraVolumeMounts[0].name=keys")
+    pod = objects["StatefulSet"]["spec"]["template"]["spec"]
+    assert pod["priorityClassName"] == "high"
+    assert pod["volumes"][-1] == pod["containers"][0]["volumeMounts"][-1] == {"name": "keys"}
+    assert "0.0.0.0" not in objects["ConfigMap"]["data"]["server.properties"]
+
+
 def test_settings_restart_the_pods_and_scaling_does_not():
     three, five, changed = (
         rendered(f"--set {one}")["StatefulSet"]["spec"]["template"]

@@ -179,3 +179,19 @@ def test_one_broker_grows_into_three_which_then_get_tls(kubelet):
     for mode in ["accept", "required"]:
         run(upgrade("core", rf"{SECURE},settings.tidemark\.raft\.tls={mode}"))
     assert run(kubelet.containers["core-0"].tidemark, "consume orders") == "one\n"
+
+
+def test_an_upgrade_stops_no_second_broker_and_survives_a_new_size(kubelet):
+    run(upgrade("core", "replicas=3"))
+    assert "patch pvc data-core-0 data-core-1 data-core-2" in run(upgrade("core", "storage.size=30Gi"))
+    kubelet.pending.add("core-0")
+    kubelet.call("pods/core-0", "DELETE")
+    until("the pod waits", lambda: any(pod["status"]["phase"] == "Pending" for pod in kubelet.pods.values()))
+    assert "core-0 is not ready" in attempt(upgrade("core", "mqtt=true")).stderr
+    assert "NO POD WAS RESTARTED" in run(upgrade("core", "mqtt=true,restartByHand=true"))
+    assert "core-0 is not ready" in attempt(upgrade("core", "restartByHand=false")).stderr
+    kubelet.call("pods/core-0", "DELETE")
+    until("the pod has the change", lambda: '"mqtt"' in json.dumps(kubelet.pods))
+    kubelet.pending.clear()
+    until("the upgrade is accepted", lambda: succeeds(upgrade("core", "restartByHand=false")))
+    assert kubelet.stops == [(2, 0)] * 3

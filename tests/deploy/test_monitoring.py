@@ -43,6 +43,8 @@ FAULTS = [
     ("MirrorGap", "mirror_gap_offsets_total", "0+0x730 9+0"),
     ("MirrorGap", "mirror_gap_offsets_total", "_x730 9+0"),
     ("BrokerUnreachable", "up", "0+0"),
+    ("NoTargets", "up", "1+0x700 _"),
+    ("NoTargets", "up", "_"),
     ("BrokerFenced", "brokers_fenced", "1+0"),
     ("UnderReplicated", "partitions_under_replicated", "1+0"),
     ("DiskFilling", "disk_usable_bytes", "50000-30"),

@@ -86,9 +86,12 @@ def test_the_service_runs_the_first_session_and_its_records_outlive_the_package(
             assert tracer.wait(60) == 0
     used = set(re.findall(r"^\d+ +(\w+)\(", (machine / "run/trace").read_text(), re.MULTILINE))
     assert "fdatasync" in used and not used.difference(*map(allowed_calls, unit["SystemCallFilter"].split()))
+    assert "RestrictSUIDSGID" not in unit, "it blocks openat2"
 
-    assert "restart" in dpkg(machine, "--install /run/package.deb")
+    spared = ["perl", "-e", 'do "/etc/needrestart/conf.d/tidemark.conf" or die; print %{$nrconf{override_rc}}']
+    assert "restart" in dpkg(machine, "--install /run/package.deb") and not run("chroot", machine, spared)
     (machine / "etc/tidemark/server.properties").write_text("\ufeffcontroller.quorum.voters=1@localhost:9093\r\n")
     assert not re.search("restart|stop", dpkg(machine, "--install /run/package.deb"))
+    assert "tidemark" in run("chroot", machine, spared)
     assert "stop tidemark.service" in dpkg(machine, "--purge tidemark")
     assert (machine / "var/lib/tidemark/greetings-0").is_dir() and not (machine / "etc/tidemark").exists()

@@ -46,3 +46,17 @@ fn a_data_directory_keeps_its_cluster_id() {
     assert!(cli(&with_id("first").unwrap(), "cluster status").success().starts_with("cluster first"));
     assert!(with_id("second").unwrap_err().contains("cluster.id"));
 }
+
+#[test]
+fn the_file_of_another_broker_is_refused() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for (text, cause) in [
+        ("listener 1883\nallow_anonymous false\n", "line 2: allow_anonymous is a setting of Mosquitto"),
+        ("redpanda:\n  enable_sasl: true\n", "no line has a setting"),
+    ] {
+        std::fs::write(&file, text).unwrap();
+        // The wrong address ends a start that has accepted the file.
+        CommandOutput::of(command(&["server", "--listen", ":x", "--config"]).arg(file.path()).output().unwrap())
+            .fails_with(cause);
+    }
+}

@@ -14,6 +14,11 @@ voters: 0
 # Any settings of docs/settings.md. They replace the chart's own, and ${env:NAME} takes a value from `env`.
 settings: {}
 env: []
+# Further volumes of the brokers, for files that the settings name.
+extraVolumes: []
+extraVolumeMounts: []
+# With true, an upgrade restarts no pod. Each gets the change when you delete it.
+restartByHand: false
 
 storage:
   size: 20Gi
@@ -82,6 +87,7 @@ podSecurityContext:
   fsGroup: 1000
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
+priorityClassName: ""
 podLabels: {}
 podAnnotations: {}
 nodeSelector: {}

@@ -3,13 +3,14 @@
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
-    net::{SocketAddr, ToSocketAddrs},
+    net::SocketAddr,
     path::PathBuf,
 };
 
 use super::{address::host_port, error::ConfigError, typed::SettingType};
 use crate::{
     metadata::topic_config::{BrokerDefaults, Constraint, allowed_values, broker_setting, check_value},
+    os::network::address_to_bind,
     partition::CleanerConfig,
 };
 
@@ -156,8 +157,9 @@ impl<'a> Settings<'a> {
             true => ConfigError::Unresolved { key, host: host.clone(), why },
             false => ConfigError::Address { key, value: text.to_owned(), why },
         };
-        let mut addresses = (host.as_str(), port).to_socket_addrs().map_err(|error| bad(error.to_string()))?;
-        let address = addresses.next().ok_or_else(|| bad("the host has no address".into()))?;
+        let is_empty = host == "0.0.0.0" && !text.contains(&host);
+        let address =
+            address_to_bind(if is_empty { "" } else { &host }, port).map_err(|error| bad(error.to_string()))?;
         if address.ip().is_loopback() || may_be_public {
             Ok(address)
         } else {

@@ -24,6 +24,7 @@ http: 8080
 {{ if .Values.deviceHttp }}device-http: 8081{{ end }}
 {{- end }}
 
+{{/* It ends with the list of volumes, which the broker continues. */}}
 {{- define "tidemark.pod" -}}
 enableServiceLinks: false
 automountServiceAccountToken: false
@@ -31,6 +32,9 @@ imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 securityContext: {{ toJson .Values.podSecurityContext }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 volumes:
   - {name: settings, configMap: {name: {{ .Release.Name | quote }}}}
   {{- if .Values.tls.secret }}

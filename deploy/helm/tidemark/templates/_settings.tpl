@@ -18,21 +18,21 @@ node.id: ${env:NODE_ID}
 log.dirs: /var/lib/tidemark/data
 controller.quorum.voters: {{ join "," $voters }}
 default.replication.factor: {{ min 3 (len $voters) }}
-listeners: INTERNAL://0.0.0.0:9092
-  {{- if .Values.external.type }},EXTERNAL://0.0.0.0:9094{{ end }}
-  {{- if .Values.auth.enabled }},ADMIN://0.0.0.0:9095{{ end }}
+listeners: INTERNAL://:9092
+  {{- if .Values.external.type }},EXTERNAL://:9094{{ end }}
+  {{- if .Values.auth.enabled }},ADMIN://:9095{{ end }}
 advertised.listeners: INTERNAL://{{ $host }}:9092
   {{- if .Values.external.type }},EXTERNAL://${env:EXTERNAL_ADDRESS}{{ end }}
   {{- if .Values.auth.enabled }},ADMIN://{{ $host }}:9095{{ end }}
 listener.security.protocol.map: INTERNAL:{{ $protocol }},EXTERNAL:{{ $protocol }},ADMIN:SSL
-tidemark.raft.listener: 0.0.0.0:9093
+tidemark.raft.listener: ":9093"
 tidemark.raft.advertised: {{ $host }}:9093
-tidemark.http.listener: 0.0.0.0:8080
-{{ if .Values.mqtt }}tidemark.mqtt.listeners: 0.0.0.0:1883{{ end }}
-{{ if .Values.deviceMqtt }}tidemark.devices.mqtt.listeners: 0.0.0.0:1884{{ end }}
-{{ if .Values.deviceHttp }}tidemark.devices.http.listeners: 0.0.0.0:8081{{ end }}
+tidemark.http.listener: ":8080"
+{{ if .Values.mqtt }}tidemark.mqtt.listeners: ":1883"{{ end }}
+{{ if .Values.deviceMqtt }}tidemark.devices.mqtt.listeners: ":1884"{{ end }}
+{{ if .Values.deviceHttp }}tidemark.devices.http.listeners: ":8081"{{ end }}
 {{- if .Values.edges.enabled }}
-tidemark.edge.listener: 0.0.0.0:7443
+tidemark.edge.listener: ":7443"
 tidemark.edge.advertised: {{ .Values.edges.advertised | default (printf "%s-edges.%s:7443" .Release.Name (include "tidemark.domain" .)) | quote }}
 {{- end }}
 {{- if .Values.tls.secret }}

@@ -1,71 +1,24 @@
-{{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tls.secret) -}}
+{{- /* Kubernetes refuses any change to the template for claims, so it keeps its size. NOTES.txt says how to grow them. */}}
+{{- $claims := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "spec" "volumeClaimTemplates" (list dict) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {{- include "tidemark.metadata" (list . "") | nindent 2 }}
+  annotations: {checksum/pod: {{ include "tidemark.broker" . | sha256sum | quote }}}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ .Release.Name }}-brokers
   # No broker of a new cluster is ready before all voters run. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
+  updateStrategy: {{ ternary "{type: OnDelete, rollingUpdate: null}" "{type: RollingUpdate, rollingUpdate: {partition: 0}}" (not (empty .Values.restartByHand)) }}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   selector:
     matchLabels: {{- include "tidemark.selector" . | nindent 6 }}
-  template:
-    metadata:
-      labels: {{ merge (include "tidemark.selector" . | fromYaml) .Values.podLabels | toJson }}
-      annotations: {{ merge (dict "checksum/settings" (include "tidemark.server" . | sha256sum)) .Values.podAnnotations | toJson }}
-    spec:
-      {{- include "tidemark.pod" . | nindent 6 }}
-      terminationGracePeriodSeconds: 60
-      affinity: {{ toJson .Values.affinity }}
-      topologySpreadConstraints:
-        {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
-        - topologyKey: {{ . }}
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {{- include "tidemark.selector" $ | nindent 14 }}
-        {{- end }}
-      containers:
-        - name: tidemark
-          args: [server, --config, /etc/tidemark/server.properties, --env]
-          {{- include "tidemark.container" . | nindent 10 }}
-            - {name: data, mountPath: /var/lib/tidemark}
-          resources: {{ toJson .Values.resources }}
-          env:
-            - {name: NODE_ID, valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}}
-            - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
-            - {name: TIDEMARK_CLIENT_CONFIG, value: /etc/tidemark/client.properties}
-            {{- with .Values.rackLabel }}
-            - {name: KAFKA_BROKER_RACK, valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ . }}']"}}}
-            {{- end }}
-            {{- if .Values.external.type }}
-            {{- $port := ternary (printf "%d$(NODE_ID)" (div .Values.external.firstNodePort 10)) "9094" (eq .Values.external.type "NodePort") }}
-            - {name: EXTERNAL_ADDRESS, value: {{ printf "%s:%s" (.Values.external.host | default "$(NODE_IP)") $port | quote }}}
-            {{- end }}
-            {{- with .Values.join.secret }}
-            - {name: TIDEMARK_JOIN, valueFrom: {secretKeyRef: {name: {{ quote . }}, key: token}}}
-            {{- end }}
-            {{- range .Values.env }}
-            - {{ toJson . }}
-            {{- end }}
-          ports:
-            {{- range $name, $port := include "tidemark.clientPorts" . | fromYaml }}
-            - {name: {{ $name }}, containerPort: {{ $port }}}
-            {{- end }}
-          livenessProbe:
-            httpGet: {path: /healthy, port: 8080, scheme: {{ $scheme }}}
-            timeoutSeconds: 5
-            failureThreshold: 12
-          readinessProbe:
-            httpGet: {path: "/ready?scope=broker", port: 8080, scheme: {{ $scheme }}}
-            periodSeconds: 3
-            timeoutSeconds: 5
+  template: {{- include "tidemark.broker" . | nindent 4 }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
-        resources: {requests: {storage: {{ .Values.storage.size }}}}
+        resources: {requests: {storage: {{ first $claims | dig "spec" "resources" "requests" "storage" .Values.storage.size }}}}
         {{- with .Values.storage.className }}
         storageClassName: {{ quote . }}
         {{- end }}

@@ -36,6 +36,26 @@ pub enum Listener {
 #[derive(Debug, Clone)]
 pub struct InProcessConnector(mpsc::Sender<DuplexStream>);
 
+/// Resolves the host of a listener. An empty one stands for all addresses of IPv4 and IPv6, as in Kafka.
+///
+/// # Errors
+/// The host has no address.
+pub fn address_to_bind(host: &str, port: u16) -> io::Result<SocketAddr> {
+    if host.is_empty() {
+        let all: IpAddr = if TcpSocket::new_v6().is_ok() {
+            std::net::Ipv6Addr::UNSPECIFIED.into()
+        } else {
+            Ipv4Addr::UNSPECIFIED.into()
+        };
+        return Ok((all, port).into());
+    }
+    // Many machines list ::1 first for localhost, but the default of clients is 127.0.0.1.
+    let addresses = std::net::ToSocketAddrs::to_socket_addrs(&(host, port))?;
+    addresses
+        .min_by_key(|address| address.is_ipv6() && address.ip().is_loopback())
+        .ok_or_else(|| io::Error::other("the host has no address"))
+}
+
 /// Returns a listener without a port and its connector.
 pub fn in_process() -> (Listener, InProcessConnector) {
     let (sender, receiver) = mpsc::channel(IN_PROCESS_BACKLOG);
@@ -82,6 +102,9 @@ impl Listener {
     /// The same as for [`Self::bind`].
     pub fn reserve(address: SocketAddr) -> io::Result<Self> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        if address.ip() == std::net::Ipv6Addr::UNSPECIFIED {
+            rustix::net::sockopt::set_ipv6_v6only(&socket, false)?;
+        }
         // With SO_REUSEADDR, two sockets that are not listening yet could get the same free port.
         socket.set_reuseaddr(address.port() != 0)?;
         socket.bind(address)?;
@@ -132,7 +155,7 @@ impl Listener {
             Self::Tcp(listener) => {
                 let (stream, peer) = listener.accept().await?;
                 stream.set_nodelay(true)?;
-                Ok((Stream::Tcp(stream), peer.ip()))
+                Ok((Stream::Tcp(stream), peer.ip().to_canonical()))
             }
             Self::Reserved(_) => Err(io::ErrorKind::NotConnected.into()),
             Self::InProcess(receiver) => match receiver.recv().await {

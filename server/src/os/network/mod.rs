@@ -9,7 +9,7 @@ mod stream;
 mod tls;
 
 pub use document::{DocumentSource, read_file};
-pub use listener::{InProcessConnector, Listener, in_process, in_process_pair, port_to_try};
+pub use listener::{InProcessConnector, Listener, address_to_bind, in_process, in_process_pair, port_to_try};
 pub use send_queue::SendQueue;
 pub use stream::{Stream, addresses_of};
 pub use tls::{ClientAuth, TlsContext, TlsSettings, TlsStream, TlsVersion, cipher_suite_names, starts_with_handshake};

@@ -62,7 +62,7 @@ pub(super) const CLUSTER: &[BrokerSetting] = &[
     setting("controller.quorum.fetch.timeout.ms", Int, Some("2000"),
         "Half of this takes the place of `controller.quorum.election.timeout.ms`, if that is shorter."),
     setting("tidemark.recovery.wait.ms", Long, Some("-1"),
-        "How long a partition [waits for an absent broker](clusters.md#power-cuts-and-writecaching) that may have the only \
+        "How long a partition [waits for an absent broker](clusters.md#power-cuts) that may have the only \
          copy of acknowledged records. It then continues, and reports a possible loss. With -1, an operator decides.")
         .valid(Min(-1)).added_later(),
     setting("broker.heartbeat.interval.ms", Int, Some("2000"),
