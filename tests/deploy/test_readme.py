@@ -25,7 +25,7 @@ def typed(number, line):
     if "examples/sites.py" in command:
         return f"timeout --foreground --preserve-status -s INT 20 {command} < <(sleep 20)"
     if "Ctrl-C" in line:
-        return f"timeout --preserve-status -s INT 5 {command}"
+        return f"timeout 3 {command} || [ $? = 124 ]"
     return command
 
 

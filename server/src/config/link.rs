@@ -36,8 +36,13 @@ pub struct LinkSettings {
 impl LinkSettings {
     pub(super) fn resolve(settings: &Settings<'_>, allows_plaintext: bool) -> Result<Self, ConfigError> {
         let given = |key| Some(settings.text(key)).filter(|text| !text.is_empty());
-        let address =
-            |key, text, may_be_public| plain_host_port(key, text).and(settings.address(key, text, may_be_public));
+        let address = |key, text: &str, may_be_public| {
+            // These addresses have no default port.
+            if !text.trim().starts_with(':') {
+                plain_host_port(key, text)?;
+            }
+            settings.address(key, text, may_be_public)
+        };
         let advertised = settings.list(ADVERTISED).map(|text| plain_host_port(ADVERTISED, text));
         let imports = settings.list(IMPORT).map(|entry| {
             let form = || ConfigError::not_allowed(IMPORT, entry, "SERVICE=HOST:PORT, such as core/erp=127.0.0.1:8443");

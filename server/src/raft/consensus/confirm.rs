@@ -344,7 +344,7 @@ impl ConfirmationTask {
                 verdict = of_some;
             }
         }
-        self.wait_for(groups, awaited, waited);
+        self.wait_for(groups, &awaited, waited);
         match verdict {
             Verdict::LeaderKnown { term, last } => {
                 self.replica.limit_doubt(Doubt::up_to(last));
@@ -372,7 +372,7 @@ impl ConfirmationTask {
     }
 
     /// Publishes the brokers without which this member cannot continue.
-    fn wait_for(&self, groups: &RaftGroups, brokers: BTreeSet<i32>, waited: Duration) {
+    fn wait_for(&self, groups: &RaftGroups, brokers: &BTreeSet<i32>, waited: Duration) {
         if brokers.is_empty() {
             return drop(groups.waits().waiting.lock().remove(&self.key));
         }
