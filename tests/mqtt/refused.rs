@@ -34,9 +34,10 @@ fn a_client_that_is_disconnected_again_and_again_is_reported() {
     let attempt = || hopeless(QOS1).iter().for_each(|message| assert_eq!(sensor(&broker).try_publish(message), None));
     attempt();
     cli(&broker, "cluster status --check").success();
+    Connect { is_v3: true, ..Connect::persistent("sensor-8") }.to(broker.port("mqtt")).try_publish(&hopeless(QOS1)[0]);
     attempt();
     let check = cli(&broker, "cluster status --check");
-    assert_eq!(check.code, Some(1));
+    assert!(check.code == Some(1) && check.out.contains("sensor-8"), "{check:?}");
     for message in hopeless(QOS1) {
         let is_about = |line: &str| {
             ["sensor-7", &message.topic, "tidemark.mqtt.refused=drop"].iter().all(|part| line.contains(part))
@@ -49,7 +50,8 @@ fn a_client_that_is_disconnected_again_and_again_is_reported() {
 
 #[test]
 fn a_setting_drops_such_messages_but_no_others() {
-    let broker = started(strict().set("tidemark.mqtt.refused", "drop").set("tidemark.mqtt.retained.bytes.max", "10"));
+    let broker =
+        started(strict().set("tidemark.mqtt.refused", "drop").set("tidemark.mqtt.retained.bytes.max", "10000"));
     let mut client = sensor(&broker);
     for flags in [0, QOS1, QOS2] {
         for message in hopeless(flags) {
@@ -61,7 +63,12 @@ fn a_setting_drops_such_messages_but_no_others() {
     }
     client.publish("good", "last");
     assert_eq!((records(&broker, "mqtt").len(), metric(&broker, "mqtt_publishes_dropped_total")), (13, 12));
-    for passing in [Message::new(QOS1, "missing/a", "1"), Message::new(QOS1 | RETAIN, "full", "1")] {
+    let retained = |name, len| Message::new(QOS1 | RETAIN, name, &"x".repeat(len));
+    assert_eq!(
+        [retained("half", 6000), retained("never", 20_000)].map(|message| client.try_publish(&message)),
+        [Some(0); 2]
+    );
+    for passing in [Message::new(QOS1, "missing/a", "1"), retained("full", 6000)] {
         assert_eq!(sensor(&broker).try_publish(&passing), None);
     }
     let mut told = super::setup::client(&broker);
@@ -71,14 +78,11 @@ fn a_setting_drops_such_messages_but_no_others() {
 #[test]
 fn the_brokers_own_names_are_closed_to_clients() {
     let broker = options().start();
+    Connect { will: Some(("$SYS/a", 0)), ..Connect::default() }.to(broker.port("mqtt")).disconnect();
     let (mut publisher, mut subscriber) = (client(&broker), client(&broker).subscribed("$SYS/#", 0));
     for name in ["$SYS", "$SYS/a", "$share/g/a"] {
         assert_eq!(publisher.try_publish(&Message::new(QOS1, name, "x")), Some(0x87));
-        assert_eq!(
-            Connect { will: Some((name, 0)), ..Connect::default() }.try_to(broker.port("mqtt")).unwrap_err(),
-            Some(0x87)
-        );
-    }
+        }
     cli(&broker, "produce mqtt $SYS/a:forged -k :").success();
     ["$SYSTEM/a", "$SYS/broker/connection/site/state"].iter().for_each(|name| publisher.publish(name, "1"));
     subscriber.gets("1");

@@ -58,3 +58,31 @@ fn a_rolling_change_is_reported_until_it_is_complete_and_loses_nothing() {
     payloads.sort();
     assert_eq!(payloads.join(" "), "new-1 new-2 new-3 old-1 old-2 old-3");
 }
+
+#[test]
+fn a_session_follows_its_messages_through_three_topics_and_back() {
+    let data = tempfile::tempdir().unwrap();
+    let start = |rules| options().data(data.path()).set("tidemark.mqtt.map", rules).start();
+    let mut broker = start("");
+    resume(&broker, "s").subscribed("cmd/#", 1).disconnect();
+    for (payload, rules) in [("1", "cmd/# second"), ("2", "cmd/# third"), ("3", "")] {
+        publish(&broker, payload);
+        broker.terminate();
+        broker = start(rules);
+    }
+    publish(&broker, "4");
+    resume(&broker, "s").gets("1 2 3 4");
+}
+
+#[test]
+fn the_backlog_in_the_old_partition_comes_before_the_new_partitions() {
+    let broker = options().start();
+    resume(&broker, "s").subscribed("cmd/#", 1).disconnect();
+    let write = |lines: String| crate::replay::setup::write(&broker, "mqtt", &lines);
+    let states = |state| (0..20).map(|name| format!("cmd/{name}:{state}\n")).collect();
+    write(format!("other:{}\n", "x".repeat(100_000)).repeat(50));
+    write(states("old"));
+    cli(&broker, "topic alter mqtt --partitions 4").success();
+    write(states("new"));
+    resume(&broker, "s").gets(("old ".repeat(20) + &"new ".repeat(20)).trim_end());
+}

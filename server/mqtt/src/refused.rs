@@ -23,6 +23,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// A report ends after three of the client's pauses, but not before this time.
 const REPORT_MIN: Duration = Duration::from_secs(60);
 const CLIENTS_MAX: usize = 1000;
+const OTHERS_MAX: usize = 5;
 const REPORTS_MAX: usize = 10;
 const NAME_CHARS_MAX: usize = 200;
 
@@ -36,6 +37,8 @@ pub(crate) struct RefusedClients {
 
 struct Refused {
     client: String,
+    /// The clients before the last one, which may share a gateway or a proxy.
+    others: Vec<String>,
     refusal: Refusal,
     count: u64,
     at: Instant,
@@ -61,11 +64,15 @@ impl RefusedClients {
         {
             all.remove(&least);
         }
-        let (count, pause) = earlier.map_or((1, Duration::ZERO), |one| (one.count + 1, one.at.elapsed()));
-        all.insert(
-            key,
-            Refused { client: client.to_string(), refusal: refusal.clone(), count, at: Instant::now(), pause },
-        );
+        let (count, pause) = earlier.as_ref().map_or((1, Duration::ZERO), |one| (one.count + 1, one.at.elapsed()));
+        let client = client.to_string();
+        let others = earlier
+            .into_iter()
+            .flat_map(|one| [one.client].into_iter().chain(one.others))
+            .filter(|other| *other != client)
+            .take(OTHERS_MAX)
+            .collect();
+        all.insert(key, Refused { client, others, refusal: refusal.clone(), count, at: Instant::now(), pause });
         self.has_any.store(true, Ordering::Relaxed);
     }
 
@@ -87,7 +94,16 @@ impl Refused {
     }
 
     fn describe(&self, name: &str) -> String {
+        let others = match self.others.len() {
+            0 => String::new(),
+            count => format!(
+                ". It was also refused for {}{}",
+                self.others.join(", "),
+                if count == OTHERS_MAX { ", and maybe more" } else { "" }
+            ),
+        };
         let remedy = match self.refusal.reason {
+            _ if crate::name::is_reserved(name) => "let the client use another topic",
             Reason::NotAuthorized => "allow the message with `tidemark acl allow` or --mqtt-map",
             Reason::PacketTooLarge => {
                 "raise the limit (tidemark.mqtt.packet.bytes.max, and the topic's max.message.bytes)"
@@ -101,7 +117,7 @@ impl Refused {
         };
         format!(
             "{} is disconnected again and again for a message to {name:?}, which holds up its later ones: {}; {remedy}, or \
-             clear the client's queue{drop}",
+             clear the client's queue{drop}{others}",
             self.client, self.refusal
         )
     }

@@ -36,7 +36,12 @@ impl<'a> Connection<'a> {
             && connect.user.as_deref() == Some(actor.user())
             && cluster.broker.has_user(actor.user());
         let mut identity = Identity::new(services.clone(), actor, std::mem::take(&mut connect.client_id));
-        connect.will.iter().try_for_each(|(will, _)| broker.publisher(&identity).check(will).map(drop))?;
+        // Mosquitto admits a client whose will has one of the broker's names. The log mentions that will when it is due.
+        connect
+            .will
+            .iter()
+            .filter(|(will, _)| !crate::name::is_reserved(&will.name))
+            .try_for_each(|(will, _)| broker.publisher(&identity).check(will).map(drop))?;
         let mut claim = broker.sessions.enter(&identity.actor.principal, &identity.client_id).await;
         if has_stored_password {
             broker.users.lock().insert(identity.actor.principal.clone());

@@ -102,7 +102,11 @@ impl Outbox {
     }
 
     /// The session reads up to a barrier by itself, because the feed would not tell it when it has passed it.
-    pub(super) fn add_barrier(&mut self, barrier: Offsets, feeds: &Feeds) {
+    pub(super) fn add_barrier(&mut self, mut barrier: Offsets, feeds: &Feeds) {
+        // A barrier below an earlier one would keep the session from ever reaching that.
+        for (partition, end) in &mut barrier {
+            *end = self.barriers.iter().filter_map(|earlier| earlier.get(partition).copied()).fold(*end, i64::max);
+        }
         for (&partition, &end) in &barrier {
             let Some(&(_, of_feed)) = feeds.get(&partition) else { continue };
             self.own_positions

@@ -101,6 +101,13 @@ impl Hub {
             outbox
                 .add_barrier(feeds.iter().map(|(partition, _)| (*partition, start(partition))).collect(), &state.feeds);
         }
+        // So do those in its former partition, if the topic has gained partitions.
+        let is_new = |partition: &PartitionId| partition.1 > 0 && stored.iter().all(|(own, _)| own != partition);
+        if feeds.iter().any(|(partition, _)| is_new(partition)) {
+            let earlier =
+                feeds.iter().map(|(partition, _)| (*partition, if is_new(partition) { 0 } else { end_of(partition) }));
+            outbox.add_barrier(earlier.collect(), &state.feeds);
+        }
         outbox.subscriptions = subscriptions;
         if outbox.subscriptions.iter().all(|one| one.retained_cursor.is_none()) {
             return Offsets::new();

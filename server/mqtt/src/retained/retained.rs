@@ -213,6 +213,11 @@ impl Retained {
         if let Some(growth) = fitting() {
             return Ok(growth);
         }
+        if len >= self.services.config.retained_bytes_max {
+            return Err(Reason::QuotaExceeded
+                .because("the message is larger than tidemark.mqtt.retained.bytes.max")
+                .into_final());
+        }
         // The earlier messages may replace each other.
         let mut admitted = self.admitted.subscribe();
         let _ = timeout(ADMITTED_WAIT, admitted.wait_for(|admitted| admitted.bytes == 0)).await;
