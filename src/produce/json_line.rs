@@ -27,7 +27,8 @@ pub(super) fn parse(line: &[u8], topic: &str, ignored: &mut BTreeSet<String>) ->
         let is_used = if name == "payload" {
             fields.get("value").is_none()
         } else {
-            PLACE.contains(&&**name) && fields.get("offset").is_some()
+            PLACE.contains(&&**name)
+                && ["offset", "headers", "partition"].iter().filter_map(|name| fields.get(name)).count() > 1
         };
         if !is_used && ignored.len() < IGNORED_MAX {
             ignored.insert(format!("`{:.40}`", name.escape_debug().to_string()));

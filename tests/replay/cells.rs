@@ -13,6 +13,8 @@ fn times_are_read_in_every_unit_and_keep_their_digits() {
         ("CAST(value AS TIMESTAMP)", json!(1_798_400_000_000_i64)),
         ("CAST(value * 1000000000 AS TIMESTAMP)", json!(1_798_400_000_000_i64)),
         ("CAST('1798400000.25' AS TIMESTAMP)", json!(1_798_400_000_250_i64)),
+        ("CAST(202612281000 AS TIMESTAMP)", json!(1_798_452_000_000_i64)),
+        ("CAST(46380.5 AS TIMESTAMP) IS NULL", json!(true)),
         ("TO_TIMESTAMP(value, 'ms')", json!(1_798_400_000)),
         ("TO_TIMESTAMP('02/01/1970', '%d/%m/%Y')", json!(86_400_000)),
         ("CAST('2026-12-28T10:00:00.123456789Z' AS TIMESTAMP)", json!(1_798_452_000_123_456_789_i64)),

@@ -2,7 +2,7 @@
 //! DuckDB and SQLite.
 
 mod avro;
-mod column_types;
+mod cells;
 mod csv;
 mod downloads;
 mod exports;

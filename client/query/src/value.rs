@@ -150,6 +150,22 @@ impl<'a> Value<'a> {
     /// Converts to a time. `spelling` is the name of a unit, a format of `strptime`, or empty.
     pub(crate) fn to_time(&self, spelling: &str) -> Option<Value<'static>> {
         let unit = Unit::named(spelling);
+        if spelling.is_empty() {
+            let text = self.clone().into_text();
+            // As milliseconds, dates without separators would lie in the years 1970, 1976 or 2612.
+            let digits = text.trim();
+            let is_date = matches!((digits.len(), self), (12 | 14, _) | (8, Self::Text(_)))
+                && digits.starts_with("20")
+                && digits.bytes().all(|byte| byte.is_ascii_digit());
+            if let Some(date) =
+                is_date.then(|| Written::with_format("%Y%m%d%H%M%S", &format!("{digits:0<14}"))).flatten()
+            {
+                return Value::from_nanoseconds(date.nanoseconds());
+            } else if digits.parse().is_ok_and(|number: f64| number < 1e8 && number.fract() != 0.0) {
+                // Such a number counts days or seconds since some start, and needs its unit.
+                return None;
+            }
+        }
         Value::from_nanoseconds(match self {
             _ if spelling.contains('%') => Written::with_format(spelling, &self.clone().into_text())?.nanoseconds(),
             Self::Text(text) if parse_number(text.trim()).is_some() => {

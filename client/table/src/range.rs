@@ -55,7 +55,7 @@ pub struct TableRange {
 
 impl TableRange {
     /// Resolves the partitions, the bounds and the isolation level of `config` in each topic. An offset far beyond the end of
-    /// every partition counts as a time if it is one between 2010 and 2100.
+    /// every partition counts as a time if it is one between 2002 and 2100.
     ///
     /// # Errors
     /// The bounds are reversed, a topic or a partition is unknown, or a request failed.
@@ -112,7 +112,7 @@ async fn with_times(
     topics: &[String],
     config: &TopicReaderConfig,
 ) -> Result<TopicReaderConfig, ExportError> {
-    const PLAUSIBLE_MS: Range<i64> = 1_262_304_000_000..4_102_444_800_000;
+    const PLAUSIBLE_MS: Range<i64> = 1_000_000_000_001..4_102_444_800_000;
     let mut config = config.clone();
     // An end may be far beyond the log on purpose, so it is an offset if the start is one.
     let mut may_be_time = true;

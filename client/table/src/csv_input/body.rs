@@ -10,7 +10,7 @@ use super::{
     rows::{CELLS_MAX, Row},
 };
 
-const TOTALS: [&str; 17] = [
+const TOTALS: [&str; 13] = [
     "total",
     "totals",
     "grand total",
@@ -19,16 +19,14 @@ const TOTALS: [&str; 17] = [
     "average",
     "avg",
     "mean",
-    "min",
-    "max",
-    "minimum",
-    "maximum",
     "summe",
     "gesamt",
     "gesamtergebnis",
     "mittelwert",
     "totale",
 ];
+/// These are also names, so they count only after one of [`TOTALS`], or in a column of numbers.
+const STATISTICS: [&str; 9] = ["min", "max", "minimum", "maximum", "count", "median", "std dev", "stdev", "stddev"];
 /// The most rows of totals at the end of a file.
 const TOTALS_MAX: usize = 8;
 
@@ -53,6 +51,9 @@ pub(super) struct Body {
     /// The lines above the data. A logger writes them again after each start.
     preamble: Vec<Vec<String>>,
     keeps_totals: bool,
+    follows_headers: bool,
+    /// Rows of data have begun with such words. A meter may have the phases L1, L2, L3 and total.
+    has_labels: bool,
     /// The rows that are totals unless data follows them.
     held: Vec<Row>,
     pub ready: VecDeque<Row>,
@@ -61,7 +62,12 @@ pub(super) struct Body {
 
 impl Body {
     pub fn new(names: &[String], preamble: Vec<Vec<String>>, options: &CsvOptions) -> Self {
-        let mut body = Self { preamble, keeps_totals: options.keeps_totals, ..Self::default() };
+        let mut body = Self {
+            preamble,
+            keeps_totals: options.keeps_totals,
+            follows_headers: options.follows_headers,
+            ..Self::default()
+        };
         body.order = body.columns_of(names);
         body
     }
@@ -77,11 +83,23 @@ impl Body {
             }
             return;
         } else if row.line < data_line {
-            return;
+            return self
+                .order
+                .iter()
+                .enumerate()
+                .for_each(|(at, column)| self.seen[*column].has_digits |= has_digits(row.cell(at)));
         } else if self.preamble.contains(&row.cells) && !self.could_be_data(&row) {
             return self.notes.add(Remark::Title, row.line);
         }
         let label = self.label_of_totals(&row);
+        if self.words_for_numbers(&row) > 1 && row.cells.windows(2).all(|pair| pair[0] != pair[1]) {
+            self.notes.add(Remark::MaybeHeader, row.line);
+        }
+        let has_data = self.seen.iter().any(|seen| seen.has_digits || seen.has_words);
+        let is_footer = match label {
+            Some((_, word)) => has_data && !self.has_labels && (TOTALS.contains(&word) || !self.held.is_empty()),
+            None => !self.held.is_empty() && row.width() == 1 && self.order.len() > 1,
+        };
         row.is_short = row.cells.len()
             < self.order.iter().rposition(|column| !self.names[*column].trim().is_empty()).map_or(0, |last| last + 1);
         if self.is_reordered {
@@ -90,11 +108,13 @@ impl Body {
             row.cells.extend(cells);
         }
         match label {
-            Some(column) if self.has_only_digits(column) => self.notes.add(Remark::Totals, row.line),
-            Some(_) if self.held.len() < TOTALS_MAX => self.held.push(row),
+            Some((column, word)) if self.has_only_digits(column) || word == "subtotal" && is_footer => {
+                self.notes.add(Remark::Totals, row.line)
+            }
+            _ if is_footer && self.held.len() < TOTALS_MAX => self.held.push(row),
             _ => {
-                // A meter may have the phases L1, L2, L3 and total.
-                self.keeps_totals |= !self.held.is_empty();
+                self.has_labels |= !self.held.is_empty() || label.is_some() && !has_data;
+                self.held.iter().for_each(|row| self.notes.add(Remark::MaybeTotals, row.line));
                 for (seen, cell) in self.seen.iter_mut().zip(&row.cells) {
                     let is_number = has_digits(cell.trim_start());
                     seen.has_digits |= is_number;
@@ -122,15 +142,26 @@ impl Body {
         row.cells.len() >= self.order.len() && self.order.iter().enumerate().all(fits)
     }
 
-    /// Returns the column in which a row begins with a word such as `Total` or `Total: 12 devices`.
-    fn label_of_totals(&self, row: &Row) -> Option<usize> {
+    /// Returns the column in which a row begins with a word such as `Total` or `Total: 12 devices`, and that word.
+    fn label_of_totals(&self, row: &Row) -> Option<(usize, &'static str)> {
         let at = (0..row.cells.len()).find(|at| !row.cell(*at).is_empty())?;
         let label = row.cell(at).split([':', '(']).next()?.trim_end();
-        let has_data = || self.seen.iter().any(|seen| seen.has_digits || seen.has_words);
-        self.order
-            .get(at)
-            .copied()
-            .filter(|_| !self.keeps_totals && TOTALS.iter().any(|word| word.eq_ignore_ascii_case(label)) && has_data())
+        let word = TOTALS.into_iter().chain(STATISTICS).find(|word| word.eq_ignore_ascii_case(label))?;
+        // Nobody adds up dates.
+        let has_date = row
+            .cells
+            .iter()
+            .any(|cell| cell.trim().parse::<f64>().is_err() && tidemark_query::time::Written::parse(cell).is_some());
+        (!self.keeps_totals && !has_date).then_some((*self.order.get(at)?, word))
+    }
+
+    /// Returns the number of columns with numbers if the row has a word in each, and otherwise 0.
+    fn words_for_numbers(&self, row: &Row) -> usize {
+        let numeric = self.order.iter().enumerate().filter(|(_, column)| self.has_only_digits(**column));
+        numeric
+            .map(|(at, _)| (!has_digits(row.cell(at)) && !is_missing(row.cell(at))).then_some(1))
+            .sum::<Option<usize>>()
+            .unwrap_or(0)
     }
 
     fn is_header(&self, row: &Row) -> bool {
@@ -140,14 +171,17 @@ impl Body {
         {
             return false;
         }
-        let mut shared: Vec<_> = cells().filter(is_name).collect();
-        shared.dedup();
-        let mut numeric = self.order.iter().enumerate().filter(|(_, column)| self.has_only_digits(**column)).peekable();
-        let has_no_number =
-            numeric.peek().is_some() && numeric.all(|(at, _)| !is_missing(row.cell(at)) && !has_digits(row.cell(at)));
-        self.preamble.first() == Some(&row.cells)
-            || shared.iter().any(|name| !has_digits(name))
-                && (has_no_number || shared.len() >= 2 && 2 * shared.len() > cells().count())
+        let shared: std::collections::HashSet<_> = cells().filter(is_name).filter(|name| !has_digits(name)).collect();
+        let (shared, words) = (shared.len(), self.words_for_numbers(row));
+        // Data can have a cell that equals a name, such as the status `error`, so one alone proves little.
+        let keeps_a_name = self.order.iter().enumerate().any(|(at, column)| {
+            self.names[*column].trim() == row.cell(at)
+                && shared > 0
+                && (words > 1 && at == 0 || words > 0 && self.has_only_digits(*column))
+        });
+        let has_same_names = shared >= 2
+            && (shared == row.cells.len() || shared >= self.order.len() || words > 0 && 2 * shared > row.cells.len());
+        self.preamble.first() == Some(&row.cells) || self.follows_headers && (keeps_a_name || has_same_names)
     }
 
     /// Returns the column of each name, and adds the new ones.

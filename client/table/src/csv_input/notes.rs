@@ -7,8 +7,10 @@ use super::CsvOptions;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Remark {
     Header,
+    MaybeHeader,
     Title,
     Totals,
+    MaybeTotals,
     Short,
     MaybeCut,
     Missing,
@@ -32,7 +34,17 @@ impl Notes {
         let sentence = |(remark, (count, line)): (&Remark, &(u64, u64))| {
             let counted = |what| format!("{what}: {count}, the first on line {line}");
             match remark {
-                Remark::Header => counted("later headers with other columns were applied to the rows below them"),
+                Remark::Header => format!(
+                    "{}; set {} to data if they are none",
+                    counted("later headers with other columns were applied to the rows below them"),
+                    options.spell("later_headers")
+                ),
+                Remark::MaybeHeader => counted(
+                    "rows that may be headers with other names were stored as data, and the rows below them kept the old names",
+                ),
+                Remark::MaybeTotals => {
+                    format!("line {line} looks like a row of totals, but was stored because data follows it")
+                }
                 Remark::Title => counted("repeats of the lines above the data were skipped"),
                 Remark::Totals => format!(
                     "{}; set {} to keep if they are data",

@@ -17,6 +17,7 @@ pub struct CsvOptions {
     pub(super) time_zone: Option<TimeZone>,
     pub(super) missing: Vec<String>,
     pub(super) keeps_totals: bool,
+    pub(super) follows_headers: bool,
     pub(super) is_windows_1252: bool,
     pub(super) sample_rows: usize,
     /// Returns the name of an option as the user writes it.
@@ -34,6 +35,7 @@ impl CsvOptions {
         let more = [
             ("missing", "Further markers for a missing value, such as -9999, with spaces between them"),
             ("totals", "skip or keep the rows of totals; the default is skip"),
+            ("later_headers", "apply a later row with the names of columns, or take it as data; the default is apply"),
         ];
         [&Self::ALL[..], &more].concat()
     }
@@ -65,6 +67,7 @@ impl CsvOptions {
         Self {
             missing: Vec::new(),
             keeps_totals: false,
+            follows_headers: true,
             separator,
             decimal,
             header_line,
@@ -90,6 +93,13 @@ impl CsvOptions {
         let wrong = |expected: &str| CsvError(format!("{spelled} must be {expected}, not {value:.60?}"));
         let line = || value.parse().ok().filter(|line| *line > 0).ok_or_else(|| wrong("a number from 1"));
         let text = Some(value.to_owned());
+        let is_second = |words: [&str; 2]| {
+            words
+                .iter()
+                .position(|word| word.eq_ignore_ascii_case(value))
+                .map(|at| at == 1)
+                .ok_or_else(|| wrong(&words.join(" or ")))
+        };
         match name {
             "separator" => self.separator = Some(character(value).ok_or_else(|| wrong("one character, or tab"))?),
             "decimal" => {
@@ -110,13 +120,8 @@ impl CsvOptions {
                 )
             }
             "missing" => self.missing = value.split_whitespace().map(str::to_owned).collect(),
-            "totals" => {
-                self.keeps_totals = ["skip", "keep"]
-                    .iter()
-                    .position(|word| word.eq_ignore_ascii_case(value))
-                    .ok_or_else(|| wrong("skip or keep"))?
-                    == 1
-            }
+            "totals" => self.keeps_totals = is_second(["skip", "keep"])?,
+            "later_headers" => self.follows_headers = !is_second(["apply", "data"])?,
             "charset" => {
                 self.is_windows_1252 = match value.to_ascii_lowercase().replace(['-', '_'], "").as_str() {
                     "utf8" | "usascii" | "ascii" => false,

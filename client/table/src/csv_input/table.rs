@@ -48,7 +48,8 @@ impl Column {
     fn write(&mut self, out: &mut Vec<u8>, cell: &str, mark: Option<u8>, options: &CsvOptions) -> Option<Remark> {
         out.extend_from_slice(&self.prefix);
         let trimmed = cell.trim();
-        let may_be_word = || !self.has_value && ["na", "none"].iter().any(|word| word.eq_ignore_ascii_case(trimmed));
+        let may_be_word =
+            || !self.has_value && ["na", "none", "-"].iter().any(|word| word.eq_ignore_ascii_case(trimmed));
         if self.kind != Some(CellKind::Text) && is_missing(trimmed) && !may_be_word() || options.is_marker(trimmed) {
             out.extend_from_slice(b"null");
             return (!trimmed.is_empty()).then_some(Remark::Missing);
@@ -133,6 +134,18 @@ impl Table {
         }
     }
 
+    /// Finds the time column again if a later header has another zone in its name.
+    fn follow_zone(&mut self, options: &CsvOptions) {
+        let (Some((columns, times)), Layout { names, body, .. }) = (&mut self.time, &self.layout) else { return };
+        let stem = |column: usize| ["GMT", "UTC"].iter().find_map(|zone| Some(names[column].split_once(zone)?.0));
+        for column in columns.iter_mut().filter(|column| !body.order.contains(column) && stem(**column).is_some()) {
+            if let Some(other) = body.order.iter().find(|other| stem(**other) == stem(*column)) {
+                *column = *other;
+                times.rename(&names[*other], options);
+            }
+        }
+    }
+
     /// Fails for a row that cannot become a record, and counts one that may be incomplete.
     fn check(&mut self, row: &Row, options: &CsvOptions) -> Result<(), String> {
         let Body { names, order, notes, .. } = &mut self.layout.body;
@@ -162,10 +175,13 @@ impl Table {
 
     pub fn record(&mut self, row: &Row, options: &CsvOptions) -> Result<CsvRow, String> {
         self.grow(options);
+        self.follow_zone(options);
         self.check(row, options)?;
         let time = self.time.as_mut().map(|(columns, times)| {
             let text = joined(row, columns);
-            times.read(&text).ok_or_else(|| format!("{text:.60?} is not a time like those of the first rows"))
+            times
+                .read(&text, self.key.map(|column| row.cell(column)))
+                .ok_or_else(|| format!("{text:.60?} is not a time like those of the first rows"))
         });
         let (timestamp_ms, mut value) = (time.transpose()?, vec![b'{']);
         for (index, column) in self.columns.iter_mut().enumerate().take(self.layout.body.names.len()) {

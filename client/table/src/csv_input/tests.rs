@@ -174,7 +174,7 @@ fn hourly_rows_get_both_hours_of_the_night_in_which_the_clocks_go_back() {
     let cases: [(&[u8], &[i64]); 4] = [
         (&[1, 2, 2, 3], &[0, 1, 2, 3]),
         (&[3, 2, 2, 1], &[3, 2, 1, 0]),
-        (&[2, 2], &[1, 2]),
+        (&[2, 2], &[1, 1]),
         (&[1, 1, 2, 2, 2, 2], &[0, 0, 1, 1, 2, 2]),
     ];
     for (clock, expected) in cases {
@@ -183,7 +183,7 @@ fn hourly_rows_get_both_hours_of_the_night_in_which_the_clocks_go_back() {
         let mut times = times::Times::find("at", &[], &options).unwrap();
         let hours = clock
             .iter()
-            .map(|hour| (times.read(&format!("2026-10-25 0{hour}:00")).unwrap() - 1_792_882_800_000) / 3_600_000);
+            .map(|hour| (times.read(&format!("2026-10-25 0{hour}:00"), None).unwrap() - 1_792_882_800_000) / 3_600_000);
         assert_eq!(hours.collect::<Vec<_>>(), expected);
     }
 }
@@ -213,6 +213,27 @@ fn a_later_header_applies_to_the_rows_below_it() {
             assert_eq!(values(&text, &[("data_line", &(count + 5).to_string())]), [expected]);
         }
     }
+}
+
+#[test]
+fn data_is_not_taken_for_a_later_header_or_for_totals() {
+    for text in [
+        "device,status,error,code\npump,ok,no,1\npump,ok,no,1\npump,error,timeout,unknown\nfan,ok,no,2\n",
+        "name,value\na,1\nb,2\nname,pump\nc,3\nd,4\ne,5\n",
+        "name,age\nAnna,30\nBob,31\nMax,32\n",
+        "stat,v\nmin,1\nmax,5\naverage,3\n",
+        "meter,at,v\na,2026-12-28 11:00,1\ntotal,2026-12-28 11:00,3\n",
+    ] {
+        assert_eq!(values(text, &[("header_line", "1")]).len(), text.lines().count() - 1, "{text}");
+    }
+    assert_eq!(values("from,to\na,b\nto,from\n", &[("later_headers", "data")]).len(), 2);
+    assert_eq!(values("id,t\na,1\nSubtotal,1\nb,2\nTotal,3\nStd Dev,1\nMade by a logger\n", &[]).len(), 2);
+    assert!(notes(&format!("id,t,h\n{}dev,hum,temp\n", "a,1,2\n".repeat(9))).contains("may be headers"));
+    let zones = rows(
+        "at GMT-4,t\n2026-11-23 06:00,1\nat GMT-5,t\n2026-11-23 05:00,1\n",
+        &[("time_column", "at GMT-4"), ("header_line", "1")],
+    );
+    assert!(zones[1].starts_with("4 1795428000000 "), "{zones:?}");
 }
 
 #[test]

@@ -15,6 +15,7 @@ const DATES: [&str; 4] = ["%d/%m/%Y", "%m/%d/%Y", "%d-%m-%Y", "%m-%d-%Y"];
 /// The years from 2001 to 2099. Other numbers need their unit: they may count seconds since a start, or be dates such as
 /// 202612241000.
 const PLAUSIBLE_MS: Range<i64> = 978_307_200_000..4_102_444_800_000;
+const KEYS_MAX: usize = 10_000;
 const HOUR_MS: i64 = 3_600_000;
 
 #[derive(Debug, Clone)]
@@ -36,13 +37,22 @@ pub(super) struct Times {
     /// The number of times that fall into a change of the clocks, and the first one.
     guessed: Option<(u64, civil::DateTime)>,
     notes: Vec<String>,
+    /// The last time that occurs twice, and the keys that have had it.
+    keys: (i64, std::collections::HashSet<String>),
 }
 
 impl Times {
     /// Chooses the spelling that explains most of the sample. `name` is that of the column.
     pub fn find(name: &str, sample: &[String], options: &CsvOptions) -> Result<Self, CsvError> {
         let (zone, mut notes) = zone_of(name, options);
-        let new = |spelling| Self { spelling, zone: zone.clone(), recent: [None; 2], guessed: None, notes: Vec::new() };
+        let new = |spelling| Self {
+            spelling,
+            zone: zone.clone(),
+            recent: [None; 2],
+            guessed: None,
+            notes: Vec::new(),
+            keys: Default::default(),
+        };
         let spellings = match &options.time_format {
             Some(format) => vec![Unit::named(format).map_or_else(|| Spelling::Given(format.clone()), Spelling::Unit)],
             None if are_days(name, sample) => {
@@ -52,7 +62,7 @@ impl Times {
             None => [Spelling::Standard].into_iter().chain(DATES.map(Spelling::Date)).collect(),
         };
         let unread = |spelling: &Spelling| {
-            sample.iter().filter(|text| new(spelling.clone()).read(text).is_none()).collect::<Vec<_>>()
+            sample.iter().filter(|text| new(spelling.clone()).read(text, None).is_none()).collect::<Vec<_>>()
         };
         let mut all: Vec<_> = spellings.into_iter().map(|spelling| (unread(&spelling), spelling)).collect();
         all.sort_by_key(|(unread, _)| unread.len());
@@ -78,16 +88,16 @@ impl Times {
     }
 
     /// Returns milliseconds since 1970, unless the text is no time or an earlier one.
-    pub fn read(&mut self, text: &str) -> Option<i64> {
+    pub fn read(&mut self, text: &str, key: Option<&str>) -> Option<i64> {
         let digits = || text.replace(',', ".");
         let ms = match &self.spelling {
             Spelling::Standard if is_number(text) => {
                 in_ms(Unit::of(digits().parse().ok()?).read(&digits())?).filter(|ms| PLAUSIBLE_MS.contains(ms))
             }
-            Spelling::Standard => self.resolve(Written::parse(text)?),
-            Spelling::Date(date) => self.resolve(Written::with_date(date, text)?),
-            Spelling::Given(format) => self.resolve(Written::with_format(format, text)?),
-            Spelling::Unit(Unit::Excel) => self.resolve(Written::from_nanoseconds(Unit::Excel.read(&digits())?)?),
+            Spelling::Standard => self.resolve(key, Written::parse(text)?),
+            Spelling::Date(date) => self.resolve(key, Written::with_date(date, text)?),
+            Spelling::Given(format) => self.resolve(key, Written::with_format(format, text)?),
+            Spelling::Unit(Unit::Excel) => self.resolve(key, Written::from_nanoseconds(Unit::Excel.read(&digits())?)?),
             Spelling::Unit(unit) => in_ms(unit.read(&digits())?),
         }?;
         match &mut self.recent {
@@ -106,7 +116,12 @@ impl Times {
         }))
     }
 
-    fn resolve(&mut self, time: Written) -> Option<i64> {
+    /// Takes the zone from the name that a later header has for the column.
+    pub fn rename(&mut self, name: &str, options: &CsvOptions) {
+        self.zone = zone_of(name, options).0;
+    }
+
+    fn resolve(&mut self, key: Option<&str>, time: Written) -> Option<i64> {
         if time.offset.is_some() {
             return in_ms(time.nanoseconds());
         }
@@ -116,20 +131,25 @@ impl Times {
         }
         let first = found.compatible().ok()?.as_millisecond();
         Some(if matches!(found.offset(), AmbiguousOffset::Fold { .. }) {
-            self.choose(first, found.later().ok()?.as_millisecond())
+            self.choose(key, first, found.later().ok()?.as_millisecond())
         } else {
             first
         })
     }
 
     /// When the clocks go back, an hour occurs twice. Returns the time that continues the rows before it.
-    fn choose(&self, first: i64, second: i64) -> i64 {
+    fn choose(&mut self, key: Option<&str>, first: i64, second: i64) -> i64 {
+        if std::mem::replace(&mut self.keys.0, first) != first {
+            self.keys.1.clear();
+        }
+        let is_key_repeated =
+            key.filter(|_| self.keys.1.len() < KEYS_MAX).map(|key| !self.keys.1.insert(format!("{key:.100}")));
         let [before, Some((last, rows))] = self.recent else { return first };
         let descends = before.map_or(last > second, |(before, _)| before > last);
         let (near, far) = if descends { (second, first) } else { (first, second) };
-        // Hourly times never step back. They repeat instead, more often than the hour before had rows.
-        let repeats = before
-            .map_or(first % (HOUR_MS / 2) == 0, |(before, usual)| (last - before).abs() >= HOUR_MS && rows >= usual);
+        // Hourly times never step back. They repeat instead: for one key, or more often than the hour before had rows.
+        let is_hourly = before.map_or(first % (HOUR_MS / 2) == 0, |(before, _)| (last - before).abs() >= HOUR_MS);
+        let repeats = is_hourly && is_key_repeated.unwrap_or(before.is_some_and(|(_, usual)| rows >= usual));
         let has_passed = if descends { last < near } else { last > near };
         if has_passed || last == near && repeats { far } else { near }
     }
@@ -156,7 +176,7 @@ fn are_days(name: &str, sample: &[String]) -> bool {
 
 /// Returns the zone of a column, which its name may state, as `Date Time, GMT-04:00` does.
 fn zone_of(name: &str, options: &CsvOptions) -> (TimeZone, Vec<String>) {
-    let joined = name.replace(" +", "+").replace("T -", "T-").replace("C -", "C-");
+    let joined = name.replace(['−', '–'], "-").replace(" +", "+").replace("T -", "T-").replace("C -", "C-");
     let mut words = joined.split([' ', ',', ';', '(', ')', '[', ']']);
     let is_exact = |word: &&str| word.contains(['/', '+', '-']) || ["UTC", "GMT"].contains(word);
     let stated = words.clone().filter(is_exact).find_map(|word| Some((word, zone(word)?)));
@@ -173,9 +193,11 @@ fn zone_of(name: &str, options: &CsvOptions) -> (TimeZone, Vec<String>) {
         }
         (Some(zone), _) | (None, Some((_, zone))) => (zone, Vec::new()),
         (None, None) => {
-            let note = words.find(is_abbreviation).map(|word| {
-                format!("times without an offset were read as UTC, although the header has {word}; set {option}")
-            });
+            let note = words
+                .find(|word| is_abbreviation(word) || word.starts_with("UTC") || word.starts_with("GMT"))
+                .map(|word| {
+                    format!("times without an offset were read as UTC, although the header has {word}; set {option}")
+                });
             (TimeZone::UTC, Vec::from_iter(note))
         }
     }
