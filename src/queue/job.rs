@@ -7,6 +7,7 @@ use std::{
     process::{ExitStatus, Stdio},
 };
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tidemark_client::queue::QueueRecord;
 use tokio::{
@@ -58,6 +59,16 @@ impl Job {
             never = write => never,
         }
     }
+}
+
+/// Whether the reader of stdout or stderr has gone, so that every command which prints would fail.
+pub(super) fn is_output_closed() -> bool {
+    let (out, err) = (io::stdout(), io::stderr());
+    poll(
+        &mut [PollFd::new(&out, PollFlags::empty()), PollFd::new(&err, PollFlags::empty())],
+        Some(&Timespec::default()),
+    )
+    .is_ok_and(|broken| broken > 0)
 }
 
 impl Drop for Job {

@@ -65,7 +65,7 @@ impl Redrive {
         } else if let Some(other) = self.topic.iter().find(|topic| !read.contains(topic)) {
             return Err(Failure::new(format!("queue {group} has not read topic {other}")));
         }
-        let mut result = Ok(());
+        let (mut result, mut has_redriven) = (Ok(()), false);
         for topic in if self.topic.is_empty() { &read } else { &self.topic } {
             let bar = progress::bar(output::progress_is_seen(), None, Unit::Records);
             let report =
@@ -75,6 +75,7 @@ impl Redrive {
             let (line, RedriveReport { redriven, gone, postponed, without_letter, appended, not_appended, .. }) =
                 (queue::redriven(topic, &report), report);
             output::result(self.json, &line, &format!("topic {topic}: {redriven} redriven"))?;
+            has_redriven |= redriven > 0;
             if appended > 0 {
                 output::note(&format!(
                     "topic {topic}: {appended} had left the log and were appended to it, so other consumers get them again too"
@@ -88,7 +89,13 @@ impl Redrive {
                 ),
                 (
                     postponed,
-                    "the queue is full, or the letter is not written yet; run the command again later".to_owned(),
+                    match refusal.is_empty() {
+                        true => "the queue is full, or the letter is not written yet; run the command again later"
+                            .to_owned(),
+                        false => format!(
+                            "an original has left the log{refusal}; remove that cause, or give it up with --no-append"
+                        ),
+                    },
                 ),
                 (without_letter, format!("the original has left the log, or {letters} has no letter for it")),
             ] {
@@ -99,6 +106,11 @@ impl Redrive {
             if gone + postponed + without_letter > 0 {
                 result = Err(Failure::already_reported());
             }
+        }
+        if result.is_ok() && !has_redriven {
+            output::note(&format!(
+                "queue {group} has no dead records; letters from before its deletion or that of a topic do not count"
+            ));
         }
         result
     }

@@ -14,7 +14,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::job::Job;
+use super::job::{Job, is_output_closed};
 use crate::{connect::Bootstrap, failure::Failure, output, position::Position, time};
 
 const EXAMPLES: &str = "\
@@ -74,7 +74,10 @@ impl Stops {
 impl Work {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let client = self.bootstrap.client().await?;
+        await_topic(&client, &self.topic).await;
         open(&client, &self.group, &self.topic, self.from).await?;
+        // A closed terminal must not leave the running job without its worker.
+        drop(signal(SignalKind::hangup())?);
         let mut stops = Stops([signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?], 0);
         let (queue, mut has_failed) = (Queue::new(client, &self.group, &self.topic), false);
         for _ in 0..self.max.unwrap_or(u64::MAX) {
@@ -107,8 +110,12 @@ impl Work {
     ) -> Result<Option<String>, Failure> {
         let unusable = |cause| {
             Failure::new(format!("cannot run {}: {cause}", self.command[0].display()))
-                .next("name a program, or write -- sh -c 'COMMANDS'")
+                .next("name a program or a script with a #! line and without CRLF, or write -- sh -c 'COMMANDS'")
         };
+        let closed = || Failure::new("the worker stops, because its output is closed");
+        if is_output_closed() {
+            return Err(closed());
+        }
         let running = Job::start(&self.command, job, self.json)
             .map_err(unusable)?
             .finish(job.record.value.as_deref().unwrap_or_default());
@@ -123,9 +130,30 @@ impl Work {
             () = killed => return Err(Failure::new("the running job was killed, and will be delivered again")),
         };
         let Ok(status) = ended else { return Ok(Some("the command was killed after --timeout".to_owned())) };
-        Ok(Some(status.map_err(unusable)?)
-            .filter(|status| !status.success())
-            .map(|status| format!("the command has failed ({status})")))
+        match status.map_err(unusable)? {
+            status if status.success() => Ok(None),
+            _ if is_output_closed() => Err(closed()),
+            status => Ok(Some(format!("the command has failed ({status})"))),
+        }
+    }
+}
+
+/// A worker may start before the first producer.
+async fn await_topic(client: &Client, topic: &str) {
+    let is_unknown = |error: &ClientError| {
+        error.kafka_error().is_some_and(|error| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION)
+    };
+    let mut has_waited = false;
+    while client
+        .admin()
+        .describe_topics(&[topic])
+        .await
+        .is_ok_and(|all| all.iter().any(|(_, one)| one.as_ref().is_err_and(is_unknown)))
+    {
+        if !std::mem::replace(&mut has_waited, true) {
+            output::note(&format!("topic {topic} does not exist; the worker waits for it"));
+        }
+        sleep(RETRY_PAUSE).await;
     }
 }
 

@@ -32,6 +32,14 @@ fn only_the_exit_code_0_accepts_a_job() {
 }
 
 #[test]
+fn a_closed_output_costs_no_attempt() {
+    let (broker, (_, closed)) = (start(9), std::io::pipe().unwrap());
+    let output = command(broker.kafka(), "queue work q t -n 9 -- cat").stdout(closed).output().unwrap();
+    CommandOutput::of(output).fails_with("output is closed");
+    assert_eq!(receive(&broker, 1)[0]["delivery_count"], 1);
+}
+
+#[test]
 fn a_worker_outlasts_its_broker() {
     let mut broker = start(1);
     let worker = Process::start(command(broker.kafka(), "queue work q t -- true"));
@@ -61,6 +69,9 @@ fn a_redrive_takes_a_removed_original_from_its_letter() {
     settle(&broker, "reject", &receive(&broker, 9));
     letters(&broker, 2);
     topics::delete_below(&broker, "t", 0, 1);
+    cli(&broker, "topic config set t max.message.bytes=80").success();
+    cli(&broker, "queue redrive q").fails_with("2 not redriven, because an original has left the log and cannot");
+    cli(&broker, "topic config set t max.message.bytes=8000").success();
     for expected in [[2, 1], [0, 0]] {
         let report = cli(&broker, "queue redrive q --json").json();
         assert_eq!(["redriven", "appended"].map(|name| report[name].as_i64().unwrap()), expected);

@@ -13,6 +13,7 @@ use super::{
     queue::{RESPONSE_WAIT, RETRY_MAX},
     redrive::origin,
 };
+use crate::KafkaError;
 use crate::{
     ClientError, Event, ProducerRecord, ReadError, Record,
     admin::ConfigResource,
@@ -21,12 +22,17 @@ use crate::{
 };
 use tidemark_record::dedup::{Gaps, STAMP_HEADER, Stamp, Verdict};
 
+/// A partition, and the number and the original offset of each of its letters.
+type Letters = (QueueStatus, Vec<(i64, i64)>);
+
+const REPAIRABLE: [i16; 2] = [KafkaError::MESSAGE_TOO_LARGE, KafkaError::TOPIC_AUTHORIZATION_FAILED];
+
 impl Queue {
     /// Appends the lost originals among the sorted `letters` of each partition, and marks these letters for the redrive.
     pub(super) async fn append_lost(
         &self,
         letter_topic: &str,
-        partitions: &mut [(QueueStatus, Vec<(i64, i64)>)],
+        partitions: &mut [Letters],
         report: &mut RedriveReport,
         progress: &(dyn Fn() + Sync),
     ) -> Result<(), ReadError> {
@@ -40,8 +46,30 @@ impl Queue {
         if lost.is_empty() {
             return Ok(());
         }
-        if let Err(cause) = self.check_appendable().await? {
-            report.not_appended = Some(cause);
+        match self.append_all(letter_topic, (partitions, &mut lost), report, progress).await {
+            Err(ReadError::Client(error)) => {
+                report.not_appended = Some(error.to_string());
+                // Letters are redriven in their order, so all from the first lost one on wait until the cause is removed.
+                for (status, letters) in partitions {
+                    let first = letters.iter().position(|(number, _)| lost.contains(&(status.queue_id, *number)));
+                    report.postponed += letters.drain(first.unwrap_or(letters.len())..).len() as i64;
+                }
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    /// An error may pass or be repaired. The report gets the causes that cannot.
+    async fn append_all(
+        &self,
+        letter_topic: &str,
+        (partitions, lost): (&mut [Letters], &mut BTreeSet<(i64, i64)>),
+        report: &mut RedriveReport,
+        progress: &(dyn Fn() + Sync),
+    ) -> Result<(), ReadError> {
+        if self.is_compacted().await? {
+            report.not_appended = Some("the topic is compacted, so the old value could replace a newer one".to_owned());
             return Ok(());
         }
         let (writer, mut reader) =
@@ -80,7 +108,12 @@ impl Queue {
                         ClientError::Invalid("another redrive is running; try again after it".to_owned()).into()
                     );
                 }
-                Err(error) if error.retryable() => return Err(error.clone().into()),
+                Err(error)
+                    if error.retryable()
+                        || error.kafka_error().is_some_and(|error| REPAIRABLE.contains(&error.code)) =>
+                {
+                    return Err(error.clone().into());
+                }
                 Err(error) => report.not_appended = Some(error.to_string()),
             }
         }
@@ -100,25 +133,13 @@ impl Queue {
         }
     }
 
-    /// The inner error says why old records must not be appended to the topic.
-    async fn check_appendable(&self) -> Result<Result<(), String>, ClientError> {
-        let described = self.client.admin().describe_configs(&[ConfigResource::Topic(self.topic.to_string())]).await?;
-        for (_, settings) in described {
-            match settings {
-                Err(error) if error.retryable() => return Err(error),
-                Err(error) => return Ok(Err(error.to_string())),
-                Ok(all)
-                    if all.iter().any(|one| {
-                        one.name == "cleanup.policy"
-                            && one.value.as_deref().is_some_and(|policy| policy.contains("compact"))
-                    }) =>
-                {
-                    return Ok(Err("the topic is compacted, so the old value could replace a newer one".to_owned()));
-                }
-                Ok(_) => {}
-            }
-        }
-        Ok(Ok(()))
+    async fn is_compacted(&self) -> Result<bool, ClientError> {
+        let described =
+            self.client.admin().describe_configs(&[ConfigResource::Topic(self.topic.to_string())]).await?.pop();
+        let settings = described.map(|(_, settings)| settings).transpose()?.unwrap_or_default();
+        Ok(settings
+            .into_iter()
+            .any(|one| one.name == "cleanup.policy" && one.value.is_some_and(|policy| policy.contains("compact"))))
     }
 
     /// Returns the record that a letter has copied. It keeps the letter's id, by which other consumers can tell a repeat.

@@ -30,7 +30,7 @@ pub struct RedriveReport {
     pub without_letter: i64,
     /// Those of the redriven records that were appended to the topic, because their originals had left the log.
     pub appended: i64,
-    /// Why a record that is gone was not appended.
+    /// Why a record that is gone or postponed was not appended.
     pub not_appended: Option<String>,
 }
 
