@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, path::Path};
 use crate::{assembly::Settings, failure::Failure};
 
 /// What those images pass to the JVM or use in their scripts.
-const FOR_JAVA: [&str; 9] =
-    ["JMX", "LOG4J", "TOOLS_LOG4J", "GC_LOG", "DEBUG", "HOME", "VERSION", "URL", "ENABLE_KRAFT"];
+const FOR_JAVA: [&str; 10] =
+    ["JMX", "LOG4J", "TOOLS_LOG4J", "GC_LOG", "DEBUG", "HOME", "VERSION", "URL", "ENABLE_KRAFT", "MOUNTED_CONF_DIR"];
 /// The variables of Tidemark's own flags.
 const OF_FLAGS: [&str; 6] = ["BOOTSTRAP", "CLIENT_CONFIG", "CONTAINER", "JOIN", "LOG", "SCHEMA_REGISTRY"];
 const SECRETS: &str = "/etc/kafka/secrets";

@@ -9,7 +9,7 @@ use crate::{assembly::Settings, failure::Failure};
 
 pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
     let mounted = if server.container { super::mounted::file(server.config.as_deref())? } else { None };
-    let mut settings = Settings::read(server.config.as_deref().or(mounted), &[])?;
+    let mut settings = Settings::read(server.config.as_deref().or(mounted.as_deref()), &[])?;
     if server.env || server.container {
         super::environment::read(&mut settings)?;
     }
@@ -70,7 +70,7 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
     settings.proxy_of_environment = variable(["https_proxy", "HTTPS_PROXY"]).map(|url| Proxy::parse(&url, &exceptions));
     if server.container {
         super::container::complete(&mut settings);
-        super::mounted::check_data(&settings, mounted)?;
+        super::mounted::check_data(&settings, mounted.as_deref())?;
     }
     Ok(settings)
 }

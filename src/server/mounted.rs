@@ -1,12 +1,16 @@
 //! `--container`: the files of settings and the volumes that were mounted for another image.
 
-use std::{io::ErrorKind, path::Path};
+use std::{
+    io::ErrorKind,
+    path::{Path, PathBuf},
+};
 
 use crate::{assembly::Settings, failure::Failure};
 
 /// Where the images of Apache Kafka, Bitnami, Confluent, Mosquitto and Redpanda read their settings, and where Tidemark's
 /// package does. The files of other programs are refused once they are read.
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
+    "/opt/bitnami/kafka/conf/server.properties",
     "/mnt/shared/config/server.properties",
     "/etc/kafka/docker/server.properties",
     "/opt/kafka/config/server.properties",
@@ -19,16 +23,30 @@ const FILES: [&str; 11] = [
     "/etc/redpanda/redpanda.yaml",
     "/etc/tidemark/server.properties",
 ];
+/// Where a broker's file under another name must not go unnoticed.
+const SEARCHED: [&str; 8] = [
+    "/mnt/shared/config",
+    "/etc/kafka",
+    "/opt/kafka/config",
+    "/bitnami/kafka/config",
+    "/opt/bitnami/kafka",
+    "/mosquitto/config",
+    "/etc/mosquitto",
+    "/etc/tidemark",
+];
 const DIRECTORIES: [&str; 5] =
     ["/var/lib/tidemark", "/var/lib/kafka/data", "/bitnami/kafka/data", "/tmp/kafka-logs", "/tmp/kraft-combined-logs"];
 
 /// Returns the file to read, unless `--config` has named one.
-pub(super) fn file(named: Option<&Path>) -> Result<Option<&'static Path>, Failure> {
+pub(super) fn file(named: Option<&Path>) -> Result<Option<PathBuf>, Failure> {
     // A file in a directory that cannot be read must fail the start too.
-    let may_exist = |path: &&Path| {
+    let may_exist = |path: &PathBuf| {
         path.symlink_metadata().map_or_else(|error| error.kind() == ErrorKind::PermissionDenied, |_| true)
     };
-    let mut found = FILES.into_iter().map(Path::new).filter(|path| Some(*path) != named).filter(may_exist);
+    let of_bitnami =
+        std::env::var_os("KAFKA_MOUNTED_CONF_DIR").map(|directory| Path::new(&directory).join("server.properties"));
+    let all = std::collections::BTreeSet::from_iter(FILES.into_iter().map(PathBuf::from).chain(of_bitnami));
+    let mut found = all.into_iter().filter(|path| Some(&**path) != named).filter(may_exist);
     if named.is_some() {
         found.for_each(
             |path| tracing::warn!(file = %path.display(), "this file is not read, because --config names another"),
@@ -37,8 +55,29 @@ pub(super) fn file(named: Option<&Path>) -> Result<Option<&'static Path>, Failur
     }
     match (found.next(), found.next()) {
         (Some(one), Some(other)) => Err(Failure::new(format!("both {} and {} may have the settings", one.display(), other.display())).next("mount only one, or name it with `server --config FILE`")),
-        (only, _) => Ok(only.inspect(|path| tracing::info!(file = %path.display(), "the settings come from this file, and variables override them"))),
+        (None, _) => SEARCHED.iter().find_map(|directory| find_other(Path::new(directory), 2)).map_or(Ok(None), |path| {
+    Err(Failure::new(format!("{} has settings of a broker, but not the usual name", path.display())).next("read it with `server --config FILE`, or ignore it with `server --config /dev/null`"))
+}),
+(only, _) => Ok(only.inspect(|path| tracing::info!(file = %path.display(), "the settings come from this file, and variables override them"))),
     }
+}
+
+/// Returns a file that sets the ports or the logins of a broker.
+fn find_other(path: &Path, depth: u32) -> Option<PathBuf> {
+    const KEYS: [&str; 6] = [
+        "listeners",
+        "authorizer.class.name",
+        "sasl.enabled.mechanisms",
+        "allow_anonymous",
+        "password_file",
+        "acl_file",
+    ];
+    if path.extension().is_none_or(|ending| ending != "properties" && ending != "conf") {
+        let depth = depth.checked_sub(1)?;
+        return path.read_dir().ok()?.flatten().find_map(|entry| find_other(&entry.path(), depth));
+    }
+    let properties = tidemark_properties::parse(&tidemark_server::os::network::read_file(path).ok()?).ok()?;
+    properties.iter().any(|one| KEYS.contains(&&*one.key)).then(|| path.to_owned())
 }
 
 /// Returns the first of the usual directories that lies on a volume.

@@ -39,3 +39,11 @@ def test_an_empty_host_takes_both_versions_of_ip_and_localhost_takes_the_older(n
         until("IPv4 works", lambda: succeeds([TIDEMARK], "health"))
         run([TIDEMARK], "health http://[::1]:8080")
         run([TIDEMARK], "topic list --bootstrap 127.0.0.1:9092")
+
+
+
+def test_a_brokers_file_with_another_name_refuses_the_start(start, tmp_path):
+    tmp_path.chmod(0o755)
+    (tmp_path / "broker.properties").write_text("listeners=SASL_PLAINTEXT://:9092\n")
+    broker = start("broker", mounts={"/etc/kafka/kraft": tmp_path})
+    assert broker.process.wait(60) == 1 and "kraft/broker.properties has settings" in broker.log.read_text()

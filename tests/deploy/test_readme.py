@@ -16,7 +16,7 @@ serving() { for _ in $(seq 300); do grep -qs ^listening "$1" && return; sleep 0.
 
 
 def typed(number, line):
-    command = line.split("  #")[0].strip()
+    command = line.split("  #")[0].strip().removesuffix(" sleep 2")
     command = re.sub("^cargo run --release -- (.*)", r"tidemark \1 &", command)
     if command.startswith("cargo test"):
         return f"grep -qF {shlex.quote(command)} {ROOT}/.ci/run"
@@ -41,7 +41,7 @@ def test_every_command_works_in_its_order(network, tmp_path):
     assert result.returncode == 0, result.stdout + result.stderr[-5000:]
     for shown in ["1 b'hello from Python'", "\n230\n", "command///req//stop", '\nworking on {"t":21.5}']:
         assert shown in result.stdout
-    assert any("orders" in file.name for file in (tmp_path / "backups").rglob("*")), "another cluster was saved"
+    assert attempt("grep -rq orders backups", cwd=tmp_path).returncode == 0, "another cluster was saved"
 
 
 def test_every_figure_comes_from_the_manual():

@@ -24,7 +24,7 @@ fn variables_count_only_on_request_and_between_the_file_and_the_flags() {
 fn the_check_names_the_fault_and_touches_neither_ports_nor_files() {
     let (running, home) = (broker().start(), tempfile::tempdir().unwrap());
     let check = |flag, name, value: &str| {
-        let mut command = command(&["server", "--check", flag]);
+        let mut command = command(&["server", "--check", flag, "--config", "/dev/null"]);
         CommandOutput::of(command.env_clear().env(name, value).current_dir(&home).output().unwrap())
     };
     check("--env", "KAFKA_LISTENERS", &format!("PLAINTEXT://{}", running.kafka())).success();

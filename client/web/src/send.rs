@@ -9,6 +9,9 @@ use reqwest::{Client, NoProxy, Proxy, redirect::Policy};
 use rustls::{ClientConfig, RootCertStore};
 use tidemark_tls::explained;
 
+/// How long the proxy and then a direct connection get at first. A broker gives a whole login 10 seconds.
+const FIRST_PATIENCE: Duration = Duration::from_secs(3);
+
 /// What a response may take.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
@@ -37,28 +40,43 @@ pub async fn send(
     limits: Limits,
 ) -> io::Result<(StatusCode, Bytes)> {
     let tls = tls.map_or_else(trusting_nobody, |tls| Ok(Arc::unwrap_or_clone(tls)))?;
-    let attempt = |proxy| explained(start(request.clone(), tls.clone(), proxy, limits.time));
+    let attempt = |proxy, patience| Box::pin(explained(start(request.clone(), tls.clone(), proxy, patience)));
+    let is_unconnected = |result: &io::Result<reqwest::Response>| {
+        result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotConnected)
+    };
     let exchange = async {
-        let mut variables = ["https_proxy", "HTTPS_PROXY"].into_iter().filter_map(|name| std::env::var(name).ok());
-        let proxy = variables
-            .find(|url| !url.is_empty())
+        let proxy = variable("https_proxy")
             .filter(|_| request.uri().scheme_str() == Some("https") && !is_loopback(request.uri()));
-        let response = match (proxy.is_some(), attempt(proxy).await) {
-            (true, Err(first)) if first.kind() == io::ErrorKind::NotConnected => {
-                attempt(None).await.map_err(|direct| match direct.kind() {
-                    io::ErrorKind::NotConnected => {
-                        io::Error::other(format!("with HTTPS_PROXY: {first}; without it: {direct}"))
-                    }
-                    _ => direct,
-                })?
+        let mut response = attempt(proxy.clone(), if proxy.is_some() { FIRST_PATIENCE } else { limits.time }).await;
+        if proxy.is_some() && is_unconnected(&response) {
+            let first = std::mem::replace(&mut response, attempt(None, FIRST_PATIENCE).await);
+            if is_unconnected(&response) {
+                // The link may only be slow.
+                response = attempt(proxy, limits.time)
+                    .await
+                    .map_err(|error| io::Error::other(format!("with HTTPS_PROXY set: {error}")));
+            } else if let Err(error) = first {
+                tracing::warn!(host = request.uri().host(), %error, "HTTPS_PROXY has failed, so the connection is direct; add the host to NO_PROXY");
             }
-            (_, response) => response?,
-        };
+        }
+        let response = response?;
         let (status, body) = (response.status(), Limited::new(reqwest::Body::from(response), limits.bytes));
-        Ok((status, body.collect().await.map_err(io::Error::other)?.to_bytes()))
+        match body.collect().await {
+            Err(error) if status.is_success() => {
+                Err(io::Error::other(format!("the response is cut or too large ({error})")))
+            }
+            body => Ok((status, body.unwrap_or_default().to_bytes())),
+        }
     };
     let late = |_| io::Error::new(io::ErrorKind::TimedOut, format!("no response arrived within {:?}", limits.time));
     tokio::time::timeout(limits.time, Box::pin(exchange)).await.map_err(late)?
+}
+
+fn variable(name: &str) -> Option<String> {
+    [name.to_owned(), name.to_uppercase()]
+        .into_iter()
+        .filter_map(|name| std::env::var(name).ok())
+        .find(|value| !value.is_empty())
 }
 
 async fn start(
@@ -76,9 +94,13 @@ async fn start(
     if let Some(url) = proxy {
         let proxy =
             Proxy::https(url).map_err(|_| io::Error::new(io::ErrorKind::NotConnected, "its value is not a URL"))?;
-        builder = builder.proxy(proxy.no_proxy(NoProxy::from_env())).connect_timeout(time / 2);
+        // reqwest knows neither `*.example` nor `host:port`.
+        let port = format!(":{},", request.uri().port_u16().unwrap_or(443));
+        let exceptions =
+            (variable("no_proxy").unwrap_or_default().replace(' ', ",") + ",").replace("*.", ".").replace(&port, ",");
+        builder = builder.proxy(proxy.no_proxy(NoProxy::from_string(&exceptions)));
     }
-    async { builder.build()?.execute(request.try_into()?).await }.await.map_err(first_cause)
+    async { builder.connect_timeout(time).build()?.execute(request.try_into()?).await }.await.map_err(first_cause)
 }
 
 /// The outer errors say only that a request has failed.
