@@ -82,7 +82,7 @@ fn the_brokers_own_names_are_closed_to_clients() {
     let (mut publisher, mut subscriber) = (client(&broker), client(&broker).subscribed("$SYS/#", 0));
     for name in ["$SYS", "$SYS/a", "$share/g/a"] {
         assert_eq!(publisher.try_publish(&Message::new(QOS1, name, "x")), Some(0x87));
-        }
+    }
     cli(&broker, "produce mqtt $SYS/a:forged -k :").success();
     ["$SYSTEM/a", "$SYS/broker/connection/site/state"].iter().for_each(|name| publisher.publish(name, "1"));
     subscriber.gets("1");
