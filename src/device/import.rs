@@ -57,6 +57,9 @@ pub(crate) struct Import {
     /// skip or keep a last row that begins with a word such as Total [default: skip]
     #[arg(long, value_name = "WHAT")]
     totals: Option<String>,
+    /// apply a later row with the names of columns, or take it as data [default: apply]
+    #[arg(long, value_name = "WHAT")]
+    later_headers: Option<String>,
     #[command(flatten)]
     access: Access,
 }
@@ -142,6 +145,7 @@ impl Import {
             ("header_line", self.header_line.as_deref()),
             ("charset", self.charset.as_deref()),
             ("totals", self.totals.as_deref()),
+            ("later_headers", self.later_headers.as_deref()),
         ] {
             value.map(|value| options.set(name, value)).transpose().map_err(|cause| cause.0)?;
         }

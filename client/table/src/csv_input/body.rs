@@ -25,7 +25,7 @@ const TOTALS: [&str; 13] = [
     "mittelwert",
     "totale",
 ];
-/// These are also names, so they count only after one of [`TOTALS`], or in a column of numbers.
+/// These are also names, so they count only beside one of [`TOTALS`], or in a column of numbers.
 const STATISTICS: [&str; 9] = ["min", "max", "minimum", "maximum", "count", "median", "std dev", "stdev", "stddev"];
 /// The most rows of totals at the end of a file.
 const TOTALS_MAX: usize = 8;
@@ -56,6 +56,8 @@ pub(super) struct Body {
     has_labels: bool,
     /// The rows that are totals unless data follows them.
     held: Vec<Row>,
+    /// Whether one of them begins with one of [`TOTALS`].
+    holds_totals: bool,
     pub ready: VecDeque<Row>,
     pub notes: Notes,
 }
@@ -97,8 +99,10 @@ impl Body {
         }
         let has_data = self.seen.iter().any(|seen| seen.has_digits || seen.has_words);
         let is_footer = match label {
-            Some((_, word)) => has_data && !self.has_labels && (TOTALS.contains(&word) || !self.held.is_empty()),
-            None => !self.held.is_empty() && row.width() == 1 && self.order.len() > 1,
+            Some(_) => has_data && !self.has_labels,
+            None => {
+                self.holds_totals && row.width() == 1 && row.cell(0).matches(' ').count() > 1 && self.order.len() > 1
+            }
         };
         row.is_short = row.cells.len()
             < self.order.iter().rposition(|column| !self.names[*column].trim().is_empty()).map_or(0, |last| last + 1);
@@ -111,10 +115,15 @@ impl Body {
             Some((column, word)) if self.has_only_digits(column) || word == "subtotal" && is_footer => {
                 self.notes.add(Remark::Totals, row.line)
             }
-            _ if is_footer && self.held.len() < TOTALS_MAX => self.held.push(row),
+            _ if is_footer && self.held.len() < TOTALS_MAX => {
+                self.holds_totals |= label.is_some_and(|(_, word)| TOTALS.contains(&word));
+                self.held.push(row);
+            }
             _ => {
-                self.has_labels |= !self.held.is_empty() || label.is_some() && !has_data;
-                self.held.iter().for_each(|row| self.notes.add(Remark::MaybeTotals, row.line));
+                self.has_labels |= self.holds_totals || label.is_some() && !has_data;
+                if std::mem::take(&mut self.holds_totals) {
+                    self.notes.add(Remark::MaybeTotals, self.held[0].line);
+                }
                 for (seen, cell) in self.seen.iter_mut().zip(&row.cells) {
                     let is_number = has_digits(cell.trim_start());
                     seen.has_digits |= is_number;
@@ -127,7 +136,10 @@ impl Body {
 
     /// Says that the table has ended.
     pub fn finish(&mut self) {
-        self.held.drain(..).for_each(|row| self.notes.add(Remark::Totals, row.line));
+        if std::mem::take(&mut self.holds_totals) {
+            self.held.drain(..).for_each(|row| self.notes.add(Remark::Totals, row.line));
+        }
+        self.ready.extend(self.held.drain(..));
     }
 
     fn has_only_digits(&self, column: usize) -> bool {
@@ -177,7 +189,8 @@ impl Body {
         let keeps_a_name = self.order.iter().enumerate().any(|(at, column)| {
             self.names[*column].trim() == row.cell(at)
                 && shared > 0
-                && (words > 1 && at == 0 || words > 0 && self.has_only_digits(*column))
+                && (at == 0 && (words > 1 || shared >= 2 && 2 * shared > row.cells.len())
+                    || words > 0 && self.has_only_digits(*column))
         });
         let has_same_names = shared >= 2
             && (shared == row.cells.len() || shared >= self.order.len() || words > 0 && 2 * shared > row.cells.len());

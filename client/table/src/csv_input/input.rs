@@ -99,7 +99,9 @@ impl CsvInput {
                     if self.is_complete {
                         body.finish();
                     }
-                    return Ok(None);
+                    if body.ready.is_empty() {
+                        return Ok(None);
+                    }
                 }
             }
         }

@@ -147,6 +147,7 @@ impl Layout {
         rows.into_iter()
             .filter(|row| header.as_ref().is_none_or(|header| row.line > header.line))
             .for_each(|row| first.push(row, data_line));
+        first.finish();
         names.extend(first.names.drain(names.len()..));
         Ok(Self { separator, header, names, data_line, skipped, sample: first.ready.into(), body })
     }

@@ -221,14 +221,16 @@ fn data_is_not_taken_for_a_later_header_or_for_totals() {
         "device,status,error,code\npump,ok,no,1\npump,ok,no,1\npump,error,timeout,unknown\nfan,ok,no,2\n",
         "name,value\na,1\nb,2\nname,pump\nc,3\nd,4\ne,5\n",
         "name,age\nAnna,30\nBob,31\nMax,32\n",
+        "station,price\nA,1.7\nTotal,1.75\nB,\nC,\n",
         "stat,v\nmin,1\nmax,5\naverage,3\n",
         "meter,at,v\na,2026-12-28 11:00,1\ntotal,2026-12-28 11:00,3\n",
     ] {
         assert_eq!(values(text, &[("header_line", "1")]).len(), text.lines().count() - 1, "{text}");
     }
     assert_eq!(values("from,to\na,b\nto,from\n", &[("later_headers", "data")]).len(), 2);
-    assert_eq!(values("id,t\na,1\nSubtotal,1\nb,2\nTotal,3\nStd Dev,1\nMade by a logger\n", &[]).len(), 2);
+    assert_eq!(values("id,t\na,1\nSubtotal,1\nb,2\nMin,1\nTotal,3\nStd Dev,1\nMade by a logger\n", &[]).len(), 2);
     assert!(notes(&format!("id,t,h\n{}dev,hum,temp\n", "a,1,2\n".repeat(9))).contains("may be headers"));
+    assert!(values("id,name,city\na,x,p\nid,town,name\nb,q,y\n", &[])[1].contains(r#""name":"y""#));
     let zones = rows(
         "at GMT-4,t\n2026-11-23 06:00,1\nat GMT-5,t\n2026-11-23 05:00,1\n",
         &[("time_column", "at GMT-4"), ("header_line", "1")],
