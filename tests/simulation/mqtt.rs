@@ -142,7 +142,10 @@ impl Session {
             }
         }
         self.apps.pause(5000).await;
-        while acknowledged > 0 {
+        if acknowledged == 0 {
+            return;
+        }
+        loop {
             self.reconnect().await;
             self.send(&packet(0x82, &[&[0, 1, 0], &text("state"), &[0]])).await;
             while let Some(packet) = self.read().await {
