@@ -74,6 +74,8 @@ impl Client {
 
     /// Checks all that the client must get, and waits until the broker has its acknowledgements.
     fn settle(&mut self) {
+        self.expected.retain(|_, queue| !queue.is_empty());
+        self.expected.iter().for_each(|(name, queue)| println!("  a client waits for {queue:?} in {name}"));
         while self.expected.values().any(|queue| !queue.is_empty()) {
             let Message { topic, payload, flags, .. } = self.next_message();
             assert_eq!(
