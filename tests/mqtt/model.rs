@@ -191,11 +191,6 @@ impl Story<'_> {
             client.subscriptions.remove(&filter);
             return client.exchange(&packet(0xA2, &[head, &text(&filter)]), 0xB0);
         }
-        // Tidemark sends a retained message only once if the subscription is repeated before the message has left.
-        let has_retained = |queue: &VecDeque<(String, u8)>| queue.iter().any(|(_, flags)| flags & RETAIN != 0);
-        if client.expected.iter().any(|(name, queue)| matches(&filter, name) && has_retained(queue)) {
-            client.settle();
-        }
         // The specification leaves open which QoS the waiting messages get after a change.
         let qos = *client.subscriptions.entry(filter.clone()).or_insert(qos);
         client.exchange(&packet(0x82, &[head, &text(&filter), &[qos]]), 0x90);

@@ -24,7 +24,15 @@ impl Connection<'_> {
             // After a failure, a message of a shared subscription goes to another member, which QoS 2 does not allow.
             let options = options.with_qos_up_to(if name::shared_filter(&filter).is_some() { 1 } else { 2 });
             let since_ms = broker.services.cluster.now_ms();
-            let wanted = Subscription { filter, options, id, since_ms, starts: Vec::new(), retained_cursor: None };
+            let wanted = Subscription {
+                filter,
+                options,
+                id,
+                since_ms,
+                starts: Vec::new(),
+                retained_cursor: None,
+                retained_repeats: 0,
+            };
             let mut admitted = self.admit(&wanted, &added);
             if admitted.is_ok() && wanted.is_shared() {
                 admitted = broker.shared.open(&self.subscriber, &wanted).await;
@@ -89,7 +97,11 @@ impl Connection<'_> {
         match outbox.subscriptions.iter_mut().chain(&mut *added).find(|one| one.filter == wanted.filter) {
             Some(known) => {
                 (known.options, known.id) = (wanted.options, wanted.id);
-                known.retained_cursor = cursor(false).or(known.retained_cursor.take());
+                if known.retained_cursor.is_none() {
+                    known.retained_cursor = cursor(false);
+                } else if cursor(false).is_some() {
+                    known.retained_repeats = known.retained_repeats.saturating_add(1);
+                }
             }
             None => added.push(Subscription { retained_cursor: cursor(true), ..wanted }),
         }

@@ -33,6 +33,8 @@ pub(crate) struct Subscription {
     pub starts: Vec<(PartitionId, i64)>,
     /// The last name that was looked at, while retained messages are being sent.
     pub retained_cursor: Option<String>,
+    /// How often the client has asked for the retained messages again in that time. The count is not stored.
+    pub retained_repeats: u8,
 }
 
 impl Subscription {
@@ -221,6 +223,10 @@ impl Subscriber {
             && let Some(one) = outbox.subscriptions.iter_mut().find(|one| one.retained_cursor.is_some())
         {
             let message = retained.step(identity, &one.filter, &mut one.retained_cursor);
+            if one.retained_cursor.is_none() && one.retained_repeats > 0 {
+                one.retained_repeats -= 1;
+                one.retained_cursor = Some(String::new());
+            }
             let message = message.filter(|message| !one.options.no_local() || message.sender != identity.sender);
             let entry = message.and_then(|message| Entry::of_retained(identity.rules(), message));
             return Some(entry.filter(|entry| identity.may_receive(&entry.target)).map(|entry| {

@@ -159,7 +159,8 @@ fn write_subscription(out: &mut FieldWriter, one: &Subscription) {
     out.uint(one.id);
     out.long(one.since_ms);
     out.list(&one.starts, write_offset);
-    out.optional_text(one.retained_cursor.as_deref());
+    // A client that has asked again gets all retained messages once after a restart.
+    out.optional_text(if one.retained_repeats > 0 { Some("") } else { one.retained_cursor.as_deref() });
 }
 
 fn read_subscription(fields: &mut FieldReader<'_>) -> Option<Subscription> {
@@ -170,6 +171,7 @@ fn read_subscription(fields: &mut FieldReader<'_>) -> Option<Subscription> {
         since_ms: fields.long()?,
         starts: fields.list(28, read_offset)?,
         retained_cursor: fields.optional_text()?,
+        retained_repeats: 0,
     })
 }
 
@@ -225,6 +227,7 @@ mod tests {
             since_ms: 0,
             starts: Vec::new(),
             retained_cursor: None,
+            retained_repeats: 0,
         };
         let position = Position { topic_id: Some(Default::default()), offset: 0, leader_epoch: None };
         for session in [
