@@ -3,7 +3,6 @@
 use std::{io::IsTerminal, num::NonZeroUsize, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
-use futures_util::FutureExt;
 use indicatif::{DecimalBytes, ProgressBar};
 use serde_json::json;
 use tidemark_client::wire::{
@@ -131,19 +130,19 @@ pub(crate) struct Restore {
 
 impl BackupCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
-        connect::run(match self {
-            Self::List(place) => return list(&place),
-            Self::Verify(choice) => return verify(&choice),
-            Self::Create(create) => create.run().boxed_local(),
-            Self::Restore(restore) => restore.run().boxed_local(),
-            Self::Confirm { json, bootstrap } => Box::pin(async move {
+        match self {
+            Self::List(place) => list(&place),
+            Self::Verify(choice) => verify(&choice),
+            Self::Create(create) => connect::run(create.run()),
+            Self::Restore(restore) => connect::run(restore.run()),
+            Self::Confirm { json, bootstrap } => connect::run(async move {
                 let admin = bootstrap.client().await?.admin();
                 let topics = admin.list_topics().await?;
                 backup::confirm(&admin).await?;
                 note_risks(&|name| topics.iter().any(|topic| topic.name == name));
                 Ok(output::result(json, &json!({"confirmed": true}), "retention is in force")?)
             }),
-        })
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use tidemark_client::{Client, ClientConfig, ClientError};
 pub(crate) use tidemark_operations::{BROKER_TIMEOUT, topic::all_topics};
 use tokio::time::timeout;
 
-use crate::{address, client_file::ClientFile, failure::Failure, logging, output, runtime::block_on};
+use crate::{address, client_file::ClientFile, failure::Failure, logging, output};
 
 /// The options that select a cluster.
 #[derive(Debug, Clone, Args)]
@@ -112,7 +112,7 @@ pub(crate) fn run<T>(command: impl Future<Output = Result<T, Failure>>) -> Resul
         .enable_all()
         .build()
         .map_err(|cause| Failure::new(format!("cannot start threads: {cause}")))?;
-    let result = block_on(&runtime, command);
+    let result = runtime.block_on(command);
     // A normal shutdown would wait forever for a thread that is blocked on stdin.
     runtime.shutdown_background();
     result

@@ -35,7 +35,6 @@ mod queue;
 mod quota;
 mod report;
 mod route;
-mod runtime;
 mod separator;
 mod server;
 mod signals;

@@ -1,5 +1,4 @@
-//! The `tidemark` program. Its commands are a library (`lib.rs`), because cargo can compile a library while the broker
-//! is still being optimised, whereas a binary has to wait.
+//! The `tidemark` program. Its commands are a library (`lib.rs`), so that tests can assemble brokers.
 
 fn main() -> std::process::ExitCode {
     tidemark::run()

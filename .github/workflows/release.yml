@@ -12,7 +12,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     env:
-      # src/code_order.ld lists the symbols of this compiler. Run `tests/deploy/run release` before you change it.
+      # Run `tests/deploy/run release` before you change the compiler.
       RUSTUP_TOOLCHAIN: 1.95.0
     steps:
       - uses: actions/checkout@v4

@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::future::BoxFuture;
 use tidemark_system::{Environment, States};
 use tokio::time::Instant;
 
@@ -44,13 +43,11 @@ impl Client {
         Self::over(&Arc::new(Cluster::new(config))).await
     }
 
-    fn over(cluster: &Arc<Cluster>) -> BoxFuture<'_, Result<Self, ClientError>> {
-        Box::pin(async move {
-            match cluster.describe(Some(&[])).await {
-                Ok(_) => Ok(Self { cluster: Arc::clone(cluster), states: Arc::default() }),
-                Err(error) => Err(mismatch::explain(error, &cluster.config).await),
-            }
-        })
+    async fn over(cluster: &Arc<Cluster>) -> Result<Self, ClientError> {
+        match cluster.describe(Some(&[])).await {
+            Ok(_) => Ok(Self { cluster: Arc::clone(cluster), states: Arc::default() }),
+            Err(error) => Err(mismatch::explain(error, &cluster.config).await),
+        }
     }
 
     /// Returns a client with the same settings that shares no connection with this one. It connects when it is first used.

@@ -1,7 +1,7 @@
 //! The metadata cache: brokers, topics and leaders. `pool` holds the connections.
 //!
-//! The slow paths return boxed futures. Nearly every request awaits them, and the compiler would otherwise copy their
-//! code into each calling crate and their state into each request.
+//! The slow paths return boxed futures. Nearly every request awaits them, and would otherwise carry the state of a
+//! handshake and a login.
 
 mod metadata;
 mod pool;

@@ -162,18 +162,13 @@ impl CompactedTable {
     ///
     /// # Errors
     /// A request failed. The changes may still have been committed.
-    pub fn try_update<'a>(
-        &'a self,
-        decide: &'a mut (dyn FnMut(&Rows) -> RowChanges + Send),
-    ) -> BoxFuture<'a, Result<bool, ReadError>> {
-        Box::pin(async move {
-            let mut position = self.position.lock().await;
-            let changes = decide(&self.rows());
-            if changes.is_empty() || self.append(&mut position, changes).await? {
-                return Ok(true);
-            }
-            self.read_to_end(&mut position).await.map(|()| false)
-        })
+    pub async fn try_update(&self, decide: &mut (dyn FnMut(&Rows) -> RowChanges + Send)) -> Result<bool, ReadError> {
+        let mut position = self.position.lock().await;
+        let changes = decide(&self.rows());
+        if changes.is_empty() || self.append(&mut position, changes).await? {
+            return Ok(true);
+        }
+        self.read_to_end(&mut position).await.map(|()| false)
     }
 
     /// Returns false if the partition does not end at the position.

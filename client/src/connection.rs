@@ -21,7 +21,6 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
-use futures_util::future::BoxFuture;
 use kafka_protocol::{
     messages::{ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest},
     protocol::{Message, StrBytes},
@@ -69,9 +68,6 @@ struct Shared {
     own_versions: OnceLock<OwnVersions>,
     state: Arc<State>,
 }
-
-/// The body of a pending response. The future is boxed so that it is compiled once for all request types.
-type ResponseBody<'a> = BoxFuture<'a, Result<Bytes, ClientError>>;
 
 /// Whether a request has a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -130,40 +126,30 @@ impl Connection {
     /// A step makes no progress for the connect timeout, the peer is not a broker, or a certificate or the login is
     /// rejected.
     pub async fn open(address: &str, stream: Box<dyn Stream>, config: &ClientConfig) -> Result<Self, ClientError> {
-        Self::boxed_open(address, stream, config).await
-    }
-
-    fn boxed_open<'a>(
-        address: &'a str,
-        stream: Box<dyn Stream>,
-        config: &'a ClientConfig,
-    ) -> BoxFuture<'a, Result<Self, ClientError>> {
-        Box::pin(async move {
-            let state = Arc::new(State::new(Arc::new(Progress::new(config.connector.hidden_bytes.clone()))));
-            let stream = Box::new(WatchedStream { stream, progress: Arc::clone(&state.progress) });
-            let stream = encrypt(address, stream, config, &state).await?;
-            let (requests, outgoing) = mpsc::channel(config.in_flight_max.max(1));
-            tasks::spawn(task::run(address.into(), stream, outgoing, config.response_bytes_max, Arc::clone(&state)));
-            let mut shared = Shared {
-                address: address.into(),
-                client_id: config.client_id.clone(),
-                request_timeout: config.connect_timeout,
-                in_flight: Arc::new(Semaphore::new(config.in_flight_max.max(1))),
-                requests,
-                versions: HashMap::new(),
-                own_versions: OnceLock::new(),
-                state,
-            };
-            shared.versions = shared.negotiate().await.map_err(|error| match shared.state.closure().cloned() {
-                Some(closure) if matches!(error, ClientError::Disconnected { .. }) => setup_error(address, closure),
-                _ => error,
-            })?;
-            if let Some(login) = config.security().login() {
-                shared.log_in(login).await?;
-            }
-            shared.request_timeout = config.request_timeout;
-            Ok(Self(Arc::new(shared)))
-        })
+        let state = Arc::new(State::new(Arc::new(Progress::new(config.connector.hidden_bytes.clone()))));
+        let stream = Box::new(WatchedStream { stream, progress: Arc::clone(&state.progress) });
+        let stream = encrypt(address, stream, config, &state).await?;
+        let (requests, outgoing) = mpsc::channel(config.in_flight_max.max(1));
+        tasks::spawn(task::run(address.into(), stream, outgoing, config.response_bytes_max, Arc::clone(&state)));
+        let mut shared = Shared {
+            address: address.into(),
+            client_id: config.client_id.clone(),
+            request_timeout: config.connect_timeout,
+            in_flight: Arc::new(Semaphore::new(config.in_flight_max.max(1))),
+            requests,
+            versions: HashMap::new(),
+            own_versions: OnceLock::new(),
+            state,
+        };
+        shared.versions = shared.negotiate().await.map_err(|error| match shared.state.closure().cloned() {
+            Some(closure) if matches!(error, ClientError::Disconnected { .. }) => setup_error(address, closure),
+            _ => error,
+        })?;
+        if let Some(login) = config.security().login() {
+            shared.log_in(login).await?;
+        }
+        shared.request_timeout = config.request_timeout;
+        Ok(Self(Arc::new(shared)))
     }
 
     /// Sends a request and waits for its response. `build` receives the negotiated version.
@@ -360,21 +346,24 @@ impl Shared {
         version: i16,
         request: &C,
         wait_max: Duration,
-    ) -> Result<ResponseBody<'_>, ClientError> {
+    ) -> Result<impl Future<Output = Result<Bytes, ClientError>> + use<'_, C>, ClientError> {
         let frame = encode_request(&self.client_id, version, request).map_err(ClientError::Invalid)?;
         Ok(self.transmit_frame(C::NAME, frame, wait_max))
     }
 
-    fn transmit_frame(&self, api: &'static str, frame: BytesMut, wait_max: Duration) -> ResponseBody<'_> {
-        Box::pin(async move {
-            let exchange = async {
-                let permit = Arc::clone(&self.in_flight).acquire_owned().await.map_err(|_| self.lost())?;
-                let replied = self.enqueue(frame, Reply::Frame, permit)?;
-                replied.await.map_err(|_| self.lost())
-            };
-            let body = self.state.progress.within(wait_max, &self.state.throttle, exchange).await;
-            body.unwrap_or_else(|| Err(self.late(api, wait_max)))
-        })
+    async fn transmit_frame(
+        &self,
+        api: &'static str,
+        frame: BytesMut,
+        wait_max: Duration,
+    ) -> Result<Bytes, ClientError> {
+        let exchange = async {
+            let permit = Arc::clone(&self.in_flight).acquire_owned().await.map_err(|_| self.lost())?;
+            let replied = self.enqueue(frame, Reply::Frame, permit)?;
+            replied.await.map_err(|_| self.lost())
+        };
+        let body = self.state.progress.within(wait_max, &self.state.throttle, exchange).await;
+        body.unwrap_or_else(|| Err(self.late(api, wait_max)))
     }
 
     /// The queue has one slot per permit, so it is never full.

@@ -2,7 +2,6 @@
 
 use std::{future::Future, time::Duration};
 
-use futures_util::future::BoxFuture;
 use kafka_protocol::messages::DescribeClusterRequest;
 
 use crate::{
@@ -84,17 +83,15 @@ pub(crate) async fn version_served<C: Call>(connection: &Connection) -> Result<i
     version.filter(|(first, last)| first <= last).map(|(_, last)| last).ok_or_else(unsupported)
 }
 
-fn ask_versions(connection: &Connection) -> BoxFuture<'_, Result<OwnVersions, ClientError>> {
-    Box::pin(async move {
-        let ask = |version| {
-            let request = DescribeClusterRequest::default().with_unknown_tagged_field(mirror::TAG, bytes::Bytes::new());
-            if version >= ENDPOINT_TYPE_SINCE { request.with_endpoint_type(BROKERS) } else { request }
-        };
-        let response = match connection.call(ask).await {
-            // The broker is too old for DescribeCluster.
-            Err(ClientError::UnsupportedVersion { .. }) => return Ok(Vec::new()),
-            response => response?,
-        };
-        Ok(response.unknown_tagged_fields.get(&mirror::TAG).map(|bytes| mirror::decode(bytes)).unwrap_or_default())
-    })
+async fn ask_versions(connection: &Connection) -> Result<OwnVersions, ClientError> {
+    let ask = |version| {
+        let request = DescribeClusterRequest::default().with_unknown_tagged_field(mirror::TAG, bytes::Bytes::new());
+        if version >= ENDPOINT_TYPE_SINCE { request.with_endpoint_type(BROKERS) } else { request }
+    };
+    let response = match connection.call(ask).await {
+        // The broker is too old for DescribeCluster.
+        Err(ClientError::UnsupportedVersion { .. }) => return Ok(Vec::new()),
+        response => response?,
+    };
+    Ok(response.unknown_tagged_fields.get(&mirror::TAG).map(|bytes| mirror::decode(bytes)).unwrap_or_default())
 }

@@ -11,6 +11,5 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    // With a boxed future, tokio's task code is compiled once for each type of output.
-    tokio::spawn(futures_util::FutureExt::boxed(future))
+    tokio::spawn(future)
 }

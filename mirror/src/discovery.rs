@@ -7,7 +7,6 @@ use tidemark_client::{
     admin::{MirroredTopic, TopicListing},
     wire::copy_history::prefix_of_state_topic,
 };
-use tidemark_system::SharedSort;
 use tokio::time::Instant;
 
 use crate::{lookup::exact_copies, selection::Selection};
@@ -27,7 +26,7 @@ impl Listing {
         let mut topics = source.list_topics().await?;
         // The copy of a state topic would pass for the state of the copies beside it.
         topics.retain(|topic| !topic.internal && prefix_of_state_topic(&topic.name).is_none());
-        topics.shared_sort_by(|one, other| one.name.cmp(&other.name));
+        topics.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(Self { topics, took: begun.elapsed() })
     }
 

@@ -7,7 +7,6 @@ use tidemark_client::{
     Admin, Client, ClientError,
     admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource},
 };
-use tidemark_system::SharedSort;
 
 use crate::permission::{PermissionContext, Side, is_denied};
 
@@ -51,7 +50,7 @@ impl TopicSettings {
             Self::describe(&client.admin(), topic).await.requires(side, "DescribeConfigs", topic)?;
         let is_used = |name: &str| [CLEANUP_POLICY, MAX_MESSAGE_BYTES, HOLD, HOLD_BYTES].contains(&name);
         entries.retain(|entry| entry.source == ConfigSource::Topic || is_used(&entry.name));
-        entries.shared_sort_by(|one, other| one.name.cmp(&other.name));
+        entries.sort_by(|one, other| one.name.cmp(&other.name));
         entries.shrink_to_fit();
         Ok(Self(entries))
     }

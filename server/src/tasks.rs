@@ -6,7 +6,7 @@ use std::{
     process,
 };
 
-use futures_util::{FutureExt, future::BoxFuture};
+use futures_util::FutureExt;
 use tokio::task::JoinHandle;
 
 /// The exit code after a panic in a vital task.
@@ -84,30 +84,23 @@ impl TaskKind {
 }
 
 /// Starts a task of the given kind.
+#[allow(clippy::disallowed_methods, reason = "this wraps the call that the rest of the crate must not make")]
 pub fn spawn<F>(kind: TaskKind, future: F) -> JoinHandle<F::Output>
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    spawn_boxed(kind, Box::pin(future))
-}
-
-/// The future is boxed so that tokio's task code is compiled once per output type instead of once per caller.
-#[allow(clippy::disallowed_methods, reason = "this wraps the call that the rest of the crate must not make")]
-fn spawn_boxed<T: Send + 'static>(kind: TaskKind, future: BoxFuture<'static, T>) -> JoinHandle<T> {
-    tokio::spawn(async move {
-        // Catch the panic itself. A drop guard would also fire for healthy tasks when a failing test drops its runtime.
-        match AssertUnwindSafe(future).catch_unwind().await {
-            Ok(output) => output,
-            Err(panic) if !kind.is_vital() => resume_unwind(panic),
-            Err(_) => {
-                eprintln!(
-                    "tidemark: task {kind:?} panicked; exiting so that a supervisor can restart it (exit code {EXIT_PANIC})"
-                );
-                process::exit(EXIT_PANIC)
-            }
+    // Catch the panic itself. A drop guard would also fire for healthy tasks when a failing test drops its runtime.
+    tokio::spawn(AssertUnwindSafe(future).catch_unwind().map(move |ended| match ended {
+        Ok(output) => output,
+        Err(panic) if !kind.is_vital() => resume_unwind(panic),
+        Err(_) => {
+            eprintln!(
+                "tidemark: task {kind:?} panicked; exiting so that a supervisor can restart it (exit code {EXIT_PANIC})"
+            );
+            process::exit(EXIT_PANIC)
         }
-    })
+    }))
 }
 
 #[cfg(test)]

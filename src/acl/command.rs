@@ -3,7 +3,6 @@
 use clap::{Args, Subcommand};
 use serde_json::Value;
 use tidemark_client::admin::{Acl, AclFilter, AclPermission, PatternType, ResourceType};
-use tidemark_system::SharedSort;
 
 use super::rule::{CLUSTER_NAME, Rule, spelling};
 use crate::{
@@ -177,7 +176,7 @@ impl List {
 }
 
 fn print(as_json: bool, mut acls: Vec<Acl>) -> Result<(), Failure> {
-    acls.shared_sort_by(|one, other| one.principal.cmp(&other.principal));
+    acls.sort_by(|one, other| one.principal.cmp(&other.principal));
     let rows = acls.into_iter().map(|acl| {
         let [permission, operation, resource, pattern] =
             [acl.permission.name(), acl.operation.name(), acl.resource_type.name(), acl.pattern.name()].map(spelling);

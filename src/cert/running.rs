@@ -1,7 +1,6 @@
 //! Builds the manifest for a cluster that already runs: its id, its brokers and their settings.
 
 use tidemark_client::{Admin, ClientConfig, admin::ConfigResource, cluster::Broker};
-use tidemark_system::SharedSort;
 
 use super::{
     Manifest, Node, aliases,
@@ -78,11 +77,11 @@ fn use_current_ports(node: &mut Node, (broker, protocol): (&Broker, &str), may_c
     for listener in endpoints.iter_mut().filter(|listener| listener.port == 0 && listener.protocol == protocol) {
         listener.port = broker.port.try_into().unwrap_or(NO_PORT);
     }
-    endpoints.shared_sort_by_key(|listener| !listener.host.eq_ignore_ascii_case(&broker.host));
+    endpoints.sort_by_key(|listener| !listener.host.eq_ignore_ascii_case(&broker.host));
     let [ssl, sasl] = ["SSL", "SASL_SSL"].map(|name| endpoints.iter().find(|listener| listener.protocol == name));
     [node.ports.ssl, node.ports.sasl] = [ssl, sasl].map(|listener| listener.map_or(NO_PORT, |own| own.port));
     if let Some(listener) = ssl.or(sasl).filter(|_| may_choose_host) {
-        node.hosts.shared_sort_by_key(|host| !host.eq_ignore_ascii_case(&listener.host));
+        node.hosts.sort_by_key(|host| !host.eq_ignore_ascii_case(&listener.host));
     }
 }
 

@@ -9,7 +9,6 @@ use clap::Args;
 use serde::Serialize;
 use serde_json::json;
 use tidemark_properties::{placeholders::read_file, shown_path};
-use tidemark_system::SharedSort;
 use tidemark_tls::{Password, Store, StoreError};
 use x509_parser::{certificate::X509Certificate, extensions::GeneralName, parse_x509_certificate};
 
@@ -103,7 +102,7 @@ fn files(dir: &Path, with_folders: bool) -> Result<Vec<PathBuf>, Failure> {
             found.push(path);
         }
     }
-    found.shared_sort();
+    found.sort();
     Ok(found)
 }
 

@@ -10,7 +10,7 @@ use tidemark_client::{
 };
 use tokio::runtime::{Builder, Runtime};
 
-use crate::{connect::Bootstrap, failure::Failure, output, runtime::block_on};
+use crate::{connect::Bootstrap, failure::Failure, output};
 
 pub(super) const RESPONSE_WAIT: Duration = Duration::from_secs(90);
 const PAGE_SIZE: usize = 5000;
@@ -37,7 +37,7 @@ pub(super) type Path<'a> = [&'a str; 3];
 impl Access {
     pub(super) fn connect(&self) -> Result<Registry, Failure> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let admin = block_on(&runtime, self.bootstrap.client())?.admin();
+        let admin = runtime.block_on(self.bootstrap.client())?.admin();
         Ok(Registry { runtime, admin, json: self.json })
     }
 }
@@ -79,7 +79,7 @@ impl Registry {
         let parameters = parameters.iter().filter_map(|(name, value)| Some(Parameter::new(name, (*value)?))).collect();
         let request =
             ManageDevicesRequest { method: method.to_owned(), resource, tenant, device, parameters, body: body.into() };
-        Ok(block_on(&self.runtime, self.admin.manage_devices(&request, wait))?)
+        Ok(self.runtime.block_on(self.admin.manage_devices(&request, wait))?)
     }
 
     pub fn call(
@@ -94,7 +94,8 @@ impl Registry {
     }
 
     pub fn lacks_password(&self, user: &str) -> bool {
-        block_on(&self.runtime, self.admin.describe_scram_credentials())
+        self.runtime
+            .block_on(self.admin.describe_scram_credentials())
             .is_ok_and(|all| all.iter().all(|one| one.user != user))
     }
 

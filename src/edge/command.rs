@@ -1,7 +1,6 @@
 //! The subcommands of `tidemark edge`, and the options that all of them have.
 
 use clap::{Args, Subcommand};
-use futures_util::FutureExt;
 use tidemark_link::{Change, Operator, Overview};
 
 use super::{
@@ -69,18 +68,18 @@ pub(crate) struct AnyEdge {
 
 impl EdgeCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
-        connect::run(match self {
-            Self::Invite(invite) => invite.run().boxed_local(),
-            Self::List(options) => list::list(options).boxed_local(),
-            Self::Admit(admit) => admit.run().boxed_local(),
-            Self::Status(edge) => list::status(edge).boxed_local(),
-            Self::Forward(forward) => forward.run().boxed_local(),
-            Self::Service(service) => service.run().boxed_local(),
-            Self::Set(set) => set.run().boxed_local(),
-            Self::Rotate(edge) => change::rotate(edge).boxed_local(),
-            Self::Revoke(edge) => change::revoke(edge).boxed_local(),
-            Self::Remove(edge) => change::remove(edge).boxed_local(),
-        })
+        match self {
+            Self::Invite(invite) => connect::run(invite.run()),
+            Self::List(options) => connect::run(list::list(options)),
+            Self::Admit(admit) => connect::run(admit.run()),
+            Self::Status(edge) => connect::run(list::status(edge)),
+            Self::Forward(forward) => connect::run(forward.run()),
+            Self::Service(service) => connect::run(service.run()),
+            Self::Set(set) => connect::run(set.run()),
+            Self::Rotate(edge) => connect::run(change::rotate(edge)),
+            Self::Revoke(edge) => connect::run(change::revoke(edge)),
+            Self::Remove(edge) => connect::run(change::remove(edge)),
+        }
     }
 }
 

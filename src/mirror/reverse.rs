@@ -14,9 +14,7 @@ use super::{
 use crate::{
     failure::Failure,
     logging::{self, LogFormat},
-    output,
-    runtime::block_on,
-    signals,
+    output, signals,
 };
 
 const EXAMPLES: &str = "\
@@ -63,7 +61,7 @@ pub(crate) struct Reverse {
 impl Reverse {
     pub(super) fn run(self) -> Result<(), Failure> {
         logging::for_server(&self.log, LogFormat::default())?;
-        block_on(&tokio::runtime::Builder::new_current_thread().enable_all().build()?, self.prepare_and_mirror())
+        tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(self.prepare_and_mirror())
     }
 
     async fn prepare_and_mirror(self) -> Result<(), Failure> {

@@ -17,7 +17,6 @@ use crate::{
     failure::Failure,
     filter_options::{FilterOptions, copy_filter},
     logging::{self, LogFormat},
-    runtime::block_on,
     signals,
 };
 
@@ -98,7 +97,7 @@ impl Run {
             .enable_all()
             .build()
             .map_err(|cause| Failure::new(format!("cannot start threads: {cause}")))?;
-        block_on(&runtime, self.mirror())
+        runtime.block_on(self.mirror())
     }
 
     async fn mirror(self) -> Result<(), Failure> {

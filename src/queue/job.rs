@@ -7,8 +7,10 @@ use std::{
     process::{ExitStatus, Stdio},
 };
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::{
+    event::{PollFd, PollFlags, Timespec, poll},
+    process::{Pid, Signal, kill_process_group},
+};
 use tidemark_client::queue::QueueRecord;
 use tokio::{
     io::AsyncWriteExt,

@@ -12,7 +12,6 @@ use crate::{
     failure::Failure,
     key_value::key_value,
     logging::{self, LogFormat},
-    runtime::block_on,
     signals,
 };
 
@@ -156,7 +155,7 @@ impl Server {
         let loggers = logging::for_server(&self.log, self.log_format)?;
         let runtime = runtime()?;
         // A failed start leaves tasks behind. The end of their timers would make them panic, which would hide the error.
-        block_on(&runtime, self.serve(loggers)).inspect_err(|_| std::mem::forget(runtime))
+        runtime.block_on(self.serve(loggers)).inspect_err(|_| std::mem::forget(runtime))
     }
 
     async fn serve(self, loggers: Loggers) -> Result<(), Failure> {

@@ -21,7 +21,6 @@ use crate::{
     failure::Failure,
     key_value::key_value,
     logging::{self, LogFormat},
-    runtime::block_on,
     signals,
 };
 
@@ -74,7 +73,7 @@ pub(crate) struct StandaloneBridge {
 impl StandaloneBridge {
     pub(crate) fn run(self) -> Result<(), Failure> {
         logging::for_server(&self.log, self.log_format)?;
-        block_on(&runtime()?, self.serve())
+        runtime()?.block_on(self.serve())
     }
 
     async fn serve(self) -> Result<(), Failure> {

@@ -6,7 +6,6 @@ use std::{
     time::Duration,
 };
 
-use tidemark_system::SharedSort;
 use tokio::time::Instant;
 
 use super::guard::Exchange;
@@ -55,7 +54,7 @@ impl Occupancy {
                 .iter()
                 .filter_map(|connection| Some((connection.upgrade()?.idle_since()?, connection.clone())));
             self.idle = idle.filter(|(since, _)| since.elapsed() >= IDLE_MIN).collect();
-            self.idle.shared_sort_by_key(|(since, _)| Reverse(*since));
+            self.idle.sort_by_key(|(since, _)| Reverse(*since));
             self.passed_at = Some(Instant::now());
         }
     }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use axum::{http::Method, response::Response};
-use futures_util::future::BoxFuture;
 
 use super::{
     call::{Call, JSON, V2_JSON},
@@ -15,8 +14,6 @@ use crate::{
     bridge::route::{BoxedHandler, Route},
     http::schema::{integer, object, string},
 };
-
-type Handler = Arc<dyn Fn(Call) -> BoxFuture<'static, Result<Response, RestError>> + Send + Sync>;
 
 pub(crate) fn routes() -> Vec<Route> {
     let modules = [
@@ -40,10 +37,7 @@ pub(super) fn route<F>(
 where
     F: Future<Output = Result<Response, RestError>> + Send + 'static,
 {
-    boxed_route(method, path, id, Arc::new(move |call| Box::pin(handler(call))))
-}
-
-fn boxed_route(method: Method, path: &'static str, id: &str, handler: Handler) -> Route {
+    let handler = Arc::new(handler);
     let is_v3 = path.starts_with("/v3/");
     let handler: BoxedHandler = Arc::new(move |request, bridge| {
         let handler = Arc::clone(&handler);

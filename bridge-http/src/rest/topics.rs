@@ -11,7 +11,6 @@ use tidemark_client::{
     admin::{ConfigResource, CreatedTopic, NewTopic, OffsetSpec},
     cluster::{PartitionMetadata, TopicMetadata},
 };
-use tidemark_system::SharedSort;
 
 use super::{
     call::{Call, V2_JSON, json_response, only, parse},
@@ -111,7 +110,7 @@ fn partition_json(partition: &PartitionMetadata) -> Value {
 pub(super) async fn names(client: &Client) -> Result<Vec<String>, RestError> {
     let topics = client.admin().list_topics().await?;
     let mut names: Vec<_> = topics.into_iter().filter(|topic| !topic.internal).map(|topic| topic.name).collect();
-    names.shared_sort();
+    names.sort();
     Ok(names)
 }
 

@@ -97,18 +97,7 @@ pub async fn serve_on(
     metrics_page: MetricsPage,
     shutdown: impl Future<Output = ()>,
 ) -> io::Result<()> {
-    // The server is compiled once, and not for each type of `shutdown`.
-    let (stop, mut stopped) = watch::channel(false);
-    let stopped = Box::pin(async move { drop(stopped.changed().await) });
-    let stop = async move {
-        shutdown.await;
-        drop(stop);
-    };
-    futures_util::future::join(
-        stop,
-        serve_embedded(Embedding { host, ..Embedding::default() }, listener, client, config, metrics_page, stopped),
-    )
-    .await;
+    accept_all(Embedding { host, ..Embedding::default() }, listener, client, config, metrics_page, shutdown).await;
     Ok(())
 }
 
@@ -130,8 +119,9 @@ async fn accept_all(
     client: Client,
     config: BridgeConfig,
     metrics_page: MetricsPage,
-    mut shutdown: BoxFuture<'static, ()>,
+    shutdown: impl Future<Output = ()>,
 ) {
+    let mut shutdown = std::pin::pin!(shutdown);
     let (stop, stopping) = watch::channel(false);
     let bridge = Bridge::new(client, config.with_earlier_names(), embedding, metrics_page, stopping);
     let routes = router::router(bridge.clone());

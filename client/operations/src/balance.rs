@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 
 use tidemark_client::wire::own_topics::OwnTopic;
-use tidemark_system::SharedSort;
 
 use crate::health::ClusterState;
 
@@ -172,7 +171,7 @@ impl Plan {
     }
 
     fn sorted(mut self) -> Self {
-        self.partitions.shared_sort_by_key(|one| (one.topic_number, one.partition));
+        self.partitions.sort_by_key(|one| (one.topic_number, one.partition));
         self
     }
 
@@ -210,7 +209,7 @@ impl Plan {
     }
 
     fn move_replicas(&mut self, goals: usize) {
-        self.partitions.shared_sort_by_key(|one| one.bytes);
+        self.partitions.sort_by_key(|one| one.bytes);
         self.count(usize::MAX);
         self.until_stable(&|plan, index| {
             let one = &plan.partitions[index];

@@ -21,7 +21,7 @@ pub enum OperationError {
 
 pub(crate) type Result<T = (), E = OperationError> = std::result::Result<T, E>;
 
-/// Public operations return this, so that their callers do not compile them again.
+/// The result of the released operations. New ones are `async fn`.
 pub(crate) type Pending<'a, T> = BoxFuture<'a, Result<T>>;
 
 pub(crate) fn refused(cause: String, next: &str) -> OperationError {

@@ -1,11 +1,9 @@
 //! Lists, creates and deletes ACLs.
 
-use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, create_acls_request::AclCreation,
     delete_acls_request::DeleteAclsFilter,
 };
-use tidemark_system::SharedSort;
 
 use super::{
     Acl, AclFilter, AclOperation, AclPermission, Admin, PatternType, ResourceType, admin::left_out, outcome, text,
@@ -21,38 +19,30 @@ impl Admin {
     /// # Errors
     /// The cluster has no authorizer, the caller may not describe the cluster, or the request fails.
     pub async fn describe_acls(&self, filter: &AclFilter) -> Result<Vec<Acl>, ClientError> {
-        self.boxed_describe_acls(filter).await
-    }
-
-    fn boxed_describe_acls<'a>(&'a self, filter: &'a AclFilter) -> BoxFuture<'a, Result<Vec<Acl>, ClientError>> {
-        Box::pin(async move {
-            let filter = encode_filter(filter);
-            let request = DescribeAclsRequest::default()
-                .with_resource_type_filter(filter.resource_type_filter)
-                .with_resource_name_filter(filter.resource_name_filter)
-                .with_pattern_type_filter(filter.pattern_type_filter)
-                .with_principal_filter(filter.principal_filter)
-                .with_host_filter(filter.host_filter)
-                .with_operation(filter.operation)
-                .with_permission_type(filter.permission_type);
-            let response = self.query(&request).await?;
-            let mut acls = Vec::new();
-            for resource in
-                outcome(response.error_code, response.error_message, response.resources).map_err(acl_error)?
-            {
-                acls.extend(resource.acls.iter().map(|acl| Acl {
-                    resource_type: ResourceType::from_code(resource.resource_type),
-                    name: resource.resource_name.to_string(),
-                    pattern: PatternType::from_code(resource.pattern_type),
-                    principal: acl.principal.to_string(),
-                    host: acl.host.to_string(),
-                    operation: AclOperation::from_code(acl.operation),
-                    permission: AclPermission::from_code(acl.permission_type),
-                }));
-            }
-            acls.shared_sort();
-            Ok(acls)
-        })
+        let filter = encode_filter(filter);
+        let request = DescribeAclsRequest::default()
+            .with_resource_type_filter(filter.resource_type_filter)
+            .with_resource_name_filter(filter.resource_name_filter)
+            .with_pattern_type_filter(filter.pattern_type_filter)
+            .with_principal_filter(filter.principal_filter)
+            .with_host_filter(filter.host_filter)
+            .with_operation(filter.operation)
+            .with_permission_type(filter.permission_type);
+        let response = self.query(&request).await?;
+        let mut acls = Vec::new();
+        for resource in outcome(response.error_code, response.error_message, response.resources).map_err(acl_error)? {
+            acls.extend(resource.acls.iter().map(|acl| Acl {
+                resource_type: ResourceType::from_code(resource.resource_type),
+                name: resource.resource_name.to_string(),
+                pattern: PatternType::from_code(resource.pattern_type),
+                principal: acl.principal.to_string(),
+                host: acl.host.to_string(),
+                operation: AclOperation::from_code(acl.operation),
+                permission: AclPermission::from_code(acl.permission_type),
+            }));
+        }
+        acls.sort();
+        Ok(acls)
     }
 
     /// Creates ACLs in one request. Creating an ACL that exists is not an error.
@@ -102,7 +92,7 @@ impl Admin {
                 });
             }
         }
-        deleted.shared_sort();
+        deleted.sort();
         deleted.dedup();
         Ok(deleted)
     }

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::join_all;
 use kafka_protocol::messages::{DescribeLogDirsRequest, describe_log_dirs_response::DescribeLogDirsResult};
-use tidemark_system::SharedSort;
 use tokio::time::timeout;
 
 use super::Admin;
@@ -67,18 +66,12 @@ impl Admin {
     /// # Errors
     /// The request failed.
     pub async fn describe_cluster(&self) -> Result<ClusterDescription, ClientError> {
-        self.boxed_describe_cluster().await
-    }
-
-    fn boxed_describe_cluster(&self) -> BoxFuture<'_, Result<ClusterDescription, ClientError>> {
-        Box::pin(async move {
-            // Metadata has the same information as DescribeCluster, and every broker supports it.
-            let response = self.with_retries(|| async { self.cluster().describe(Some(&[])).await }).await?;
-            let mut brokers = response.brokers;
-            brokers.shared_sort_by_key(|broker| broker.id);
-            let cluster_id = response.cluster_id.unwrap_or_default();
-            Ok(ClusterDescription { cluster_id, controller_id: response.controller, brokers })
-        })
+        // Metadata has the same information as DescribeCluster, and every broker supports it.
+        let response = self.with_retries(|| async { self.cluster().describe(Some(&[])).await }).await?;
+        let mut brokers = response.brokers;
+        brokers.sort_by_key(|broker| broker.id);
+        let cluster_id = response.cluster_id.unwrap_or_default();
+        Ok(ClusterDescription { cluster_id, controller_id: response.controller, brokers })
     }
 
     /// Describes the log directories of all live brokers concurrently. A broker that takes longer than `wait_max` times

@@ -1,6 +1,5 @@
 //! Reads and incrementally changes the configs of topics, brokers and groups.
 
-use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest,
     describe_configs_request::DescribeConfigsResource,
@@ -173,28 +172,25 @@ impl Admin {
         self.describe_config(&Target::group(group), None).await?.pop().map_or(Ok(Vec::new()), |(_, entries)| entries)
     }
 
-    fn describe_config<'a>(
-        &'a self,
-        resource: &'a Target,
-        names: Option<&'a [&'a str]>,
-    ) -> BoxFuture<'a, Result<Outcomes<Vec<ConfigEntry>>, ClientError>> {
-        Box::pin(async move {
-            let build = |_| {
-                let wanted = DescribeConfigsResource::default()
-                    .with_resource_type(resource.kind)
-                    .with_resource_name(text(&resource.name))
-                    .with_configuration_keys(names.map(|names| names.iter().map(|name| text(name)).collect()));
-                DescribeConfigsRequest::default().with_resources(vec![wanted])
-            };
-            let response = self
-                .with_retries(|| async { self.connection_for(&resource.served_as).await?.call(build).await })
-                .await?;
-            let responses = response.results.into_iter().map(|result| {
-                let entries = result.configs.into_iter().map(entry).collect();
-                (result.resource_name.to_string(), outcome(result.error_code, result.error_message, entries))
-            });
-            Ok(in_order(std::iter::once(resource.name.as_str()), responses.collect(), |_| resource.subject.clone()))
-        })
+    async fn describe_config(
+        &self,
+        resource: &Target,
+        names: Option<&[&str]>,
+    ) -> Result<Outcomes<Vec<ConfigEntry>>, ClientError> {
+        let build = |_| {
+            let wanted = DescribeConfigsResource::default()
+                .with_resource_type(resource.kind)
+                .with_resource_name(text(&resource.name))
+                .with_configuration_keys(names.map(|names| names.iter().map(|name| text(name)).collect()));
+            DescribeConfigsRequest::default().with_resources(vec![wanted])
+        };
+        let response =
+            self.with_retries(|| async { self.connection_for(&resource.served_as).await?.call(build).await }).await?;
+        let responses = response.results.into_iter().map(|result| {
+            let entries = result.configs.into_iter().map(entry).collect();
+            (result.resource_name.to_string(), outcome(result.error_code, result.error_message, entries))
+        });
+        Ok(in_order(std::iter::once(resource.name.as_str()), responses.collect(), |_| resource.subject.clone()))
     }
 
     /// Changes configs of one resource, all or none; others stay as they are.
@@ -234,29 +230,22 @@ impl Admin {
         self.alter(&target, &[ConfigChange { name: crate::wire::broker::CORDONED.to_owned(), op }], false).await
     }
 
-    fn alter<'a>(
-        &'a self,
-        resource: &'a Target,
-        changes: &'a [ConfigChange],
-        validate_only: bool,
-    ) -> BoxFuture<'a, Result<(), ClientError>> {
-        Box::pin(async move {
-            let build = |_| {
-                let wanted = AlterConfigsResource::default()
-                    .with_resource_type(resource.kind)
-                    .with_resource_name(text(&resource.name))
-                    .with_configs(changes.iter().map(alterable).collect());
-                IncrementalAlterConfigsRequest::default().with_resources(vec![wanted]).with_validate_only(validate_only)
-            };
-            let response = unless_done(self.cluster(), || self.connection_for(&resource.served_as), build).await?;
-            let responses = response
-                .responses
-                .into_iter()
-                .map(|result| (result.resource_name.to_string(), outcome(result.error_code, result.error_message, ())));
-            let outcomes =
-                in_order(std::iter::once(resource.name.as_str()), responses.collect(), |_| resource.subject.clone());
-            outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
-        })
+    async fn alter(&self, resource: &Target, changes: &[ConfigChange], validate_only: bool) -> Result<(), ClientError> {
+        let build = |_| {
+            let wanted = AlterConfigsResource::default()
+                .with_resource_type(resource.kind)
+                .with_resource_name(text(&resource.name))
+                .with_configs(changes.iter().map(alterable).collect());
+            IncrementalAlterConfigsRequest::default().with_resources(vec![wanted]).with_validate_only(validate_only)
+        };
+        let response = unless_done(self.cluster(), || self.connection_for(&resource.served_as), build).await?;
+        let responses = response
+            .responses
+            .into_iter()
+            .map(|result| (result.resource_name.to_string(), outcome(result.error_code, result.error_message, ())));
+        let outcomes =
+            in_order(std::iter::once(resource.name.as_str()), responses.collect(), |_| resource.subject.clone());
+        outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
     }
 
     /// Only a broker itself serves its own configs. Any broker serves the others.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::BoxFuture;
 use kafka_protocol::{
     messages::{
         OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetFetchResponse,
@@ -14,7 +13,6 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
-use tidemark_system::SharedSort;
 
 use super::{
     Admin, PartitionOutcomes,
@@ -150,77 +148,72 @@ impl Admin {
 
 /// Returns a group's committed offsets in some or all partitions, sorted. With `stable`, it waits for pending
 /// transactional commits.
-pub(crate) fn committed_offsets<'a>(
-    coordinator: &'a Coordinator,
-    group: &'a str,
-    partitions: Option<&'a [(String, i32)]>,
+pub(crate) async fn committed_offsets(
+    coordinator: &Coordinator,
+    group: &str,
+    partitions: Option<&[(String, i32)]>,
     stable: bool,
-) -> BoxFuture<'a, Result<Vec<CommittedOffset>, ClientError>> {
-    Box::pin(async move {
-        let build = |version| {
-            let request = OffsetFetchRequest::default().with_require_stable(stable && version >= STABLE_SINCE);
-            let topics =
-                partitions.map(|all| by_topic(all.iter().map(|(topic, index)| (topic.as_str(), *index))).into_iter());
-            match version {
-                GROUPS_SINCE.. => {
-                    let topic = |(name, indexes)| {
-                        OffsetFetchRequestTopics::default().with_name(topic_name(name)).with_partition_indexes(indexes)
-                    };
-                    let requested = OffsetFetchRequestGroup::default().with_group_id(group_id(group));
-                    request.with_groups(vec![requested.with_topics(topics.map(|all| all.map(topic).collect()))])
-                }
-                _ => {
-                    let topic = |(name, indexes)| {
-                        OffsetFetchRequestTopic::default().with_name(topic_name(name)).with_partition_indexes(indexes)
-                    };
-                    request.with_group_id(group_id(group)).with_topics(topics.map(|all| all.map(topic).collect()))
-                }
+) -> Result<Vec<CommittedOffset>, ClientError> {
+    let build = |version| {
+        let request = OffsetFetchRequest::default().with_require_stable(stable && version >= STABLE_SINCE);
+        let topics =
+            partitions.map(|all| by_topic(all.iter().map(|(topic, index)| (topic.as_str(), *index))).into_iter());
+        match version {
+            GROUPS_SINCE.. => {
+                let topic = |(name, indexes)| {
+                    OffsetFetchRequestTopics::default().with_name(topic_name(name)).with_partition_indexes(indexes)
+                };
+                let requested = OffsetFetchRequestGroup::default().with_group_id(group_id(group));
+                request.with_groups(vec![requested.with_topics(topics.map(|all| all.map(topic).collect()))])
             }
-        };
-        let mut offsets = coordinator.ask(RetryPolicy::Always, build, |_, response| committed(response)).await?;
-        offsets.shared_sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
-        Ok(offsets)
-    })
+            _ => {
+                let topic = |(name, indexes)| {
+                    OffsetFetchRequestTopic::default().with_name(topic_name(name)).with_partition_indexes(indexes)
+                };
+                request.with_group_id(group_id(group)).with_topics(topics.map(|all| all.map(topic).collect()))
+            }
+        }
+    };
+    let mut offsets = coordinator.ask(RetryPolicy::Always, build, |_, response| committed(response)).await?;
+    offsets.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
+    Ok(offsets)
 }
 
 /// Commits offsets as a member or as a non-member.
-pub(crate) fn commit_offsets<'a>(
-    coordinator: &'a Coordinator,
-    group: &'a str,
-    committer: &'a Committer,
-    offsets: &'a [CommittedOffset],
-) -> BoxFuture<'a, Result<PartitionOutcomes<()>, ClientError>> {
-    Box::pin(async move {
-        let build = |_| {
-            let topics = by_topic(offsets.iter().map(|offset| (offset.topic.as_str(), offset)));
-            let topics = topics.into_iter().map(|(topic, partitions)| {
-                let partitions = partitions.into_iter().map(|offset| {
-                    OffsetCommitRequestPartition::default()
-                        .with_partition_index(offset.partition)
-                        .with_committed_offset(offset.offset)
-                        .with_committed_leader_epoch(offset.leader_epoch.unwrap_or(-1))
-                        .with_committed_metadata(Some(text(&offset.metadata)))
-                });
-                OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions.collect())
+pub(crate) async fn commit_offsets(
+    coordinator: &Coordinator,
+    group: &str,
+    committer: &Committer,
+    offsets: &[CommittedOffset],
+) -> Result<PartitionOutcomes<()>, ClientError> {
+    let build = |_| {
+        let topics = by_topic(offsets.iter().map(|offset| (offset.topic.as_str(), offset)));
+        let topics = topics.into_iter().map(|(topic, partitions)| {
+            let partitions = partitions.into_iter().map(|offset| {
+                OffsetCommitRequestPartition::default()
+                    .with_partition_index(offset.partition)
+                    .with_committed_offset(offset.offset)
+                    .with_committed_leader_epoch(offset.leader_epoch.unwrap_or(-1))
+                    .with_committed_metadata(Some(text(&offset.metadata)))
             });
-            OffsetCommitRequest::default()
-                .with_group_id(group_id(group))
-                .with_generation_id_or_member_epoch(committer.generation)
-                .with_member_id(text(&committer.member_id))
-                .with_group_instance_id(committer.instance_id.as_deref().map(text))
-                .with_topics(topics.collect())
-        };
-        let responses = coordinator.ask(RetryPolicy::Always, build, |_, response| {
-            let topics = response.topics.iter().flat_map(|topic| {
-                let code = |one: &OffsetCommitResponsePartition| {
-                    ((topic.name.to_string(), one.partition_index), one.error_code)
-                };
-                topic.partitions.iter().map(code).collect::<Vec<_>>()
-            });
-            unless_moving(topics.collect())
+            OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions.collect())
         });
-        Ok(in_order(offsets.iter().map(|offset| (offset.topic.as_str(), offset.partition)), &responses.await?))
-    })
+        OffsetCommitRequest::default()
+            .with_group_id(group_id(group))
+            .with_generation_id_or_member_epoch(committer.generation)
+            .with_member_id(text(&committer.member_id))
+            .with_group_instance_id(committer.instance_id.as_deref().map(text))
+            .with_topics(topics.collect())
+    };
+    let responses = coordinator.ask(RetryPolicy::Always, build, |_, response| {
+        let topics = response.topics.iter().flat_map(|topic| {
+            let code =
+                |one: &OffsetCommitResponsePartition| ((topic.name.to_string(), one.partition_index), one.error_code);
+            topic.partitions.iter().map(code).collect::<Vec<_>>()
+        });
+        unless_moving(topics.collect())
+    });
+    Ok(in_order(offsets.iter().map(|offset| (offset.topic.as_str(), offset.partition)), &responses.await?))
 }
 
 /// Error codes by topic and partition.

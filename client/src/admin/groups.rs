@@ -1,12 +1,10 @@
 //! Lists, describes and deletes groups through their coordinators. `group_offsets` handles committed offsets.
 
-use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, GroupId, HeartbeatRequest,
     ListGroupsRequest, ListGroupsResponse, consumer_group_describe_response as consumers,
     describe_groups_response::{DescribedGroup, DescribedGroupMember},
 };
-use tidemark_system::SharedSort;
 
 use super::{
     Admin, Outcomes,
@@ -100,44 +98,35 @@ impl Admin {
         for broker in brokers {
             groups.extend(self.with_retries(|| self.groups_of(broker.id)).await?);
         }
-        groups.shared_sort_by(|one: &GroupListing, other| one.group.cmp(&other.group));
+        groups.sort_by(|one: &GroupListing, other| one.group.cmp(&other.group));
         Ok(groups)
     }
 
-    fn groups_of(&self, broker: i32) -> BoxFuture<'_, Result<Vec<GroupListing>, ClientError>> {
-        Box::pin(async move {
-            let connection = self.cluster().broker(broker).await?;
-            let response = connection.call(|_| ListGroupsRequest::default()).await?;
-            listed(response, broker)
-                .map_err(|error| ClientError::kafka(Subject::Named(format!("broker {broker}")), error))
-        })
+    async fn groups_of(&self, broker: i32) -> Result<Vec<GroupListing>, ClientError> {
+        let connection = self.cluster().broker(broker).await?;
+        let response = connection.call(|_| ListGroupsRequest::default()).await?;
+        listed(response, broker).map_err(|error| ClientError::kafka(Subject::Named(format!("broker {broker}")), error))
     }
 
     /// Describes groups of any type. An unknown group is GROUP_ID_NOT_FOUND (69), or has the state `Dead` on older
     /// brokers. The members of a streams group (KIP-1071) are not listed.
     pub async fn describe_groups(&self, groups: &[&str]) -> Outcomes<GroupDescription> {
-        self.boxed_describe_groups(groups).await
-    }
-
-    fn boxed_describe_groups<'a>(&'a self, groups: &'a [&'a str]) -> BoxFuture<'a, Outcomes<GroupDescription>> {
-        Box::pin(async move {
-            let mut outcomes = Vec::with_capacity(groups.len());
-            for group in groups {
-                let build = |_| DescribeGroupsRequest::default().with_groups(vec![group_id(group)]);
-                let described = self.of_group(group, RetryPolicy::Always, build, |coordinator, response| {
-                    let described = response.groups.into_iter().next().ok_or_else(left_out)?;
-                    outcome(described.error_code, described.error_message.clone(), describe(described, coordinator))
-                });
-                let described = match described.await {
-                    // Older versions report every group that is not a classic group as dead.
-                    Ok(dead) if dead.state == DEAD => self.describe_newer(group).await.unwrap_or(Ok(dead)),
-                    Err(error) if is_not_found(&error) => self.describe_newer(group).await.unwrap_or(Err(error)),
-                    described => described,
-                };
-                outcomes.push(((*group).to_owned(), described));
-            }
-            outcomes
-        })
+        let mut outcomes = Vec::with_capacity(groups.len());
+        for group in groups {
+            let build = |_| DescribeGroupsRequest::default().with_groups(vec![group_id(group)]);
+            let described = self.of_group(group, RetryPolicy::Always, build, |coordinator, response| {
+                let described = response.groups.into_iter().next().ok_or_else(left_out)?;
+                outcome(described.error_code, described.error_message.clone(), describe(described, coordinator))
+            });
+            let described = match described.await {
+                // Older versions report every group that is not a classic group as dead.
+                Ok(dead) if dead.state == DEAD => self.describe_newer(group).await.unwrap_or(Ok(dead)),
+                Err(error) if is_not_found(&error) => self.describe_newer(group).await.unwrap_or(Err(error)),
+                described => described,
+            };
+            outcomes.push(((*group).to_owned(), described));
+        }
+        outcomes
     }
 
     /// Describes a group of a type that DescribeGroups does not cover, or returns `None` if there is none.
@@ -225,7 +214,7 @@ fn listed(response: ListGroupsResponse, coordinator: i32) -> Result<Vec<GroupLis
 fn describe(group: DescribedGroup, coordinator: i32) -> GroupDescription {
     let is_consumer = group.protocol_type.as_str() == PROTOCOL_TYPE;
     let mut members: Vec<_> = group.members.into_iter().map(|member| describe_member(member, is_consumer)).collect();
-    members.shared_sort_by(|one, other| one.id.cmp(&other.id));
+    members.sort_by(|one, other| one.id.cmp(&other.id));
     GroupDescription {
         group: group.group_id.to_string(),
         state: group.group_state.to_string(),
@@ -238,7 +227,7 @@ fn describe(group: DescribedGroup, coordinator: i32) -> GroupDescription {
 
 fn describe_consumers(group: consumers::DescribedGroup, coordinator: i32) -> GroupDescription {
     let mut members: Vec<_> = group.members.into_iter().map(describe_consumer).collect();
-    members.shared_sort_by(|one, other| one.id.cmp(&other.id));
+    members.sort_by(|one, other| one.id.cmp(&other.id));
     GroupDescription {
         group: group.group_id.to_string(),
         state: group.group_state.to_string(),

@@ -1,7 +1,6 @@
 //! Claims, describes and promotes topics that are exact copies of another cluster's topics. Only Tidemark supports
 //! this. `mirror_link` sends their records.
 
-use futures_util::future::BoxFuture;
 use uuid::Uuid;
 
 use super::{
@@ -152,18 +151,9 @@ impl Admin {
     /// # Errors
     /// The request failed, with [`ClientError::UnsupportedVersion`] if the cluster does not support copies.
     pub async fn describe_mirrors(&self, topics: &[&str]) -> Result<Vec<MirroredTopic>, ClientError> {
-        self.boxed_describe_mirrors(topics).await
-    }
-
-    fn boxed_describe_mirrors<'a>(
-        &'a self,
-        topics: &'a [&'a str],
-    ) -> BoxFuture<'a, Result<Vec<MirroredTopic>, ClientError>> {
-        Box::pin(async move {
-            let build = || DescribeMirrorsRequest { topics: topics.iter().map(|name| named(name)).collect() };
-            let response = self.with_retries(|| async { call(&self.cluster().any().await?, &build()).await }).await?;
-            Ok(response.topics.into_iter().map(read).collect())
-        })
+        let build = || DescribeMirrorsRequest { topics: topics.iter().map(|name| named(name)).collect() };
+        let response = self.with_retries(|| async { call(&self.cluster().any().await?, &build()).await }).await?;
+        Ok(response.topics.into_iter().map(read).collect())
     }
 
     /// Makes a writable topic a read-only copy of `source`. Mirrors leave it alone until [`Self::end_reversal`].
@@ -231,18 +221,16 @@ impl Admin {
         }
     }
 
-    fn alter_mirrors(&self, topics: Vec<AlterMirror>) -> BoxFuture<'_, Result<Outcomes<MirroredTopic>, ClientError>> {
-        Box::pin(async move {
-            let request = AlterMirrorsRequest { topics, timeout_ms: self.timeout_ms() };
-            let response = call(&self.controller_connection().await?, &request).await?;
-            let outcomes = response.topics.into_iter().map(|topic| {
-                let message = topic.error_message.clone().map(Into::into);
-                let (name, error_code) = (topic.topic.clone(), topic.error_code);
-                let read = outcome(error_code, message, ()).map(|()| read(topic));
-                (name.clone(), read.map_err(|error| ClientError::kafka(Subject::Topic(name), error)))
-            });
-            Ok(outcomes.collect())
-        })
+    async fn alter_mirrors(&self, topics: Vec<AlterMirror>) -> Result<Outcomes<MirroredTopic>, ClientError> {
+        let request = AlterMirrorsRequest { topics, timeout_ms: self.timeout_ms() };
+        let response = call(&self.controller_connection().await?, &request).await?;
+        let outcomes = response.topics.into_iter().map(|topic| {
+            let message = topic.error_message.clone().map(Into::into);
+            let (name, error_code) = (topic.topic.clone(), topic.error_code);
+            let read = outcome(error_code, message, ()).map(|()| read(topic));
+            (name.clone(), read.map_err(|error| ClientError::kafka(Subject::Topic(name), error)))
+        });
+        Ok(outcomes.collect())
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     BrokerId, DeleteRecordsRequest, DeleteRecordsResponse, ListOffsetsRequest, ListOffsetsResponse,
     delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic},
@@ -120,48 +119,44 @@ impl Admin {
 }
 
 /// Looks up one offset of one partition.
-pub(crate) fn list_offset<'a>(
-    cluster: &'a Cluster,
-    topic: &'a str,
+pub(crate) async fn list_offset(
+    cluster: &Cluster,
+    topic: &str,
     partition: i32,
     spec: OffsetSpec,
     isolation: Isolation,
-) -> BoxFuture<'a, Result<ListedOffset, ClientError>> {
-    Box::pin(async move {
-        let mut listed = list_offsets(cluster, &[(topic, partition, spec)], isolation).await;
-        listed.pop().map_or_else(|| Err(missing(topic, partition)), |(_, _, listed)| listed)
-    })
+) -> Result<ListedOffset, ClientError> {
+    let mut listed = list_offsets(cluster, &[(topic, partition, spec)], isolation).await;
+    listed.pop().map_or_else(|| Err(missing(topic, partition)), |(_, _, listed)| listed)
 }
 
 /// Offsets of many partitions, each from its leader.
-pub(crate) fn list_offsets<'a>(
-    cluster: &'a Cluster,
-    partitions: &'a [(&'a str, i32, OffsetSpec)],
+pub(crate) async fn list_offsets(
+    cluster: &Cluster,
+    partitions: &[(&str, i32, OffsetSpec)],
     isolation: Isolation,
-) -> BoxFuture<'a, PartitionOutcomes<ListedOffset>> {
-    Box::pin(async move {
-        let topic = |name: &str, requested: &BTreeMap<i32, OffsetSpec>| {
-            let partition = |(&partition, spec): (&i32, &OffsetSpec)| {
-                ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(spec.code())
-            };
-            let partitions = requested.iter().map(partition).collect();
-            ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(partitions)
+) -> PartitionOutcomes<ListedOffset> {
+    let topic = |name: &str, requested: &BTreeMap<i32, OffsetSpec>| {
+        let partition = |(&partition, spec): (&i32, &OffsetSpec)| {
+            ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(spec.code())
         };
-        let build = |requested: &PartitionQueries<'_, OffsetSpec>| {
-            ListOffsetsRequest::default()
-                .with_replica_id(BrokerId(-1))
-                .with_isolation_level(i8::from(isolation == Isolation::ReadCommitted))
-                .with_topics(requested.iter().map(|(name, requested)| topic(name, requested)).collect())
-        };
-        let read = |response: ListOffsetsResponse| {
-            let results = response.topics.into_iter().flat_map(|topic| {
-                let name = topic.name.to_string();
-                topic.partitions.into_iter().map(move |partition| (name.clone(), listed(&partition)))
-            });
-            results.collect()
-        };
-        from_leaders(cluster, partitions, build, read).await
-    })
+        let partitions = requested.iter().map(partition).collect();
+        ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(partitions)
+    };
+    let build = |requested: &PartitionQueries<'_, OffsetSpec>| {
+        ListOffsetsRequest::default()
+            .with_replica_id(BrokerId(-1))
+            .with_isolation_level(i8::from(isolation == Isolation::ReadCommitted))
+            .with_topics(requested.iter().map(|(name, requested)| topic(name, requested)).collect())
+    };
+    let read = |response: ListOffsetsResponse| {
+        let results = response.topics.into_iter().flat_map(|topic| {
+            let name = topic.name.to_string();
+            topic.partitions.into_iter().map(move |partition| (name.clone(), listed(&partition)))
+        });
+        results.collect()
+    };
+    from_leaders(cluster, partitions, build, read).await
 }
 
 fn listed(partition: &ListOffsetsPartitionResponse) -> (i32, Result<ListedOffset, KafkaError>) {

@@ -1,13 +1,11 @@
 //! Describes and changes the metadata quorum, and unregisters brokers.
 
-use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     AddRaftVoterRequest, BrokerId, DescribeClusterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest,
     UnregisterBrokerRequest,
     describe_quorum_request::{PartitionData as RequestedPartition, TopicData as RequestedTopic},
     describe_quorum_response::{DescribeQuorumResponse, PartitionData, ReplicaState},
 };
-use tidemark_system::SharedSort;
 
 use uuid::Uuid;
 
@@ -98,7 +96,7 @@ impl Admin {
                 rack: broker.rack.map(|rack| rack.to_string()),
             })
             .collect();
-        fenced.shared_sort_by_key(|broker| broker.id);
+        fenced.sort_by_key(|broker| broker.id);
         Ok(fenced)
     }
 
@@ -138,16 +136,14 @@ impl Admin {
     }
 }
 
-fn query_quorum(connection: &Connection) -> BoxFuture<'_, Result<QuorumDescription, ClientError>> {
-    Box::pin(async move {
-        let build = |_| {
-            let topic = RequestedTopic::default()
-                .with_topic_name(topic_name(METADATA_TOPIC))
-                .with_partitions(vec![RequestedPartition::default()]);
-            DescribeQuorumRequest::default().with_topics(vec![topic])
-        };
-        read_quorum(connection.call(build).await?).map_err(|error| ClientError::kafka(Subject::Cluster, error))
-    })
+async fn query_quorum(connection: &Connection) -> Result<QuorumDescription, ClientError> {
+    let build = |_| {
+        let topic = RequestedTopic::default()
+            .with_topic_name(topic_name(METADATA_TOPIC))
+            .with_partitions(vec![RequestedPartition::default()]);
+        DescribeQuorumRequest::default().with_topics(vec![topic])
+    };
+    read_quorum(connection.call(build).await?).map_err(|error| ClientError::kafka(Subject::Cluster, error))
 }
 
 fn read_quorum(response: DescribeQuorumResponse) -> Result<QuorumDescription, KafkaError> {

@@ -9,7 +9,6 @@ use kafka_protocol::messages::{
     describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup,
     share_group_describe_response::{DescribedGroup, Member},
 };
-use tidemark_system::SharedSort;
 
 use super::{
     Admin, CommittedOffset, GroupDescription, GroupMember, PartitionOutcomes,
@@ -55,7 +54,7 @@ impl Admin {
         let mut offsets = described.await?;
         // A negative offset means that the group has not read the partition yet.
         offsets.retain(|known| known.offset >= 0);
-        offsets.shared_sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
+        offsets.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
         Ok(offsets)
     }
 
@@ -110,7 +109,7 @@ impl Admin {
 
 fn describe(group: DescribedGroup, coordinator: i32) -> GroupDescription {
     let mut members: Vec<_> = group.members.into_iter().map(describe_member).collect();
-    members.shared_sort_by(|one, other| one.id.cmp(&other.id));
+    members.sort_by(|one, other| one.id.cmp(&other.id));
     GroupDescription {
         group: group.group_id.to_string(),
         state: group.group_state.to_string(),

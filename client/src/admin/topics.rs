@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
     create_partitions_request::CreatePartitionsTopic,
@@ -10,7 +9,6 @@ use kafka_protocol::messages::{
     create_topics_response::CreatableTopicResult,
     delete_topics_request::DeleteTopicState,
 };
-use tidemark_system::SharedSort;
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -104,52 +102,40 @@ impl Admin {
         topics: &[NewTopic],
         validate_only: bool,
     ) -> Result<Outcomes<CreatedTopic>, ClientError> {
-        self.boxed_create_topics(topics, validate_only).await
-    }
-
-    fn boxed_create_topics<'a>(
-        &'a self,
-        topics: &'a [NewTopic],
-        validate_only: bool,
-    ) -> BoxFuture<'a, Result<Outcomes<CreatedTopic>, ClientError>> {
-        Box::pin(async move {
-            let ask = |names: Vec<String>| async move {
-                let open = topics.iter().filter(|topic| names.contains(&topic.name));
-                let build = |_| {
-                    CreateTopicsRequest::default()
-                        .with_topics(open.clone().map(creatable).collect())
-                        .with_timeout_ms(self.timeout_ms())
-                        .with_validate_only(validate_only)
-                };
-                let response = self.command(build).await?;
-                Ok(response.topics.into_iter().map(created).collect())
+        let ask = |names: Vec<String>| async move {
+            let open = topics.iter().filter(|topic| names.contains(&topic.name));
+            let build = |_| {
+                CreateTopicsRequest::default()
+                    .with_topics(open.clone().map(creatable).collect())
+                    .with_timeout_ms(self.timeout_ms())
+                    .with_validate_only(validate_only)
             };
-            let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
-            let responses = self.within_quota(&names, ask).await?;
-            if !validate_only {
-                let _ = timeout(KNOWN_WITHIN, self.until_known(&responses)).await;
-            }
-            names.iter().for_each(|name| self.cluster().invalidate(name));
-            Ok(in_order(names.into_iter(), responses, topic_subject))
-        })
+            let response = self.command(build).await?;
+            Ok(response.topics.into_iter().map(created).collect())
+        };
+        let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+        let responses = self.within_quota(&names, ask).await?;
+        if !validate_only {
+            let _ = timeout(KNOWN_WITHIN, self.until_known(&responses)).await;
+        }
+        names.iter().for_each(|name| self.cluster().invalidate(name));
+        Ok(in_order(names.into_iter(), responses, topic_subject))
     }
 
     /// The broker that answers lookups may lag behind the controller.
-    fn until_known<'a>(&'a self, responses: &'a Answers<CreatedTopic>) -> BoxFuture<'a, ()> {
+    async fn until_known(&self, responses: &Answers<CreatedTopic>) {
         let names: Vec<&str> = responses
             .iter()
             .filter(|(_, own)| own.as_ref().err().is_none_or(|error| error.code == KafkaError::TOPIC_ALREADY_EXISTS))
             .map(|(name, _)| name.as_str())
             .collect();
         let is_unknown = |error: &KafkaError| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION;
-        Box::pin(async move {
-            while !names.is_empty()
-                && let Ok(found) = self.cluster().describe(Some(&names)).await
-                && found.topics.iter().any(|(_, topic)| topic.as_ref().is_err_and(is_unknown))
-            {
-                sleep(POLL_INTERVAL).await;
-            }
-        })
+        while !names.is_empty()
+            && let Ok(found) = self.cluster().describe(Some(&names)).await
+            && found.topics.iter().any(|(_, topic)| topic.as_ref().is_err_and(is_unknown))
+        {
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Deletes topics by name.
@@ -157,35 +143,28 @@ impl Admin {
     /// # Errors
     /// The request failed. Each topic has its own result.
     pub async fn delete_topics(&self, topics: &[&str]) -> Result<Outcomes<()>, ClientError> {
-        self.boxed_delete_topics(topics).await
-    }
-
-    fn boxed_delete_topics<'a>(&'a self, topics: &'a [&'a str]) -> BoxFuture<'a, Result<Outcomes<()>, ClientError>> {
-        Box::pin(async move {
-            let ask = |names: Vec<String>| async move {
-                let build = |version| {
-                    let request = DeleteTopicsRequest::default().with_timeout_ms(self.timeout_ms());
-                    let names = names.iter().map(|name| topic_name(name));
-                    if version >= 6 {
-                        request
-                            .with_topics(names.map(|name| DeleteTopicState::default().with_name(Some(name))).collect())
-                    } else {
-                        request.with_topic_names(names.collect())
-                    }
-                };
-                let response = self.command(build).await?;
-                let deleted = response.responses.into_iter().map(|topic| {
-                    let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
-                    (name, outcome(topic.error_code, topic.error_message, ()))
-                });
-                Ok(deleted.collect())
+        let ask = |names: Vec<String>| async move {
+            let build = |version| {
+                let request = DeleteTopicsRequest::default().with_timeout_ms(self.timeout_ms());
+                let names = names.iter().map(|name| topic_name(name));
+                if version >= 6 {
+                    request.with_topics(names.map(|name| DeleteTopicState::default().with_name(Some(name))).collect())
+                } else {
+                    request.with_topic_names(names.collect())
+                }
             };
-            // Brokers reject a request that names a topic twice.
-            let once: BTreeSet<&str> = topics.iter().copied().collect();
-            let responses = self.within_quota(&Vec::from_iter(once), ask).await?;
-            topics.iter().for_each(|name| self.cluster().invalidate(name));
-            Ok(in_order(topics.iter().copied(), responses, topic_subject))
-        })
+            let response = self.command(build).await?;
+            let deleted = response.responses.into_iter().map(|topic| {
+                let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
+                (name, outcome(topic.error_code, topic.error_message, ()))
+            });
+            Ok(deleted.collect())
+        };
+        // Brokers reject a request that names a topic twice.
+        let once: BTreeSet<&str> = topics.iter().copied().collect();
+        let responses = self.within_quota(&Vec::from_iter(once), ask).await?;
+        topics.iter().for_each(|name| self.cluster().invalidate(name));
+        Ok(in_order(topics.iter().copied(), responses, topic_subject))
     }
 
     /// Lists all topics, including internal ones, sorted by name.
@@ -201,7 +180,7 @@ impl Admin {
             partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
         };
         let mut topics: Vec<_> = response.into_iter().filter_map(|(_, topic)| topic.ok().map(listing)).collect();
-        topics.shared_sort_by(|one, other| one.name.cmp(&other.name));
+        topics.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(topics)
     }
 
@@ -217,14 +196,9 @@ impl Admin {
         Ok(in_order(topics.iter().copied(), responses, topic_subject))
     }
 
-    fn described<'a>(
-        &'a self,
-        topics: Option<&'a [&'a str]>,
-    ) -> BoxFuture<'a, Result<Answers<TopicMetadata>, ClientError>> {
-        Box::pin(async move {
-            let response = self.with_retries(|| async { self.cluster().describe(topics).await }).await?;
-            Ok(response.topics)
-        })
+    async fn described(&self, topics: Option<&[&str]>) -> Result<Answers<TopicMetadata>, ClientError> {
+        let response = self.with_retries(|| async { self.cluster().describe(topics).await }).await?;
+        Ok(response.topics)
     }
 
     /// Raises the number of partitions of a topic to `partitions` in all.
@@ -237,39 +211,28 @@ impl Admin {
         partitions: i32,
         validate_only: bool,
     ) -> Result<(), ClientError> {
-        self.boxed_create_partitions(topic, partitions, validate_only).await
-    }
-
-    fn boxed_create_partitions<'a>(
-        &'a self,
-        topic: &'a str,
-        partitions: i32,
-        validate_only: bool,
-    ) -> BoxFuture<'a, Result<(), ClientError>> {
-        Box::pin(async move {
-            let ask = |_| async move {
-                let build = |_| {
-                    let wanted = CreatePartitionsTopic::default()
-                        .with_name(topic_name(topic))
-                        .with_count(partitions)
-                        .with_assignments(None);
-                    CreatePartitionsRequest::default()
-                        .with_topics(vec![wanted])
-                        .with_timeout_ms(self.timeout_ms())
-                        .with_validate_only(validate_only)
-                };
-                let response = self.command(build).await?;
-                let raised = response
-                    .results
-                    .into_iter()
-                    .map(|topic| (topic.name.to_string(), outcome(topic.error_code, topic.error_message, ())));
-                Ok(raised.collect())
+        let ask = |_| async move {
+            let build = |_| {
+                let wanted = CreatePartitionsTopic::default()
+                    .with_name(topic_name(topic))
+                    .with_count(partitions)
+                    .with_assignments(None);
+                CreatePartitionsRequest::default()
+                    .with_topics(vec![wanted])
+                    .with_timeout_ms(self.timeout_ms())
+                    .with_validate_only(validate_only)
             };
-            let responses = self.within_quota(&[topic], ask).await?;
-            self.cluster().invalidate(topic);
-            let outcomes = in_order(std::iter::once(topic), responses, topic_subject);
-            outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
-        })
+            let response = self.command(build).await?;
+            let raised = response
+                .results
+                .into_iter()
+                .map(|topic| (topic.name.to_string(), outcome(topic.error_code, topic.error_message, ())));
+            Ok(raised.collect())
+        };
+        let responses = self.within_quota(&[topic], ask).await?;
+        self.cluster().invalidate(topic);
+        let outcomes = in_order(std::iter::once(topic), responses, topic_subject);
+        outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
     }
 }
 

@@ -10,7 +10,6 @@ use kafka_protocol::messages::{
     describe_transactions_response::TransactionState,
     write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic},
 };
-use tidemark_system::SharedSort;
 
 use super::{
     Admin, Outcomes, PartitionOutcomes,
@@ -112,8 +111,7 @@ impl Admin {
         for broker in brokers {
             transactions.extend(self.with_retries(|| self.transactions_of(broker.id, filter)).await?);
         }
-        transactions
-            .shared_sort_by(|one: &TransactionListing, other| one.transactional_id.cmp(&other.transactional_id));
+        transactions.sort_by(|one: &TransactionListing, other| one.transactional_id.cmp(&other.transactional_id));
         Ok(transactions)
     }
 

@@ -4,7 +4,6 @@ use kafka_protocol::messages::{
     AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest,
     alter_user_scram_credentials_request::{ScramCredentialDeletion, ScramCredentialUpsertion},
 };
-use tidemark_system::SharedSort;
 
 use super::{Admin, admin::left_out, outcome, text};
 use crate::{
@@ -43,7 +42,7 @@ impl Admin {
                 }));
             }
         }
-        credentials.shared_sort();
+        credentials.sort();
         Ok(credentials)
     }
 

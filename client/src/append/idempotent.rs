@@ -3,7 +3,6 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use tidemark_record::{
     BatchBuilder,
     dedup::{Gaps, STAMP_HEADER, Sequence, Stamp, Verdict},
@@ -113,41 +112,39 @@ impl IdempotentWriter {
     }
 
     /// Sends one batch. `was_sent` says that an earlier request may have had its first record.
-    pub(super) fn send<'a>(
-        &'a self,
-        (topic, partition): (&'a str, i32),
-        records: &'a [StampedRecord],
+    pub(super) async fn send(
+        &self,
+        (topic, partition): (&str, i32),
+        records: &[StampedRecord],
         gaps: Gaps,
         was_sent: bool,
-    ) -> BoxFuture<'a, Result<Vec<Verdict>, ClientError>> {
-        Box::pin(async move {
-            let allow_gaps =
-                if self.only_fences { crate::wire::append::ONLY_FENCES } else { i8::from(gaps == Gaps::Allow) };
-            let request =
-                &IdempotentAppendRequest { topic: topic.to_owned(), partition, allow_gaps, records: batch(records)? };
-            self.retrying(topic, |is_retry| async move {
-                let (connection, Some(version)) = self.link(topic, partition, Creation::Allowed).await? else {
-                    return self.fallback.append(topic, partition, records, gaps).await;
-                };
-                let response = connection.call_at(version, request).await?;
-                check(topic, partition, response.error_code, response.error_message)?;
-                let verdicts: Vec<_> = response.verdicts.iter().filter_map(RecordVerdict::verdict).collect();
-                if verdicts.len() != records.len() {
-                    let cause = format!("the broker returned {} results for {} records", verdicts.len(), records.len());
-                    return Err(ClientError::Malformed {
-                        address: connection.address().to_owned(),
-                        api: "IdempotentAppend",
-                        cause,
-                    });
-                }
-                // The request in progress is probably an earlier attempt of this call.
-                if (is_retry || was_sent) && verdicts.first() == Some(&Verdict::InProgress) {
-                    return Err(timed_out(topic));
-                }
-                Ok(verdicts)
-            })
-            .await
+    ) -> Result<Vec<Verdict>, ClientError> {
+        let allow_gaps =
+            if self.only_fences { crate::wire::append::ONLY_FENCES } else { i8::from(gaps == Gaps::Allow) };
+        let request =
+            &IdempotentAppendRequest { topic: topic.to_owned(), partition, allow_gaps, records: batch(records)? };
+        self.retrying(topic, |is_retry| async move {
+            let (connection, Some(version)) = self.link(topic, partition, Creation::Allowed).await? else {
+                return self.fallback.append(topic, partition, records, gaps).await;
+            };
+            let response = connection.call_at(version, request).await?;
+            check(topic, partition, response.error_code, response.error_message)?;
+            let verdicts: Vec<_> = response.verdicts.iter().filter_map(RecordVerdict::verdict).collect();
+            if verdicts.len() != records.len() {
+                let cause = format!("the broker returned {} results for {} records", verdicts.len(), records.len());
+                return Err(ClientError::Malformed {
+                    address: connection.address().to_owned(),
+                    api: "IdempotentAppend",
+                    cause,
+                });
+            }
+            // The request in progress is probably an earlier attempt of this call.
+            if (is_retry || was_sent) && verdicts.first() == Some(&Verdict::InProgress) {
+                return Err(timed_out(topic));
+            }
+            Ok(verdicts)
         })
+        .await
     }
 
     /// Returns the last committed record in a partition of the producer whose stamps have this id.

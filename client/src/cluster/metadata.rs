@@ -8,7 +8,6 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
-use tidemark_system::SharedSort;
 use uuid::Uuid;
 
 use super::Creation;
@@ -130,7 +129,7 @@ fn read_topic(topic: MetadataResponseTopic) -> (String, Result<TopicMetadata, Ka
         return (name, Err(error));
     }
     let mut partitions: Vec<_> = topic.partitions.into_iter().map(read_partition).collect();
-    partitions.shared_sort_by_key(|partition| partition.partition);
+    partitions.sort_by_key(|partition| partition.partition);
     let dense = partitions.iter().zip(0..).all(|(partition, expected)| partition.partition == expected);
     if partitions.is_empty() || !dense {
         // The topic is still being created.

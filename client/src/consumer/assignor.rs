@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidemark_system::SharedSort;
-
 use crate::wire::consumer_protocol::Partitions;
 
 /// An assignment strategy. All members of a group must support the one that is used.
@@ -40,7 +38,7 @@ impl Assignor {
     /// Assigns topics with these partition counts. Every member gets an entry, which may be empty.
     pub(super) fn assign(self, mut members: Vec<Subscriber>, topics: &BTreeMap<String, i32>) -> Shares {
         // A static member keeps its rank when it rejoins with a new member id.
-        members.shared_sort_by(|one, other| one.rank().cmp(&other.rank()));
+        members.sort_by(|one, other| one.rank().cmp(&other.rank()));
         let mut shares: Shares = members.iter().map(|member| (member.member_id.clone(), Partitions::new())).collect();
         let mut give = |member: &Subscriber, topic: &str, partition: i32| {
             let share = shares.entry(member.member_id.clone()).or_default();

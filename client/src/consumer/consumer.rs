@@ -3,7 +3,6 @@
 use std::{future::pending, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
-use tidemark_system::SharedSort;
 use tokio::{
     sync::watch,
     task::JoinHandle,
@@ -86,7 +85,7 @@ impl Consumer {
     /// Reads the given partitions from the group's committed offsets, without joining the group. The coordinator
     /// accepts the commits of such a consumer only while the group has no members.
     pub fn assign(client: Client, mut partitions: Vec<(String, i32)>, config: ConsumerConfig) -> Self {
-        partitions.shared_sort();
+        partitions.sort();
         partitions.dedup();
         Self::start(client, Vec::new(), config, |member| tasks::spawn(manual::run(member, partitions)))
     }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use tidemark_system::SharedSort;
-
 use super::{ConsumerConfig, OffsetReset, membership::StartOffset};
 use crate::{
     Client, ConsumeError, KafkaError,
@@ -41,7 +39,7 @@ pub(super) async fn find(
         let offset = *committed.get(&(topic.as_str(), *partition))?;
         Some(StartOffset { topic: topic.clone(), partition: *partition, offset, committed: true, skipped_from: None })
     }));
-    places.shared_sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
+    places.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
     Ok(places)
 }
 

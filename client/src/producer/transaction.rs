@@ -3,7 +3,6 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use futures_util::future::BoxFuture;
 use kafka_protocol::{
     messages::{
         AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, EndTxnRequest,
@@ -96,29 +95,23 @@ impl Transactional {
     }
 
     /// Makes partitions part of the transaction.
-    pub(super) fn add<'a>(
-        &'a self,
-        identity: Identity,
-        partitions: &'a [(String, i32)],
-    ) -> BoxFuture<'a, Result<(), ClientError>> {
-        Box::pin(async move {
-            let build = |_| {
-                let topics = by_topic(partitions.iter().map(|(topic, partition)| (topic.as_str(), *partition)));
-                let topics = topics.into_iter().map(|(topic, partitions)| {
-                    AddPartitionsToTxnTopic::default().with_name(topic_name(topic)).with_partitions(partitions)
-                });
-                AddPartitionsToTxnRequest::default()
-                    .with_v3_and_below_transactional_id(self.id())
-                    .with_v3_and_below_producer_id(ProducerId(identity.id))
-                    .with_v3_and_below_producer_epoch(identity.epoch)
-                    .with_v3_and_below_topics(topics.collect())
-            };
-            let read = |_, response: AddPartitionsToTxnResponse| {
-                let topics = response.results_by_topic_v3_and_below.into_iter();
-                first_error(topics.flat_map(|topic| topic.results_by_partition).map(|one| one.partition_error_code))
-            };
-            self.coordinator.ask(RetryPolicy::Always, build, read).await
-        })
+    pub(super) async fn add(&self, identity: Identity, partitions: &[(String, i32)]) -> Result<(), ClientError> {
+        let build = |_| {
+            let topics = by_topic(partitions.iter().map(|(topic, partition)| (topic.as_str(), *partition)));
+            let topics = topics.into_iter().map(|(topic, partitions)| {
+                AddPartitionsToTxnTopic::default().with_name(topic_name(topic)).with_partitions(partitions)
+            });
+            AddPartitionsToTxnRequest::default()
+                .with_v3_and_below_transactional_id(self.id())
+                .with_v3_and_below_producer_id(ProducerId(identity.id))
+                .with_v3_and_below_producer_epoch(identity.epoch)
+                .with_v3_and_below_topics(topics.collect())
+        };
+        let read = |_, response: AddPartitionsToTxnResponse| {
+            let topics = response.results_by_topic_v3_and_below.into_iter();
+            first_error(topics.flat_map(|topic| topic.results_by_partition).map(|one| one.partition_error_code))
+        };
+        self.coordinator.ask(RetryPolicy::Always, build, read).await
     }
 
     async fn add_group(&self, identity: Identity, group: &str) -> Result<(), ClientError> {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use futures_util::FutureExt;
 use tidemark_wire::{
     health::FindLostOriginalsRequest,
     queue::{APPENDED, ENTRIES_MAX, ID_HEADER, QueueStatus, TOPIC_HEADER},
@@ -13,9 +12,8 @@ use super::{
     queue::{RESPONSE_WAIT, RETRY_MAX},
     redrive::origin,
 };
-use crate::KafkaError;
 use crate::{
-    ClientError, Event, ProducerRecord, ReadError, Record,
+    ClientError, Event, KafkaError, ProducerRecord, ReadError, Record,
     admin::ConfigResource,
     append::{IdempotentWriter, StampedRecord},
     cluster::{Creation, Purpose},
@@ -39,7 +37,7 @@ impl Queue {
         let mut lost = BTreeSet::new();
         for (status, letters) in &*partitions {
             for letters in letters.chunks(ENTRIES_MAX) {
-                let numbers = self.retry(RETRY_MAX, &|| self.find_lost(status, letters).boxed()).await?;
+                let numbers = self.retry(RETRY_MAX, || self.find_lost(status, letters)).await?;
                 lost.extend(numbers.into_iter().map(|number| (status.queue_id, number)));
             }
         }

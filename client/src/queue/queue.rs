@@ -108,10 +108,10 @@ impl Queue {
     }
 
     /// Repeats an attempt with fresh metadata after retriable errors.
-    pub(super) async fn retry<'a, T>(
-        &'a self,
+    pub(super) async fn retry<T, F: Future<Output = Result<T, ClientError>>>(
+        &self,
         limit: Duration,
-        attempt: &(dyn Fn() -> BoxFuture<'a, Result<T, ClientError>> + Sync),
+        attempt: impl Fn() -> F,
     ) -> Result<T, ClientError> {
         let (mut backoff, began) = (self.client.cluster().backoff(), tokio::time::Instant::now());
         loop {
@@ -172,7 +172,7 @@ impl Queue {
         for requests in requests.chunks(16) {
             let sent: Vec<_> = requests
                 .iter()
-                .map(|request| async move { self.retry(RETRY_MAX, &|| self.apply_once(request).boxed()).await })
+                .map(|request| async move { self.retry(RETRY_MAX, || self.apply_once(request)).await })
                 .collect();
             results.extend(join_all(sent).await);
         }

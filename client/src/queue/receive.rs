@@ -77,7 +77,7 @@ impl Queue {
     /// # Errors
     /// No record was acquired, and a leader has failed or refused.
     pub fn receive<'a>(&'a self, options: &'a ReceiveOptions) -> BoxFuture<'a, Result<Received, ClientError>> {
-        async move { self.retry(RETRY_BRIEFLY, &|| self.receive_once(options).boxed()).await }.boxed()
+        async move { self.retry(RETRY_BRIEFLY, || self.receive_once(options)).await }.boxed()
     }
 
     fn request(&self, topic: TopicPartitions, from: Option<OffsetSpec>) -> ReceiveRecordsRequest {

@@ -55,7 +55,7 @@ impl Queue {
         dead_letter_topic: &'a str,
         progress: &'a (dyn Fn() + Sync),
     ) -> BoxFuture<'a, Result<RedriveReport, ReadError>> {
-        self.redrive_with(dead_letter_topic, false, progress)
+        self.redrive_with(dead_letter_topic, false, progress).boxed()
     }
 
     /// Like [`Self::redrive`]. With `appends`, a record whose original has left the log is taken from its letter and
@@ -63,77 +63,67 @@ impl Queue {
     ///
     /// # Errors
     /// As [`Self::redrive`].
-    pub fn redrive_with<'a>(
-        &'a self,
-        dead_letter_topic: &'a str,
+    pub async fn redrive_with(
+        &self,
+        dead_letter_topic: &str,
         appends: bool,
-        progress: &'a (dyn Fn() + Sync),
-    ) -> BoxFuture<'a, Result<RedriveReport, ReadError>> {
-        async move {
-            let mut partitions = Vec::new();
-            for (_, status) in self.describe().await? {
-                partitions.extend(Some((status?, Vec::new())).filter(|(status, _)| status.counts.dead() > 0));
-            }
-            let mut report = RedriveReport::default();
-            if partitions.is_empty() {
-                return Ok(report);
-            }
-            let continuation =
-                self.client.admin().describe_continuations(&[&self.topic]).await?.and_then(|mut all| all.pop());
-            let mut reader = self.read_letters(dead_letter_topic).await?;
-            while let Some(event) = reader.next().await? {
-                progress();
-                if let Event::Record(_, letter) = event
-                    && let Some((queue_id, (number, offset))) = origin(&letter)
-                    && let Some((status, letters)) =
-                        partitions.iter_mut().find(|(status, _)| status.queue_id == queue_id)
-                {
-                    // A letter from before a promotion has the name and the offset of the source.
-                    let of_source =
-                        continuation.as_ref().filter(|_| header(&letter, TOPIC_HEADER) != Some(&self.topic));
-                    let places = of_source
-                        .map(|own| own.map(status.partition).range_to_copy(&(offset..offset.saturating_add(1))));
-                    letters
-                        .push((number, places.map_or(offset, |places| places.first().map_or(-1, |place| place.start))));
-                }
-            }
-            for (_, letters) in &mut partitions {
-                letters.sort_unstable();
-                letters.dedup();
-            }
-            if appends {
-                self.append_lost(dead_letter_topic, &mut partitions, &mut report, progress).await?;
-            }
-            for (status, letters) in partitions {
-                let (mut left, mut postponed) = (status.counts.dead(), 0);
-                for letters in letters.chunks(ENTRIES_MAX) {
-                    // Later letters must not overtake postponed ones.
-                    if postponed > 0 {
-                        postponed += letters.len() as i64;
-                        continue;
-                    }
-                    let done = self.retry(RETRY_MAX, &|| self.redrive_once(&status, letters).boxed()).await?;
-                    report.redriven += i64::from(done.redriven);
-                    report.gone += i64::from(done.gone);
-                    (left, postponed) = (left - i64::from(done.redriven) - i64::from(done.gone), done.postponed.into());
-                }
-                postponed += status.unwritten_letters.min(left - postponed).max(0);
-                report.postponed += postponed;
-                report.without_letter += (left - postponed).max(0);
-            }
-            if report.without_letter > 0 {
-                // Another redrive may have taken them meanwhile.
-                let dead: Result<i64, _> = self
-                    .describe()
-                    .await?
-                    .into_iter()
-                    .map(|(_, status)| status.map(|status| status.counts.dead()))
-                    .sum();
-                report.without_letter = (dead? - report.gone - report.postponed).clamp(0, report.without_letter);
-            }
-            Ok(report)
+        progress: &(dyn Fn() + Sync),
+    ) -> Result<RedriveReport, ReadError> {
+        let mut partitions = Vec::new();
+        for (_, status) in self.describe().await? {
+            partitions.extend(Some((status?, Vec::new())).filter(|(status, _)| status.counts.dead() > 0));
         }
-        .boxed()
+        let mut report = RedriveReport::default();
+        if partitions.is_empty() {
+            return Ok(report);
+        }
+        let continuation =
+            self.client.admin().describe_continuations(&[&self.topic]).await?.and_then(|mut all| all.pop());
+        let mut reader = self.read_letters(dead_letter_topic).await?;
+        while let Some(event) = reader.next().await? {
+            progress();
+            if let Event::Record(_, letter) = event
+                && let Some((queue_id, (number, offset))) = origin(&letter)
+                && let Some((status, letters)) = partitions.iter_mut().find(|(status, _)| status.queue_id == queue_id)
+            {
+                // A letter from before a promotion has the name and the offset of the source.
+                let of_source = continuation.as_ref().filter(|_| header(&letter, TOPIC_HEADER) != Some(&self.topic));
+                let places =
+                    of_source.map(|own| own.map(status.partition).range_to_copy(&(offset..offset.saturating_add(1))));
+                letters.push((number, places.map_or(offset, |places| places.first().map_or(-1, |place| place.start))));
+            }
+        }
+        for (_, letters) in &mut partitions {
+            letters.sort_unstable();
+            letters.dedup();
+        }
+        if appends {
+            self.append_lost(dead_letter_topic, &mut partitions, &mut report, progress).await?;
+        }
+        for (status, letters) in partitions {
+            let (mut left, mut postponed) = (status.counts.dead(), 0);
+            for letters in letters.chunks(ENTRIES_MAX) {
+                // Later letters must not overtake postponed ones.
+                if postponed > 0 {
+                    postponed += letters.len() as i64;
+                    continue;
+                }
+                let done = self.retry(RETRY_MAX, || self.redrive_once(&status, letters)).await?;
+                report.redriven += i64::from(done.redriven);
+                report.gone += i64::from(done.gone);
+                (left, postponed) = (left - i64::from(done.redriven) - i64::from(done.gone), done.postponed.into());
+            }
+            postponed += status.unwritten_letters.min(left - postponed).max(0);
+            report.postponed += postponed;
+            report.without_letter += (left - postponed).max(0);
+        }
+        if report.without_letter > 0 {
+            // Another redrive may have taken them meanwhile.
+            let dead: Result<i64, _> =
+                self.describe().await?.into_iter().map(|(_, status)| status.map(|status| status.counts.dead())).sum();
+            report.without_letter = (dead? - report.gone - report.postponed).clamp(0, report.without_letter);
+        }
+        Ok(report)
     }
 
     pub(super) async fn read_letters(&self, topic: &str) -> Result<TopicReader, ReadError> {

@@ -2,7 +2,6 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use futures_util::future::BoxFuture;
 use kafka_protocol::{
     messages::{
         FetchRequest, FetchResponse, TopicName,
@@ -39,26 +38,24 @@ pub(crate) struct FetchPosition {
 }
 
 /// One fetch; see [`Client::fetch_once`](crate::Client::fetch_once).
-pub(crate) fn fetch_once<'a>(
-    cluster: &'a Cluster,
-    topic: &'a str,
+pub(crate) async fn fetch_once(
+    cluster: &Cluster,
+    topic: &str,
     partition: i32,
     offset: i64,
-    limits: &'a FetchLimits,
-) -> BoxFuture<'a, Result<Fetched, ReadError>> {
-    Box::pin(async move {
-        let mut backoff = cluster.backoff();
-        loop {
-            match from_leader(cluster, topic, partition, offset, limits).await {
-                Err(ReadError::Client(error)) if error.retryable() => {
-                    // After any retriable error, the leader may have moved.
-                    cluster.invalidate(topic);
-                    backoff.pause(error).await?;
-                }
-                done => return done,
+    limits: &FetchLimits,
+) -> Result<Fetched, ReadError> {
+    let mut backoff = cluster.backoff();
+    loop {
+        match from_leader(cluster, topic, partition, offset, limits).await {
+            Err(ReadError::Client(error)) if error.retryable() => {
+                // After any retriable error, the leader may have moved.
+                cluster.invalidate(topic);
+                backoff.pause(error).await?;
             }
+            done => return done,
         }
-    })
+    }
 }
 
 async fn from_leader(

@@ -4,7 +4,6 @@ use std::{collections::HashSet, ops::Range};
 
 use bytes::Bytes;
 use tidemark_record::{BatchHeader, HEADER_LEN, Records, batch};
-use tidemark_system::SharedSort;
 
 use super::{FetchLimits, decode::BatchRecords};
 use crate::{Isolation, ReadError, record::Record};
@@ -214,7 +213,7 @@ struct Transactions {
 
 impl Transactions {
     fn new(mut aborted: Vec<AbortedTransaction>) -> Self {
-        aborted.shared_sort_by_key(|aborted| std::cmp::Reverse(aborted.first_offset));
+        aborted.sort_by_key(|aborted| std::cmp::Reverse(aborted.first_offset));
         Self { ahead: aborted, aborting: HashSet::new() }
     }
 

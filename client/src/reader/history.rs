@@ -4,7 +4,6 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use futures_util::future::BoxFuture;
 use tidemark_system::Mutex;
 use uuid::Uuid;
 
@@ -79,34 +78,27 @@ impl Histories {
 }
 
 /// Asks `broker`, which must know the topic, or the broker that it names. Nothing else is retried.
-pub(super) fn look_up<'a>(
-    client: &'a Client,
-    broker: i32,
-    topic: &'a TopicMetadata,
-) -> BoxFuture<'a, Result<History, ReadError>> {
-    Box::pin(async move {
-        let ask = async |broker| {
-            let connection = client.cluster().broker(broker).await?;
-            let version = version_served::<DescribeCopyHistoryRequest>(&connection).await?;
-            connection.call_at(version, &DescribeCopyHistoryRequest { topic: topic.name.clone() }).await
-        };
-        let mut response = ask(broker).await;
-        if let Ok(DescribeCopyHistoryResponse { error_code: KafkaError::NOT_LEADER_OR_FOLLOWER, leader_id, .. }) =
-            response
-        {
-            response = ask(leader_id).await;
-        }
-        let response = match response {
-            Err(ClientError::UnsupportedVersion { .. }) => return Box::pin(read_state(client, topic)).await,
-            response => response?,
-        };
-        let is_other_topic = Some(response.topic_id) != topic.id;
-        let other_topic = is_other_topic.then(|| KafkaError::new(KafkaError::UNKNOWN_TOPIC_ID));
-        match KafkaError::from_code(response.error_code).or(other_topic) {
-            Some(error) => Err(ClientError::kafka(Subject::Topic(topic.name.clone()), error).into()),
-            None => Ok(Some(Arc::new(response))),
-        }
-    })
+pub(super) async fn look_up(client: &Client, broker: i32, topic: &TopicMetadata) -> Result<History, ReadError> {
+    let ask = async |broker| {
+        let connection = client.cluster().broker(broker).await?;
+        let version = version_served::<DescribeCopyHistoryRequest>(&connection).await?;
+        connection.call_at(version, &DescribeCopyHistoryRequest { topic: topic.name.clone() }).await
+    };
+    let mut response = ask(broker).await;
+    if let Ok(DescribeCopyHistoryResponse { error_code: KafkaError::NOT_LEADER_OR_FOLLOWER, leader_id, .. }) = response
+    {
+        response = ask(leader_id).await;
+    }
+    let response = match response {
+        Err(ClientError::UnsupportedVersion { .. }) => return Box::pin(read_state(client, topic)).await,
+        response => response?,
+    };
+    let is_other_topic = Some(response.topic_id) != topic.id;
+    let other_topic = is_other_topic.then(|| KafkaError::new(KafkaError::UNKNOWN_TOPIC_ID));
+    match KafkaError::from_code(response.error_code).or(other_topic) {
+        Some(error) => Err(ClientError::kafka(Subject::Topic(topic.name.clone()), error).into()),
+        None => Ok(Some(Arc::new(response))),
+    }
 }
 
 /// Reads the mirror's state directly, for a broker that lacks the request.

@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     FetchRequest,
     fetch_request::{FetchPartition, FetchTopic},
@@ -93,32 +92,20 @@ impl Client {
         places: &[StoredPlace],
         limits: &StoredLimits,
     ) -> Result<Vec<Result<Stored, ReadError>>, ClientError> {
-        self.boxed_fetch_stored(leader, places, limits).await
-    }
-
-    fn boxed_fetch_stored<'a>(
-        &'a self,
-        leader: i32,
-        places: &'a [StoredPlace],
-        limits: &'a StoredLimits,
-    ) -> BoxFuture<'a, Result<Vec<Result<Stored, ReadError>>, ClientError>> {
-        Box::pin(async move {
-            let cluster = self.cluster();
-            let response = fetched_from(cluster, leader, limits.wait_max, |_| request(places, limits)).await?;
-            if let Some(error) = KafkaError::from_code(response.error_code) {
-                return Err(ClientError::kafka(Subject::Named(format!("broker {leader}")), error));
-            }
-            let mut responses = by_partition(response);
-            let results = places.iter().map(|place| {
-                // Newer versions identify topics by id, and older ones by name.
-                let StoredPlace { topic, partition, .. } = place;
-                let named = responses.remove(&(Uuid::nil(), topic.name.clone(), *partition));
-                let data =
-                    named.or_else(|| responses.remove(&(topic.id.unwrap_or_default(), String::new(), *partition)));
-                place.read(data)
-            });
-            Ok(results.collect())
-        })
+        let cluster = self.cluster();
+        let response = fetched_from(cluster, leader, limits.wait_max, |_| request(places, limits)).await?;
+        if let Some(error) = KafkaError::from_code(response.error_code) {
+            return Err(ClientError::kafka(Subject::Named(format!("broker {leader}")), error));
+        }
+        let mut responses = by_partition(response);
+        let results = places.iter().map(|place| {
+            // Newer versions identify topics by id, and older ones by name.
+            let StoredPlace { topic, partition, .. } = place;
+            let named = responses.remove(&(Uuid::nil(), topic.name.clone(), *partition));
+            let data = named.or_else(|| responses.remove(&(topic.id.unwrap_or_default(), String::new(), *partition)));
+            place.read(data)
+        });
+        Ok(results.collect())
     }
 }
 

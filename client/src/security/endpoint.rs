@@ -4,6 +4,7 @@ use std::{error::Error, time::Duration};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
+use futures_util::FutureExt;
 
 use hyper::{Method, Request, StatusCode, Uri, header};
 
@@ -104,7 +105,8 @@ impl HttpEndpoint {
             request = request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
         }
         let limits = tidemark_web::Limits { bytes: bytes_max, time: REQUEST_TIMEOUT };
-        Ok(Box::pin(tidemark_web::send(request.body(form)?, self.tls.as_ref().map(Tls::config), limits)).await?)
+        // Without the box, the types of callers' futures would exceed the compiler's limit on depth.
+        Ok(tidemark_web::send(request.body(form)?, self.tls.as_ref().map(Tls::config), limits).boxed().await?)
     }
 }
 

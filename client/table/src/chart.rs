@@ -114,7 +114,7 @@ pub async fn timeline(
         .map(|(_, found)| found)
         .transpose()?
         .map_or(0, |found| found.partitions.len());
-    let ask = |spec| Box::pin(look_up(&admin, (topic, partitions), spec));
+    let ask = |spec| look_up(&admin, (topic, partitions), spec);
     let (firsts, ends) = (ask(OffsetSpec::Timestamp(0)).await?, ask(OffsetSpec::Latest).await?);
     let after = |found: &[[Option<i64>; 2]]| {
         found.iter().zip(&ends).filter_map(|(own, end)| Some((end[0]? - own[0]?).max(0))).sum::<i64>()

@@ -97,10 +97,10 @@ impl Export {
             }
             for _ in 0..PIECE_RECORDS {
                 if self.bytes >= self.config.bytes_max || !self.step().await? {
-                    return Box::pin(self.finish()).await.map(Some);
+                    return self.finish().await.map(Some);
                 }
                 let piece = match &mut self.writer {
-                    Writer::Parquet(writer) if writer.is_full() => Box::pin(writer.flush()).await?,
+                    Writer::Parquet(writer) if writer.is_full() => writer.flush().await?,
                     _ if self.text.len() >= PIECE_BYTES => std::mem::take(&mut self.text),
                     _ => continue,
                 };
@@ -135,7 +135,7 @@ impl Export {
             None if part.start.offset == part.end => None,
             None => {
                 let scan = Scan::open(&self.client, &self.range, part, self.config.latest_keys_max);
-                self.scan = Some(Box::pin(scan).await?);
+                self.scan = Some(scan.await?);
                 return Ok(true);
             }
         };

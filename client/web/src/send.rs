@@ -40,7 +40,7 @@ pub async fn send(
     limits: Limits,
 ) -> io::Result<(StatusCode, Bytes)> {
     let tls = tls.map_or_else(trusting_nobody, |tls| Ok(Arc::unwrap_or_clone(tls)))?;
-    let attempt = |proxy, patience| Box::pin(explained(start(request.clone(), tls.clone(), proxy, patience)));
+    let attempt = |proxy, patience| explained(start(request.clone(), tls.clone(), proxy, patience));
     let is_unconnected = |result: &io::Result<reqwest::Response>| {
         result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotConnected)
     };
@@ -69,7 +69,7 @@ pub async fn send(
         }
     };
     let late = |_| io::Error::new(io::ErrorKind::TimedOut, format!("no response arrived within {:?}", limits.time));
-    tokio::time::timeout(limits.time, Box::pin(exchange)).await.map_err(late)?
+    tokio::time::timeout(limits.time, exchange).await.map_err(late)?
 }
 
 fn variable(name: &str) -> Option<String> {

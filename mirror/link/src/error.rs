@@ -2,7 +2,6 @@
 
 use std::{fmt::Display, io, time::Duration};
 
-use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tidemark_client::{ClientError, ReadError};
 
@@ -52,7 +51,7 @@ pub(crate) fn printable(text: &str) -> String {
 }
 
 /// Limits the duration of a step. `who` names what has to respond.
-pub(crate) async fn within<T>(limit: Duration, who: &str, step: BoxFuture<'_, Result<T>>) -> Result<T> {
+pub(crate) async fn within<T>(limit: Duration, who: &str, step: impl Future<Output = Result<T>>) -> Result<T> {
     let late = |_| Err(temporary(format!("{who} did not respond within {} s", limit.as_secs())));
     tokio::time::timeout(limit, step).await.unwrap_or_else(late)
 }

@@ -115,18 +115,18 @@ impl Link {
         Box::pin(async move {
             let LinkPorts { edges, imports, mut clients, mut peers } = ports;
             for port in imports {
-                self.site.spawn(Box::pin(self.clone().import(port)));
+                self.site.spawn(self.clone().import(port));
             }
-            let streams = self.site.until_stopped(Box::pin(async {
+            let streams = self.site.until_stopped(async {
                 loop {
                     let (wire, client) = tokio::select! {
                         Some((wire, permitted, caller)) = clients.next() => (wire, Some((permitted, caller))),
                         Some(wire) = peers.next() => (wire, None),
                         else => return,
                     };
-                    self.site.spawn(Box::pin(self.clone().serve(mux::single(wire), client)));
+                    self.site.spawn(self.clone().serve(mux::single(wire), client));
                 }
-            }));
+            });
             let core = async {
                 if let Some((core, edges)) = self.core.as_ref().zip(edges) {
                     core.run(edges).await;
@@ -141,7 +141,7 @@ impl Link {
         let service = port.service.clone();
         let report = |error: &_| tracing::warn!(service, "a connection to an imported service is refused: {error}");
         let caller = |address| Caller { principal: "User:ANONYMOUS".to_owned(), address };
-        port.serve(&|request, address| self.open_service(request, caller(address)), &report).await;
+        port.serve(&|request, address| Box::pin(self.open_service(request, caller(address))), &report).await;
     }
 
     async fn serve(self: Arc<Self>, mut wire: Wire, client: Option<(OpenStreamRequest, Caller)>) {
@@ -198,14 +198,12 @@ impl Link {
     }
 
     /// Opens a stream for a caller of this site. A regional site looks among its own edges and rules first.
-    fn open_service(&self, request: ServiceRequest, caller: Caller) -> BoxFuture<'_, Result<Opened>> {
-        Box::pin(async move {
-            let request = ServiceRequest { caller: Some(caller.clone()), ..request };
-            if self.core.is_some() && (self.edge.uplink().is_none() || self.core().await?.knows(&request.service)) {
-                return self.core().await?.open_service(request, None).await.map(|(opened, _)| opened);
-            }
-            self.site.host.audit(&caller, "service requested", &request.service);
-            self.edge.open_service(request).await
-        })
+    async fn open_service(&self, request: ServiceRequest, caller: Caller) -> Result<Opened> {
+        let request = ServiceRequest { caller: Some(caller.clone()), ..request };
+        if self.core.is_some() && (self.edge.uplink().is_none() || self.core().await?.knows(&request.service)) {
+            return self.core().await?.open_service(request, None).await.map(|(opened, _)| opened);
+        }
+        self.site.host.audit(&caller, "service requested", &request.service);
+        self.edge.open_service(request).await
     }
 }

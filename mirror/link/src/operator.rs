@@ -37,21 +37,17 @@ fn explained(error: ClientError) -> LinkError {
 }
 
 impl Operator {
-    fn ask(&self, purpose: i8, service: String, request: Request) -> BoxFuture<'_, Result<Opened>> {
-        Box::pin(async move {
-            let wire = self.0.admin().open_stream(&OpenStreamRequest { purpose, service }).await.map_err(explained)?;
-            within(REPLY_MAX, "the broker", Box::pin(ask(mux::single(wire), encode(&request)))).await
-        })
+    async fn ask(&self, purpose: i8, service: String, request: Request) -> Result<Opened> {
+        let wire = self.0.admin().open_stream(&OpenStreamRequest { purpose, service }).await.map_err(explained)?;
+        within(REPLY_MAX, "the broker", ask(mux::single(wire), encode(&request))).await
     }
 
-    fn overview(&self, purpose: i8, request: Request) -> BoxFuture<'_, Result<Overview>> {
-        Box::pin(async move {
-            receive(&mut self.ask(purpose, String::new(), request).await?.wire, OVERVIEW_BYTES_MAX).await
-        })
+    async fn overview(&self, purpose: i8, request: Request) -> Result<Overview> {
+        receive(&mut self.ask(purpose, String::new(), request).await?.wire, OVERVIEW_BYTES_MAX).await
     }
 
     fn open(&self, request: ServiceRequest) -> BoxFuture<'_, Result<Opened>> {
-        self.ask(TO_SERVICE, request.service.clone(), Request::Service(request))
+        Box::pin(self.ask(TO_SERVICE, request.service.clone(), Request::Service(request)))
     }
 
     /// Describes one edge, or all.

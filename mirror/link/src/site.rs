@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::future::BoxFuture;
 use tidemark_client::{
     Client, KafkaError,
     admin::NewTopic,
@@ -56,7 +55,7 @@ impl Site {
     }
 
     /// Runs work until it ends or the broker stops.
-    pub async fn until_stopped(&self, work: BoxFuture<'_, ()>) {
+    pub async fn until_stopped(&self, work: impl Future<Output = ()>) {
         let mut stopped = self.stopped.clone();
         tokio::select! {
             () = work => {}
@@ -65,9 +64,10 @@ impl Site {
     }
 
     /// Starts a task that ends when the broker stops.
-    pub fn spawn(self: &Arc<Self>, work: BoxFuture<'static, ()>) -> JoinHandle<()> {
-        let site = self.clone();
-        tasks::spawn(Box::pin(async move { site.until_stopped(work).await }))
+    pub fn spawn(self: &Arc<Self>, work: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+        // Each async layer would hold its own copy of an unboxed future, for as long as an edge is connected.
+        let (site, work) = (self.clone(), Box::pin(work));
+        tasks::spawn(async move { site.until_stopped(work).await })
     }
 
     /// Creates the topic of a role, once the cluster's level allows the link.
@@ -95,8 +95,8 @@ impl Site {
         let connected = async {
             self.host.connect_peer(broker).await.map_err(|cause| temporary(format!("{who} cannot be reached: {cause}")))
         };
-        let wire = within(LOCAL_STEP_MAX, &who, Box::pin(connected)).await?;
-        within(STEP_MAX, &who, Box::pin(ask(mux::single(wire), encode(request)))).await
+        let wire = within(LOCAL_STEP_MAX, &who, connected).await?;
+        within(STEP_MAX, &who, ask(mux::single(wire), encode(request))).await
     }
 
     /// Connects to one of this site's own services. Only its settings give the address.
@@ -130,7 +130,7 @@ impl Site {
                 .await
                 .map_err(|cause| temporary(format!("the service {service} cannot be reached at its site: {cause}")))
         };
-        let wire = within(LOCAL_STEP_MAX, &service, Box::pin(connected)).await?;
+        let wire = within(LOCAL_STEP_MAX, &service, connected).await?;
         self.host.audit(&caller, "service reached", &service);
         Ok(Opened { wire, brokers })
     }
@@ -138,7 +138,7 @@ impl Site {
 
 /// Reads the header of a stream.
 pub(crate) async fn read_request(wire: &mut Wire) -> Result<Request> {
-    within(STEP_MAX, "the opener of the stream", Box::pin(receive(wire, BYTES_MAX))).await
+    within(STEP_MAX, "the opener of the stream", receive(wire, BYTES_MAX)).await
 }
 
 /// Whether a role has its topic and its key, or why not.
@@ -150,7 +150,7 @@ impl Readiness {
     }
 
     /// Repeats the preparation of a role until it succeeds. An error that lasts is logged once.
-    pub async fn reach<'a>(&self, prepare: &(dyn Fn() -> BoxFuture<'a, Result<()>> + Sync)) {
+    pub async fn reach<F: Future<Output = Result<()>>>(&self, prepare: impl Fn() -> F) {
         let mut logged = None;
         for attempt in 0_u64.. {
             let outcome = prepare().await;

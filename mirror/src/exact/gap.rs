@@ -2,7 +2,6 @@
 //! `read_committed` consumers would wait for them forever. The abort markers take offsets from the gap.
 
 use bytes::Bytes;
-use tidemark_system::SharedSort;
 
 use super::{
     error::CopyError,
@@ -20,7 +19,7 @@ pub(super) async fn abort_transactions(
 ) -> Result<i64, CopyError> {
     let mut open = links.producers(copy, partition).await?;
     open.retain(|producer| producer.transaction_start.is_some());
-    open.shared_sort_by_key(|producer| producer.transaction_start);
+    open.sort_by_key(|producer| producer.transaction_start);
     let markers: Vec<Bytes> = (gap.from..gap.to).zip(&open).map(|(offset, open)| abort(open, offset)).collect();
     if markers.len() < open.len() {
         // The next commit of a producer would commit a transaction that stays open, even if it was aborted.

@@ -10,7 +10,6 @@ use std::collections::VecDeque;
 use bytes::{Bytes, BytesMut};
 use tidemark_client::admin::ProducerState;
 use tidemark_record::{BatchHeader, EndTransactionMarker, TransactionResult};
-use tidemark_system::SharedSort;
 
 use super::{error::CopyError, links::CopyHandle, marker::abort, partition::Batches, topic::Clusters};
 use crate::log_view::{LogView, split_batches};
@@ -112,7 +111,7 @@ fn in_need_of_offsets<'a>(
     };
     let mut waiting: Vec<_> = producers.iter().map(|producer| (next_of(producer), producer)).collect();
     waiting.retain(|(next, _)| *next >= hole && !batches.get(*next).is_some_and(aborts));
-    waiting.shared_sort_by_key(|(next, _)| *next);
+    waiting.sort_by_key(|(next, _)| *next);
     waiting.into_iter().map(|(_, producer)| producer).collect()
 }
 

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tidemark_client::{
     Client, ClientError, KafkaError,
@@ -107,21 +106,19 @@ async fn with_states(
 }
 
 /// Reads the offsets of one group. A cluster that does not serve share groups has none for them.
-pub(crate) fn of_group<'a>(
-    cluster: &'a Client,
-    group: &'a str,
+pub(crate) async fn of_group(
+    cluster: &Client,
+    group: &str,
     is_share_group: bool,
-) -> BoxFuture<'a, Result<Vec<CommittedOffset>, ClientError>> {
-    Box::pin(async move {
-        if !is_share_group {
-            return cluster.admin().group_offsets(group).await;
-        }
-        cluster
-            .admin()
-            .share_group_offsets(group)
-            .await
-            .or_else(|error| if is_unfit(&error) { Ok(Vec::new()) } else { Err(error) })
-    })
+) -> Result<Vec<CommittedOffset>, ClientError> {
+    if !is_share_group {
+        return cluster.admin().group_offsets(group).await;
+    }
+    cluster
+        .admin()
+        .share_group_offsets(group)
+        .await
+        .or_else(|error| if is_unfit(&error) { Ok(Vec::new()) } else { Err(error) })
 }
 
 /// Whether a cluster does not serve a group's type, or has a group of another type under its name.

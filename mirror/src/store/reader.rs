@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tidemark_client::{Client, Isolation, Reader, ReaderConfig, Start};
 use tokio::time::Instant;
@@ -60,42 +59,39 @@ impl StoreReader {
         Ok(self.values.clone())
     }
 
-    fn read_until<'a>(
-        &'a mut self,
-        target: &'a Client,
-        topic: &'a StateTopic,
+    async fn read_until(
+        &mut self,
+        target: &Client,
+        topic: &StateTopic,
         partition: i32,
         end: i64,
-        source_cluster: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<(), StoreError>> {
-        Box::pin(async move {
-            let start = Start::Offset(self.next_offset);
-            let mut reader =
-                Reader::open(target.clone(), topic.name(), partition, start, ReaderConfig::default()).await?;
-            while self.next_offset < end {
-                let fetched = reader.fetch(Duration::from_secs(1)).await?;
-                if fetched.is_empty() {
-                    // Compaction has removed all remaining records.
-                    break;
-                }
-                for record in fetched.records() {
-                    let record = record?;
-                    let Some(key) = record.key.and_then(|key| String::from_utf8(key.to_vec()).ok()) else { continue };
-                    if source_cluster.is_some() && key.split('/').nth(1) != source_cluster {
-                        continue;
-                    }
-                    match record.value.and_then(|value| serde_json::from_slice(&value).ok()) {
-                        Some(Value::Object(mut report)) if key.ends_with("/report") => {
-                            report.insert(STORED_MS.to_owned(), record.timestamp_ms.into());
-                            self.values.insert(key, report.into())
-                        }
-                        Some(value) => self.values.insert(key, value),
-                        None => self.values.remove(&key),
-                    };
-                }
-                self.next_offset = reader.position();
+        source_cluster: Option<&str>,
+    ) -> Result<(), StoreError> {
+        let start = Start::Offset(self.next_offset);
+        let mut reader = Reader::open(target.clone(), topic.name(), partition, start, ReaderConfig::default()).await?;
+        while self.next_offset < end {
+            let fetched = reader.fetch(Duration::from_secs(1)).await?;
+            if fetched.is_empty() {
+                // Compaction has removed all remaining records.
+                break;
             }
-            Ok(())
-        })
+            for record in fetched.records() {
+                let record = record?;
+                let Some(key) = record.key.and_then(|key| String::from_utf8(key.to_vec()).ok()) else { continue };
+                if source_cluster.is_some() && key.split('/').nth(1) != source_cluster {
+                    continue;
+                }
+                match record.value.and_then(|value| serde_json::from_slice(&value).ok()) {
+                    Some(Value::Object(mut report)) if key.ends_with("/report") => {
+                        report.insert(STORED_MS.to_owned(), record.timestamp_ms.into());
+                        self.values.insert(key, report.into())
+                    }
+                    Some(value) => self.values.insert(key, value),
+                    None => self.values.remove(&key),
+                };
+            }
+            self.next_offset = reader.position();
+        }
+        Ok(())
     }
 }

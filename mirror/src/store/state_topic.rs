@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use futures_util::future::BoxFuture;
 use tidemark_client::{
     Client, ClientError, KafkaError, ProducerRecord,
     admin::{NewTopic, OffsetSpec},
@@ -73,24 +72,22 @@ impl StateTopic {
     }
 
     /// Creates the topic if necessary, and fills a new one for a prefix from the shared one.
-    pub fn prepare<'a>(&'a self, target: &'a Client) -> BoxFuture<'a, Result<(), StoreError>> {
-        Box::pin(async move {
-            let name = self.name();
-            if find_topic(target, name).await.requires(Side::Target, "Create, Read and Write", name)?.is_none() {
-                let topic = NewTopic::own(name, if self.prefix().is_some() { &PREFIX_STATE } else { &MIRROR_STATE });
-                for (_, created) in target.admin().create_topics(&[topic], false).await? {
-                    if !created.as_ref().is_err_and(|error| has_code(error, KafkaError::TOPIC_ALREADY_EXISTS)) {
-                        created.requires(Side::Target, "Create", name)?;
-                    }
+    pub async fn prepare(&self, target: &Client) -> Result<(), StoreError> {
+        let name = self.name();
+        if find_topic(target, name).await.requires(Side::Target, "Create, Read and Write", name)?.is_none() {
+            let topic = NewTopic::own(name, if self.prefix().is_some() { &PREFIX_STATE } else { &MIRROR_STATE });
+            for (_, created) in target.admin().create_topics(&[topic], false).await? {
+                if !created.as_ref().is_err_and(|error| has_code(error, KafkaError::TOPIC_ALREADY_EXISTS)) {
+                    created.requires(Side::Target, "Create", name)?;
                 }
             }
-            match self.prefix() {
-                Some(prefix) if target.list_offset(name, 0, OffsetSpec::Latest).await?.offset == Some(0) => {
-                    Box::pin(self.fill(target, prefix)).await
-                }
-                _ => Ok(()),
+        }
+        match self.prefix() {
+            Some(prefix) if target.list_offset(name, 0, OffsetSpec::Latest).await?.offset == Some(0) => {
+                self.fill(target, prefix).await
             }
-        })
+            _ => Ok(()),
+        }
     }
 
     /// Writes the first batch. It is never empty, so a topic without records is one whose state has not moved yet.

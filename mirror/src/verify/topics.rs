@@ -5,7 +5,6 @@ use tidemark_client::{
     admin::TopicListing,
     wire::{continuation::FOLLOWING, edge::DOWN_PREFIX},
 };
-use tidemark_system::SharedSort;
 
 use super::{
     relay::RelayedCopies,
@@ -132,7 +131,7 @@ pub async fn verify_with(
             }
         }
     }
-    verified.report.gaps.shared_sort_by_key(|(topic, partition, gap)| (topic.clone(), *partition, gap.from));
+    verified.report.gaps.sort_by_key(|(topic, partition, gap)| (topic.clone(), *partition, gap.from));
     if !options.allows_shorter_history {
         verified.refuse_shorter_history();
     }

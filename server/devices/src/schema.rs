@@ -128,7 +128,7 @@ pub(crate) fn parse(json: &[u8]) -> Option<Value> {
     serde_json::from_slice(json).ok()
 }
 
-/// Builds an object without the members that are null. It compiles to much less code than `json!`.
+/// Builds an object without the members that are null.
 pub(crate) fn object(members: &mut [(&str, Value)]) -> Value {
     let mut object = Value::Object(Default::default());
     members.iter_mut().filter(|(_, value)| !value.is_null()).for_each(|(name, value)| object[*name] = value.take());

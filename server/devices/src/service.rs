@@ -77,27 +77,23 @@ impl DeviceService {
         [REGISTRY_TOPIC, CORE_REGISTRY_TOPIC].iter().any(|topic| self.broker.topic(topic).is_some())
     }
 
-    fn start(&self) -> BoxFuture<'_, Result<Arc<Devices>>> {
-        Box::pin(async {
-            if let Some(devices) = self.devices.get() {
-                return devices.clone();
-            }
-            Cause::Unavailable.unless(
-                self.broker.is_upgraded(),
-                "devices need a higher feature level; run `tidemark cluster upgrade`",
-            )?;
-            let cluster = self.cluster().await?;
-            let (registry, activity) = self.tables.get_or_init(|| {
-                let registry = Registry::start(cluster);
-                (registry.clone(), Activity::new(registry))
-            });
-            let read = timeout(START_WITHIN, async {
-                registry.refresh().await.and(activity.table.refresh().await.map_err(Into::into))
-            })
-            .await;
-            read.map_err(|_| Cause::Unavailable.because("the broker has not read the registry yet; try again"))??;
-            self.devices.get_or_init(|| Devices::start(registry.clone(), activity.clone(), self.config.clone())).clone()
+    async fn start(&self) -> Result<Arc<Devices>> {
+        if let Some(devices) = self.devices.get() {
+            return devices.clone();
+        }
+        Cause::Unavailable
+            .unless(self.broker.is_upgraded(), "devices need a higher feature level; run `tidemark cluster upgrade`")?;
+        let cluster = self.cluster().await?;
+        let (registry, activity) = self.tables.get_or_init(|| {
+            let registry = Registry::start(cluster);
+            (registry.clone(), Activity::new(registry))
+        });
+        let read = timeout(START_WITHIN, async {
+            registry.refresh().await.and(activity.table.refresh().await.map_err(Into::into))
         })
+        .await;
+        read.map_err(|_| Cause::Unavailable.because("the broker has not read the registry yet; try again"))??;
+        self.devices.get_or_init(|| Devices::start(registry.clone(), activity.clone(), self.config.clone())).clone()
     }
 
     /// Returns what an adapter needs.

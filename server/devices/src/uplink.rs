@@ -83,41 +83,39 @@ impl Devices {
         if let Some(Subject { tenant, device: gateway, mut spec }) = gateway {
             let spec =
                 object(&mut [("via", vec![Value::from(gateway)].into()), ("viaGroups", spec["memberOf"].take())]);
-            self.provision(client, &tenant, device, spec, Vec::new()).await?;
+            Box::pin(self.provision(client, &tenant, device, spec, Vec::new())).await?;
         }
         self.registry.authorize(client, tenant, device)
     }
 
     /// Registers a device at its first contact, and tells the applications.
-    pub(crate) fn provision<'a>(
-        &'a self,
-        client: &'a Client,
-        tenant: &'a Arc<Tenant>,
-        device: &'a str,
+    pub(crate) async fn provision(
+        &self,
+        client: &Client,
+        tenant: &Arc<Tenant>,
+        device: &str,
         mut spec: Value,
         credentials: Vec<Value>,
-    ) -> BoxFuture<'a, Result> {
-        Box::pin(async move {
-            names::check_device_id(device)?;
-            spec["status"]["auto-provisioned"] = true.into();
-            let (new, etag) = ([NewDevice { id: device.to_owned(), spec, credentials }], self.registry.random_id());
-            match self.registry.update(&mut |view| view.add_devices(tenant, &new, &etag)).await {
-                // Another connection was faster.
-                Err(error) if error.cause == Cause::Conflict => return Ok(()),
-                added => added?,
-            }
-            let actor = Actor { principal: Tenant::principal(&tenant.id).into(), address: client.address };
-            self.cluster.broker.audit(&actor, "device provisioned", device);
-            let mut headers = vec![("hono_registration_status", "NEW".to_owned()), ("tenant_id", tenant.id.clone())];
-            headers.extend(client.login().map(|(_, gateway)| ("gateway_id", gateway.to_owned())));
-            let subject = Subject { tenant: tenant.clone(), device: device.to_owned(), spec: Value::Null };
-            self.notify(
-                client,
-                &subject,
-                Upload { content_type: PROVISIONED, address: EVENT, headers, ..Upload::default() },
-            )
-            .await
-        })
+    ) -> Result {
+        names::check_device_id(device)?;
+        spec["status"]["auto-provisioned"] = true.into();
+        let (new, etag) = ([NewDevice { id: device.to_owned(), spec, credentials }], self.registry.random_id());
+        match self.registry.update(&mut |view| view.add_devices(tenant, &new, &etag)).await {
+            // Another connection was faster.
+            Err(error) if error.cause == Cause::Conflict => return Ok(()),
+            added => added?,
+        }
+        let actor = Actor { principal: Tenant::principal(&tenant.id).into(), address: client.address };
+        self.cluster.broker.audit(&actor, "device provisioned", device);
+        let mut headers = vec![("hono_registration_status", "NEW".to_owned()), ("tenant_id", tenant.id.clone())];
+        headers.extend(client.login().map(|(_, gateway)| ("gateway_id", gateway.to_owned())));
+        let subject = Subject { tenant: tenant.clone(), device: device.to_owned(), spec: Value::Null };
+        self.notify(
+            client,
+            &subject,
+            Upload { content_type: PROVISIONED, address: EVENT, headers, ..Upload::default() },
+        )
+        .await
     }
 
     /// Checks a message and queues its record. The result resolves with the commit.

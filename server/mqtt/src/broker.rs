@@ -6,10 +6,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{
-    FutureExt,
-    future::{BoxFuture, join_all},
-};
+use futures_util::{FutureExt, future::join_all};
 use tidemark_client::KafkaError;
 use tidemark_gateway::embedded::Actor;
 use tidemark_system::Mutex;
@@ -71,98 +68,79 @@ impl Broker {
     }
 
     /// Publishes and removes the will, with the permissions that its client has now. Only a temporary failure is an error.
-    pub fn publish_will<'a>(&'a self, claim: &'a mut Claim, session: &'a mut Session) -> BoxFuture<'a, Result> {
-        Box::pin(async move {
-            let (Some(will), (principal, client_id)) = (session.will.take(), claim.names()) else { return Ok(()) };
-            let identity = Identity::new(
-                self.services.clone(),
-                Actor { principal: principal.into(), address: will.address },
-                client_id.to_owned(),
-            );
-            let fenced = claim.fenced_writes().filter(|_| will.message.content.retain);
-            match async { self.publisher(&identity).queue(will.message.content, fenced).await?.await }.await {
-                Ok(()) => (self.services.metrics.published)(1),
-                Err(refusal) if matches!(refusal.reason, Reason::Unavailable | Reason::TakenOver) => {
-                    return Err(refusal);
-                }
-                Err(refusal) => {
-                    (self.services.metrics.refused)(1);
-                    self.services.warn(format_args!("the will of {identity} is dropped: {refusal}"));
-                }
+    pub async fn publish_will(&self, claim: &mut Claim, session: &mut Session) -> Result {
+        let (Some(will), (principal, client_id)) = (session.will.take(), claim.names()) else { return Ok(()) };
+        let identity = Identity::new(
+            self.services.clone(),
+            Actor { principal: principal.into(), address: will.address },
+            client_id.to_owned(),
+        );
+        let fenced = claim.fenced_writes().filter(|_| will.message.content.retain);
+        match async { self.publisher(&identity).queue(will.message.content, fenced).await?.await }.await {
+            Ok(()) => (self.services.metrics.published)(1),
+            Err(refusal) if matches!(refusal.reason, Reason::Unavailable | Reason::TakenOver) => {
+                return Err(refusal);
             }
-            Ok(())
-        })
+            Err(refusal) => {
+                (self.services.metrics.refused)(1);
+                self.services.warn(format_args!("the will of {identity} is dropped: {refusal}"));
+            }
+        }
+        Ok(())
     }
 
     /// Publishes the will if it is due, and stores or ends the session. After a failure, the session is due again.
-    pub fn close(&self, mut claim: Claim, mut session: Session) -> BoxFuture<'_, Result> {
-        Box::pin(async move {
-            let now_ms = self.services.cluster.now_ms();
-            session.lifetime.closed_ms.get_or_insert(now_ms);
-            if session.will.is_some() && session.lifetime.due_ms(now_ms) <= now_ms {
-                // This fails if the client is on another broker by now, and that broker has dealt with the will.
-                claim.save(&session).await?;
-                self.publish_will(&mut claim, &mut session).await?;
-            }
-            if !session.lifetime.has_expired(now_ms) {
-                return claim.release(Some(&session)).await;
-            }
-            let scope = scope_of(claim.names().0).to_owned();
-            claim.release(None).await?;
-            self.delete_unused_groups(&scope, &session.subscriptions).await
-        })
+    pub async fn close(&self, mut claim: Claim, mut session: Session) -> Result {
+        let now_ms = self.services.cluster.now_ms();
+        session.lifetime.closed_ms.get_or_insert(now_ms);
+        if session.will.is_some() && session.lifetime.due_ms(now_ms) <= now_ms {
+            // This fails if the client is on another broker by now, and that broker has dealt with the will.
+            claim.save(&session).await?;
+            self.publish_will(&mut claim, &mut session).await?;
+        }
+        if !session.lifetime.has_expired(now_ms) {
+            return claim.release(Some(&session)).await;
+        }
+        let scope = scope_of(claim.names().0).to_owned();
+        claim.release(None).await?;
+        self.delete_unused_groups(&scope, &session.subscriptions).await
     }
 
     /// A shared subscription ends with its last session, together with the messages that it has not delivered.
-    pub fn delete_unused_groups<'a>(&'a self, scope: &'a str, ended: &'a [Subscription]) -> BoxFuture<'a, Result> {
-        Box::pin(async move {
-            for one in ended {
-                if one.is_shared()
-                    && self
-                        .sessions
-                        .table
-                        .refresh()
-                        .await
-                        .map(|()| !self.sessions.has_subscriber(scope, &one.filter))?
-                    && let Some((_, Err(error))) = self
-                        .services
-                        .cluster
-                        .client
-                        .admin()
-                        .delete_groups(&[&[scope, &one.filter].concat()])
-                        .await
-                        .pop()
-                    && error.kafka_error().is_none_or(|error| error.code != KafkaError::GROUP_ID_NOT_FOUND)
-                {
-                    self.services.warn(format_args!("the group of a shared subscription remains: {error}"));
-                }
+    pub async fn delete_unused_groups(&self, scope: &str, ended: &[Subscription]) -> Result {
+        for one in ended {
+            if one.is_shared()
+                && self.sessions.table.refresh().await.map(|()| !self.sessions.has_subscriber(scope, &one.filter))?
+                && let Some((_, Err(error))) =
+                    self.services.cluster.client.admin().delete_groups(&[&[scope, &one.filter].concat()]).await.pop()
+                && error.kafka_error().is_none_or(|error| error.code != KafkaError::GROUP_ID_NOT_FOUND)
+            {
+                self.services.warn(format_args!("the group of a shared subscription remains: {error}"));
             }
-            Ok(())
-        })
+        }
+        Ok(())
     }
 
     /// Publishes the wills of those of these sessions that have lost their connections, so that a newer retained message
     /// comes after them. A client that returns under another id is usually faster than the controller fences its broker.
-    pub fn publish_earlier_wills(&self, sessions: Vec<Arc<str>>) -> BoxFuture<'_, Result> {
-        Box::pin(async move {
-            let (cluster, began) = (&self.services.cluster, Instant::now());
-            for key in sessions {
-                while began.elapsed() < WILL_WAIT {
-                    let failed = match self.sessions.will_state(&key, cluster.now_ms()) {
-                        WillState::Settled => break,
-                        WillState::Elsewhere(owner) if self.responds(owner).await => break,
-                        WillState::Elsewhere(owner) => Some(owner),
-                        WillState::Due => None,
-                    };
-                    // Whoever has taken the session in the meantime publishes the will.
-                    self.close_due(key.clone(), failed)
-                        .await
-                        .or_else(|refusal| if refusal.reason == Reason::TakenOver { Ok(()) } else { Err(refusal) })?;
-                    sleep(Duration::from_millis(5)).await;
-                }
+    pub async fn publish_earlier_wills(&self, sessions: Vec<Arc<str>>) -> Result {
+        let (cluster, began) = (&self.services.cluster, Instant::now());
+        for key in sessions {
+            while began.elapsed() < WILL_WAIT {
+                let failed = match self.sessions.will_state(&key, cluster.now_ms()) {
+                    WillState::Settled => break,
+                    WillState::Elsewhere(owner) if self.responds(owner).await => break,
+                    WillState::Elsewhere(owner) => Some(owner),
+                    WillState::Due => None,
+                };
+                // Whoever has taken the session in the meantime publishes the will.
+                self.close_due(key.clone(), failed)
+                    .await
+                    .or_else(|refusal| if refusal.reason == Reason::TakenOver { Ok(()) } else { Err(refusal) })?;
+                sleep(Duration::from_millis(5)).await;
             }
-            Ok(())
-        })
+        }
+        Ok(())
     }
 
     async fn responds(&self, broker: i32) -> bool {

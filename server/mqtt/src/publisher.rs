@@ -114,27 +114,23 @@ impl Publisher<'_> {
     }
 
     /// Commits a message, unless the log has it under the same `ticket`.
-    pub fn write_once(&self, content: Publish, ticket: i64) -> BoxFuture<'_, Result> {
-        Box::pin(async move {
-            let id = digest(&[
-                &ticket.to_be_bytes(),
-                &content.id.to_be_bytes(),
-                content.name.as_bytes(),
-                &[0],
-                &content.payload,
-            ]);
-            let ((record, admission), cluster) = (self.prepare(content).await?, &self.identity.services.cluster);
-            let records = [StampedRecord {
-                record,
-                stamp: Stamp { id, fingerprint: 0, sent_ms: cluster.now_ms(), sequence: None },
-            }];
-            let record = &records[0].record;
-            match cluster.append_stamped(&record.topic, record.partition.unwrap_or(0), &records).await?[..] {
-                [Verdict::Written(at)] => complete(admission, Some(at.offset)).await,
-                // The window of the first attempt has not been closed without it.
-                [Verdict::Duplicate(_)] => Ok(()),
-                _ => Err(Reason::Unavailable.because("an earlier attempt to write this message has not finished")),
-            }
-        })
+    pub async fn write_once(&self, content: Publish, ticket: i64) -> Result {
+        let id = digest(&[
+            &ticket.to_be_bytes(),
+            &content.id.to_be_bytes(),
+            content.name.as_bytes(),
+            &[0],
+            &content.payload,
+        ]);
+        let ((record, admission), cluster) = (self.prepare(content).await?, &self.identity.services.cluster);
+        let records =
+            [StampedRecord { record, stamp: Stamp { id, fingerprint: 0, sent_ms: cluster.now_ms(), sequence: None } }];
+        let record = &records[0].record;
+        match cluster.append_stamped(&record.topic, record.partition.unwrap_or(0), &records).await?[..] {
+            [Verdict::Written(at)] => complete(admission, Some(at.offset)).await,
+            // The window of the first attempt has not been closed without it.
+            [Verdict::Duplicate(_)] => Ok(()),
+            _ => Err(Reason::Unavailable.because("an earlier attempt to write this message has not finished")),
+        }
     }
 }

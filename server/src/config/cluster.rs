@@ -2,8 +2,6 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use tidemark_system::SharedSort;
-
 use super::{address::plain_host_port, error::ConfigError, security::controller_address, settings::Settings};
 use crate::{os::memory, transport::PeerTls};
 
@@ -132,7 +130,7 @@ fn voters(text: &str) -> Result<Vec<Voter>, ConfigError> {
         }
         voters.push(Voter { id, host, port });
     }
-    voters.shared_sort();
+    voters.sort();
     if voters.windows(2).any(|pair| pair[0].id == pair[1].id) {
         return Err(ConfigError::value(VOTERS, format!("{VOTERS}={text} names one id twice")));
     }

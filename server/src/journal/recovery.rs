@@ -6,8 +6,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use tidemark_system::SharedSort;
-
 use super::{
     checkpoint::{self, Checkpoint, LogEnd, ReplicaCheckpoint},
     emergency,
@@ -161,7 +159,7 @@ impl Recovery {
         if !self.covers(replay.from) && (any_record || replay.from > Lsn(0)) {
             return Err(JournalError::Missing { path: self.dir.clone(), from: replay.from.0 });
         }
-        self.parts.shared_sort_by_key(|part| (part.header.start, part.file.sequence));
+        self.parts.sort_by_key(|part| (part.header.start, part.file.sequence));
         Ok(())
     }
 
@@ -209,7 +207,7 @@ impl Recovery {
             tracing::error!(path = %part.file.path.display(), len = part.file.len, was = part.header.len, "a journal file is truncated");
             self.damage.push(Damage::of(from, to, None));
         }
-        self.damage.shared_sort_by_key(|damage| damage.from);
+        self.damage.sort_by_key(|damage| damage.from);
         Ok(())
     }
 

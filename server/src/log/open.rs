@@ -3,8 +3,6 @@
 
 use std::path::Path;
 
-use tidemark_system::SharedSort;
-
 use super::{
     LogEnd,
     config::{LogConfig, LogIdentity},
@@ -206,7 +204,7 @@ impl Log {
                 self.segments.push_back(Segment::found(&*self.disk, &self.dir, base_offset, entry.len)?);
             }
         }
-        self.segments.make_contiguous().shared_sort_by_key(|segment| segment.base_offset);
+        self.segments.make_contiguous().sort_by_key(|segment| segment.base_offset);
         for (base_offset, len) in txn_indexes {
             if let Ok(place) = self.segments.binary_search_by_key(&base_offset, |segment| segment.base_offset) {
                 self.segments[place].txn_index = TxnIndex::found(len);

@@ -9,7 +9,6 @@ mod snapshot;
 use std::collections::{HashMap, VecDeque};
 
 use tidemark_record::{BatchHeader, EndTransactionMarker, TransactionResult, batch::increment_sequence};
-use tidemark_system::SharedSort;
 
 use super::{error::SequenceError, open_transactions::OpenTransactions, txn_index::AbortedTransaction};
 
@@ -362,7 +361,7 @@ impl ProducerStates {
                 current_txn_start_offset: producer.txn_start_offset.unwrap_or(-1),
             })
             .collect();
-        all.shared_sort_by_key(|producer| producer.producer_id);
+        all.sort_by_key(|producer| producer.producer_id);
         all
     }
 }

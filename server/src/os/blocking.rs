@@ -11,13 +11,6 @@ thread_local! {
 /// Runs blocking work after another thread has taken over the worker's other tasks. The calling task waits, so this is
 /// for changes of the metadata and the like. Frequent work belongs in a pool of jobs.
 pub(crate) fn off_runtime<T>(work: impl FnOnce() -> T) -> T {
-    let (mut work, mut result) = (Some(work), None);
-    // The trait object keeps tokio's code from being compiled once for each caller.
-    hand_over(&mut || result = work.take().map(|work| work()));
-    result.unwrap_or_else(|| unreachable!("the work has run"))
-}
-
-fn hand_over(work: &mut dyn FnMut()) {
     struct Restore(bool);
     impl Drop for Restore {
         fn drop(&mut self) {

@@ -3,7 +3,6 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use tidemark_system::SharedSort;
 use tokio::time::Instant;
 
 use super::{partition::Partition, partitions::Partitions};
@@ -89,7 +88,7 @@ impl Partitions {
             let ratio = when_cached(|| partition.dirty_ratio_if_due(now_ms)).await;
             due.extend(ratio.ok().flatten().map(|ratio| (ratio, partition)));
         }
-        due.shared_sort_by(|(one, _), (other, _)| other.total_cmp(one));
+        due.sort_by(|(one, _), (other, _)| other.total_cmp(one));
         for (_, partition) in due {
             let key = partition.key();
             if failed.contains_key(&key) {

@@ -1,7 +1,5 @@
 //! Derives from the metadata which replica of a partition this broker must have. `partitions` creates it.
 
-use tidemark_system::SharedSort;
-
 use crate::{
     metadata::PartitionInfo,
     raft::{NodeId, Replica},
@@ -51,7 +49,7 @@ impl ExpectedReplica {
         } else if info.leader_epoch < 0 && info.target.is_none() && info.replicas.contains(&own) {
             let mut voters: Vec<NodeId> = info.replicas.iter().copied().map(NodeId::from).collect();
             // `false` sorts first, which puts the leader at the front.
-            voters.shared_sort_by_key(|voter| voter.broker() != info.leader);
+            voters.sort_by_key(|voter| voter.broker() != info.leader);
             LogOrigin::Voters(voters)
         } else {
             // Once there is a leader, the current members may differ from the initial voters.

@@ -12,7 +12,6 @@ use tidemark_record::{
     builder::{self, RewriteError},
     inflate::INFLATED_BYTES_MAX,
 };
-use tidemark_system::SharedSort;
 
 use super::{
     append::{AppendError, AppendOptions, AppendOrigin},
@@ -299,7 +298,7 @@ fn walk(
     }
     if !out_of_range.is_empty() {
         out_of_range.append(&mut keyless);
-        out_of_range.shared_sort_by_key(|(index, _)| *index);
+        out_of_range.sort_by_key(|(index, _)| *index);
         return Err(bad_timestamps(out_of_range));
     }
     if !keyless.is_empty() {

@@ -4,7 +4,6 @@ use regex::{Regex, RegexBuilder};
 use serde::Deserialize;
 use serde_json::Value;
 use tidemark_client::admin::{CommittedOffset, OffsetSpec};
-use tidemark_system::SharedSort;
 
 use super::poll::Poll;
 use crate::{
@@ -113,7 +112,7 @@ pub(super) fn subscribe(_: &Call, body: &[u8]) -> Result<Command, RestError> {
         (Some(topics), None) if topics.is_empty() => Subscription::None,
         (Some(mut topics), None) => {
             topics.iter().try_for_each(|topic| path::topic(topic))?;
-            topics.shared_sort();
+            topics.sort();
             topics.dedup();
             Subscription::Topics(topics)
         }
@@ -186,7 +185,7 @@ pub(super) fn seek_to(spec: OffsetSpec, body: &[u8]) -> Result<Command, RestErro
 fn partitions(body: &[u8]) -> Result<Vec<TopicPartition>, RestError> {
     let request: PartitionsRequest = parse(body)?;
     let mut partitions = request.partitions.iter().map(Entry::topic_partition).collect::<Result<Vec<_>, _>>()?;
-    partitions.shared_sort();
+    partitions.sort();
     partitions.dedup();
     Ok(partitions)
 }

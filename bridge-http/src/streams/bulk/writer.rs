@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use tidemark_client::{KafkaError, ProduceError, ProducerRecord, RecordPosition};
-use tidemark_system::SharedSort;
 use tokio::time::Instant;
 
 use super::{numbered::Numbering, reader::Line, stamped::Destination};
@@ -91,7 +90,7 @@ impl Writer {
             Mode::Events => self.to.append_events(valid).await,
             Mode::Numbered(numbering) => numbering.write(&self.to, valid, lines.len()).await,
         });
-        outcomes.shared_sort_by_key(|(index, _)| *index);
+        outcomes.sort_by_key(|(index, _)| *index);
         let new =
             outcomes.iter().filter(|(_, outcome)| matches!(outcome, Outcome::Done(Ok(stored)) if !stored.is_repeat));
         let elapsed = started.elapsed();

@@ -166,7 +166,7 @@ impl LocalCluster {
             let client = Client::connect_once(self.broker.client_config(Some(actor))).await?;
             create(&client, NewTopic { replication_factor: replicas, ..NewTopic::new(topic) }).await
         };
-        self.create_with(topic, &actor.principal, create.boxed())
+        self.create_with(topic, &actor.principal, create).boxed()
     }
 
     /// Creates a compacted topic for the gateway's own state unless it exists.
@@ -194,26 +194,24 @@ impl LocalCluster {
         }
         let topic = NewTopic { partitions, ..NewTopic::new(name).replication_factor(self.replicas()) };
         let topic = settings.iter().fold(topic, |topic, (key, value)| topic.config(*key, *value));
-        self.create_with(name, "", create(&self.client, topic).boxed())
+        self.create_with(name, "", create(&self.client, topic)).boxed()
     }
 
     fn replicas(&self) -> i16 {
         self.broker.cluster_size().clamp(1, REPLICAS) as i16
     }
 
-    fn create_with<'a>(
-        &'a self,
-        topic: &'a str,
-        creator: &'a str,
-        create: BoxFuture<'a, Result<(), ClientError>>,
-    ) -> BoxFuture<'a, Result<TopicView, ClientError>> {
-        Box::pin(async move {
-            if self.broker.topic(topic).is_none() {
-                self.creating.join(format!("{topic} {creator}").as_bytes(), create).await?;
-                let _ = timeout(PATIENCE, self.until_exists(topic)).await;
-            }
-            self.broker.topic(topic).ok_or_else(|| timed_out(topic))
-        })
+    async fn create_with(
+        &self,
+        topic: &str,
+        creator: &str,
+        create: impl Future<Output = Result<(), ClientError>>,
+    ) -> Result<TopicView, ClientError> {
+        if self.broker.topic(topic).is_none() {
+            self.creating.join(format!("{topic} {creator}").as_bytes(), create).await?;
+            let _ = timeout(PATIENCE, self.until_exists(topic)).await;
+        }
+        self.broker.topic(topic).ok_or_else(|| timed_out(topic))
     }
 
     /// Resolves when the broker knows a topic.

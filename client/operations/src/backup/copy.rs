@@ -31,7 +31,7 @@ impl Copier<'_> {
     async fn fetch(&self, (topic, index): Place<'_>, offset: i64, bytes_max: usize) -> Result<Option<Stored>> {
         const GONE: [i16; 3] =
             [KafkaError::OFFSET_OUT_OF_RANGE, KafkaError::UNKNOWN_TOPIC_OR_PARTITION, KafkaError::UNKNOWN_TOPIC_ID];
-        patiently(&|| {
+        patiently(|| {
             Box::pin(async move {
                 match self.client.fetch_stored_at(topic, index, offset, bytes_max as i32).await {
                     Err(error) if error.kafka_error().is_some_and(|error| GONE.contains(&error.code)) => Ok(None),

@@ -97,17 +97,17 @@ fn drop_unfit_files(copier: &Copier<'_>, last: &mut Manifest, sizes: &ByPartitio
 async fn copy_all(copier: &Copier<'_>, mut last: Manifest) -> Result<Manifest> {
     let (mut overtaken, mut losses) = (String::new(), Vec::new());
     for round in 0..ROUNDS_MAX {
-        let mut next = patiently(&|| snapshot(copier.client)).await?;
+        let mut next = patiently(|| snapshot(copier.client)).await?;
         if round > 0 {
             losses.extend(last.topics.iter().filter_map(|topic| loss(topic, &next)));
         }
-        let mut jobs = Vec::<Pending<'_, ()>>::new();
+        let mut jobs = Vec::new();
         for Topic { name, id, partitions, .. } in &mut next.topics {
             let earlier = last.topic(name, id);
             for (index, partition) in partitions.iter_mut().enumerate() {
                 partition.files =
                     earlier.and_then(|topic| Some(topic.partitions.get(index)?.files.clone())).unwrap_or_default();
-                jobs.push(Box::pin(copier.extend(((name, uuid(id)), index as i32), partition, round == 0)));
+                jobs.push(copier.extend(((name, uuid(id)), index as i32), partition, round == 0));
             }
         }
         run_all(jobs).await?;

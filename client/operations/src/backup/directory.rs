@@ -109,7 +109,7 @@ impl Directory {
     pub fn numbers(&self) -> Result<Vec<u32>> {
         let mut numbers: Vec<u32> =
             names(&self.path)?.iter().filter_map(|name| name.strip_suffix(".manifest")?.parse().ok()).collect();
-        tidemark_system::SharedSort::shared_sort(&mut numbers[..]);
+        numbers.sort();
         Ok(numbers)
     }
 

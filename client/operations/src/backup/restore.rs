@@ -42,7 +42,7 @@ pub fn restore<'a>(
             replication_factor,
         };
         take_step(admin, &request).await?;
-        let mut jobs = Vec::<Pending<'_, ()>>::new();
+        let mut jobs = Vec::new();
         for topic in &manifest.topics {
             for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| partition.end > 0) {
                 let request = RestoreAppendRequest {
@@ -51,7 +51,7 @@ pub fn restore<'a>(
                     partition: index,
                     ..Default::default()
                 };
-                jobs.push(Box::pin(Target { admin, topic: &topic.name, request }.fill(directory, partition, progress)));
+                jobs.push(Target { admin, topic: &topic.name, request }.fill(directory, partition, progress));
             }
         }
         run_all(jobs).await?;
@@ -71,7 +71,7 @@ pub fn confirm(admin: &Admin) -> Pending<'_, ()> {
 }
 
 async fn take_step(admin: &Admin, request: &AlterRestoreRequest) -> Result<Vec<String>> {
-    patiently(&|| Box::pin(async { Ok(admin.alter_restore(request).await?) })).await
+    patiently(|| async { Ok(admin.alter_restore(request).await?) }).await
 }
 
 /// The records have new leader epochs, so the offsets get none.
@@ -121,11 +121,9 @@ struct Target<'a> {
 }
 
 impl Target<'_> {
-    fn append(&self, expected_end: i64, records: Bytes, start_offset: i64) -> Pending<'_, i64> {
+    async fn append(&self, expected_end: i64, records: Bytes, start_offset: i64) -> Result<i64> {
         let request = RestoreAppendRequest { expected_end, records, start_offset, ..self.request.clone() };
-        Box::pin(async move {
-            patiently(&|| Box::pin(async { Ok(self.admin.restore_append(self.topic, &request).await?) })).await
-        })
+        patiently(|| async { Ok(self.admin.restore_append(self.topic, &request).await?) }).await
     }
 
     async fn fill(self, directory: &Directory, partition: &Partition, progress: Progress<'_>) -> Result {

@@ -7,16 +7,13 @@ use tidemark_client::KafkaError;
 use tokio::time::{Instant, sleep};
 
 use super::AT_ONCE;
-use crate::{
-    OperationError,
-    error::{Pending, Result},
-};
+use crate::{OperationError, error::Result};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Repeats a step while its error is temporary.
-pub(super) async fn patiently<'a, T>(step: &(dyn Fn() -> Pending<'a, T> + Sync)) -> Result<T> {
+pub(super) async fn patiently<T, F: Future<Output = Result<T>>>(step: impl Fn() -> F) -> Result<T> {
     let began = Instant::now();
     loop {
         match step().await {
@@ -32,7 +29,7 @@ pub(super) async fn patiently<'a, T>(step: &(dyn Fn() -> Pending<'a, T> + Sync))
 }
 
 /// Runs jobs until all have ended or one has failed.
-pub(super) async fn run_all(jobs: Vec<Pending<'_, ()>>) -> Result {
+pub(super) async fn run_all(jobs: Vec<impl Future<Output = Result>>) -> Result {
     let mut waiting = jobs.into_iter();
     let mut running: FuturesUnordered<_> = waiting.by_ref().take(AT_ONCE).collect();
     while running.next().await.transpose()?.is_some() {

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     OperationError,
-    error::{Pending, Result, refused},
+    error::{Result, refused},
     group::SHARE,
 };
 
@@ -47,20 +47,18 @@ fn disturbed(cause: &str) -> OperationError {
 
 impl Pause {
     /// Returns whether the pause was in force everywhere, and the number of coordinators without a commit under way.
-    fn set(&self, duration_ms: i32) -> Pending<'_, (bool, usize)> {
-        Box::pin(async move {
-            let (mut has_held, mut quiet) = (true, std::collections::BTreeSet::new());
-            let calls = self
-                .brokers
-                .iter()
-                .map(|id| self.admin.pause_commits(*id, PauseCommitsRequest { pause_id: self.id, duration_ms }));
-            for response in futures_util::future::join_all(Vec::from_iter(calls)).await {
-                let response = response?;
-                has_held &= response.was_paused;
-                quiet.extend(response.quiet_partitions);
-            }
-            Ok((has_held, quiet.len()))
-        })
+    async fn set(&self, duration_ms: i32) -> Result<(bool, usize)> {
+        let (mut has_held, mut quiet) = (true, std::collections::BTreeSet::new());
+        let calls = self
+            .brokers
+            .iter()
+            .map(|id| self.admin.pause_commits(*id, PauseCommitsRequest { pause_id: self.id, duration_ms }));
+        for response in futures_util::future::join_all(Vec::from_iter(calls)).await {
+            let response = response?;
+            has_held &= response.was_paused;
+            quiet.extend(response.quiet_partitions);
+        }
+        Ok((has_held, quiet.len()))
     }
 
     async fn extend(&self, duration_ms: i32) -> Result<usize> {
@@ -84,31 +82,29 @@ async fn brokers(admin: &Admin) -> Result<Vec<i32>> {
 }
 
 /// Returns a manifest without a number and without files.
-pub(super) fn snapshot(client: &Client) -> Pending<'_, Manifest> {
-    Box::pin(async move {
-        let admin = client.with_own_connections().admin();
-        // Commits must not wait for an attempt that cannot succeed.
-        for topic in crate::topic::all_topics(&admin).await? {
-            if let Some(one) = topic.partitions.iter().find(|one| one.leader.is_none()) {
-                return Err(disturbed(&format!(
-                    "partition {}-{} has no leader, so the backup would be incomplete",
-                    topic.name, one.partition
-                )));
-            }
+pub(super) async fn snapshot(client: &Client) -> Result<Manifest> {
+    let admin = client.with_own_connections().admin();
+    // Commits must not wait for an attempt that cannot succeed.
+    for topic in crate::topic::all_topics(&admin).await? {
+        if let Some(one) = topic.partitions.iter().find(|one| one.leader.is_none()) {
+            return Err(disturbed(&format!(
+                "partition {}-{} has no leader, so the backup would be incomplete",
+                topic.name, one.partition
+            )));
         }
-        let pause = Pause { id: client.environment().random().u64() as i64, brokers: brokers(&admin).await?, admin };
-        let noted = match pause.set(PAUSE_MS).await {
-            Ok(_) => tokio::select! {
-                noted = note(client, &pause) => noted,
-                failed = pause.keep() => failed,
-            },
-            Err(error) => Err(error),
-        };
-        let ended = pause.extend(0).await;
-        let (manifest, _) = (noted?, ended?);
-        let has_new = brokers(&pause.admin).await?.iter().any(|id| !pause.brokers.contains(id));
-        if has_new { Err(disturbed("a broker has started meanwhile")) } else { Ok(manifest) }
-    })
+    }
+    let pause = Pause { id: client.environment().random().u64() as i64, brokers: brokers(&admin).await?, admin };
+    let noted = match pause.set(PAUSE_MS).await {
+        Ok(_) => tokio::select! {
+            noted = note(client, &pause) => noted,
+            failed = pause.keep() => failed,
+        },
+        Err(error) => Err(error),
+    };
+    let ended = pause.extend(0).await;
+    let (manifest, _) = (noted?, ended?);
+    let has_new = brokers(&pause.admin).await?.iter().any(|id| !pause.brokers.contains(id));
+    if has_new { Err(disturbed("a broker has started meanwhile")) } else { Ok(manifest) }
 }
 
 async fn note(client: &Client, pause: &Pause) -> Result<Manifest> {
@@ -165,9 +161,9 @@ async fn groups(admin: &Admin, topics: &[ExportedTopic]) -> Result<Vec<Group>> {
             states: Vec::new(),
         })
         .collect();
-    let mut jobs = Vec::<Pending<'_, ()>>::new();
+    let mut jobs = Vec::new();
     for Group { name, is_queue, offsets, states } in &mut groups {
-        jobs.push(Box::pin(async move {
+        jobs.push(async move {
             if *is_queue {
                 for one in admin.export_queue(name).await?.into_iter().filter(|one| is_kept(&one.topic, one.partition))
                 {
@@ -180,7 +176,7 @@ async fn groups(admin: &Admin, topics: &[ExportedTopic]) -> Result<Vec<Group>> {
                 offsets.extend(found.map(|one| (one.topic, one.partition, one.offset, one.metadata)));
             }
             Ok(())
-        }));
+        });
     }
     run_all(jobs).await?;
     Ok(groups)

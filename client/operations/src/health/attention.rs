@@ -3,7 +3,6 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 use tidemark_client::wire::{broker::kind, own_topics::is_state};
-use tidemark_system::SharedSort;
 
 use super::{BrokerState, ClusterState, PartitionState};
 
@@ -73,7 +72,7 @@ impl ClusterState {
                 line,
             );
         }
-        all.shared_sort_by_key(|one| !one.urgent);
+        all.sort_by_key(|one| !one.urgent);
         all
     }
 

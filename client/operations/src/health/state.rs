@@ -8,7 +8,6 @@ use tidemark_client::{
     admin::{BrokerDescription, LogDir, OngoingMove, QuorumDescription},
     cluster::{Broker, TopicMetadata},
 };
-use tidemark_system::SharedSort;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Descriptions, PartitionState};
@@ -128,7 +127,7 @@ impl ClusterState {
                 hidden_replicas: 0,
                 descriptions: Descriptions(Default::default()),
             };
-            state.brokers.shared_sort_by_key(|one| one.broker.id);
+            state.brokers.sort_by_key(|one| one.broker.id);
             state.brokers.dedup_by_key(|one| one.broker.id);
             state.add_partitions(all_topics(admin).await?, moves.ok().and_then(Result::ok).unwrap_or_default());
             for (broker, dirs) in admin.describe_all_log_dirs(BROKER_TIMEOUT).await? {
@@ -152,7 +151,7 @@ impl ClusterState {
     }
 
     fn add_partitions(&mut self, mut topics: Vec<TopicMetadata>, moves: Vec<OngoingMove>) {
-        topics.shared_sort_by(|one, other| one.name.cmp(&other.name));
+        topics.sort_by(|one, other| one.name.cmp(&other.name));
         for TopicMetadata { name, partitions, .. } in topics {
             for one in partitions {
                 for broker in &mut self.brokers {

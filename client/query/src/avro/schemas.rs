@@ -2,7 +2,6 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tidemark_system::Mutex;
 use tokio::time::{Instant, sleep};
@@ -84,37 +83,29 @@ impl Schemas {
         Some(unknown(id, cause?))
     }
 
-    fn look_up<'a>(
-        &'a self,
-        subject: &'a str,
-        id: Wanted,
-        patience: Duration,
-    ) -> BoxFuture<'a, Result<Found, SchemaError>> {
-        Box::pin(async move {
-            let (begun, waits) =
-                (Instant::now(), !patience.is_zero() && id.is_plausible() && !*self.has_given_up.lock());
-            let found = loop {
-                match load(&mut *self.origin.lock().await, subject, &id).await? {
-                    Err(Undecoded::Pending(_)) if waits && begun.elapsed() < patience => {}
-                    found => break found,
-                }
-                sleep(RETRY_PAUSE).await;
-            };
-            let mut subjects = self.subjects.lock();
-            if subjects.values().map(|subject| 1 + subject.known.len() + subject.unknown.len() / 10).sum::<usize>()
-                >= IDS_MAX
-            {
-                subjects.clear();
+    async fn look_up(&self, subject: &str, id: Wanted, patience: Duration) -> Result<Found, SchemaError> {
+        let (begun, waits) = (Instant::now(), !patience.is_zero() && id.is_plausible() && !*self.has_given_up.lock());
+        let found = loop {
+            match load(&mut *self.origin.lock().await, subject, &id).await? {
+                Err(Undecoded::Pending(_)) if waits && begun.elapsed() < patience => {}
+                found => break found,
             }
-            let subject = subjects.entry(subject.to_owned()).or_default();
-            if let Err(Undecoded::Pending(cause)) = found {
-                *self.has_given_up.lock() |= waits;
-                subject.unknown.insert(id.clone(), (Instant::now(), cause.clone()));
-                return Ok(unknown(&id, cause));
-            }
-            *self.has_given_up.lock() = false;
-            Ok(subject.known.entry(id).or_insert(found).clone())
-        })
+            sleep(RETRY_PAUSE).await;
+        };
+        let mut subjects = self.subjects.lock();
+        if subjects.values().map(|subject| 1 + subject.known.len() + subject.unknown.len() / 10).sum::<usize>()
+            >= IDS_MAX
+        {
+            subjects.clear();
+        }
+        let subject = subjects.entry(subject.to_owned()).or_default();
+        if let Err(Undecoded::Pending(cause)) = found {
+            *self.has_given_up.lock() |= waits;
+            subject.unknown.insert(id.clone(), (Instant::now(), cause.clone()));
+            return Ok(unknown(&id, cause));
+        }
+        *self.has_given_up.lock() = false;
+        Ok(subject.known.entry(id).or_insert(found).clone())
     }
 }
 

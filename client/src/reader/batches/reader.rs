@@ -2,7 +2,6 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use tidemark_system::SharedSort;
 use tokio::time::Instant;
 
 use super::requests::{FetchKind, Request};
@@ -202,7 +201,7 @@ impl BatchReader {
 
     fn start_all(&mut self) {
         let mut wanted: Vec<_> = self.slots.iter().filter(|slot| !slot.is_paused).collect();
-        wanted.shared_sort_by_key(|slot| slot.turn);
+        wanted.sort_by_key(|slot| slot.turn);
         let wanted: Vec<_> = wanted.into_iter().map(|slot| slot.key.clone()).collect();
         // The second round replaces the fetches that the first has ended.
         for _ in 0..=u8::from(self.interrupts_waits) {

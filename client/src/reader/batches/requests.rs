@@ -3,7 +3,6 @@
 use std::{collections::BTreeMap, future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
 use futures_util::{FutureExt, future::BoxFuture};
-use tidemark_system::SharedSort;
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -80,7 +79,7 @@ impl BatchReader {
                     Some((at, slots.iter().find(|(_, topic)| *topic.name == *self.slots[at].key.0)?.1.clone()))
                 });
                 let mut all: Vec<_> = joined.chain(slots.iter().cloned()).collect();
-                all.shared_sort_by_key(|(at, _)| *at);
+                all.sort_by_key(|(at, _)| *at);
                 self.start_fetch(leader, kind, all);
             } else if self.interrupts_waits {
                 let ended = self

@@ -32,12 +32,12 @@ impl Core {
             handshakes.retain(|task| !task.is_finished());
             handshakes.drain(..handshakes.len().saturating_sub(HANDSHAKES_MAX - 1)).for_each(|oldest| oldest.abort());
             let core = self.clone();
-            handshakes.push_back(self.site.spawn(Box::pin(async move {
+            handshakes.push_back(self.site.spawn(async move {
                 // The health checks of a load balancer end here, too.
                 if let Ok(Err(error)) = timeout(STEP_MAX, core.greet(wire, address)).await {
                     tracing::debug!(%address, %error, "a connection to the port for edges ended before its hello");
                 }
-            })));
+            }));
         }
     }
 

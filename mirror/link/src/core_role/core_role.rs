@@ -62,7 +62,7 @@ impl Core {
     /// Serves until the broker stops.
     pub async fn run(self: &Arc<Self>, edges: Incoming) {
         let work = async {
-            self.readiness.reach(&|| Box::pin(self.prepare())).await;
+            self.readiness.reach(|| self.prepare()).await;
             tracing::info!(addresses = self.site.config.advertised.join(","), "the broker accepts edges");
             let repair = async {
                 // A core without edges allows the deletion of its topic, and a restore replaces it.
@@ -74,7 +74,7 @@ impl Core {
                 while tokio::select! { seen = changes.changed() => seen.is_ok(), seen = registry.changed() => seen.is_ok() }
                 {
                     if self.site.host.topic(CORE_TOPIC).is_none() || !is_listed() {
-                        self.readiness.reach(&|| Box::pin(self.prepare())).await;
+                        self.readiness.reach(|| self.prepare()).await;
                     }
                 }
             };
@@ -95,7 +95,7 @@ impl Core {
                 keys
             );
         };
-        self.site.until_stopped(Box::pin(work)).await;
+        self.site.until_stopped(work).await;
         for session in self.all_sessions() {
             self.end(&session, "the broker of the core stops");
         }

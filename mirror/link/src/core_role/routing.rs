@@ -8,7 +8,6 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, ReadBuf, ReadHalf};
 
 use super::{
@@ -100,53 +99,46 @@ impl Core {
     }
 
     /// Opens a stream at the provider with the fewest open ones, or else at the next. Also returns its `SITE/NAME`.
-    pub fn open_service<'a>(
-        &'a self,
-        request: ServiceRequest,
-        consumer: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<(Opened, String)>> {
-        Box::pin(async move {
-            let audit = |event, subject: &str| {
-                request
-                    .caller
-                    .iter()
-                    .filter(|_| !request.is_check)
-                    .for_each(|caller| self.site.host.audit(caller, event, subject))
+    pub async fn open_service(&self, request: ServiceRequest, consumer: Option<&str>) -> Result<(Opened, String)> {
+        let audit = |event, subject: &str| {
+            request
+                .caller
+                .iter()
+                .filter(|_| !request.is_check)
+                .for_each(|caller| self.site.host.audit(caller, event, subject))
+        };
+        let (named_site, name) = check_service(&request.service)?;
+        let sites =
+            self.providers(&request.service, consumer).inspect_err(|_| audit("service denied", &request.service))?;
+        let (mut ways, mut failure) =
+            (Vec::new(), temporary(format!("no provider of {name} is online and exposes it")));
+        for site in sites {
+            match self.brokers_for(&site, name, request.is_for_copies) {
+                Ok(brokers) => ways.extend(brokers.into_iter().map(|broker| (format!("{site}/{name}"), broker))),
+                Err(error) if named_site.is_some() => return Err(error),
+                Err(_) => {}
+            }
+        }
+        while let Some((service, broker, load)) = self.least_loaded(&mut ways) {
+            let request = ServiceRequest { service: service.clone(), ..request.clone() };
+            let opened = match broker == self.site.config.broker_id {
+                true => self.open_here(request).await,
+                false => self.site.ask_peer(broker, &Request::Service(request)).await,
             };
-            let (named_site, name) = check_service(&request.service)?;
-            let sites = self
-                .providers(&request.service, consumer)
-                .inspect_err(|_| audit("service denied", &request.service))?;
-            let (mut ways, mut failure) =
-                (Vec::new(), temporary(format!("no provider of {name} is online and exposes it")));
-            for site in sites {
-                match self.brokers_for(&site, name, request.is_for_copies) {
-                    Ok(brokers) => ways.extend(brokers.into_iter().map(|broker| (format!("{site}/{name}"), broker))),
-                    Err(error) if named_site.is_some() => return Err(error),
-                    Err(_) => {}
+            match opened {
+                Ok(Opened { wire, brokers }) => {
+                    audit("service opened", &service);
+                    let (reader, writer) = tokio::io::split(wire);
+                    return Ok((
+                        Opened { wire: Box::new(tokio::io::join(Counted(reader, load), writer)), brokers },
+                        service,
+                    ));
                 }
+                Err(error) if named_site.is_some() || error.kind == ErrorKind::Temporary => failure = error,
+                Err(_) => {}
             }
-            while let Some((service, broker, load)) = self.least_loaded(&mut ways) {
-                let request = ServiceRequest { service: service.clone(), ..request.clone() };
-                let opened = match broker == self.site.config.broker_id {
-                    true => self.open_here(request).await,
-                    false => self.site.ask_peer(broker, &Request::Service(request)).await,
-                };
-                match opened {
-                    Ok(Opened { wire, brokers }) => {
-                        audit("service opened", &service);
-                        let (reader, writer) = tokio::io::split(wire);
-                        return Ok((
-                            Opened { wire: Box::new(tokio::io::join(Counted(reader, load), writer)), brokers },
-                            service,
-                        ));
-                    }
-                    Err(error) if named_site.is_some() || error.kind == ErrorKind::Temporary => failure = error,
-                    Err(_) => {}
-                }
-            }
-            Err(failure)
-        })
+        }
+        Err(failure)
     }
 
     /// Takes the next way to try, and counts it at once, so that streams which open together spread out.
@@ -169,6 +161,6 @@ impl Core {
             return self.site.open_exposed(request).await;
         }
         let wire = self.session(&site)?.mux.open(Some(&request.service))?;
-        within(PROVIDER_MAX, &format!("the edge {site}"), Box::pin(ask(wire, encode(&Request::Service(request))))).await
+        within(PROVIDER_MAX, &format!("the edge {site}"), ask(wire, encode(&Request::Service(request)))).await
     }
 }

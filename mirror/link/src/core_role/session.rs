@@ -73,7 +73,7 @@ impl Core {
             older.mux.close("a newer link has replaced it");
         }
         let core = self.clone();
-        self.site.spawn(Box::pin(async move {
+        self.site.spawn(async move {
             let (reader, writer) = tokio::io::split(first);
             let Err(error) = tokio::select! {
                 biased;
@@ -82,7 +82,7 @@ impl Core {
                 ended = core.read_reports(&session, reader) => ended,
             };
             core.end(&session, &error.message);
-        }));
+        });
     }
 
     pub(super) fn end(&self, session: &Arc<Session>, reason: &str) {
@@ -123,7 +123,7 @@ impl Core {
                 error = session.mux.closed() => Err(error),
             }
         };
-        within(PROBE_MAX, name, Box::pin(response)).await?;
+        within(PROBE_MAX, name, response).await?;
         let mut presence = session.presence.lock();
         presence.clone = clone.or(presence.clone.take());
         self.publish(&presence);
@@ -172,7 +172,7 @@ impl Core {
             if notice != sent {
                 // An edge that stopped reading would otherwise keep this task from noticing its revocation.
                 let encoded = encode(&Notice { now_ms: self.site.now_ms(), ..notice.clone() });
-                within(CHECK_INTERVAL, "the edge", Box::pin(send(&mut writer, encoded))).await?;
+                within(CHECK_INTERVAL, "the edge", send(&mut writer, encoded)).await?;
                 sent = notice;
             }
             sleep(PAUSE).await;
@@ -220,13 +220,13 @@ impl Core {
     async fn serve_streams(self: &Arc<Self>, session: &Arc<Session>) -> Result<Infallible> {
         loop {
             let (wire, core, session) = (session.mux.accept().await?, self.clone(), session.clone());
-            self.site.spawn(Box::pin(async move {
+            self.site.spawn(async move {
                 // A stream whose other end does not read would otherwise outlive its link.
                 tokio::select! {
                     () = core.serve_stream(&session, wire) => {}
                     _ = session.mux.closed() => {}
                 }
-            }));
+            });
         }
     }
 
@@ -234,7 +234,7 @@ impl Core {
         let outcome = match read_request(&mut wire).await {
             Ok(Request::Kafka(address)) => {
                 let connecting = self.site.host.connect_broker(&address, caller, Vec::new());
-                within(LOCAL_STEP_MAX, "the broker", Box::pin(async { Ok(Opened::of(connecting.await?)) })).await
+                within(LOCAL_STEP_MAX, "the broker", async { Ok(Opened::of(connecting.await?)) }).await
             }
             Ok(Request::TimeAndSecret) => self
                 .site

@@ -52,7 +52,7 @@ impl Edge {
     async fn serve_streams(&self, mux: &Mux) -> Result<()> {
         loop {
             let (mut wire, site, mux) = (mux.accept().await?, self.site.clone(), mux.clone());
-            self.site.spawn(Box::pin(async move {
+            self.site.spawn(async move {
                 let outcome = match read_request(&mut wire).await {
                     Ok(Request::Service(request)) => site.open_exposed(request).await,
                     Ok(_) => Err(refused("the core must not send this request")),
@@ -62,7 +62,7 @@ impl Edge {
                     () = answer(wire, outcome) => {}
                     _ = mux.closed() => {}
                 }
-            }));
+            });
         }
     }
 
@@ -90,10 +90,10 @@ impl Edge {
             if last.is_none() {
                 self.drop_devices_of_former_name(&own).await?;
                 let (edge, answers) = (self.clone(), answers.clone());
-                self.site.spawn(Box::pin(async move {
+                self.site.spawn(async move {
                     edge.count_link(notice.now_ms).await;
                     answers.send_modify(|_| ());
-                }));
+                });
             }
             if last.is_none() && skew_ms.unsigned_abs() > SKEW_MS_MAX {
                 tracing::warn!(

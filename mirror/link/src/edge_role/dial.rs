@@ -182,7 +182,7 @@ impl Edge {
             };
             tls::connect(wire, host, &membership.core_pin, membership.key.open(&sealer)?).await
         };
-        let wire = within(CONNECT_MAX.min(config.timeout), "it", Box::pin(secured)).await?;
-        Ok(within(STEP_MAX, "it", Box::pin(ask(wire, encode(&hello)))).await?.wire)
+        let wire = within(CONNECT_MAX.min(config.timeout), "it", secured).await?;
+        Ok(within(STEP_MAX, "it", ask(wire, encode(&hello))).await?.wire)
     }
 }

@@ -74,11 +74,11 @@ impl Edge {
         let mut work = Box::pin(async {
             self.await_metadata(&|| self.is_edge()).await;
             tokio::join!(self.release_work_when_informed(), async {
-                self.readiness.reach(&|| Box::pin(self.prepare())).await;
+                self.readiness.reach(|| self.prepare()).await;
                 tokio::join!(self.table.follow(), self.follow_ancestors(), self.hold_while_leading(of_own_edges));
             });
         });
-        self.site.until_stopped(Box::pin(&mut work)).await;
+        self.site.until_stopped(&mut work).await;
         // The work is not dropped yet, so the mirrors can use its connection to tell the core that they exit.
         let mirrors = self.mirrors.lock().take().filter(|_| self.link.lock().is_some());
         if let Some(mirrors) = mirrors {
@@ -128,7 +128,7 @@ impl Edge {
     pub async fn open(&self, request: &Request) -> Result<Opened> {
         let (mux, _) = self.link.lock().clone().ok_or_else(|| temporary(LINK_IS_DOWN))?;
         let service = if let Request::Service(request) = request { Some(request.service.as_str()) } else { None };
-        within(STEP_MAX, "the core", Box::pin(ask(mux.open(service)?, encode(request)))).await
+        within(STEP_MAX, "the core", ask(mux.open(service)?, encode(request))).await
     }
 
     /// Opens a stream to a service through whichever broker holds the link.

@@ -70,8 +70,7 @@ impl Edge {
     async fn send_losses(&self, losses: &[Loss]) -> Result<()> {
         for chunk in losses.chunks(CHUNK) {
             let mut opened = self.open(&Request::Losses(chunk.iter().cloned().map(SentLoss::of).collect())).await?;
-            let verdicts: Vec<bool> =
-                within(STEP_MAX, "the core", Box::pin(receive(&mut opened.wire, BYTES_MAX))).await?;
+            let verdicts: Vec<bool> = within(STEP_MAX, "the core", receive(&mut opened.wire, BYTES_MAX)).await?;
             let acknowledged: Vec<Loss> =
                 chunk.iter().zip(verdicts).filter(|(_, is)| *is).map(|(loss, _)| loss.clone()).collect();
             if self.site.host.acknowledgements("").is_some() {

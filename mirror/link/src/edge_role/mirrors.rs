@@ -107,11 +107,11 @@ impl Running {
         let supervision = Supervision { changes: changes.subscribe(), summary: summaries, is_source_remote: is_down };
         let mirroring =
             run_recovering(source, target, config, supervision, Recovery { stops, work }, stopped.map(drop).boxed());
-        let task = tasks::spawn(Box::pin(async move {
+        let task = tasks::spawn(async move {
             if let Err(error) = mirroring.await {
                 tracing::error!(%error, "a mirror of the link has stopped");
             }
-        }));
+        });
         Self { changes, summary, stop, task }
     }
 

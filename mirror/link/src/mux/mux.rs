@@ -64,7 +64,7 @@ impl Mux {
         let (state, begun) = (Mutex::new(State::new(side, budget)), Instant::now());
         let shared = Arc::new(Shared { state, begun, has_frames: Notify::new(), has_news: Notify::new() });
         let mux = Self(Arc::new(Handle(shared.clone())));
-        tasks::spawn(Box::pin(async move {
+        tasks::spawn(async move {
             let (reader, writer) = tokio::io::split(wire);
             let ended = tokio::select! {
                 error = shared.closed() => Err(error),
@@ -72,7 +72,7 @@ impl Mux {
                 ended = shared.write(writer, silence_max) => ended,
             };
             shared.close(&ended.err().map(|error| error.to_string()).unwrap_or_default());
-        }));
+        });
         (mux.clone(), mux.stream(FIRST))
     }
 

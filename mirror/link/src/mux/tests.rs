@@ -40,19 +40,19 @@ fn carry(
     (bits_per_second, round_trip_ms): (f64, u64),
 ) {
     let (queue, mut queued) = mpsc::unbounded_channel();
-    spawn(Box::pin(async move {
+    spawn(async move {
         let (mut free_at, mut packet) = (Instant::now(), vec![0; ((bits_per_second / 2000.0) as usize).max(1400)]);
         while let Ok(len @ 1..) = from.read(&mut packet).await {
             free_at = free_at.max(Instant::now()) + Duration::from_secs_f64(len as f64 * 8.0 / bits_per_second);
             _ = queue.send((free_at + Duration::from_millis(round_trip_ms / 2), packet[..len].to_vec()));
         }
-    }));
-    spawn(Box::pin(async move {
+    });
+    spawn(async move {
         while let Some((due, packet)) = queued.recv().await {
             sleep_until(due).await;
             _ = to.write_all(&packet).await;
         }
-    }));
+    });
 }
 
 fn shaped(shape: (f64, u64)) -> (Mux, Mux) {

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::{FutureExt, future::BoxFuture};
+use futures_util::FutureExt;
 use tidemark_client::{Record, wire::edge::DOWN_PREFIX};
 use tokio::{
     sync::{Notify, oneshot},
@@ -155,7 +155,7 @@ impl Courier {
                 Plan::AskCore => sleep(ASK_EVERY).then(|()| router.clock.ask_core()).map(|()| Ok(true)).boxed(),
                 Plan::Deliver(waiter) => self.deliver(waiter).boxed(),
                 Plan::PassOn(edge, left) => self.pass_on(edge, left).boxed(),
-                Plan::Refuse(error) => self.refuse(self.seen.0, error),
+                Plan::Refuse(error) => self.refuse(self.seen.0, error).boxed(),
             };
             match acting.await {
                 Ok(true) => {}
@@ -390,24 +390,21 @@ impl Courier {
         }
     }
 
-    fn refuse(&self, last: Step, error: DeviceError) -> BoxFuture<'_, Result<bool>> {
-        Box::pin(async move {
-            let (step, Router { cluster, config, refused, .. }) = (last.then(State::Refusing), &*self.router);
-            if !self.take(step).await? {
-                return Ok(false);
-            } else if let Some(record) = self.command.failure(&config.topics, &self.tenant.id, &error, cluster.now_ms())
-            {
-                cluster.create(&record.topic, None, &[]).await?;
-                match cluster.queue(record).await?.await {
-                    Err(error) if error.retryable() => return Err(error.into()),
-                    Err(error) => tracing::warn!(%error, "the failure of a command cannot be reported"),
-                    Ok(_) => {}
-                }
+    async fn refuse(&self, last: Step, error: DeviceError) -> Result<bool> {
+        let (step, Router { cluster, config, refused, .. }) = (last.then(State::Refusing), &*self.router);
+        if !self.take(step).await? {
+            return Ok(false);
+        } else if let Some(record) = self.command.failure(&config.topics, &self.tenant.id, &error, cluster.now_ms()) {
+            cluster.create(&record.topic, None, &[]).await?;
+            match cluster.queue(record).await?.await {
+                Err(error) if error.retryable() => return Err(error.into()),
+                Err(error) => tracing::warn!(%error, "the failure of a command cannot be reported"),
+                Ok(_) => {}
             }
-            refused(1);
-            tracing::debug!(tenant = self.tenant.id, device = self.command.device, %error, "a command is refused");
-            self.take(step.then(State::Refused)).await
-        })
+        }
+        refused(1);
+        tracing::debug!(tenant = self.tenant.id, device = self.command.device, %error, "a command is refused");
+        self.take(step.then(State::Refused)).await
     }
 
     /// Returns false if the courier is in its line already.

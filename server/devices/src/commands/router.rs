@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{FutureExt, future::BoxFuture};
+use futures_util::FutureExt;
 use tidemark_client::{ProducerRecord, StampedRecord, partition_by_key, wire::own_topics::CLAIMS};
 use tidemark_gateway::embedded::{LocalCluster, Metric, StateTable};
 use tidemark_record::dedup::Verdict;
@@ -101,16 +101,13 @@ impl Router {
     }
 
     /// Writes one version of a row, and reads the topic to its end. Returns false if another broker was first.
-    pub(super) fn write(&self, key: String, number: u32, row: Vec<u8>) -> BoxFuture<'_, Result<bool>> {
-        Box::pin(async move {
-            self.claims.create().await?;
-            let stamp =
-                stamp(&key, number, self.cluster.client.environment().random().u64() as u32, self.cluster.now_ms());
-            let records = [StampedRecord { record: ProducerRecord::default().key(key).value(row), stamp }];
-            let verdicts = self.cluster.append_stamped(TOPIC, 0, &records).await?;
-            self.claims.refresh().await?;
-            Ok(matches!(verdicts[..], [Verdict::Written(_) | Verdict::Duplicate(_)]))
-        })
+    pub(super) async fn write(&self, key: String, number: u32, row: Vec<u8>) -> Result<bool> {
+        self.claims.create().await?;
+        let stamp = stamp(&key, number, self.cluster.client.environment().random().u64() as u32, self.cluster.now_ms());
+        let records = [StampedRecord { record: ProducerRecord::default().key(key).value(row), stamp }];
+        let verdicts = self.cluster.append_stamped(TOPIC, 0, &records).await?;
+        self.claims.refresh().await?;
+        Ok(matches!(verdicts[..], [Verdict::Written(_) | Verdict::Duplicate(_)]))
     }
 
     /// Appends each record to the partition of its key, unless that has one with the same name already.

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures_util::{FutureExt, future::BoxFuture};
 use serde_json::Value;
 use tidemark_client::{
     KafkaError,
@@ -61,7 +60,7 @@ impl Call<'_> {
             (&self.devices.cluster.broker, self.request);
         self.registry.refresh().await?;
         let is_own = match (&**method, &**resource) {
-            ("POST", "commands") => return self.send_command().boxed().await,
+            ("POST", "commands") => return self.send_command().await,
             ("GET", "tenants") if tenant.is_empty() => self.registry.tenants().iter().any(|tenant| self.owns(tenant)),
             ("POST" | "PUT" | "DELETE", "tenants") => false,
             _ => self.registry.tenant(tenant).is_some_and(|tenant| self.owns(&tenant)),
@@ -71,23 +70,22 @@ impl Call<'_> {
         }
         Some(tenant).filter(|id| !id.is_empty()).map_or(Ok(()), |id| names::check_tenant_id(id))?;
         Some(device).filter(|id| !id.is_empty()).map_or(Ok(()), |id| names::check_device_id(id))?;
-        let (event, changing): (_, BoxFuture<'_, _>) = match (&**method, &**resource) {
+        let (event, response) = match (&**method, &**resource) {
             ("GET", "tenants") if tenant.is_empty() => return self.search_tenants(),
-            ("GET", "devices") if device.is_empty() => return self.search_devices().boxed().await,
+            ("GET", "devices") if device.is_empty() => return self.search_devices().await,
             ("GET", "tenants") => return self.show(&[TENANT, &self.tenant()?.id].concat()),
             ("GET", "devices") => return self.show(&self.tenant()?.key(DEVICE, device)),
             ("GET", "credentials") => return self.show(&self.tenant()?.key(CREDENTIALS, device)),
-            ("POST", "tenants") => ("tenant added", self.store_tenant(true).boxed()),
-            ("PUT", "tenants") => ("tenant changed", self.store_tenant(false).boxed()),
-            ("DELETE", "tenants") => ("tenant deleted", self.delete_tenant().boxed()),
-            ("POST", "devices") => ("device added", self.add_device().boxed()),
-            ("PUT", "devices") => ("device changed", self.change_device().boxed()),
-            ("DELETE", "devices") => ("device deleted", self.delete_devices().boxed()),
-            ("PUT", "credentials") => ("credentials of device changed", self.change_credentials().boxed()),
-            ("POST", "imports") => return self.import().boxed().await,
+            ("POST", "tenants") => ("tenant added", self.store_tenant(true).await?),
+            ("PUT", "tenants") => ("tenant changed", self.store_tenant(false).await?),
+            ("DELETE", "tenants") => ("tenant deleted", self.delete_tenant().await?),
+            ("POST", "devices") => ("device added", self.add_device().await?),
+            ("PUT", "devices") => ("device changed", self.change_device().await?),
+            ("DELETE", "devices") => ("device deleted", self.delete_devices().await?),
+            ("PUT", "credentials") => ("credentials of device changed", self.change_credentials().await?),
+            ("POST", "imports") => return self.import().await,
             _ => return Err(Cause::Invalid.because("the broker does not have this operation; upgrade it")),
         };
-        let response = changing.await?;
         let subject = Parameter::find(&response.headers, "location")
             .map_or_else(|| format!("/v1/{resource}/{tenant}/{device}"), str::to_owned);
         broker.audit(self.actor, event, subject.trim_end_matches('/'));

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use tidemark_client::{
     BatchEvent, BatchReader, FetchLimits, Header, Position, ProducerRecord, Record, Traffic,
     admin::OffsetSpec,
@@ -94,7 +93,7 @@ impl Call<'_> {
         let late = format!(
             "the command is stored, but no response has arrived in time; a later one is in {responses} with the correlation-id {correlation_id}"
         );
-        timeout(wait, self.await_response(reader, &responses, &correlation_id).boxed())
+        timeout(wait, self.await_response(reader, &responses, &correlation_id))
             .await
             .map_err(|_| Cause::NoResponse.because(late))
     }

@@ -1,6 +1,5 @@
 //! Checks, hashes, seals and merges the credentials of a device.
 
-use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tidemark_client::wire::devices::ManageDevicesResponse as Response;
 
@@ -124,48 +123,40 @@ pub(super) fn merge(given: &Value, stored: &[Value], etag: &str) -> Result<Vec<V
 
 impl Call<'_> {
     /// Checks credentials, and replaces what must not be stored. `only_checks` saves the time of bcrypt.
-    pub(super) fn prepare_credentials<'a>(
-        &'a self,
-        credentials: &'a mut Value,
-        only_checks: bool,
-    ) -> BoxFuture<'a, Result> {
-        Box::pin(async move {
-            let credentials = items_mut(Some(credentials));
-            credentials.iter_mut().try_for_each(check)?;
-            Cause::Invalid.unless(
-                !has_twins(credentials, &["type", "auth-id"]),
-                "two credentials have the same type and auth-id",
-            )?;
-            for credential in credentials {
-                let kind = credential["type"].clone();
-                for secret in items_mut(credential.get_mut("secrets")) {
-                    match text(&kind) {
-                        _ if members(&kind).is_none_or(|(own, _)| own.iter().all(|name| secret[name].is_null())) => {}
-                        "rpk" => drop(complete_key(secret, "key")?),
-                        "psk" => {
-                            let key = bytes(&remove(secret, "key")).filter(|key| !key.is_empty());
-                            secret[SEALED_KEY] = self
-                                .registry
-                                .seal(&key.ok_or_else(|| Cause::Invalid.because("key must be Base64"))?)
-                                .await?
-                                .into();
-                        }
-                        _ if secret["pwd-plain"].is_null() => password::check_hash(secret)?,
-                        _ => {
-                            let plain = text(&remove(secret, "pwd-plain")).to_owned();
-                            password::check_plain(&plain)?;
-                            secret["pwd-hash"] = if only_checks {
-                                "".into()
-                            } else {
-                                self.devices.passwords.hash(&self.request.tenant, plain).await?
-                            };
-                            secret["hash-function"] = "bcrypt".into();
-                        }
+    pub(super) async fn prepare_credentials(&self, credentials: &mut Value, only_checks: bool) -> Result {
+        let credentials = items_mut(Some(credentials));
+        credentials.iter_mut().try_for_each(check)?;
+        Cause::Invalid
+            .unless(!has_twins(credentials, &["type", "auth-id"]), "two credentials have the same type and auth-id")?;
+        for credential in credentials {
+            let kind = credential["type"].clone();
+            for secret in items_mut(credential.get_mut("secrets")) {
+                match text(&kind) {
+                    _ if members(&kind).is_none_or(|(own, _)| own.iter().all(|name| secret[name].is_null())) => {}
+                    "rpk" => drop(complete_key(secret, "key")?),
+                    "psk" => {
+                        let key = bytes(&remove(secret, "key")).filter(|key| !key.is_empty());
+                        secret[SEALED_KEY] = self
+                            .registry
+                            .seal(&key.ok_or_else(|| Cause::Invalid.because("key must be Base64"))?)
+                            .await?
+                            .into();
+                    }
+                    _ if secret["pwd-plain"].is_null() => password::check_hash(secret)?,
+                    _ => {
+                        let plain = text(&remove(secret, "pwd-plain")).to_owned();
+                        password::check_plain(&plain)?;
+                        secret["pwd-hash"] = if only_checks {
+                            "".into()
+                        } else {
+                            self.devices.passwords.hash(&self.request.tenant, plain).await?
+                        };
+                        secret["hash-function"] = "bcrypt".into();
                     }
                 }
             }
-            Ok(())
-        })
+        }
+        Ok(())
     }
 
     pub(super) async fn change_credentials(&self) -> Result<Response> {

@@ -5,7 +5,6 @@ use std::{cmp::Ordering, collections::BTreeSet};
 use serde_json::Value;
 use tidemark_client::wire::devices::ManageDevicesResponse as Response;
 use tidemark_gateway::embedded::Permission;
-use tidemark_system::SharedSort;
 use tokio::task::coop::consume_budget;
 
 use super::call::{Call, json};
@@ -80,7 +79,7 @@ impl Search {
 
     fn respond(mut self, item: &dyn Fn(usize) -> Value) -> Result<Response> {
         Cause::NotFound.unless(!self.hits.is_empty(), "the search has found nothing")?;
-        self.hits.shared_sort_by(|(_, one), (_, other)| {
+        self.hits.sort_by(|(_, one), (_, other)| {
             let each = self.orders.iter().zip(one.iter().zip(other));
             each.fold(Ordering::Equal, |so_far, (order, (one, other))| {
                 so_far.then(if order["direction"] == "desc" { compare(other, one) } else { compare(one, other) })
@@ -138,7 +137,7 @@ impl Call<'_> {
         let (mut search, mut tenants, has_details) = (self.search()?, self.registry.tenants(), self.has_details()?);
         let sees_all = self.devices.cluster.broker.may(self.actor, Permission::AlterCluster);
         tenants.retain(|tenant| sees_all || self.owns(tenant));
-        tenants.shared_sort_by(|one, other| one.id.cmp(&other.id));
+        tenants.sort_by(|one, other| one.id.cmp(&other.id));
         let item = |place: usize| with_id(&tenants[place].id, tenants[place].spec().clone());
         (0..tenants.len()).for_each(|place| search.add(place, &item(place)));
         search.respond(&|place| {
@@ -158,7 +157,7 @@ impl Call<'_> {
         let mut rows: Vec<_> = self
             .registry
             .read(|view| view.under(&tenant.key(DEVICE, "")).map(|(id, row)| (id.to_owned(), row.clone())).collect());
-        rows.shared_sort_by(|one, other| one.0.cmp(&other.0));
+        rows.sort_by(|one, other| one.0.cmp(&other.0));
         let item = |place: usize| with_id(&rows[place].0, parse(&rows[place].1).unwrap_or_default()["spec"].take());
         let (mut gateways, is_plain) =
             (BTreeSet::new(), search.filters.is_empty() && search.orders.is_empty() && wants_gateways.is_none());

@@ -9,7 +9,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tidemark_client::{
     RowChanges, Rows,
@@ -101,33 +100,26 @@ impl Registry {
     }
 
     /// Reads everything that was committed before the call.
-    pub fn refresh(&self) -> BoxFuture<'_, Result> {
-        Box::pin(async {
-            self.of_core.refresh().await?;
-            Ok(self.own.refresh().await?)
-        })
+    pub async fn refresh(&self) -> Result {
+        self.of_core.refresh().await?;
+        Ok(self.own.refresh().await?)
     }
 
     /// Commits what `decide` derives from the latest rows. It is called again if another writer is faster.
-    pub fn update<'a>(
-        &'a self,
-        decide: &'a mut (dyn FnMut(View<'_>) -> Result<RowChanges> + Send),
-    ) -> BoxFuture<'a, Result> {
-        Box::pin(async move {
-            // A refused request creates no topic.
-            if self.cluster.broker.topic(REGISTRY_TOPIC).is_none() {
-                self.read(&mut *decide)?;
-                self.own.create().await?;
-            }
-            let mut result = Ok(());
-            let mut changes = |own: &Rows| {
-                let decided = decide(View { registry: self, own, of_core: &self.of_core.rows() });
-                result = decided.as_ref().map(drop).map_err(Clone::clone);
-                decided.unwrap_or_default()
-            };
-            self.own.update(&mut changes).await?;
-            result
-        })
+    pub async fn update(&self, decide: &mut (dyn FnMut(View<'_>) -> Result<RowChanges> + Send)) -> Result {
+        // A refused request creates no topic.
+        if self.cluster.broker.topic(REGISTRY_TOPIC).is_none() {
+            self.read(&mut *decide)?;
+            self.own.create().await?;
+        }
+        let mut result = Ok(());
+        let mut changes = |own: &Rows| {
+            let decided = decide(View { registry: self, own, of_core: &self.of_core.rows() });
+            result = decided.as_ref().map(drop).map_err(Clone::clone);
+            decided.unwrap_or_default()
+        };
+        self.own.update(&mut changes).await?;
+        result
     }
 
     /// Returns a version, or the id of a secret.
@@ -141,24 +133,18 @@ impl Registry {
     }
 
     /// Seals a key under the cluster's secret, which the first use creates.
-    pub fn seal<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<String>> {
-        Box::pin(async move {
-            if self.cluster.broker.secret().is_none() {
-                self.alter_namespace(AlterNamespaceRequest { action: PREPARE, ..Default::default() }).await?;
-            }
-            let sealed = self.cluster.broker.secret().and_then(|secret: Secret| secret.seal(key));
-            sealed.ok_or_else(|| {
-                Cause::Unavailable.because("the broker does not have the cluster's secret yet; try again")
-            })
-        })
+    pub async fn seal(&self, key: &[u8]) -> Result<String> {
+        if self.cluster.broker.secret().is_none() {
+            self.alter_namespace(AlterNamespaceRequest { action: PREPARE, ..Default::default() }).await?;
+        }
+        let sealed = self.cluster.broker.secret().and_then(|secret: Secret| secret.seal(key));
+        sealed.ok_or_else(|| Cause::Unavailable.because("the broker does not have the cluster's secret yet; try again"))
     }
 
-    pub fn alter_namespace(&self, request: AlterNamespaceRequest) -> BoxFuture<'_, Result> {
-        Box::pin(async move {
-            self.cluster.client.admin().alter_namespace(&request).await.map_err(|error| {
-                let refusal = error.kafka_error().filter(|_| !error.retryable());
-                refusal.map(|refusal| Cause::Conflict.because(refusal.to_string())).unwrap_or_else(|| error.into())
-            })
+    pub async fn alter_namespace(&self, request: AlterNamespaceRequest) -> Result {
+        self.cluster.client.admin().alter_namespace(&request).await.map_err(|error| {
+            let refusal = error.kafka_error().filter(|_| !error.retryable());
+            refusal.map(|refusal| Cause::Conflict.because(refusal.to_string())).unwrap_or_else(|| error.into())
         })
     }
 }

@@ -85,14 +85,15 @@ impl Connection<'_> {
         }
         let rivals = if publish.retain { self.claim.rival_wills(&publish.name) } else { Vec::new() };
         if !rivals.is_empty() {
-            self.answering(self.broker.publish_earlier_wills(rivals)).await??;
+            // The rare steps are boxed, so that the future of each message stays small.
+            self.answering(Box::pin(self.broker.publish_earlier_wills(rivals))).await??;
         }
         let label = Label { id, qos, name: publish.name.clone() };
         if qos == 2 && self.is_persistent() {
             // If the broker fails before the session is stored, the repeat gets the same number, so the log recognises it. The
             // number must not depend on other messages, because Paho's clients send new ones before their repeats.
             let uses = self.session.used_ids.iter().filter(|used| **used == id).count();
-            let written = publisher.write_once(publish, self.session.ticket.wrapping_add(uses as i64)).await;
+            let written = Box::pin(publisher.write_once(publish, self.session.ticket.wrapping_add(uses as i64))).await;
             if written.is_ok() {
                 self.session.unreleased.insert(id);
                 self.session.used_ids.push(id);

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures_util::{FutureExt, future::BoxFuture};
+use futures_util::FutureExt;
 use tidemark_client::{Position, Record, admin::OffsetSpec};
 use tidemark_gateway::MemoryBudget;
 use tidemark_system::Mutex;
@@ -72,29 +72,23 @@ impl Hub {
     }
 
     /// Returns the ends of the partitions that the subscriptions read, after the publishes that this broker has accepted.
-    pub fn ends<'a>(
-        &'a self,
-        identity: &'a Identity,
-        subscriptions: &'a [Subscription],
-    ) -> BoxFuture<'a, Result<Feeds>> {
-        Box::pin(async move {
-            let (cluster, mut ends) = (&self.services.cluster, Feeds::new());
-            if subscriptions.is_empty() {
-                return Ok(ends);
-            }
-            cluster.flush(FLUSH_WAIT).await;
-            identity.patterns(subscriptions).iter().for_each(|pattern| self.find_partitions(pattern, &mut ends));
-            let asked: Vec<_> =
-                ends.iter().map(|((_, index), (topic, _))| (topic.as_str(), *index, OffsetSpec::Latest)).collect();
-            let listed = cluster.client.admin().list_offsets(&asked).await;
-            for ((_, position), (.., listed)) in ends.values_mut().zip(listed) {
-                let listed = listed?;
-                position.offset = listed.offset.unwrap_or(0);
-                // A session stores the epoch, which shows it later whether the log has begun again.
-                position.leader_epoch = listed.leader_epoch.filter(|_| position.offset > 0);
-            }
-            Ok(ends)
-        })
+    pub async fn ends(&self, identity: &Identity, subscriptions: &[Subscription]) -> Result<Feeds> {
+        let (cluster, mut ends) = (&self.services.cluster, Feeds::new());
+        if subscriptions.is_empty() {
+            return Ok(ends);
+        }
+        cluster.flush(FLUSH_WAIT).await;
+        identity.patterns(subscriptions).iter().for_each(|pattern| self.find_partitions(pattern, &mut ends));
+        let asked: Vec<_> =
+            ends.iter().map(|((_, index), (topic, _))| (topic.as_str(), *index, OffsetSpec::Latest)).collect();
+        let listed = cluster.client.admin().list_offsets(&asked).await;
+        for ((_, position), (.., listed)) in ends.values_mut().zip(listed) {
+            let listed = listed?;
+            position.offset = listed.offset.unwrap_or(0);
+            // A session stores the epoch, which shows it later whether the log has begun again.
+            position.leader_epoch = listed.leader_epoch.filter(|_| position.offset > 0);
+        }
+        Ok(ends)
     }
 
     pub(super) fn register(

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use futures_util::{FutureExt, future::BoxFuture};
+use futures_util::FutureExt;
 use tidemark_client::{admin::OffsetSpec, queue::Queue};
 use tidemark_system::Mutex;
 use tokio::{sync::watch, task::JoinHandle};
@@ -43,18 +43,14 @@ impl SharedSubscriptions {
     }
 
     /// Creates the group at the ends of its topics, unless it exists.
-    pub fn open<'a>(&'a self, subscriber: &'a Subscriber, wanted: &'a Subscription) -> BoxFuture<'a, Result> {
-        Box::pin(async move {
-            let group = &[subscriber.identity.scope(), &wanted.filter].concat();
-            for topic in topics(&subscriber.identity, wanted) {
-                if subscriber.identity.may_read(&topic, None) {
-                    Queue::new(self.services.cluster.client.clone(), group, &topic)
-                        .open(Some(OffsetSpec::Latest))
-                        .await?;
-                }
+    pub async fn open(&self, subscriber: &Subscriber, wanted: &Subscription) -> Result {
+        let group = &[subscriber.identity.scope(), &wanted.filter].concat();
+        for topic in topics(&subscriber.identity, wanted) {
+            if subscriber.identity.may_read(&topic, None) {
+                Queue::new(self.services.cluster.client.clone(), group, &topic).open(Some(OffsetSpec::Latest)).await?;
             }
-            Ok(())
-        })
+        }
+        Ok(())
     }
 
     /// Adds a member or changes its options. `window` is the number of messages that it may have in flight.

@@ -5,7 +5,6 @@ use std::{
     task::{Context, Poll},
 };
 
-use futures_util::future::BoxFuture;
 use tidemark_devices::{EMPTY_NOTIFICATION, Subject, Upload, Wait};
 use tokio::time::Instant;
 
@@ -83,21 +82,19 @@ impl DeviceConnection<'_> {
     }
 
     /// Ends the subscriptions with these filters, or all.
-    pub(super) fn unsubscribe<'a>(&'a mut self, filters: Option<&'a [String]>) -> BoxFuture<'a, ()> {
+    pub(super) async fn unsubscribe(&mut self, filters: Option<&[String]>) {
         let ended =
             self.subscriptions.extract_if(.., |one| filters.is_none_or(|filters| filters.contains(&one.filter)));
         let absent: Vec<_> =
             ended.filter_map(|one| one.wait).filter_map(|(wait, subject)| wait.end().then_some(subject)).collect();
-        Box::pin(async move {
-            for subject in absent {
-                if let Err(refusal) = self.announce(&subject, "0").await {
-                    return self
-                        .broker
-                        .services
-                        .warn(format_args!("applications are not told that {} has left: {refusal}", self.describe()));
-                }
+        for subject in absent {
+            if let Err(refusal) = self.announce(&subject, "0").await {
+                return self
+                    .broker
+                    .services
+                    .warn(format_args!("applications are not told that {} has left: {refusal}", self.describe()));
             }
-        })
+        }
     }
 
     /// Returns false if no command waits.

@@ -11,7 +11,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use tidemark_client::{ProducerRecord, Rows, StampedRecord, wire::own_topics::MQTT_SESSIONS};
 use tidemark_gateway::embedded::{StateTable, digest, rows_under};
 use tidemark_record::{
@@ -355,29 +354,27 @@ impl Claim {
         self.raise_epoch().await.map(drop)
     }
 
-    fn raise_epoch(&mut self) -> BoxFuture<'_, Result<i64>> {
-        Box::pin(async move {
-            self.store.table.create().await?;
-            self.store.record_rules().await?;
-            // The leader also remembers the epochs of deleted sessions, and the time is usually above them.
-            let mut epoch = self
-                .last_epoch()
-                .unwrap_or(0)
-                .max(self.store.epoch_min())
-                .saturating_add(1)
-                .max(self.store.services.cluster.now_ms());
-            for attempt in 0..CLAIM_ATTEMPTS {
-                match self.write_owner(epoch).await? {
-                    _ if self.epoch.is_some() => {
-                        return if self.is_lost() { Err(TAKEN_OVER_ELSEWHERE) } else { Ok(epoch) };
-                    }
-                    Verdict::StaleEpoch(higher) => epoch = higher.saturating_add(1),
-                    Verdict::InProgress => sleep(Duration::from_millis(attempt.into())).await,
-                    _ => epoch = epoch.saturating_add(1),
+    async fn raise_epoch(&mut self) -> Result<i64> {
+        self.store.table.create().await?;
+        self.store.record_rules().await?;
+        // The leader also remembers the epochs of deleted sessions, and the time is usually above them.
+        let mut epoch = self
+            .last_epoch()
+            .unwrap_or(0)
+            .max(self.store.epoch_min())
+            .saturating_add(1)
+            .max(self.store.services.cluster.now_ms());
+        for attempt in 0..CLAIM_ATTEMPTS {
+            match self.write_owner(epoch).await? {
+                _ if self.epoch.is_some() => {
+                    return if self.is_lost() { Err(TAKEN_OVER_ELSEWHERE) } else { Ok(epoch) };
                 }
+                Verdict::StaleEpoch(higher) => epoch = higher.saturating_add(1),
+                Verdict::InProgress => sleep(Duration::from_millis(attempt.into())).await,
+                _ => epoch = epoch.saturating_add(1),
             }
-            Err(CONTENDED)
-        })
+        }
+        Err(CONTENDED)
     }
 
     /// Of two brokers that choose the same epoch, the second gets a mismatch.
@@ -413,28 +410,26 @@ impl Claim {
         Ok(cluster.append_stamped(TOPIC, 0, &records).await?.first().copied().unwrap_or(Verdict::Aborted))
     }
 
-    fn write<'a>(&'a mut self, session: Option<&'a Session>, releases: bool) -> BoxFuture<'a, Result> {
-        Box::pin(async move {
-            let epoch = match (self.epoch, session) {
-                (Some(epoch), _) => epoch,
-                (None, Some(_)) => self.raise_epoch().await?,
-                (None, None) => return Ok(()),
-            };
-            if self.is_lost() {
-                return Err(TAKEN_OVER_ELSEWHERE);
-            }
-            let mut rows = vec![(STATE, session.map(|session| session.encode(epoch)))];
-            rows.extend(releases.then_some((OWNER, None)));
-            match self.append(epoch, rows).await? {
-                Verdict::Written(_) | Verdict::Duplicate(_) => Ok(()),
-                Verdict::StaleEpoch(_) => Err(TAKEN_OVER_ELSEWHERE),
-                _ => Err(CONTENDED),
-            }
-        })
+    async fn write(&mut self, session: Option<&Session>, releases: bool) -> Result {
+        let epoch = match (self.epoch, session) {
+            (Some(epoch), _) => epoch,
+            (None, Some(_)) => self.raise_epoch().await?,
+            (None, None) => return Ok(()),
+        };
+        if self.is_lost() {
+            return Err(TAKEN_OVER_ELSEWHERE);
+        }
+        let mut rows = vec![(STATE, session.map(|session| session.encode(epoch)))];
+        rows.extend(releases.then_some((OWNER, None)));
+        match self.append(epoch, rows).await? {
+            Verdict::Written(_) | Verdict::Duplicate(_) => Ok(()),
+            Verdict::StaleEpoch(_) => Err(TAKEN_OVER_ELSEWHERE),
+            _ => Err(CONTENDED),
+        }
     }
 
-    pub fn save<'a>(&'a mut self, session: &'a Session) -> BoxFuture<'a, Result> {
-        self.write(Some(session), false)
+    pub async fn save(&mut self, session: &Session) -> Result {
+        self.write(Some(session), false).await
     }
 
     /// Stores or deletes the session, and gives it up.

@@ -12,7 +12,6 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
-use tidemark_system::SharedSort;
 use tidemark_wire::{
     follower_lag::{self, FollowerLag, encode},
     shape::{Kind, Shape, field},
@@ -70,7 +69,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeLogDirsR
         }
     }
     let topics = topics.into_iter().map(|(name, mut partitions)| {
-        partitions.shared_sort_by_key(|partition| partition.partition_index);
+        partitions.sort_by_key(|partition| partition.partition_index);
         DescribeLogDirsTopic::default().with_name(TopicName(text(name))).with_partitions(partitions)
     });
     let result = DescribeLogDirsResult::default()

@@ -23,7 +23,6 @@ use kafka_protocol::{
         fetch_request::{FetchPartition, FetchTopic},
     },
 };
-use tidemark_system::SharedSort;
 use tidemark_wire::shape::{Field, Kind, Shape, field};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -286,7 +285,7 @@ impl Fetch {
         let included = read.responses.iter().zip(settled.include);
         let mut partitions: Vec<_> = included.filter_map(|(response, include)| include.then_some(response)).collect();
         // Unknown partitions come last, as in Kafka.
-        partitions.shared_sort_by_key(|response| response.error.is_some() && response.aborted.is_some());
+        partitions.sort_by_key(|response| response.error.is_some() && response.aborted.is_some());
         let endpoints = endpoints(&self.context, &partitions);
         let session_id = settled.session_id;
         let reply =

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 
 use kafka_protocol::{ResponseError, protocol::Encodable};
-use tidemark_system::SharedSort;
 use tidemark_wire::{
     fields::{RecordError, Writer},
     share::{CurrentLeader, NodeEndpoint, PartitionOutcome, ShareAcknowledgeResponse, TopicOutcome},
@@ -48,7 +47,7 @@ impl PartitionResults {
 
     /// Sorts the results and names the leaders where this broker is not one. Returns the addresses of these leaders.
     fn finish(&mut self, context: &RequestContext) -> Vec<NodeEndpoint> {
-        self.all.shared_sort_by_key(|result| result.id);
+        self.all.sort_by_key(|result| result.id);
         let (image, mut named) = (context.broker.controller.image(), Vec::new());
         for result in &mut self.all {
             if [&result.error, &result.acknowledge_error]

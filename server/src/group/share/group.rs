@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 
-use tidemark_system::SharedSort;
 use tidemark_wire::queue::{CHECK, CREATE, LOAD, QueueState, STORE, UpdateQueueStateRequest};
 use uuid::Uuid;
 
@@ -117,7 +116,7 @@ impl Group {
             leader_epoch: state.leader_epoch,
         };
         let mut starts: Vec<_> = self.states.iter().map(start).collect();
-        starts.shared_sort();
+        starts.sort();
         starts
     }
 

@@ -4,7 +4,6 @@
 use std::{collections::VecDeque, io::IoSlice, path::Path};
 
 use tidemark_record::FieldReader;
-use tidemark_system::SharedSort;
 
 use super::{
     super::error::{LogError, at},
@@ -26,7 +25,7 @@ impl ProducerStates {
             body.extend_from_slice(&marker_offset.to_le_bytes());
         }
         let mut ids: Vec<&i64> = self.producers.keys().collect();
-        ids.shared_sort();
+        ids.sort();
         for id in ids {
             self.producers[id].encode(*id, &mut body);
         }

@@ -12,7 +12,6 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use tidemark_system::SharedSort;
 
 /// The longest hello that is read.
 const HELLO_BYTES_MAX: usize = 64 * 1024;
@@ -101,7 +100,7 @@ pub(super) fn decide(node_id: i32, own: &Hello, voters: &[i32], responses: &BTre
     let mut quorum: Vec<(i32, String)> =
         responses.iter().map(|(id, hello)| (*id, hello.directory_id.clone())).collect();
     quorum.push((node_id, own.directory_id.clone()));
-    quorum.shared_sort();
+    quorum.sort();
     Verdict::Form(quorum)
 }
 

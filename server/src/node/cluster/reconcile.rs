@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use tidemark_system::{Mutex, SharedSort};
+use tidemark_system::Mutex;
 use tokio::{sync::watch, time::Instant};
 use uuid::Uuid;
 
@@ -72,7 +72,7 @@ async fn run_changes<C, F: Future<Output = bool>>(
         if wanted.is_empty() {
             failed.clear();
         }
-        wanted.shared_sort_by_key(|(key, _)| failed.get(key).copied());
+        wanted.sort_by_key(|(key, _)| failed.get(key).copied());
         for (key, change) in wanted {
             if running.len() < CHANGES_MAX && under_way.insert(key) {
                 let carried_out = carry_out(key, change);
@@ -135,7 +135,7 @@ fn wanted(image: &Image, partitions: &Partitions) -> Vec<(Key, Change)> {
         }
     }
     // These come first, because their partitions accept no writes until then.
-    wanted.shared_sort_by_key(|(_, change)| !matches!(change, Change::Alone(_)));
+    wanted.sort_by_key(|(_, change)| !matches!(change, Change::Alone(_)));
     wanted
 }
 

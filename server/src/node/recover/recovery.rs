@@ -4,7 +4,6 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use tidemark_record::BatchBuilder;
-use tidemark_system::SharedSort;
 use tidemark_wire::own_topics::METADATA;
 
 use super::{
@@ -81,7 +80,7 @@ impl Recovery {
             let remains = storage.remains().into_iter().collect();
             opened.push(OpenDirectory { broker_id: properties.node_id, storage, remains });
         }
-        opened.shared_sort_by_key(|opened| opened.broker_id);
+        opened.sort_by_key(|opened| opened.broker_id);
         let metadata = metadata_group(&opened);
         let image = match longest(&metadata.found) {
             Some(longest) => image_of(&opened, longest.broker_id)?,

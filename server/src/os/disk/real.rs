@@ -17,7 +17,6 @@ use rustix::{
     fs::{Advice, CWD, FlockOperation, Mode, OFlags, ResolveFlags},
     io::{Errno, ReadWriteFlags},
 };
-use tidemark_system::SharedSort;
 
 use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedDisk, SharedFile, SharedFileSystem};
 use crate::os::{blocking::debug_assert_may_wait, boot};
@@ -106,7 +105,7 @@ impl Disk for RealDisk {
             let name = entry.file_name().to_string_lossy().into_owned();
             entries.push(DirEntry { name, is_dir, len: if is_dir { 0 } else { entry.metadata()?.len() } });
         }
-        entries.shared_sort_by(|a, b| a.name.cmp(&b.name));
+        entries.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(entries)
     }
 

@@ -6,7 +6,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemark_system::SharedSort;
 use tokio::time::{Instant, sleep_until};
 
 use super::groups::{RaftGroup, RaftGroups};
@@ -37,7 +36,7 @@ impl RaftGroups {
     pub async fn elect_successors(&self, broker: i32) {
         self.end_session(broker, None);
         let mut candidates: Vec<Candidate> = self.candidates(broker);
-        candidates.shared_sort_by_key(|candidate| candidate.wait);
+        candidates.sort_by_key(|candidate| candidate.wait);
         let mut begin = Instant::now() + self.timing().lease();
         for _ in 0..ROUNDS {
             if candidates.is_empty() {

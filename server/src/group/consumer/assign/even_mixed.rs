@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use tidemark_system::SharedSort;
 use uuid::Uuid;
 
 use super::assignor::{AssignorMember, Subscriptions};
@@ -26,7 +25,7 @@ pub(super) fn assign(members: &[AssignorMember<'_>], subscriptions: &Subscriptio
     let mut loads = vec![0; members.len()];
     keep(members, &mut topics, &mut loads);
     // Assign the topics with the fewest subscribers per partition first.
-    topics.shared_sort_by(|a, b| {
+    topics.sort_by(|a, b| {
         let by_share = (b.owners.len() * a.readers.len()).cmp(&(a.owners.len() * b.readers.len()));
         by_share.then(a.readers.len().cmp(&b.readers.len())).then(a.id.cmp(&b.id))
     });

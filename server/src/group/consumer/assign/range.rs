@@ -3,7 +3,6 @@
 
 use std::collections::HashMap;
 
-use tidemark_system::SharedSort;
 use uuid::Uuid;
 
 use super::assignor::{AssignorMember, Subscriptions};
@@ -38,7 +37,7 @@ pub(super) fn assign(members: &[AssignorMember<'_>], subscriptions: &Subscriptio
         (cut.partitions, cut.readers) = (*partitions, cut.readers + 1);
     }
     let mut order: Vec<(usize, &AssignorMember<'_>)> = members.iter().enumerate().collect();
-    order.shared_sort_by_key(|(_, member)| (member.instance_id.is_none(), member.instance_id, member.id));
+    order.sort_by_key(|(_, member)| (member.instance_id.is_none(), member.instance_id, member.id));
     let mut targets = vec![Partitions::new(); members.len()];
     for (index, member) in order {
         let Some(target) = targets.get_mut(index) else { continue };
