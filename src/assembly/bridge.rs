@@ -6,7 +6,6 @@ use tidemark_bridge_http::{BridgeConfig, ReportAccess, SchemaRegistry};
 use tidemark_client::HttpEndpoint;
 use tidemark_record::dedup::STAMP_HEADER;
 use tidemark_server::config::{ConfigError, Settings, http_connections_max};
-use tidemark_system::SharedSort;
 
 /// The memory budget holds at least this many bodies of the maximum size: one compressed and one decompressed.
 const BODIES_TOGETHER: usize = 2;
@@ -56,7 +55,7 @@ fn schema_registry(settings: &Settings<'_>) -> Result<Option<SchemaRegistry>, Co
 fn query_headers(settings: &Settings<'_>) -> Result<Vec<String>, ConfigError> {
     const KEY: &str = "tidemark.http.query.headers";
     let mut names: Vec<_> = items(settings, KEY).map(str::to_owned).collect();
-    names.shared_sort();
+    names.sort();
     names.dedup();
     match names.iter().find(|name| ["partition", "key", STAMP_HEADER].contains(&name.as_str())) {
         Some(name) => Err(invalid(settings, KEY, &format!("{name} already has a meaning; remove it from the list"))),

@@ -29,4 +29,5 @@ mod settings;
 pub(crate) use assembly::check;
 pub use assembly::{Assembly, assemble};
 pub use machine::{Machine, Network};
+pub(crate) use settings::OF_MOSQUITTO;
 pub use settings::Settings;

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use tidemark_client::{admin::OffsetSpec, wire::broker::kind};
 use tidemark_server::metrics::Registry;
-use tidemark_system::SharedSort;
 use tokio::time::timeout;
 
 use super::probe::{ANSWER_WITHIN, Probe};
@@ -15,7 +14,7 @@ pub(super) async fn page(probe: &Probe) -> String {
     add_topics(probe, &registry);
     add_health(probe, &registry);
     let mut lags = lags(probe).await;
-    lags.shared_sort_by_key(|(_, lag)| -lag);
+    lags.sort_by_key(|(_, lag)| -lag);
     let (named, others) = lags.split_at(probe.names_max.min(lags.len()));
     let rest = (Default::default(), others.iter().map(|(_, lag)| lag).sum());
     for ([group, topic], lag) in named.iter().chain([&rest]) {
@@ -55,7 +54,7 @@ fn add_topics(Probe { state, names_max, .. }: &Probe, registry: &Registry) {
             replicas.map(|one| (one.size_bytes(), one.intake()[1])).reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1));
         totals.extend(sums.map(|sums| (topic.name.as_str(), sums)));
     }
-    totals.shared_sort_by_key(|(_, (size, _))| u64::MAX - size);
+    totals.sort_by_key(|(_, (size, _))| u64::MAX - size);
     for (name, (size, taken)) in totals.into_iter().take(*names_max) {
         let labels = [("topic", name)];
         registry

@@ -21,6 +21,20 @@ use crate::failure::Failure;
 const RESOLVE_WITHIN: Duration = Duration::from_secs(60);
 const RESOLVE_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The settings by which Mosquitto keeps clients out.
+pub(crate) const OF_MOSQUITTO: [&str; 10] = [
+    "allow_anonymous",
+    "password_file",
+    "acl_file",
+    "psk_file",
+    "require_certificate",
+    "per_listener_settings",
+    "include_dir",
+    "plugin",
+    "auth_plugin",
+    "certfile",
+];
+
 /// The merged settings and their origins, which errors name.
 #[derive(Debug, Default)]
 pub struct Settings {
@@ -182,18 +196,7 @@ fn read_file(path: &Path) -> Result<Vec<Property>, Failure> {
     let properties = tidemark_properties::parse(&bytes)
         .map_err(|cause| Failure::new(format!("--config {}, {cause}", path.display())).next(advice))?;
     // Almost any text is valid in that form. Another broker's file would give an open broker, whatever it forbids.
-    const OF_MOSQUITTO: [&str; 10] = [
-        "allow_anonymous",
-        "password_file",
-        "acl_file",
-        "psk_file",
-        "require_certificate",
-        "per_listener_settings",
-        "include_dir",
-        "plugin",
-        "auth_plugin",
-        "certfile",
-    ];
+
     if let Some(Property { key, line, .. }) =
         properties.iter().find(|one| OF_MOSQUITTO.contains(&&*one.key.to_lowercase()))
     {

@@ -5,7 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{assembly::Settings, failure::Failure};
+use crate::{
+    assembly::{OF_MOSQUITTO, Settings},
+    failure::Failure,
+};
 
 /// Where the images of Apache Kafka, Bitnami, Confluent, Mosquitto and Redpanda read their settings, and where Tidemark's
 /// package does. The files of other programs are refused once they are read.
@@ -64,20 +67,16 @@ pub(super) fn file(named: Option<&Path>) -> Result<Option<PathBuf>, Failure> {
 
 /// Returns a file that sets the ports or the logins of a broker.
 fn find_other(path: &Path, depth: u32) -> Option<PathBuf> {
-    const KEYS: [&str; 6] = [
-        "listeners",
-        "authorizer.class.name",
-        "sasl.enabled.mechanisms",
-        "allow_anonymous",
-        "password_file",
-        "acl_file",
-    ];
+    const OF_KAFKA: [&str; 3] = ["listeners", "authorizer.class.name", "sasl.enabled.mechanisms"];
     if path.extension().is_none_or(|ending| ending != "properties" && ending != "conf") {
         let depth = depth.checked_sub(1)?;
         return path.read_dir().ok()?.flatten().find_map(|entry| find_other(&entry.path(), depth));
     }
     let properties = tidemark_properties::parse(&tidemark_server::os::network::read_file(path).ok()?).ok()?;
-    properties.iter().any(|one| KEYS.contains(&&*one.key)).then(|| path.to_owned())
+    properties
+        .iter()
+        .any(|one| OF_KAFKA.iter().chain(&OF_MOSQUITTO).any(|key| one.key.eq_ignore_ascii_case(key)))
+        .then(|| path.to_owned())
 }
 
 /// Returns the first of the usual directories that lies on a volume.
