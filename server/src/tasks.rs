@@ -3,14 +3,12 @@
 use std::{
     future::Future,
     panic::{AssertUnwindSafe, resume_unwind},
-    process,
 };
 
 use futures_util::FutureExt;
 use tokio::task::JoinHandle;
 
-/// The exit code after a panic in a vital task.
-const EXIT_PANIC: i32 = 70;
+use crate::os::thread::exit_after_panic;
 
 /// The purpose of a task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,21 +91,23 @@ where
     // Catch the panic itself. A drop guard would also fire for healthy tasks when a failing test drops its runtime.
     tokio::spawn(AssertUnwindSafe(future).catch_unwind().map(move |ended| match ended {
         Ok(output) => output,
-        Err(panic) if !kind.is_vital() => resume_unwind(panic),
-        Err(_) => {
-            eprintln!(
-                "tidemark: task {kind:?} panicked; exiting so that a supervisor can restart it (exit code {EXIT_PANIC})"
-            );
-            process::exit(EXIT_PANIC)
-        }
+        Err(panic) if !kind.is_vital() || is_shutting_down() => resume_unwind(panic),
+        Err(panic) => exit_after_panic(&format!("task {kind:?}"), &*panic),
     }))
+}
+
+/// Whether the runtime is being dropped. A task that waited for the disk at that moment runs on, and its next timer panics.
+#[allow(clippy::disallowed_methods, reason = "tokio tells it only by cancelling a new task at once")]
+fn is_shutting_down() -> bool {
+    tokio::spawn(async {}).now_or_never().is_some_and(|ended| ended.is_err())
 }
 
 #[cfg(test)]
 mod tests {
-    use std::future::pending;
+    use std::{future::pending, sync::mpsc, time::Duration};
 
     use super::*;
+    use crate::os::{blocking::off_runtime, thread};
 
     #[test]
     #[should_panic(expected = "not a task's")]
@@ -116,5 +116,21 @@ mod tests {
         runtime.block_on(async { drop(spawn(TaskKind::Listener, pending::<()>())) });
         // The runtime and its tasks are dropped while this thread unwinds.
         panic!("not a task's");
+    }
+
+    #[test]
+    fn a_runtime_that_is_dropped_while_a_task_waits_for_the_disk_does_not_exit_the_process() {
+        let runtime = tokio::runtime::Builder::new_multi_thread().enable_time().build().unwrap();
+        let (waits, is_waiting) = mpsc::channel();
+        let task = {
+            let _entered = runtime.enter();
+            spawn(TaskKind::Metadata, async move {
+                off_runtime(|| waits.send(()).map(|()| thread::sleep(Duration::from_millis(300)))).unwrap();
+                tokio::time::sleep(Duration::from_secs(60)).await;
+            })
+        };
+        is_waiting.recv().unwrap();
+        drop(runtime);
+        assert!(task.now_or_never().unwrap().is_err());
     }
 }

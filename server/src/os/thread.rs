@@ -1,12 +1,13 @@
 //! Starts named threads. The broker has only a few: the journal's sync thread, the checkpoint thread and those of `jobs`.
 
 use std::{
-    io,
+    any::Any,
+    io::{self, Write},
     panic::{AssertUnwindSafe, catch_unwind},
     process, thread,
 };
 
-/// The exit code after a panic in a vital thread, which is the same as for a vital task.
+/// The exit code after a panic in a vital thread or task.
 const EXIT_PANIC: i32 = 70;
 /// The `nice` value of background threads.
 const BACK: i32 = 10;
@@ -33,13 +34,22 @@ pub fn spawn_vital(name: &'static str, run: impl FnOnce() + Send + 'static) -> i
             super::test_hooks::panic_in(name);
             run();
         };
-        if catch_unwind(AssertUnwindSafe(run)).is_err() {
-            eprintln!(
-                "tidemark: thread {name} panicked; exiting so that a supervisor can restart it (exit code {EXIT_PANIC})"
-            );
-            process::exit(EXIT_PANIC);
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(run)) {
+            exit_after_panic(&format!("thread {name}"), &*panic);
         }
     })
+}
+
+/// Ends the process, because the vital thread or task `name` has panicked.
+pub(crate) fn exit_after_panic(name: &str, panic: &(dyn Any + Send)) -> ! {
+    let cause = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
+    // A test harness would swallow the output of `eprintln!`, which also panics if standard error is closed.
+    let _ = writeln!(
+        io::stderr(),
+        "tidemark: {name} panicked; exiting so that a supervisor can restart it (exit code {EXIT_PANIC}): {}",
+        cause.unwrap_or("the cause is unknown")
+    );
+    process::exit(EXIT_PANIC)
 }
 
 /// Lowers the priority of the calling thread permanently.
