@@ -19,6 +19,7 @@ pub(crate) use pool::Purpose;
 use tidemark_system::{Environment, RwLock};
 use tokio::time::Instant;
 
+use crate::connection::direct::Direct;
 use crate::{
     ClientConfig, ClientError, KafkaError,
     connection::{Connection, Traffic},
@@ -257,7 +258,19 @@ impl Cluster {
     }
 
     pub(crate) fn throttled_until(&self, traffic: Traffic) -> Option<Instant> {
-        self.pool.throttle(traffic).ahead()
+        let direct = (traffic == Traffic::Produce).then(|| self.pool.direct_throttle.ahead());
+        self.pool.throttle(traffic).ahead().max(direct.flatten())
+    }
+
+    /// Whether a broker is in this process, and takes writes without a connection.
+    pub(crate) fn is_direct(&self, broker: i32) -> bool {
+        self.config.connector.direct_writes.as_ref().is_some_and(|writes| writes.broker_id() == broker)
+    }
+
+    /// Returns the way to such a broker.
+    pub(crate) fn direct(&self, broker: i32) -> Option<Direct> {
+        let writes = self.config.connector.direct_writes.clone().filter(|_| self.is_direct(broker))?;
+        Some(Direct { writes, throttle: Arc::clone(&self.pool.direct_throttle) })
     }
 
     pub(crate) fn fetch_connections_lost(&self) -> u64 {

@@ -5,6 +5,7 @@
 //! the stream ends, when it makes no progress for the timeout of a call, when a response is invalid, or when the last
 //! handle is dropped.
 
+pub(crate) mod direct;
 pub(crate) mod mismatch;
 mod progress;
 pub(crate) mod raw;

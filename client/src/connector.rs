@@ -4,6 +4,7 @@ use std::{fmt, future::Future, io, pin::Pin, sync::Arc};
 
 use tidemark_system::Environment;
 
+use crate::wire::direct::DirectWrites;
 use crate::{
     Security,
     hidden_bytes::HiddenBytes,
@@ -22,6 +23,7 @@ pub struct Connector {
     pub(crate) hidden_bytes: Option<Arc<HiddenBytes>>,
     /// Set by [`ClientConfig::with_environment`](crate::ClientConfig::with_environment).
     pub(crate) environment: Environment,
+    pub(crate) direct_writes: Option<Arc<dyn DirectWrites>>,
 }
 
 impl Connector {
@@ -60,7 +62,14 @@ impl Connector {
             security: Security::default(),
             hidden_bytes: None,
             environment: Environment::default(),
+            direct_writes: None,
         }
+    }
+
+    /// Lets producers hand their batches to the broker in this process, for the partitions that it leads.
+    #[must_use]
+    pub fn with_direct_writes(self, writes: Arc<dyn DirectWrites>) -> Self {
+        Self { direct_writes: Some(writes), ..self }
     }
 
     /// Uses this connector for the given addresses, and plain TCP for all others.

@@ -19,10 +19,12 @@ impl LocalClients {
     /// Returns the settings of a client that acts as `principal` at the address `client`.
     pub fn config(&self, client_id: &str, principal: Principal, client: IpAddr) -> ClientConfig {
         let brokers = self.brokers.clone();
+        let direct_writes = brokers.direct_writes(client_id, principal.clone(), client);
         let connector = Connector::new(move |address| {
             let (brokers, principal) = (brokers.clone(), principal.clone());
             async move { brokers.connect(&address, principal, client).await }
-        });
+        })
+        .with_direct_writes(direct_writes);
         ClientConfig { client_id: client_id.to_owned(), connector, ..ClientConfig::new([LOCAL_BOOTSTRAP]) }
             .with_environment(self.environment.clone())
     }

@@ -4,7 +4,7 @@
 pub const MODULES: &[(&str, &[&str])] = &[
     ("os", &[]),
     ("metrics", &[]),
-    ("tasks", &["metrics"]),
+    ("tasks", &["os::thread", "os::blocking", "metrics"]),
     ("metadata", &[]),
     ("auth", &["metadata"]),
     ("quota", &["metadata"]),
@@ -84,7 +84,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "completion logging report signals",
             "filter_options",
             "client_file failure json",
-            "address key_value output progress runtime separator socket time usage",
+            "address key_value output progress separator socket time usage",
         ],
     ),
     (

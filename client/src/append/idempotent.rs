@@ -12,6 +12,7 @@ use tokio::{sync::OnceCell, time::timeout_at};
 use uuid::Uuid;
 
 use super::{conditional::check, fallback::Fallback, shared_batch::SharedBatches};
+use crate::wire::{Call, direct::Write};
 use crate::{
     Client, ClientError, KafkaError, ProducerRecord, RetryConfig,
     cluster::{Creation, Purpose},
@@ -124,16 +125,22 @@ impl IdempotentWriter {
         let request =
             &IdempotentAppendRequest { topic: topic.to_owned(), partition, allow_gaps, records: batch(records)? };
         self.retrying(topic, |is_retry| async move {
-            let (connection, Some(version)) = self.link(topic, partition, Creation::Allowed).await? else {
-                return self.fallback.append(topic, partition, records, gaps).await;
+            let (leader, _) = self.client.cluster().leader(topic, partition, Creation::Allowed).await?;
+            let response = if let Some(direct) = self.client.cluster().direct(leader) {
+                let (version, request) = (IdempotentAppendRequest::VERSION_MAX, Write::Idempotent(request.clone()));
+                direct.start::<IdempotentAppendRequest>(version, request).response.await?.unwrap_or_default()
+            } else if let (connection, Some(version)) = Box::pin(self.link(topic, partition, Creation::Allowed)).await?
+            {
+                connection.call_at(version, request).await?
+            } else {
+                return Box::pin(self.fallback.append(topic, partition, records, gaps)).await;
             };
-            let response = connection.call_at(version, request).await?;
             check(topic, partition, response.error_code, response.error_message)?;
             let verdicts: Vec<_> = response.verdicts.iter().filter_map(RecordVerdict::verdict).collect();
             if verdicts.len() != records.len() {
                 let cause = format!("the broker returned {} results for {} records", verdicts.len(), records.len());
                 return Err(ClientError::Malformed {
-                    address: connection.address().to_owned(),
+                    address: format!("broker {leader}"),
                     api: "IdempotentAppend",
                     cause,
                 });

@@ -48,6 +48,8 @@ pub(super) struct Pool {
     idle: Mutex<HashMap<(String, Purpose), Vec<Connection>>>,
     /// Indexed by [`Traffic`].
     throttles: [Arc<Throttle>; 3],
+    /// That of the writes which need no connection.
+    pub(super) direct_throttle: Arc<Throttle>,
     /// The number of connections for fetches that have failed or that a broker has closed.
     pub(super) fetch_losses: Arc<AtomicU64>,
     /// The same for all other connections.

@@ -1,6 +1,7 @@
 //! The producer's background task. It takes work from the accumulator, sends the requests and reports the responses. It
 //! ends when the producer is closed and all batches are settled, and it sets a timer only while records are queued.
 
+use std::collections::VecDeque;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry},
     sync::{Arc, atomic::Ordering},
@@ -27,6 +28,8 @@ use super::{
     transaction::Transactional,
     verdict::AttemptResult,
 };
+use crate::connection::direct::DirectRequest;
+use crate::wire::direct::Write;
 use crate::{
     ClientError, KafkaError,
     cluster::{Cluster, Creation, Purpose},
@@ -60,9 +63,18 @@ struct Link {
     in_flight: usize,
 }
 
+type DirectProduce = (i32, Vec<ReadyBatch>, DirectRequest<ProduceRequest>);
+
+async fn next_answer(requests: &mut VecDeque<DirectProduce>) -> Option<Event> {
+    let response = requests.front_mut()?.2.response.as_mut().await;
+    requests.pop_front().map(|(broker, batches, _)| Event::Answered(broker, batches, response))
+}
+
 struct Sender {
     shared: Arc<Shared>,
     links: HashMap<i32, Link>,
+    /// The requests to the broker in this process, each with that broker's id. They finish in this order.
+    direct: VecDeque<DirectProduce>,
     events: FuturesUnordered<BoxFuture<'static, Event>>,
     /// The start of each connection attempt, or the last metadata refresh that it caused.
     connecting: BTreeMap<i32, Instant>,
@@ -80,6 +92,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
     let mut sender = Sender {
         shared,
         links: HashMap::new(),
+        direct: VecDeque::new(),
         events: FuturesUnordered::new(),
         connecting: BTreeMap::new(),
         describing: BTreeSet::new(),
@@ -93,10 +106,11 @@ pub(super) async fn run(shared: Arc<Shared>) {
             break;
         }
         tokio::select! {
-            Some(event) = sender.events.next(), if !sender.events.is_empty() => sender.on(event),
-            () = sender.shared.work.notified() => {}
-            () = sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
-        }
+                    Some(event) = sender.events.next(), if !sender.events.is_empty() => sender.on(event),
+                    Some(event) = next_answer(&mut sender.direct) => sender.on(event),
+        () = sender.shared.work.notified() => {}
+                    () = sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
+                }
     }
     for connection in sender.links.into_values().filter_map(|link| link.connection) {
         sender.shared.cluster.give_back(Purpose::Produce, connection);
@@ -136,6 +150,11 @@ impl Sender {
     }
 
     fn capacity(&self, broker: i32) -> Capacity {
+        if self.shared.cluster.is_direct(broker) {
+            let in_flight = self.direct.len();
+            let is_free = in_flight < self.in_flight_max && self.direct.back().is_none_or(|(.., last)| last.is_placed);
+            return if is_free { Capacity::Free { in_flight } } else { Capacity::Full };
+        }
         let open = |link: &&Link| link.connection.as_ref().is_some_and(|connection| !connection.is_closed());
         match self.links.get(&broker).filter(open) {
             None => Capacity::Unconnected,
@@ -230,13 +249,21 @@ impl Sender {
         let unproven = batches.iter().any(|drawn| drawn.unproven);
         let acks = if unproven { Acks::Leader } else { self.shared.config.acks };
         let wait_max = self.shared.cluster.config.request_timeout;
-        let link = self.links.entry(broker).or_default();
-        link.in_flight += 1;
+
         let transactional_id = self.shared.transactional.as_ref().map(Transactional::id);
         // Later versions add partitions to the transaction implicitly (KIP-890).
         let version_max = if transactional_id.is_some() { 11 } else { ProduceRequest::VERSION_MAX };
-        let started = request(&mut batches, acks, wait_max).and_then(|request| {
-            let request = request.with_transactional_id(transactional_id);
+        let request =
+            request(&mut batches, acks, wait_max).map(|request| request.with_transactional_id(transactional_id));
+        let request = match (self.shared.cluster.direct(broker), request) {
+            (Some(direct), Ok(request)) => {
+                return self.direct.push_back((broker, batches, direct.start(version_max, Write::Produce(request))));
+            }
+            (_, request) => request,
+        };
+        let link = self.links.entry(broker).or_default();
+        link.in_flight += 1;
+        let started = request.and_then(|request| {
             let lost = || ClientError::Disconnected { address: format!("broker {broker}"), cause: String::new() };
             let connection = link.connection.as_ref().ok_or_else(lost)?;
             let reply = if acks == Acks::None { Reply::None } else { Reply::Frame };
@@ -390,9 +417,9 @@ struct PartitionResponses {
 
 impl PartitionResponses {
     fn new(result: Result<Option<ProduceResponse>, ClientError>) -> Self {
-        let (response, failure, silent) = match result {
-            Ok(response) => (response.clone(), None, response.is_none()),
-            Err(error) => (None, Some(error), false),
+        let (silent, response, failure) = match result {
+            Ok(response) => (response.is_none(), response, None),
+            Err(error) => (false, None, Some(error)),
         };
         let topics = response.into_iter().flat_map(|response| response.responses);
         let partitions = topics.flat_map(|topic| {

@@ -14,6 +14,7 @@ pub mod consumer_protocol;
 pub mod continuation;
 pub mod copy_history;
 pub mod devices;
+pub mod direct;
 pub mod edge;
 pub mod fields;
 pub mod follower_lag;

@@ -505,5 +505,6 @@ impl Dispatcher {
     }
 }
 
+mod direct;
 #[cfg(test)]
 mod tests;

@@ -142,7 +142,7 @@ impl HandlerAction {
     }
 
     /// Waits for the response.
-    pub(super) async fn reply(self) -> Result<Reply, String> {
+    pub(crate) async fn reply(self) -> Result<Reply, String> {
         match self {
             Self::Ready(reply) | Self::Relay(reply, _) => Ok(reply),
             Self::Pipelined(waiting) | Self::Exclusive(waiting) => waiting.await,

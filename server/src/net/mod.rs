@@ -12,6 +12,7 @@
 mod close;
 mod config;
 mod connection;
+pub(crate) mod direct;
 mod endpoint;
 mod frame;
 mod listener;

@@ -16,12 +16,16 @@ use std::{
     time::Duration,
 };
 
+use tidemark_wire::direct::DirectWrites;
+use tokio::sync::watch;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     sync::mpsc,
     time::timeout,
 };
 
+use crate::api::ConnectionInfo;
+use crate::net::{Net, direct::DirectClient};
 use crate::{
     api::{BrokerServices, ForwardedPort},
     auth::Principal,
@@ -49,6 +53,8 @@ pub type BridgeStream = (Box<dyn Wire>, Principal, IpAddr);
 pub struct LocalConnector {
     pub(super) broker: Arc<BrokerServices>,
     pub(super) dialer: Arc<dyn Dialer>,
+    pub(super) net: Arc<Net>,
+    pub(super) shutdown: watch::Receiver<bool>,
     pub(super) transport: Option<Arc<Transport>>,
     pub(super) to_broker: mpsc::Sender<TrustedConnection>,
     pub(super) to_bridge: mpsc::Sender<BridgeStream>,
@@ -56,6 +62,16 @@ pub struct LocalConnector {
 }
 
 impl LocalConnector {
+    /// Returns the way by which a client writes to this broker without a connection.
+    pub fn direct_writes(&self, client_id: &str, principal: Principal, client: IpAddr) -> Arc<dyn DirectWrites> {
+        Arc::new(DirectClient {
+            net: self.net.clone(),
+            broker_id: self.broker.node_id,
+            info: Arc::new(ConnectionInfo::new(Arc::default(), 0, client).with_principal(principal)),
+            client_id: client_id.to_owned().into(),
+            shutdown: self.shutdown.clone(),
+        })
+    }
     /// Opens a Kafka connection. `address` is [`LOCAL_BOOTSTRAP`] or an address from a response on such a connection.
     ///
     /// # Errors

@@ -64,7 +64,16 @@ impl Ports {
         let http_admission =
             Arc::new(HttpAdmission::new(http_ways_in.clone(), &http.logins, broker.clone(), random.clone()));
         let transport = cluster.map(|cluster| cluster.links.transport.clone());
-        let connector = LocalConnector { broker, dialer, transport, to_broker, to_bridge, to_link: Arc::default() };
+        let connector = LocalConnector {
+            broker,
+            dialer,
+            net,
+            shutdown: stop.subscribe(),
+            transport,
+            to_broker,
+            to_bridge,
+            to_link: Arc::default(),
+        };
         if let Some(cluster) = cluster {
             cluster.accept_tunnels(connector.clone());
         }
