@@ -110,7 +110,7 @@ pub(super) fn items<'a>(settings: &Settings<'a>, key: &str) -> impl Iterator<Ite
 mod tests {
     use std::collections::BTreeMap;
 
-    use tidemark_server::metadata::topic_config::ALL_BROKER_SETTINGS;
+    use tidemark_server::metadata::broker_config::ALL_BROKER_SETTINGS;
 
     use super::*;
 

@@ -4,13 +4,13 @@ use std::{io, net::IpAddr, sync::Arc, time::Duration};
 
 use futures_util::future::{BoxFuture, join};
 use tidemark_devices::{DeviceService, DevicesConfig, TopicTemplate};
-use tidemark_gateway::{AcceptedConnection, ConnectionWithLogins, Tls, Unverified, embedded::Actor};
 use tidemark_server::{
     api::DeviceRequest,
     config::{ConfigError, OptionalPort, Settings},
     net::TlsAcceptor,
     tasks::{self, TaskKind},
 };
+use tidemark_server_gateway::{AcceptedConnection, Actor, ConnectionWithLogins, Tls, Unverified};
 use tokio::{net::TcpStream, sync::mpsc};
 
 pub(super) fn config(settings: &Settings<'_>) -> Result<DevicesConfig, ConfigError> {

@@ -15,7 +15,6 @@ use tidemark_client::{
         scram::Mechanism,
     },
 };
-use tidemark_gateway::embedded::{Actor, AutoCreation, LocalBroker, Metric, Permission, TopicView};
 use tidemark_link::Link;
 use tidemark_server::{
     auth::{Principal, audit},
@@ -26,6 +25,7 @@ use tidemark_server::{
     os::{clock::Clock, thread},
     tasks::{self, TaskKind},
 };
+use tidemark_server_gateway::{Actor, AutoCreation, LocalBroker, Metric, Permission, TopicView};
 use tokio::{sync::watch, task::JoinHandle};
 
 use super::{connector::LocalClients, health::GatewayLosses, http::client_config};

@@ -4,7 +4,6 @@ use std::{io, sync::Arc};
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
 use tidemark_devices::DeviceService;
-use tidemark_gateway::{ByteStream, Logins, Tls, Unverified};
 use tidemark_mqtt::{Incoming, MqttConfig, MqttOptions, Rules};
 use tidemark_server::{
     config::{self, Config, ConfigError, OptionalPort, PortKind, mqtt_connections_max},
@@ -12,6 +11,7 @@ use tidemark_server::{
     os::network::{Listener, Stream},
     tasks::{self, TaskKind},
 };
+use tidemark_server_gateway::{ByteStream, Logins, Tls, Unverified};
 use tokio::sync::watch;
 
 use super::{Settings, bound, bridge, connector::LocalClients, devices, http_host};

@@ -8,7 +8,7 @@ use tidemark_properties::{Property, is_name, shown_path};
 use tidemark_server::{
     api::Loggers,
     config::{Config, ConfigError, SecurityConfig, Settings as CheckedSettings, Unapplied, fill_placeholders},
-    metadata::topic_config::broker_setting,
+    metadata::broker_config::broker_setting,
 };
 use tokio::{
     sync::watch,

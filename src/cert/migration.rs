@@ -2,7 +2,7 @@
 //! working, and the settings that it cannot take over.
 
 use serde::Serialize;
-use tidemark_server::metadata::topic_config::split_listener_prefix;
+use tidemark_server::metadata::broker_config::split_listener_prefix;
 
 use super::{
     ADMIN, Node,

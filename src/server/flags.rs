@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn each_declared_flag_sets_its_key() {
-        for setting in tidemark_server::metadata::topic_config::ALL_BROKER_SETTINGS {
+        for setting in tidemark_server::metadata::broker_config::ALL_BROKER_SETTINGS {
             let Some(flag) = setting.flag else { continue };
             let words = flag.split_once(' ').map_or(vec![flag], |(flag, _)| vec![flag, "1"]);
             assert_eq!(gathered(&words).into_keys().collect::<Vec<_>>(), [setting.name]);

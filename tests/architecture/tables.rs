@@ -223,11 +223,15 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ("client/query", &["tidemark-client", "tidemark-record", "tidemark-system"]),
     ("client/table", &["tidemark-client", "tidemark-query"]),
     ("client/operations", &["tidemark-client", "tidemark-query", "tidemark-record", "tidemark-system"]),
-    ("client/gateway", &["tidemark-client", "tidemark-record", "tidemark-system"]),
+    ("server/gateway", &["tidemark-client", "tidemark-record", "tidemark-system"]),
+    (
+        "client/gateway",
+        &["tidemark-server-gateway", "tidemark-client", "tidemark-record", "tidemark-system", "tidemark-tls"],
+    ),
     (
         "server/devices",
         &[
-            "tidemark-gateway",
+            "tidemark-server-gateway",
             "tidemark-query",
             "tidemark-client",
             "tidemark-tls",
@@ -235,7 +239,10 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
             "tidemark-system",
         ],
     ),
-    ("server/mqtt", &["tidemark-devices", "tidemark-gateway", "tidemark-client", "tidemark-record", "tidemark-system"]),
+    (
+        "server/mqtt",
+        &["tidemark-devices", "tidemark-server-gateway", "tidemark-client", "tidemark-record", "tidemark-system"],
+    ),
     (
         "bridge-http",
         &[
@@ -243,6 +250,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
             "tidemark-operations",
             "tidemark-devices",
             "tidemark-gateway",
+            "tidemark-server-gateway",
             "tidemark-query",
             "tidemark-table",
             "tidemark-system",
@@ -257,7 +265,10 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
 
 /// Third-party crates that may be used only under these path prefixes.
 pub const CONFINED: &[(&str, &[&str])] = &[
-    ("kafka_protocol", &["client/src/", "client/wire/", "server/src/api/", "tests/", "benches/"]),
+    (
+        "kafka_protocol",
+        &["client/src/", "client/wire/", "server/src/api/", "server/gateway/src/fake/", "tests/", "benches/"],
+    ),
     ("openraft", &["server/src/raft/"]),
     ("memmap2", &["server/src/os/"]),
     ("crc32c", &["server/src/os/checksum.rs", "client/record/src/batch.rs"]),
@@ -270,8 +281,10 @@ pub const CONFINED: &[(&str, &[&str])] = &[
 ];
 
 /// Third-party crates that must not be used under these path prefixes.
-pub const BANNED: &[(&str, &[&str])] =
-    &[("hyper", &["client/gateway/"]), ("tokio", &["server/src/log/", "server/src/journal/", "server/src/metadata/"])];
+pub const BANNED: &[(&str, &[&str])] = &[
+    ("hyper", &["client/gateway/", "server/gateway/"]),
+    ("tokio", &["server/src/log/", "server/src/journal/", "server/src/metadata/"]),
+];
 
 /// Vague words that may not be a file name or its last part.
 pub const EMPTY_NAMES: &[&str] = &["util", "utils", "helper", "helpers", "common", "manager", "types", "misc"];

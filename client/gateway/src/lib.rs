@@ -6,14 +6,13 @@
 //! their waiting fetches. [`MemoryBudget`] bounds what all callers hold together, and a [`Reading`] stays within it.
 //! [`Attempts`] and [`Progress`] find the writes that a caller repeats, and [`Expired`] those that retention may delete.
 //!
-//! A gateway with too many callers for that runs inside a broker, and uses [`embedded`].
+//! A gateway with too many callers for that runs inside a broker, and uses [`tidemark_server_gateway`].
 
 mod attempts;
 pub mod embedded;
-mod host;
-mod memory_budget;
+
 mod passthrough;
-mod pending;
+
 mod progress;
 mod reading;
 mod retention;
@@ -21,14 +20,14 @@ mod session;
 mod sessions;
 
 pub use attempts::{Attempt, Attempts, PartitionCounts};
-pub use host::{
-    AcceptedConnection, ByteStream, Caller, ConnectionWithLogins, Credential, Host, Identity, LoginFailure, Logins,
-    Peers, Tls, Unverified,
+pub use tidemark_server_gateway::{
+    ANONYMOUS, AcceptedConnection, ByteStream, Caller, ConnectionWithLogins, Credential, Host, Identity, LoginFailure,
+    Logins, MemoryBudget, OutOfMemory, Peers, Reservation, Tls, Unverified,
 };
-pub use memory_budget::{MemoryBudget, OutOfMemory, Reservation};
+
 pub use passthrough::PassthroughLogins;
 pub use progress::{CONCURRENT_PARTITIONS, Progress, SequenceError};
 pub use reading::{Reading, ReadingError, exactly};
 pub use retention::Expired;
-pub use session::{ANONYMOUS, Session};
+pub use session::Session;
 pub use sessions::{Denial, Sessions};

@@ -7,10 +7,11 @@ use futures_util::future::BoxFuture;
 use ring::{hmac, rand::SystemRandom};
 use serde_json::Value;
 use tidemark_client::{Client, ClientConfig, ClientError, Login, wire::scram::Mechanism};
+use tidemark_server_gateway::Pending;
 use tidemark_system::Mutex;
 use tokio::time::Instant;
 
-use crate::{Caller, Credential, Identity, LoginFailure, Logins, pending::Pending};
+use crate::{Caller, Credential, Identity, LoginFailure, Logins};
 
 /// The cluster checks a credential again after this time, so a changed password or a deleted user stops working.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(30);

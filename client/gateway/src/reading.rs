@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use tidemark_client::{Bound, Client, Cursor, Next, Position, ReadError, TopicReader, TopicReaderConfig};
+use tidemark_server_gateway::FREE_BYTES;
 
-use crate::{MemoryBudget, OutOfMemory, Reservation, memory_budget::FREE_BYTES};
+use crate::{MemoryBudget, OutOfMemory, Reservation};
 
 /// The smallest fetch. With its decoded records, it needs no reservation.
 const FETCH_BYTES_MIN: usize = 24 * 1024;

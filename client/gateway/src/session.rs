@@ -5,9 +5,6 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use tidemark_client::{Client, IdempotentWriter, Producer, ProducerConfig, Traffic};
 use tidemark_system::States;
 
-/// The principal of callers that have not logged in.
-pub const ANONYMOUS: &str = "User:ANONYMOUS";
-
 /// A request waits out a shorter throttle instead of failing.
 const THROTTLE_WAIT_MAX: Duration = Duration::from_millis(100);
 

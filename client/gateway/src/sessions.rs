@@ -9,13 +9,14 @@ use std::{
 
 use futures_util::future::join_all;
 use tidemark_client::{Client, ClientError, ProducerConfig};
+use tidemark_server_gateway::Pending;
 use tidemark_system::Mutex;
 use tokio::{
     sync::Notify,
     time::{Instant, sleep},
 };
 
-use crate::{ANONYMOUS, Caller, Credential, LoginFailure, Logins, Session, pending::Pending};
+use crate::{ANONYMOUS, Caller, Credential, LoginFailure, Logins, Session};
 
 /// Beyond this number, the least recently used session is dropped. Requests that still use it are not affected.
 const SESSIONS_MAX: usize = 1000;

@@ -11,7 +11,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use bytes::Bytes;
 use serde_json::Value;
 use tidemark_client::wire::own_topics::DEVICE_ACTIVITY;
-use tidemark_gateway::embedded::{StateTable, rows_under};
+use tidemark_server_gateway::{StateTable, rows_under};
 use tidemark_system::Mutex;
 use tokio::{
     sync::Notify,

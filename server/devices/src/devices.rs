@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::Traffic;
-use tidemark_gateway::embedded::{Actor, LocalCluster, Metric};
+use tidemark_server_gateway::{Actor, LocalCluster, Metric};
 
 use crate::{
     activity::{Activity, OpenConnection},

@@ -8,7 +8,7 @@ use ring::{
 };
 use serde_json::Value;
 use subtle::ConstantTimeEq;
-use tidemark_gateway::embedded::{LocalBroker, digest};
+use tidemark_server_gateway::{LocalBroker, digest};
 use tidemark_system::Mutex;
 use tokio::{
     sync::{Semaphore, oneshot},

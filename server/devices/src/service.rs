@@ -12,7 +12,7 @@ use tidemark_client::wire::{
     health::HealthSource,
     stored_queue::StoredQueue,
 };
-use tidemark_gateway::embedded::{Actor, LocalBroker, LocalCluster};
+use tidemark_server_gateway::{Actor, LocalBroker, LocalCluster};
 use tokio::{
     sync::{OnceCell, watch},
     time::{sleep, timeout},

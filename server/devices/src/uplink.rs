@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 use serde_json::Value;
 use tidemark_client::{Header, ProducerRecord};
-use tidemark_gateway::embedded::{Actor, PendingWrite};
+use tidemark_server_gateway::{Actor, PendingWrite};
 
 use crate::{
     commands::{FAILURE_NOTIFICATION, correlation_id, response_record},

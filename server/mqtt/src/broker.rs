@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::{FutureExt, future::join_all};
 use tidemark_client::KafkaError;
-use tidemark_gateway::embedded::Actor;
+use tidemark_server_gateway::Actor;
 use tidemark_system::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 

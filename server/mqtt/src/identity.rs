@@ -4,10 +4,7 @@ use std::{fmt, sync::Arc};
 
 use tidemark_client::Traffic;
 use tidemark_devices::Tenant;
-use tidemark_gateway::{
-    ANONYMOUS,
-    embedded::{Actor, Permission, StateTable, TopicView},
-};
+use tidemark_server_gateway::{ANONYMOUS, Actor, Permission, StateTable, TopicView};
 use tokio::time::Instant;
 
 use crate::{

@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_devices::{Adapter, Cause, Client, DeviceError, DeviceService, Devices, LoginAttempt, OpenConnection};
-use tidemark_gateway::{ANONYMOUS, Credential, LoginFailure, Logins, Unverified, embedded::Actor};
+use tidemark_server_gateway::{ANONYMOUS, Actor, Credential, LoginFailure, Logins, Unverified};
 
 use crate::{
     identity::DEVICE,

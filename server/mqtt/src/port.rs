@@ -4,7 +4,7 @@ use std::{io, net::IpAddr, sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
 use tidemark_devices::DeviceService;
-use tidemark_gateway::{ByteStream, Logins, embedded::LocalCluster};
+use tidemark_server_gateway::{ByteStream, LocalCluster, Logins};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, sleep, timeout_at},
@@ -31,7 +31,7 @@ const SURPLUS_MAX: usize = 32;
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 
 /// Completes TLS if the port has it, and returns the stream with the logins that are possible on it. Those of a port
-/// for devices are [`tidemark_gateway::Unverified`].
+/// for devices are [`tidemark_server_gateway::Unverified`].
 pub type Handshake = BoxFuture<'static, io::Result<(Box<dyn ByteStream>, Arc<dyn Logins>)>>;
 /// The new connections of all ports.
 pub type Incoming = BoxStream<'static, (IpAddr, Handshake)>;

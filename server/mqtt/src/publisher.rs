@@ -8,8 +8,8 @@ use std::{
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{KafkaError, ProducerRecord, StampedRecord, partition_by_key};
-use tidemark_gateway::embedded::{PendingWrite, digest};
 use tidemark_record::dedup::{Stamp, Verdict};
+use tidemark_server_gateway::{PendingWrite, digest};
 
 use crate::{
     identity::Identity,

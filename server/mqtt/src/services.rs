@@ -3,10 +3,7 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use tidemark_client::IdempotentWriter;
-use tidemark_gateway::{
-    MemoryBudget,
-    embedded::{LocalCluster, Metric},
-};
+use tidemark_server_gateway::{LocalCluster, MemoryBudget, Metric};
 use tidemark_system::Mutex;
 use tokio::time::Instant;
 

@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::BytesMut;
-use tidemark_gateway::{ByteStream, Reservation};
+use tidemark_server_gateway::{ByteStream, Reservation};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     time::timeout,

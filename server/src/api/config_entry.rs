@@ -11,10 +11,8 @@ use crate::{
     controller::{Controller, owner_keys},
     metadata::{
         ConfigOwner, Image,
-        topic_config::{
-            ALL_BROKER_SETTINGS, BrokerDefaults, BrokerSetting, ConfigKind, TOPIC_KEYS, TopicKey, ValueSource,
-            broker_setting,
-        },
+        broker_config::{ALL_BROKER_SETTINGS, BrokerSetting, broker_setting},
+        topic_config::{BrokerDefaults, ConfigKind, TOPIC_KEYS, TopicKey, ValueSource},
     },
 };
 

@@ -9,7 +9,10 @@ use std::{
 
 use super::{address::host_port, error::ConfigError, typed::SettingType};
 use crate::{
-    metadata::topic_config::{BrokerDefaults, Constraint, allowed_values, broker_setting, check_value},
+    metadata::{
+        broker_config::broker_setting,
+        topic_config::{BrokerDefaults, Constraint, allowed_values, check_value},
+    },
     os::network::address_to_bind,
     partition::CleanerConfig,
 };

@@ -13,7 +13,7 @@ use super::{
     security::{controller_address, own_hosts, secured_controller},
     settings::Settings,
 };
-use crate::metadata::topic_config::{BrokerSetting, Effect, broker_setting, split_listener_prefix};
+use crate::metadata::broker_config::{BrokerSetting, Effect, broker_setting, split_listener_prefix};
 
 /// The settings of a broker's file and flags that have no effect.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use super::{
     controller::Controller,
     error::ControllerError::{self, InvalidRequest},
 };
-use crate::metadata::topic_config::{Effect, broker_setting};
+use crate::metadata::broker_config::{Effect, broker_setting};
 
 /// Checks a change of a broker setting. A change is accepted only if it is applied or harmless to ignore.
 pub(super) fn check(key: &str, value: &str) -> Result<(), ControllerError> {

@@ -10,9 +10,11 @@ use super::{
     warnings,
 };
 use crate::metadata::{
-    ConfigOwner, Image, MetadataRecord, check_topic_name,
+    ConfigOwner, Image, MetadataRecord,
+    broker_config::broker_setting,
+    check_topic_name,
     topic_config::{
-        BrokerDefaults, CLIENT_METRICS_KEYS, ConfigKind, GROUP_KEYS, TopicKey, broker_setting, check_dead_letters,
+        BrokerDefaults, CLIENT_METRICS_KEYS, ConfigKind, GROUP_KEYS, TopicKey, check_dead_letters,
         check_group_together, check_share_value, check_together, check_value, topic_key,
     },
 };

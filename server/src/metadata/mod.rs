@@ -5,6 +5,7 @@
 mod acl;
 mod acl_index;
 mod broker;
+pub mod broker_config;
 mod client_quota;
 mod config_owner;
 mod continuation;

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use tidemark_gateway::embedded::digest;
 use tidemark_record::dedup::Stamp;
+use tidemark_server_gateway::digest;
 
 /// Another broker takes over after this time without a further step.
 pub(super) const LAPSE: Duration = Duration::from_secs(10);

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemark_gateway::embedded::LocalCluster;
+use tidemark_server_gateway::LocalCluster;
 use tidemark_system::Mutex;
 use tokio::time::{Instant, timeout};
 

@@ -6,7 +6,7 @@ use tidemark_client::{
     BatchEvent, BatchReader, FetchLimits, Isolation, MissCause, Missed, Position, ReadError, admin::OffsetSpec,
     wire::health::Loss,
 };
-use tidemark_gateway::embedded::TopicView;
+use tidemark_server_gateway::TopicView;
 use tokio::{sync::Notify, time::sleep};
 
 use super::{

@@ -8,7 +8,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tidemark_client::{BatchEvent, Fetched, Position, ProducerRecord, ReadError, wire::own_topics::DEVICES};
-use tidemark_gateway::embedded::TopicView;
+use tidemark_server_gateway::TopicView;
 use tokio::{sync::Notify, time::sleep};
 
 use super::{Router, header};

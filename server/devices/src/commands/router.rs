@@ -8,8 +8,8 @@ use std::{
 
 use futures_util::FutureExt;
 use tidemark_client::{ProducerRecord, StampedRecord, partition_by_key, wire::own_topics::CLAIMS};
-use tidemark_gateway::embedded::{LocalCluster, Metric, StateTable};
 use tidemark_record::dedup::Verdict;
+use tidemark_server_gateway::{LocalCluster, Metric, StateTable};
 use tidemark_system::Mutex;
 use tokio::{
     sync::Notify,

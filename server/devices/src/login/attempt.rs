@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use futures_util::future::BoxFuture;
 use serde_json::Value;
-use tidemark_gateway::{Credential, Unverified};
+use tidemark_server_gateway::{Credential, Unverified};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{

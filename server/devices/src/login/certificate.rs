@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde_json::Value;
-use tidemark_gateway::Unverified;
+use tidemark_server_gateway::Unverified;
 use tidemark_tls::{Summary, leads_to};
 
 use super::{LoginAttempt, attempt::wrong};

@@ -7,7 +7,7 @@ use tidemark_client::{
     KafkaError,
     wire::devices::{ManageDevicesRequest, ManageDevicesResponse as Response, Parameter},
 };
-use tidemark_gateway::embedded::{Actor, Permission};
+use tidemark_server_gateway::{Actor, Permission};
 
 use crate::{
     devices::Devices,

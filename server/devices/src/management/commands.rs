@@ -7,7 +7,7 @@ use tidemark_client::{
     admin::OffsetSpec,
     wire::devices::{ManageDevicesResponse as Response, Parameter},
 };
-use tidemark_gateway::embedded::Permission;
+use tidemark_server_gateway::Permission;
 use tokio::time::{sleep, timeout};
 
 use super::call::{Call, denial, json};

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use tidemark_client::wire::devices::ManageDevicesResponse as Response;
-use tidemark_gateway::embedded::rows_under;
+use tidemark_server_gateway::rows_under;
 
 use super::{
     call::{Call, done},

@@ -4,7 +4,7 @@ use std::{cmp::Ordering, collections::BTreeSet};
 
 use serde_json::Value;
 use tidemark_client::wire::devices::ManageDevicesResponse as Response;
-use tidemark_gateway::embedded::Permission;
+use tidemark_server_gateway::Permission;
 use tokio::task::coop::consume_budget;
 
 use super::call::{Call, json};

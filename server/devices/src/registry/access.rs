@@ -3,7 +3,7 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use serde_json::Value;
-use tidemark_gateway::embedded::digest;
+use tidemark_server_gateway::digest;
 use tokio::{sync::Notify, time::timeout};
 
 use super::{Adapter, CREDENTIALS, DEVICE, Registry, Tenant, View};

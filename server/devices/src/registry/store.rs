@@ -18,7 +18,7 @@ use tidemark_client::{
         edge::{AlterNamespaceRequest, PREPARE},
     },
 };
-use tidemark_gateway::embedded::{LocalCluster, StateTable, rows_under};
+use tidemark_server_gateway::{LocalCluster, StateTable, rows_under};
 use tidemark_system::Mutex;
 
 use super::{TENANT, Tenant};

@@ -9,7 +9,7 @@ use tidemark_client::{
     admin::{ConfigChange, ConfigOp, ConfigResource},
     wire::{Secret, devices::CORE_REGISTRY_TOPIC, edge::DOWN_PREFIX, own_topics::LASTING_TOMBSTONES},
 };
-use tidemark_gateway::embedded::rows_under;
+use tidemark_server_gateway::rows_under;
 use tokio::time::sleep;
 
 use super::{AUTH_ID, CREDENTIALS, DEVICE, Registry, SEALED_KEY, TENANT, Tenant, View, encode};

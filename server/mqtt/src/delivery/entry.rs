@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tidemark_client::Record;
-use tidemark_gateway::Reservation;
+use tidemark_server_gateway::Reservation;
 use tokio::sync::mpsc;
 
 use crate::{

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
 use tidemark_client::{Position, Record, admin::OffsetSpec};
-use tidemark_gateway::MemoryBudget;
+use tidemark_server_gateway::MemoryBudget;
 use tidemark_system::Mutex;
 use tokio::sync::{Notify, Semaphore};
 

@@ -9,7 +9,7 @@ use std::{
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_devices::Offer;
-use tidemark_gateway::embedded::Actor;
+use tidemark_server_gateway::Actor;
 use tokio::{task::coop::consume_budget, time::Instant};
 
 use super::{downlink::Subscription, uplink::Uncommitted};

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use tidemark_client::{Header, Record, Rows};
-use tidemark_gateway::embedded::digest;
+use tidemark_server_gateway::digest;
 use uuid::Uuid;
 
 use crate::message::{self, Message};

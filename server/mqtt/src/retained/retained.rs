@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use tidemark_client::{Header, Rows, wire::own_topics::MQTT_RETAINED};
-use tidemark_gateway::embedded::StateTable;
 use tidemark_record::{FieldReader, fields::FieldWriter};
+use tidemark_server_gateway::StateTable;
 use tidemark_system::Mutex;
 use tokio::{
     sync::{mpsc, watch},

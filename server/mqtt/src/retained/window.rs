@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 use tidemark_client::Rows;
-use tidemark_gateway::embedded::rows_under;
 use tidemark_record::{FieldReader, fields::FieldWriter};
+use tidemark_server_gateway::rows_under;
 
 use crate::former_rules::PartitionId;
 

@@ -14,8 +14,8 @@ use std::{
 
 use futures_util::future::join_all;
 use tidemark_client::{ProducerRecord, StampedRecord};
-use tidemark_gateway::embedded::digest;
 use tidemark_record::dedup::{Gaps, Sequence, Stamp, Verdict};
+use tidemark_server_gateway::digest;
 use tidemark_system::Mutex;
 use tokio::{
     sync::oneshot,

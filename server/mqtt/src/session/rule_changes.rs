@@ -13,8 +13,8 @@ use tidemark_client::{
         health::HealthSource,
     },
 };
-use tidemark_gateway::embedded::rows_under;
 use tidemark_record::{FieldReader, fields::FieldWriter};
+use tidemark_server_gateway::rows_under;
 
 use super::{
     state::{read_offset, write_offset},

@@ -12,11 +12,11 @@ use std::{
 
 use bytes::Bytes;
 use tidemark_client::{ProducerRecord, Rows, StampedRecord, wire::own_topics::MQTT_SESSIONS};
-use tidemark_gateway::embedded::{StateTable, digest, rows_under};
 use tidemark_record::{
     FieldReader,
     dedup::{Sequence, Stamp, Verdict},
 };
+use tidemark_server_gateway::{StateTable, digest, rows_under};
 use tidemark_system::Mutex;
 use tokio::{
     sync::{self, Notify, OwnedMutexGuard},

@@ -25,7 +25,7 @@ use crate::{
         topic::text,
     },
     controller::{ConfigChange, ConfigOp, Resource},
-    metadata::{Operation, topic_config::split_listener_prefix},
+    metadata::{Operation, broker_config::split_listener_prefix},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {

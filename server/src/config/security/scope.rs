@@ -4,7 +4,7 @@ use std::{fmt::Display, time::Duration};
 
 use crate::{
     config::{error::ConfigError, settings::Settings, typed::SettingType},
-    metadata::topic_config::broker_setting,
+    metadata::broker_config::broker_setting,
 };
 
 /// The settings as one listener sees them.

@@ -77,7 +77,8 @@ fn an_open_port_for_brokers_is_a_problem_only_if_clients_need_credentials() {
 #[test]
 fn every_applied_setting_is_read() {
     let per_port = |setting: &BrokerSetting| setting.name.starts_with("ssl.") || setting.name.starts_with("sasl.");
-    let applied = crate::metadata::topic_config::ALL_BROKER_SETTINGS.iter().filter(|own| own.effect == Effect::Applied);
+    let applied =
+        crate::metadata::broker_config::ALL_BROKER_SETTINGS.iter().filter(|own| own.effect == Effect::Applied);
     for setting in applied.filter(|setting| !per_port(setting)) {
         let value = match (setting.default, setting.name) {
             (Some(default), _) => default,

@@ -1,15 +1,16 @@
-//! The settings of topics, brokers and consumer groups: tables of keys, validation, and inheritance from the broker.
+//! The settings of topics and consumer groups: tables of keys, validation, and inheritance from the broker.
 
-mod broker;
 mod group_keys;
 mod key;
 mod keys;
 mod settings;
 mod share_values;
 
-pub use broker::{ALL_BROKER_SETTINGS, BrokerSetting, Effect, broker_setting, split_listener_prefix};
-#[allow(deprecated, reason = "programs may use these names")]
-pub use broker::{BROKER_KEYS, BROKER_SETTINGS, BrokerKey, OWN_KEYS, broker_doc, broker_valid, check_broker_value};
+#[allow(deprecated, reason = "released programs find the broker's settings here")]
+pub use super::broker_config::{
+    ALL_BROKER_SETTINGS, BROKER_KEYS, BROKER_SETTINGS, BrokerKey, BrokerSetting, Effect, OWN_KEYS, broker_doc,
+    broker_setting, broker_valid, check_broker_value, split_listener_prefix,
+};
 pub use group_keys::{CLIENT_METRICS_KEYS, GROUP_KEYS};
 pub use key::{ConfigKind, Constraint, TopicKey, allowed_values, check_value, parsed_text, topic_key};
 pub use keys::{BATCH_BYTES_MAX, TOPIC_KEYS};

@@ -10,7 +10,7 @@ use tidemark_system::Mutex;
 use tokio::sync::OnceCell;
 
 /// The operations that are running, by key.
-pub(crate) struct Pending<T>(Mutex<BTreeMap<Vec<u8>, Weak<OnceCell<T>>>>);
+pub struct Pending<T>(Mutex<BTreeMap<Vec<u8>, Weak<OnceCell<T>>>>);
 
 impl<T> Default for Pending<T> {
     fn default() -> Self {
@@ -20,7 +20,7 @@ impl<T> Default for Pending<T> {
 
 impl<T: Clone> Pending<T> {
     /// Returns the result of the running operation with this key, or else runs `operation`.
-    pub(crate) async fn join(&self, key: &[u8], operation: impl Future<Output = T>) -> T {
+    pub async fn join(&self, key: &[u8], operation: impl Future<Output = T>) -> T {
         let result = {
             let mut running = self.0.lock();
             let known = running.get(key).and_then(Weak::upgrade).filter(|result| !result.initialized());

@@ -9,6 +9,9 @@ use tokio::{
     net::TcpStream,
 };
 
+/// The principal of callers that have not logged in.
+pub const ANONYMOUS: &str = "User:ANONYMOUS";
+
 /// The optional services. The default is plain TCP without logins and without forwarding.
 #[derive(Clone, Default)]
 pub struct Host {

@@ -10,7 +10,7 @@ use tokio::{
 };
 
 /// The default size up to which no reservation is needed.
-pub(crate) const FREE_BYTES: usize = 64 * 1024;
+pub const FREE_BYTES: usize = 64 * 1024;
 /// While a response is built, it is in memory both as fetched and as encoded.
 const COPIES: usize = 2;
 /// How long a request waits for a reservation.
@@ -46,7 +46,8 @@ impl MemoryBudget {
         Self { exempt_bytes, ..self }
     }
 
-    pub(crate) fn bytes(&self) -> usize {
+    /// Returns the size of the budget.
+    pub fn bytes(&self) -> usize {
         self.bytes as usize
     }
 
