@@ -29,7 +29,7 @@ mod upload;
 
 use std::sync::Arc;
 
-pub use bridge::{BrokerProbe, DeviceRoutes, Embedding};
+pub use bridge::{BrokerProbe, DeviceRoutes, EMBEDDED_CLIENT_ID, Embedding};
 pub use config::{BridgeConfig, Dialect, ReportAccess, SchemaRegistry};
 pub use http::{origin::AllowedOrigin, proxy::TrustedProxy};
 pub use server::{Port, serve, serve_embedded, serve_in, serve_metrics, serve_on, serve_while_starting};

@@ -19,10 +19,9 @@ pub(crate) use pool::Purpose;
 use tidemark_system::{Environment, RwLock};
 use tokio::time::Instant;
 
-use crate::connection::direct::Direct;
 use crate::{
     ClientConfig, ClientError, KafkaError,
-    connection::{Connection, Traffic},
+    connection::{Connection, Traffic, direct::Direct},
     error::Subject,
     retry::{Backoff, RetryConfig, after},
 };

@@ -4,11 +4,11 @@ use std::{fmt, future::Future, io, pin::Pin, sync::Arc};
 
 use tidemark_system::Environment;
 
-use crate::wire::direct::DirectWrites;
 use crate::{
     Security,
     hidden_bytes::HiddenBytes,
     stream::{self, Stream},
+    wire::direct::DirectWrites,
 };
 
 type ConnectFuture = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send>>;

@@ -61,6 +61,8 @@ pub enum TaskKind {
     KeyReload,
     /// Loads a partition's table of idempotency keys, or updates it after one append.
     Dedup,
+    /// Indexes the keys of one partition's new records.
+    KeyIndex,
     /// Mirrors this broker's topics to another cluster.
     Mirror,
     /// Runs the edge link of a core or of an edge.

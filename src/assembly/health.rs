@@ -86,16 +86,15 @@ impl HealthSource for GatewayLosses {
 /// nothing runs there before there is one, unless `has_mirror`.
 pub(super) async fn run(probe: Arc<Probe>, has_mirror: bool, mut stopped: watch::Receiver<bool>) {
     let work = async {
-        drop(
-            probe
-                .state
-                .changes()
-                .wait_for(|_| {
-                    let image = probe.state.image();
-                    has_mirror || image.brokers().count() > 1 || image.topics().any(|topic| is_state(&topic.name))
-                })
-                .await,
-        );
+        let (mut changes, mut seen) = (probe.state.changes(), Arc::<Image>::default());
+        let is_needed = |_: &i64| {
+            let old = std::mem::replace(&mut seen, probe.state.image());
+            let has_state =
+                || seen.topic_changes(&old).iter().any(|(_, new)| new.is_some_and(|topic| is_state(&topic.name)));
+            has_mirror || seen.brokers().count() > 1 || has_state()
+        };
+        drop(changes.wait_for(is_needed).await);
+        drop(seen);
         tokio::join!(watch_copies(&probe), record_losses(&probe));
     };
     tokio::select! {

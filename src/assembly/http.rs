@@ -24,7 +24,7 @@ use tokio::{
 use super::{connector::LocalClients, http_host};
 
 /// The client id of the bridge, by which a quota can address it.
-pub(crate) const CLIENT_ID: &str = "tidemark-http";
+pub(crate) const CLIENT_ID: &str = tidemark_bridge_http::EMBEDDED_CLIENT_ID;
 
 /// The local broker's metadata is current, so this only waits for a topic that another request is creating.
 const UNKNOWN_TOPIC_WAIT: Duration = Duration::from_millis(50);

@@ -227,6 +227,10 @@ impl LocalBroker for ThisBroker {
         Box::pin(async { link?.ask_core().await.ok().map(|(now_ms, secret)| (now_ms, secret.into())) })
     }
 
+    fn has_quotas(&self, actor: &Actor, client_id: &str) -> bool {
+        self.access.has_quotas(actor.user(), client_id)
+    }
+
     fn charge(&self, actor: &Actor, client_id: &str, traffic: Traffic, bytes: usize) -> Duration {
         self.access.charge(actor.user(), client_id, traffic == Traffic::Produce, bytes)
     }

@@ -158,6 +158,7 @@ impl Consume {
                 .next("add --group NAME, or name one topic"));
         }
         let (partitions, mut config) = (self.partitions(&client).await?, self.reader_config());
+        config.keys = filter.as_ref().and_then(RecordFilter::wanted_keys);
         let starts = bounds::check_start(&client, self.topic(), &partitions, &config).await?;
         if let Some(count) = self.last.filter(|_| is_filtered) {
             config = self.before_last_matches(&client, config, count).await?;

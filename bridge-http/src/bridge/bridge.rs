@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use tidemark_client::{Client, ProducerConfig, ReadError, TopicReaderConfig};
 use tidemark_gateway::{Host, MemoryBudget, PartitionCounts, Reading, Session, Sessions};
+use tidemark_server_gateway::{LocalBroker, LocalCluster};
 use tidemark_system::States;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{OnceCell, Semaphore, watch};
 
 use super::{metrics::Counters, spool::SpoolSpace};
 use crate::{BridgeConfig, MetricsPage, http::body::BodyLimits};
@@ -53,6 +54,9 @@ pub(crate) struct Shared {
     pub(crate) host: Host,
     pub(crate) devices: Option<DeviceRoutes>,
     pub(crate) probe: Option<Arc<dyn super::BrokerProbe>>,
+    pub(super) broker: Option<Arc<dyn LocalBroker>>,
+    /// The client of that broker that all users share, from its first use on.
+    pub(super) cluster: OnceCell<Arc<LocalCluster>>,
     pub(crate) sessions: Sessions,
     /// What each API keeps between requests.
     pub(crate) states: States,
@@ -84,6 +88,8 @@ impl Bridge {
             partition_counts: PartitionCounts::default(),
             config,
             counters: Counters::default(),
+            broker: devices.as_ref().map(|routes| routes.service.broker().clone()),
+            cluster: OnceCell::new(),
             host,
             devices,
             probe,

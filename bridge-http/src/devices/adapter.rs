@@ -31,8 +31,6 @@ const TTD: &str = "hono-ttd";
 const TTL: &str = "hono-ttl";
 const STATUS: &str = "hono-cmd-status";
 const EXPOSED: &str = "hono-command, hono-cmd-req-id, hono-cmd-target-device";
-/// What a record counts against a quota besides its payload and its path.
-const RECORD_BYTES: usize = 150;
 
 pub(crate) fn routes() -> Vec<Route> {
     const TELEMETRY: &str = "Stores the telemetry of a device, and can return a command.";
@@ -137,8 +135,7 @@ async fn serve(bridge: Bridge, routes: DeviceRoutes, request: Request) -> Result
             ttl_s: option(TTL).and_then(|seconds| seconds.parse().ok()),
             headers,
         };
-        let committed = devices.send(&client, &subject, upload).await?;
-        devices.charge(&client, &subject.tenant, RECORD_BYTES + address.len() + content_type.len() + body.bytes.len());
+        let (committed, _) = devices.upload(&client, &subject, upload).await?;
         committed.await?;
     }
     drop(body);

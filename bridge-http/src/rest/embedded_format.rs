@@ -15,7 +15,7 @@ use super::{
     call::{JSON, V2_JSON},
     error::{RestError, code},
 };
-use crate::{config::Dialect, http::media_type::essence_of};
+use crate::{config::Dialect, http::media_type::essence_of, records::splitter::StringTracker};
 
 /// Standard Base64. Like Java's decoder, it does not require padding.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -121,22 +121,6 @@ pub(super) fn needs_schema_registry() -> RestError {
 fn compact(json: &str) -> Vec<u8> {
     let mut strings = StringTracker::default();
     json.bytes().filter(|byte| strings.is_inside_after(*byte) || !byte.is_ascii_whitespace()).collect()
-}
-
-/// Tracks whether a position in a JSON text is inside a string.
-#[derive(Debug, Default)]
-pub(super) struct StringTracker {
-    inside: bool,
-    escaped: bool,
-}
-
-impl StringTracker {
-    /// Advances by one byte.
-    pub(super) fn is_inside_after(&mut self, byte: u8) -> bool {
-        self.inside ^= byte == b'"' && !self.escaped;
-        self.escaped = self.inside && byte == b'\\' && !self.escaped;
-        self.inside
-    }
 }
 
 #[cfg(test)]

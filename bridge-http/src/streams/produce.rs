@@ -127,8 +127,7 @@ pub(crate) async fn store(
     let stored = match identity {
         Some((name, sequence)) => Box::pin(write_once(bridge, topic, input, name, sequence)).await?,
         None => {
-            let position =
-                bridge.session.producer.send(ProducerRecord { topic: topic.to_owned(), ..input.record }).await?;
+            let position = bridge.append(ProducerRecord { topic: topic.to_owned(), ..input.record }).await?;
             StoredRecord { position, is_repeat: false }
         }
     };

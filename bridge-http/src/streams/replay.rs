@@ -1,7 +1,7 @@
 //! The routes that replay a topic or one partition, page by page. The bridge keeps no state between requests; each
 //! response says where to continue. `events` serves the same routes as event streams.
 
-use std::pin::pin;
+use std::{pin::pin, time::Duration};
 
 use axum::{
     body::Body,
@@ -13,6 +13,7 @@ use serde::Deserialize;
 use tidemark_client::{Event, Missed, Next};
 use tidemark_gateway::Reading;
 use tidemark_query::RecordFilter;
+use tokio::time::Instant;
 
 use super::{events, page::Page, read_params::ReadParams, selection, start};
 use crate::{
@@ -140,7 +141,7 @@ async fn replay(params: ReadParams, bridge: Bridge, request: Request) -> Result<
     let is_stream = params.format == Format::Events;
     let filter =
         params.selection.as_ref().map_or(Ok(None), |selection| selection.filter(&bridge, &params.topic, is_stream))?;
-    let mut reading = start::open(&bridge, &params).await?;
+    let mut reading = start::open(&bridge, &params, filter.as_deref()).await?;
     if is_stream {
         return events::follow(bridge, params, (reading, filter)).await;
     }
@@ -171,6 +172,10 @@ async fn fill<'a>(
     reading: &mut Reading,
     filtering: &mut Filtering,
 ) -> Result<Page<'a>, Problem> {
+    /// The broker skips other keys unseen, so the bytes do not limit such a search.
+    const SKIPPING_MAX: Duration = Duration::from_secs(2);
+    let skips_until =
+        filtering.filter.as_ref().and_then(|filter| filter.wanted_keys()).map(|_| Instant::now() + SKIPPING_MAX);
     let mut page = Page::open(params);
     while !page.is_full() && filtering.scanned_bytes < SCANNED_BYTES_MAX {
         match reading.peek((page.records > 0).then(|| page.bytes())).await {
@@ -183,6 +188,9 @@ async fn fill<'a>(
             Some(filter) => {
                 let bytes = [&record.key, &record.value].into_iter().flatten().map(|bytes| bytes.len());
                 filtering.scanned_bytes += RECORD_BYTES + bytes.sum::<usize>();
+                if skips_until.is_some_and(|until| until <= Instant::now()) {
+                    filtering.scanned_bytes = SCANNED_BYTES_MAX;
+                }
                 filter.apply(&params.topic, partition, record).await?
             }
             None => Some(record),

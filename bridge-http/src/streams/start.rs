@@ -5,6 +5,7 @@ use tidemark_client::{
     Bound, ClientError, Event, KafkaError, Missed, Next, Position, ReadError, TopicReaderConfig, error::Subject,
 };
 use tidemark_gateway::{Reading, exactly};
+use tidemark_query::RecordFilter;
 
 use super::read_params::ReadParams;
 use crate::{
@@ -19,7 +20,11 @@ use crate::{
 ///
 /// # Errors
 /// The topic or a partition is unknown, or the start position does not fit them.
-pub(super) async fn open(bridge: &Bridge, params: &ReadParams) -> Result<Reading, Problem> {
+pub(super) async fn open(
+    bridge: &Bridge,
+    params: &ReadParams,
+    filter: Option<&RecordFilter>,
+) -> Result<Reading, Problem> {
     let from = match (&params.start, params.partition) {
         (Bound::Offset(offset), Some(partition)) => exactly(partition, Position::at(*offset)),
         (Bound::Offset(_), None) => {
@@ -34,7 +39,8 @@ pub(super) async fn open(bridge: &Bridge, params: &ReadParams) -> Result<Reading
         (start, _) => start.clone(),
     };
     let (partitions, isolation) = (params.partitions.clone(), params.isolation);
-    let config = TopicReaderConfig { partitions, from, follows: true, isolation, ..TopicReaderConfig::default() };
+    let keys = filter.and_then(RecordFilter::wanted_keys);
+    let config = TopicReaderConfig { partitions, keys, from, follows: true, isolation, ..TopicReaderConfig::default() };
     let response_bytes = if params.format == Format::Events { 0 } else { params.bytes_max };
     let is_chosen = |partition| params.partitions.as_ref().is_some_and(|chosen| chosen.contains(&partition));
     bridge.read(&params.topic, config, response_bytes).await.map_err(|error| match error {

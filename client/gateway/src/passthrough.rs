@@ -5,10 +5,10 @@ use std::{collections::BTreeMap, io, net::IpAddr, time::Duration};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use futures_util::future::BoxFuture;
 use ring::{hmac, rand::SystemRandom};
-use serde_json::Value;
 use tidemark_client::{Client, ClientConfig, ClientError, Login, wire::scram::Mechanism};
 use tidemark_server_gateway::Pending;
 use tidemark_system::Mutex;
+use tidemark_tls::Jwt;
 use tokio::time::Instant;
 
 use crate::{Caller, Credential, Identity, LoginFailure, Logins};
@@ -125,14 +125,10 @@ impl Logins for PassthroughLogins {
 /// The gateway does not know which claim the cluster takes as the user name, so a token never shares its identity with a
 /// password. A renewed JWT keeps the identity, and an opaque token is an identity of its own.
 fn token_identity(token: &str, digest: &[u8]) -> Identity {
-    let payload = token.split('.').nth(1).and_then(|payload| URL_SAFE_NO_PAD.decode(payload).ok());
-    let claims: Value = payload.and_then(|payload| serde_json::from_slice(&payload).ok()).unwrap_or_default();
-    let principal = match &claims["sub"] {
-        subject @ Value::String(_) => format!("Token:{subject}@{}", claims["iss"]),
+    let token = Jwt::parse(token, usize::MAX);
+    let principal = match token.as_ref().map(|token| &token.claims) {
+        Some(claims) if claims["sub"].is_string() => format!("Token:{}@{}", claims["sub"], claims["iss"]),
         _ => format!("Token:{}", URL_SAFE_NO_PAD.encode(digest)),
     };
-    Identity {
-        principal: principal.into(),
-        expires_ms: claims["exp"].as_f64().map(|seconds| (seconds * 1000.0) as i64),
-    }
+    Identity { principal: principal.into(), expires_ms: token.and_then(|token| token.time_ms("exp")) }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemark_client::{Header, Record};
+use tidemark_client::{Header, Record, wire::wanted_keys::WantedKeys};
 
 use crate::{Decoder, Query, Row, SchemaError, Tally, avro::Side};
 
@@ -38,6 +38,11 @@ impl RecordFilter {
             .iter_mut()
             .for_each(|decoder| decoder.patience = decoder.patience.min(std::time::Duration::from_secs(3)));
         Self { query, decoder, is_copying: true, tally: Tally::default() }
+    }
+
+    /// Returns the stored keys outside of which no record passes, if they are known.
+    pub fn wanted_keys(&self) -> Option<Arc<WantedKeys>> {
+        self.query.wanted_keys().filter(|_| self.decoder.is_none())
     }
 
     /// Returns the record if it matches. If the query has columns, they replace its value as a JSON object.

@@ -1,5 +1,9 @@
 //! A condition and a list of columns, both optional.
 
+use std::sync::Arc;
+
+use tidemark_client::wire::wanted_keys::WantedKeys;
+
 use crate::{
     QueryError, Row, Type, Value, json,
     language::{Expression, Parser},
@@ -73,6 +77,12 @@ impl Query {
     /// Returns the list of columns, if there is one.
     pub fn columns(&self) -> Option<&[Selected]> {
         self.columns.as_deref()
+    }
+
+    /// Returns the keys outside of which no record matches, if the condition names them. They do not apply to keys that
+    /// are decoded first.
+    pub fn wanted_keys(&self) -> Option<Arc<WantedKeys>> {
+        WantedKeys::new(self.condition.as_ref()?.possible_keys()?).map(Arc::new)
     }
 
     /// Whether the condition is true.

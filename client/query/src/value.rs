@@ -187,7 +187,6 @@ impl<'a> Value<'a> {
     /// so two texts that spell times compare as times.
     pub(crate) fn compare(&self, other: &Value<'_>) -> Option<Ordering> {
         if let Some((one, two)) = self.bytes().zip(other.bytes()) {
-            let is_date = |text: &[u8]| matches!(text, [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _, ..]);
             let times = (is_date(one) && is_date(two)).then(|| self.nanoseconds().zip(other.nanoseconds())).flatten();
             return Some(times.map_or_else(|| one.cmp(two), |(one, two)| one.cmp(&two)));
         }
@@ -340,6 +339,11 @@ fn keeps_digits(digits: &str, number: f64) -> bool {
 /// Converting the integer to a double would round it.
 fn compare_exactly(integer: i64, double: f64) -> Option<Ordering> {
     Some(i128::from(integer).cmp(&(double as i128)).then(0.0.partial_cmp(&double.fract())?))
+}
+
+/// Two such texts are compared as times.
+pub(crate) fn is_date(text: &[u8]) -> bool {
+    matches!(text, [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _, ..])
 }
 
 #[cfg(test)]

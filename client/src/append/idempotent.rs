@@ -12,7 +12,6 @@ use tokio::{sync::OnceCell, time::timeout_at};
 use uuid::Uuid;
 
 use super::{conditional::check, fallback::Fallback, shared_batch::SharedBatches};
-use crate::wire::{Call, direct::Write};
 use crate::{
     Client, ClientError, KafkaError, ProducerRecord, RetryConfig,
     cluster::{Creation, Purpose},
@@ -21,7 +20,11 @@ use crate::{
     mirror_link::version_served,
     producer::partition_by_key,
     retry::{Backoff, after},
-    wire::append::{DescribeSequenceRequest, IdempotentAppendRequest, RecordVerdict},
+    wire::{
+        Call,
+        append::{DescribeSequenceRequest, IdempotentAppendRequest, RecordVerdict},
+        direct::Write,
+    },
 };
 
 /// A record with its identity across retries.

@@ -150,7 +150,8 @@ impl Producer {
                         shared.cluster.invalidate(&record.topic);
                     }
                     requested = true;
-                    match shared.learn(&record.topic).await {
+                    // The box keeps the future of each record small.
+                    match Box::pin(shared.learn(&record.topic)).await {
                         Ok(()) => continue,
                         Err(error) => error,
                     }

@@ -1,9 +1,8 @@
 //! The producer's background task. It takes work from the accumulator, sends the requests and reports the responses. It
 //! ends when the producer is closed and all batches are settled, and it sets a timer only while records are queued.
 
-use std::collections::VecDeque;
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque, btree_map::Entry},
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -28,15 +27,13 @@ use super::{
     transaction::Transactional,
     verdict::AttemptResult,
 };
-use crate::connection::direct::DirectRequest;
-use crate::wire::direct::Write;
 use crate::{
     ClientError, KafkaError,
     cluster::{Cluster, Creation, Purpose},
-    connection::{Connection, Reply},
+    connection::{Connection, Reply, direct::DirectRequest},
     error::Subject,
     retry::after,
-    wire::Call,
+    wire::{Call, direct::Write},
 };
 
 /// If a connection attempt hangs this long, the leaders are refreshed, because the broker may have lost its partitions.

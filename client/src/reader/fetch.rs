@@ -19,11 +19,13 @@ use crate::{
     admin::{OffsetSpec, list_offset},
     cluster::{Cluster, Creation, Purpose, TopicMetadata},
     error::Subject,
+    wire::{wanted_keys, wanted_keys::WantedKeys},
 };
 
 /// The first versions of Fetch with the current and with the last fetched leader epoch.
 const CURRENT_EPOCH_SINCE: i16 = 9;
 const LAST_EPOCH_SINCE: i16 = 12;
+const TAGS_SINCE: i16 = 12;
 /// How long a fetch is throttled without records before the user is told.
 const WITHHELD_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -35,6 +37,8 @@ pub(crate) struct FetchPosition {
     pub(crate) offset: i64,
     /// A leader epoch in which the log reached the offset.
     pub(crate) epoch: Option<i32>,
+    /// They are the same for all partitions of a request.
+    pub(crate) keys: Option<Arc<WantedKeys>>,
 }
 
 /// One fetch; see [`Client::fetch_once`](crate::Client::fetch_once).
@@ -66,7 +70,7 @@ async fn from_leader(
     limits: &FetchLimits,
 ) -> Result<Fetched, ReadError> {
     let (leader, topic) = cluster.leader(topic, partition, Creation::Never).await?;
-    let place = FetchPosition { topic, partition, offset, epoch: None };
+    let place = FetchPosition { topic, partition, offset, epoch: None, keys: None };
     let mut response = fetch_from(cluster, leader, std::slice::from_ref(&place), limits, limits.bytes_max).await?;
     response.pop().unwrap_or_else(|| Err(place.left_out().into()))
 }
@@ -99,7 +103,11 @@ pub(super) async fn fetch_data(
     limits: &FetchLimits,
     (partition_bytes_max, checks_epochs): (i32, bool),
 ) -> Result<Vec<Option<PartitionData>>, ClientError> {
-    let build = |version| request(places, limits, partition_bytes_max, checks_epochs.then_some(version));
+    let build = |version| {
+        let request = request(places, limits, partition_bytes_max, checks_epochs.then_some(version));
+        let keys = places.iter().take(1).flat_map(|first| &first.keys).filter(|_| version >= TAGS_SINCE);
+        request.with_unknown_tagged_fields(keys.map(|keys| (wanted_keys::TAG, keys.encode())).collect())
+    };
     let response = fetched_from(cluster, leader, limits.wait_max, build).await?;
     if let Some(error) = KafkaError::from_code(response.error_code) {
         let subject = places.first().map_or(Subject::Cluster, FetchPosition::subject);

@@ -171,7 +171,7 @@ impl Plot {
         filter: &mut RecordFilter,
     ) -> Result<Value, ExportError> {
         let from = cursor.unwrap_or(Bound::Timestamp(buckets.from_ms));
-        let config = TopicReaderConfig { from, ..Default::default() };
+        let config = TopicReaderConfig { from, keys: filter.wanted_keys(), ..Default::default() };
         let mut reader = TopicReader::open(client.clone(), topic, reading(config)).await?;
         let (mut plot, began) =
             (Self { buckets, series: Vec::new(), without_number: 0, in_other_series: 0 }, Instant::now());

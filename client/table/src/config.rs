@@ -2,6 +2,7 @@
 
 use std::{str::FromStr, sync::Arc};
 
+use tidemark_client::wire::wanted_keys::WantedKeys;
 use tidemark_query::{Decoder, Query, SchemaSource};
 
 /// The format of a table.
@@ -83,6 +84,10 @@ impl ExportConfig {
     pub(crate) fn decoder(&self) -> Option<Decoder> {
         let decoder = Decoder::new(self.schemas.clone()?);
         Some(if self.is_incremental { decoder.following() } else { decoder })
+    }
+
+    pub(crate) fn wanted_keys(&self) -> Option<Arc<WantedKeys>> {
+        self.query.wanted_keys().filter(|_| self.schemas.is_none())
     }
 }
 

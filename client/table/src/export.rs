@@ -131,10 +131,10 @@ impl Export {
     async fn step(&mut self) -> Result<bool, ExportError> {
         let Some(part) = self.range.parts.get(self.part) else { return Ok(false) };
         let found = match &mut self.scan {
-            Some(scan) => scan.next(&self.client, &self.range, part).await?,
+            Some(scan) => scan.next(&self.client, part).await?,
             None if part.start.offset == part.end => None,
             None => {
-                let scan = Scan::open(&self.client, &self.range, part, self.config.latest_keys_max);
+                let scan = Scan::open(&self.client, &self.config, &self.range, part);
                 self.scan = Some(scan.await?);
                 return Ok(true);
             }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use tidemark_client::{Client, Event, Order, Position};
+use tidemark_client::{Client, Event, Order, Position, TopicReader, TopicReaderConfig};
 use tidemark_query::{AvroSchema, Decoder, Query, Row, Type, Value, json};
 
 use crate::{
@@ -19,6 +19,8 @@ const NAME_BYTES_MAX: usize = 256;
 const DEPTH_MAX: usize = 8;
 /// The fewest records at each end of a partition, however many partitions share the sample.
 const RECORDS_MIN: u64 = 10;
+/// The most records that are sampled although they do not match.
+const OTHERS_MAX: u64 = 100;
 const FETCH_BYTES: usize = 256 << 10;
 
 /// Returns `known` with the fields that the range adds to it. `progress` gets the number of records that were read.
@@ -37,9 +39,18 @@ pub fn sample<'a>(
         let wanted = config.sample.div_ceil(parts.len().max(1) as u64).max(RECORDS_MIN.min(config.sample));
         let samples = [(); 2].map(|()| Sample::new(&config.query));
         let mut sampler = Sampler { client, config, range, decoder: config.decoder(), samples, read: 0, progress };
-        for part in parts {
-            if let Some(start) = sampler.read(part, Order::Arrival, wanted).await? {
-                sampler.read(&Part { start, ..part.clone() }, Order::NewestFirst, wanted).await?;
+        for &part in &parts {
+            if let Some(start) = sampler.read(part, Order::Arrival, Some(wanted)).await? {
+                sampler.read(&Part { start, ..part.clone() }, Order::NewestFirst, Some(wanted)).await?;
+            }
+        }
+        if sampler.samples[0].records == 0 && config.wanted_keys().is_some() {
+            // The broker has left out the records with other keys.
+            sampler.samples[1] = Sample::new(&config.query);
+            for part in parts {
+                if sampler.samples[1].records < OTHERS_MAX {
+                    sampler.read(part, Order::Arrival, None).await?;
+                }
             }
         }
         let [matching, others] = sampler.samples;
@@ -74,11 +85,19 @@ struct Sampler<'a> {
 }
 
 impl Sampler<'_> {
-    /// Reads until `wanted` records have matched. Returns the position, unless the part has ended.
-    async fn read(&mut self, part: &Part, order: Order, mut wanted: u64) -> Result<Option<Position>, ExportError> {
+    /// Reads until `wanted` records have matched, or else until there are enough others. Returns the position, unless the
+    /// part has ended.
+    async fn read(
+        &mut self,
+        part: &Part,
+        order: Order,
+        mut wanted: Option<u64>,
+    ) -> Result<Option<Position>, ExportError> {
+        let usual = scan::reading(self.config, self.range, part, order);
+        let config = TopicReaderConfig { fetch_bytes: FETCH_BYTES, keys: wanted.and(usual.keys), ..usual };
         let (mut reader, query) =
-            (scan::open(self.client, self.range, part, (order, FETCH_BYTES)).await?, &*self.config.query);
-        while wanted > 0 {
+            (TopicReader::open(self.client.clone(), &part.topic, config).await?, &*self.config.query);
+        while wanted.map_or(self.samples[1].records < OTHERS_MAX, |wanted| wanted > 0) {
             let Some(event) = reader.next().await? else { return Ok(None) };
             // The export reports what is missed.
             let Event::Record(partition, mut record) = event else { continue };
@@ -95,9 +114,9 @@ impl Sampler<'_> {
             let row = Row::new(&part.topic, partition, &record);
             let is_in_time = self.range.timestamps.as_ref().is_none_or(|wanted| wanted.contains(&record.timestamp_ms));
             if is_in_time && query.matches(&row) {
-                wanted -= u64::from(record.value.is_some());
+                wanted = wanted.map(|wanted| wanted - u64::from(record.value.is_some()));
                 self.samples[0].add(query, &row, schema);
-            } else if self.samples[1].records < RECORDS_MIN * 10 {
+            } else if self.samples[1].records < OTHERS_MAX {
                 self.samples[1].add(query, &row, schema);
             }
         }

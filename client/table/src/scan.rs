@@ -6,13 +6,12 @@ use std::{
     ops::Range,
 };
 
-use tidemark_client::{
-    Bound, Client, Cursor, Event, Missed, Order, Position, ReadError, Record, TopicReader, TopicReaderConfig,
-};
+use tidemark_client::{Bound, Client, Cursor, Event, Missed, Order, ReadError, Record, TopicReader, TopicReaderConfig};
 
-use crate::{ExportError, Part, TableRange};
+use crate::{ExportConfig, ExportError, Part, TableRange};
 
 const MEMORY_BYTES: usize = 4 << 20;
+const FETCH_BYTES: usize = 1 << 20;
 
 /// One step of a scan.
 pub(crate) enum Found {
@@ -24,33 +23,19 @@ pub(crate) enum Found {
     Skipped,
 }
 
-/// Opens a reader of a part.
-pub(crate) async fn open(
-    client: &Client,
-    range: &TableRange,
-    part: &Part,
-    (order, fetch_bytes): (Order, usize),
-) -> Result<TopicReader, ReadError> {
+/// Returns the settings of a reader of a part.
+pub(crate) fn reading(config: &ExportConfig, range: &TableRange, part: &Part, order: Order) -> TopicReaderConfig {
     let [from, to] =
         [part.start, part.end_position()].map(|at| Bound::Cursor(Cursor::from_iter([(part.partition, at)])));
-    TopicReader::open(client.clone(), &part.topic, config(range, part, (from, to), (order, fetch_bytes))).await
-}
-
-fn config(
-    range: &TableRange,
-    part: &Part,
-    (from, to): (Bound, Bound),
-    (order, fetch_bytes): (Order, usize),
-) -> TopicReaderConfig {
-    let (partitions, isolation) = (Some(vec![part.partition]), range.isolation);
     TopicReaderConfig {
-        partitions,
+        partitions: Some(vec![part.partition]),
         from,
         to,
         order,
-        isolation,
-        fetch_bytes,
+        isolation: range.isolation,
+        fetch_bytes: FETCH_BYTES,
         memory_bytes: MEMORY_BYTES,
+        keys: config.wanted_keys(),
         ..Default::default()
     }
 }
@@ -69,36 +54,31 @@ struct Latest {
     keys_max: usize,
     /// The offsets of the reader's range without a record so far.
     unused: u64,
-    /// The end of the reader's range, unless no later records may be read.
-    end: Option<Position>,
+    /// Reads the records after the range, if that is allowed.
+    later: Option<TopicReaderConfig>,
 }
 
 impl Scan {
-    const FETCH_BYTES: usize = 1 << 20;
-
     pub async fn open(
         client: &Client,
+        config: &ExportConfig,
         range: &TableRange,
         part: &Part,
-        keys_max: Option<usize>,
     ) -> Result<Self, ReadError> {
-        let order = if keys_max.is_some() { Order::NewestFirst } else { Order::Arrival };
-        let reader = open(client, range, part, (order, Self::FETCH_BYTES)).await?;
-        let end = range.ends_at_latest.then(|| part.end_position());
-        let latest = keys_max.map(|keys_max| Latest { keys: HashSet::new(), keys_max, unused: part.offsets(), end });
+        let keys_max = config.latest_keys_max;
+        let own = reading(config, range, part, if keys_max.is_some() { Order::NewestFirst } else { Order::Arrival });
+        let later =
+            range.ends_at_latest.then(|| TopicReaderConfig { from: own.to.clone(), to: Bound::Latest, ..own.clone() });
+        let reader = TopicReader::open(client.clone(), &part.topic, own).await?;
+        let latest = keys_max.map(|keys_max| Latest { keys: HashSet::new(), keys_max, unused: part.offsets(), later });
         Ok(Self { reader, timestamps: range.timestamps.clone(), latest })
     }
 
-    pub async fn next(
-        &mut self,
-        client: &Client,
-        range: &TableRange,
-        part: &Part,
-    ) -> Result<Option<Found>, ExportError> {
+    pub async fn next(&mut self, client: &Client, part: &Part) -> Result<Option<Found>, ExportError> {
         let record = match self.reader.next().await? {
             Some(Event::Record(_, record)) => record,
             Some(Event::Missed(missed)) => return Ok(Some(Found::Missed(missed))),
-            None => return Ok(Box::pin(self.extend(client, range, part)).await?.then_some(Found::Skipped)),
+            None => return Ok(Box::pin(self.extend(client, part)).await?.then_some(Found::Skipped)),
         };
         if self.timestamps.as_ref().is_some_and(|wanted| !wanted.contains(&record.timestamp_ms)) {
             return Ok(Some(Found::Skipped));
@@ -115,11 +95,9 @@ impl Scan {
 
     /// Compaction may have removed a key's last record in the range, because a later one has arrived meanwhile. If offsets
     /// had no record, a scan of latest values therefore goes on with the later records, for the keys that it lacks.
-    async fn extend(&mut self, client: &Client, range: &TableRange, part: &Part) -> Result<bool, ReadError> {
+    async fn extend(&mut self, client: &Client, part: &Part) -> Result<bool, ReadError> {
         let Some(latest) = self.latest.as_mut().filter(|latest| latest.unused > 0) else { return Ok(false) };
-        let Some(end) = latest.end.take() else { return Ok(false) };
-        let bounds = (Bound::Cursor(Cursor::from_iter([(part.partition, end)])), Bound::Latest);
-        let config = config(range, part, bounds, (Order::NewestFirst, Self::FETCH_BYTES));
+        let Some(config) = latest.later.take() else { return Ok(false) };
         self.reader = TopicReader::open(client.clone(), &part.topic, config).await?;
         Ok(true)
     }

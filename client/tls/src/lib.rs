@@ -3,7 +3,8 @@
 //! `store` reads a file, and `format` recognizes its content: `pem`, `pkcs12` or DER, with `encryption` for all three.
 //! `identity` pairs a key with its chain, and `trust` holds the trusted certificates. `verifier` decides about a peer,
 //! `diagnosis` and `defects` put a refusal into words, and `handshake` hands those words to the caller. Callers read
-//! the settings and open the connections. `anchor` and `token_key` verify what a registry of devices holds.
+//! the settings and open the connections. `anchor` and `token_key` verify what a registry of devices holds, and `jwt`
+//! takes tokens apart.
 
 mod anchor;
 mod certificate;
@@ -13,6 +14,7 @@ mod encryption;
 mod format;
 mod handshake;
 mod identity;
+mod jwt;
 mod name;
 mod pem;
 mod pkcs12;
@@ -29,6 +31,7 @@ pub use certificate::Role;
 pub use defects::{defects, validity_problem};
 pub use handshake::{Refusal, explained};
 pub use identity::Identity;
+pub use jwt::Jwt;
 pub use name::distinguished_name;
 pub use snapshot::{Keystore, Snapshot};
 pub use store::{Content, Password, Store, StoreError};

@@ -35,6 +35,7 @@ pub mod shape;
 pub mod share;
 mod splice;
 pub mod stored_queue;
+pub mod wanted_keys;
 
 pub use call::{AnswerError, Call, decode_answer, encode_request};
 pub use fields::TOPIC_NAME_LEN_MAX;

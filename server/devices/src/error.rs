@@ -3,6 +3,7 @@
 use std::fmt;
 
 use tidemark_client::{ClientError, KafkaError, ProduceError, ReadError};
+use tidemark_server_gateway::AppendRefusal;
 
 /// The kinds of failure. Hono uses the statuses of HTTP in all its protocols.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +84,13 @@ impl std::error::Error for DeviceError {}
 impl From<ClientError> for DeviceError {
     fn from(error: ClientError) -> Self {
         if error.retryable() { Cause::Unavailable } else { Cause::Conflict }.because(error.to_string())
+    }
+}
+
+impl From<AppendRefusal> for DeviceError {
+    fn from(refusal: AppendRefusal) -> Self {
+        let is_denied = matches!(refusal, AppendRefusal::Denied { .. });
+        if is_denied { Cause::Forbidden } else { Cause::Unavailable }.because(refusal.to_string())
     }
 }
 

@@ -25,6 +25,8 @@ mod password;
 mod registry;
 mod schema;
 mod service;
+#[cfg(test)]
+mod tests;
 mod uplink;
 
 pub use activity::OpenConnection;
@@ -37,4 +39,4 @@ pub use names::check_device_id;
 pub use password::generate_password;
 pub use registry::{Adapter, Client, Subject, Tenant};
 pub use service::DeviceService;
-pub use uplink::{EMPTY_NOTIFICATION, Kind, Upload};
+pub use uplink::{EMPTY_NOTIFICATION, Kind, Upload, Uploaded};

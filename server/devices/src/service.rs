@@ -59,6 +59,11 @@ impl DeviceService {
         Arc::new(Self { broker, config, stop, cluster, tables, devices })
     }
 
+    /// Returns the broker in this process.
+    pub fn broker(&self) -> &Arc<dyn LocalBroker> {
+        &self.broker
+    }
+
     /// Returns the client that MQTT shares with the devices.
     ///
     /// # Errors

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 use serde_json::Value;
-use tidemark_client::{Header, ProducerRecord};
-use tidemark_server_gateway::{Actor, PendingWrite};
+use tidemark_client::{Header, ProducerRecord, Traffic};
+use tidemark_server_gateway::{Access, Actor, PendingWrite};
+use tokio::time::Instant;
 
 use crate::{
     commands::{FAILURE_NOTIFICATION, correlation_id, response_record},
@@ -31,6 +32,12 @@ const NOT_COPIED: [&str; 7] = [
     "tenant_id",
     "tidemark-dedup",
 ];
+
+/// What a record counts against a quota besides its payload, its address and its content type.
+const RECORD_BYTES: usize = 150;
+
+/// The commit of a message, and the time before which its connection should not be read because of a quota.
+pub type Uploaded = (BoxFuture<'static, Result>, Option<Instant>);
 
 /// What a message is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -118,48 +125,64 @@ impl Devices {
         .await
     }
 
-    /// Checks a message and queues its record. The result resolves with the commit.
+    /// Checks a message, charges it to the tenant's quota, and queues its record.
     ///
     /// # Errors
     /// The message is invalid, or the tenant has reached a limit.
+    pub async fn upload(self: &Arc<Self>, client: &Client, subject: &Subject, upload: Upload<'_>) -> Result<Uploaded> {
+        let charge = RECORD_BYTES + upload.address.len() + upload.content_type.len() + upload.payload.len();
+        self.store(client, subject, upload, charge).await
+    }
+
+    /// Like [`Self::upload`], for a caller that calls [`Self::charge`] itself.
+    ///
+    /// # Errors
+    /// As [`Self::upload`].
+    #[deprecated = "use `upload`, which also charges the quota"]
     pub fn send<'a>(
         self: &'a Arc<Self>,
         client: &'a Client,
         subject: &'a Subject,
         upload: Upload<'a>,
     ) -> BoxFuture<'a, Result<BoxFuture<'static, Result>>> {
-        Box::pin(async move {
-            let (bytes, bytes_max) = (upload.payload.len(), self.payload_bytes_max(Some(&subject.tenant)));
-            if bytes > bytes_max {
-                return Err(Cause::TooLarge
-                    .because(format!("the payload has {bytes} bytes, and the tenant's limit is {bytes_max}")));
-            }
-            let is_response = matches!(upload.kind, Kind::Response(..));
-            Cause::Invalid.unless(
-                bytes > 0 || !upload.content_type.is_empty() || is_response,
-                "an empty payload needs a content type",
-            )?;
-            Cause::Invalid.unless(
-                bytes == 0 || upload.content_type != EMPTY_NOTIFICATION,
-                "an empty notification cannot have a payload",
-            )?;
-            Cause::Invalid.unless(
-                ![FAILURE_NOTIFICATION, PROVISIONED].contains(&upload.content_type),
-                "only the broker uses this content type",
-            )?;
-            let record = self.record(client, subject, upload)?;
-            self.activity.count_message(&subject.tenant, bytes)?;
-            self.note_contact(client, &subject.tenant, &subject.device);
-            let devices = self.clone();
-            Ok(self
-                .queue(record)
-                .await?
-                .map(move |written| {
-                    (if written.is_ok() { &devices.stored } else { &devices.lost })(1);
-                    Ok(written.map(drop)?)
-                })
-                .boxed())
-        })
+        Box::pin(async move { Ok(self.store(client, subject, upload, 0).await?.0) })
+    }
+
+    async fn store(
+        self: &Arc<Self>,
+        client: &Client,
+        subject: &Subject,
+        upload: Upload<'_>,
+        charge: usize,
+    ) -> Result<Uploaded> {
+        let (bytes, bytes_max) = (upload.payload.len(), self.payload_bytes_max(Some(&subject.tenant)));
+        if bytes > bytes_max {
+            return Err(Cause::TooLarge
+                .because(format!("the payload has {bytes} bytes, and the tenant's limit is {bytes_max}")));
+        }
+        let is_response = matches!(upload.kind, Kind::Response(..));
+        Cause::Invalid.unless(
+            bytes > 0 || !upload.content_type.is_empty() || is_response,
+            "an empty payload needs a content type",
+        )?;
+        Cause::Invalid.unless(
+            bytes == 0 || upload.content_type != EMPTY_NOTIFICATION,
+            "an empty notification cannot have a payload",
+        )?;
+        Cause::Invalid.unless(
+            ![FAILURE_NOTIFICATION, PROVISIONED].contains(&upload.content_type),
+            "only the broker uses this content type",
+        )?;
+        let record = self.record(client, subject, upload)?;
+        self.activity.count_message(&subject.tenant, bytes)?;
+        self.note_contact(client, &subject.tenant, &subject.device);
+        let devices = self.clone();
+        let (write, paused_until) = self.append(client, subject, record, charge).await?;
+        let commit = write.map(move |written| {
+            (if written.is_ok() { &devices.stored } else { &devices.lost })(1);
+            Ok(written.map(drop)?)
+        });
+        Ok((commit.boxed(), paused_until))
     }
 
     /// Commits an event that the broker sends about a device. It counts against no limit.
@@ -167,15 +190,25 @@ impl Devices {
     /// # Errors
     /// The commit was not confirmed.
     pub fn notify<'a>(&'a self, client: &'a Client, subject: &'a Subject, upload: Upload<'a>) -> BoxFuture<'a, Result> {
-        Box::pin(async move { Ok(self.queue(self.record(client, subject, upload)?).await?.await.map(drop)?) })
+        Box::pin(async move {
+            let (write, _) = self.append(client, subject, self.record(client, subject, upload)?, 0).await?;
+            Ok(write.await.map(drop)?)
+        })
     }
 
-    async fn queue(&self, record: ProducerRecord) -> Result<PendingWrite> {
-        self.cluster
-            .create(&record.topic, None, &[])
-            .await
-            .map_err(|error| Cause::Unavailable.because(error.to_string()))?;
-        Ok(self.cluster.queue(record).await?)
+    /// Only the registry makes a `Subject`, and with it grants the topics of its tenant.
+    async fn append(
+        &self,
+        client: &Client,
+        subject: &Subject,
+        mut record: ProducerRecord,
+        charge: usize,
+    ) -> Result<(PendingWrite, Option<Instant>)> {
+        let tenant = Actor { principal: Tenant::principal(&subject.tenant.id).into(), address: client.address };
+        let access = Access::new(self.cluster.clone(), tenant.clone(), client.adapter.name().to_owned())
+            .confined_to(record.topic.clone(), tenant);
+        let permit = access.permit(std::mem::take(&mut record.topic), charge).await?;
+        Ok((self.cluster.append(permit.admit(record)).await?, access.paused_until(Traffic::Produce)))
     }
 
     fn record(

@@ -145,6 +145,10 @@ pub trait LocalBroker: Send + Sync {
     fn has_edge(&self, name: &str) -> bool;
     /// Asks the core of this edge for its time, and for the secret under which it seals keys for the edge.
     fn ask_core(&self) -> BoxFuture<'static, Option<(i64, Secret)>>;
+    /// Whether any quota applies to a caller.
+    fn has_quotas(&self, _actor: &Actor, _client_id: &str) -> bool {
+        true
+    }
     /// Charges bytes to a caller's quota, and returns how long the caller must pause.
     fn charge(&self, actor: &Actor, client_id: &str, traffic: Traffic, bytes: usize) -> Duration;
 }

@@ -40,9 +40,11 @@ const RECORD_BYTES_MAX: usize = 17 << 20;
 pub struct LocalCluster {
     /// The broker.
     pub broker: Arc<dyn LocalBroker>,
-    /// A client to which neither ACLs nor quotas apply.
+    /// A client for the protocol's own state. Neither ACLs nor quotas apply to it.
     pub client: Client,
     idempotent: IdempotentWriter,
+    pub(crate) fencing: IdempotentWriter,
+    patience: Duration,
     stopped: watch::Receiver<bool>,
     producer: Producer,
     shares: Mutex<BTreeMap<String, Arc<Semaphore>>>,
@@ -73,25 +75,34 @@ impl LocalCluster {
         broker: Arc<dyn LocalBroker>,
         stopped: watch::Receiver<bool>,
     ) -> BoxFuture<'static, Result<Arc<Self>, ClientError>> {
-        Box::pin(async move {
-            let mut config = broker.client_config(None);
-            config.retry.timeout = PATIENCE;
-            let client = Client::connect_once(config).await?;
-            let producing = ProducerConfig {
-                delivery_timeout: PATIENCE,
-                request_bytes_max: RECORD_BYTES_MAX,
-                ..Default::default()
-            };
-            Ok(Arc::new(Self {
-                idempotent: IdempotentWriter::new(client.clone(), PATIENCE),
-                producer: Producer::new(client.clone(), producing).isolate_invalid_records(),
-                shares: Mutex::default(),
-                creating: Default::default(),
-                broker,
-                client,
-                stopped,
-            }))
-        })
+        Self::connect_within(broker, stopped, PATIENCE).boxed()
+    }
+
+    /// Like [`Self::connect`], for a protocol whose writes fail after `patience`.
+    ///
+    /// # Errors
+    /// The broker is stopping.
+    pub async fn connect_within(
+        broker: Arc<dyn LocalBroker>,
+        stopped: watch::Receiver<bool>,
+        patience: Duration,
+    ) -> Result<Arc<Self>, ClientError> {
+        let mut config = broker.client_config(None);
+        config.retry.timeout = patience;
+        let client = Client::connect_once(config).await?;
+        let producing =
+            ProducerConfig { delivery_timeout: patience, request_bytes_max: RECORD_BYTES_MAX, ..Default::default() };
+        Ok(Arc::new(Self {
+            idempotent: IdempotentWriter::new(client.clone(), patience),
+            fencing: IdempotentWriter::new(client.clone(), patience).only_fencing(),
+            producer: Producer::new(client.clone(), producing).isolate_invalid_records(),
+            shares: Mutex::default(),
+            creating: Default::default(),
+            patience,
+            broker,
+            client,
+            stopped,
+        }))
     }
 
     /// Returns the milliseconds since 1970.
@@ -106,7 +117,7 @@ impl LocalCluster {
         self.broker.spawn(true, futures_util::future::select(stopped.boxed(), task).map(drop).boxed())
     }
 
-    /// Queues a record. The caller must drop its earlier writes as they resolve, or this may wait for them.
+    /// Like [`Self::append`], for a record that the broker writes in its own name.
     ///
     /// # Errors
     /// Nothing was queued.
@@ -116,15 +127,23 @@ impl LocalCluster {
             if let Some((key, topic)) = record.key.as_ref().zip(self.broker.topic(&record.topic)) {
                 record.partition.get_or_insert_with(|| partition_by_key(key, topic.partitions));
             }
-            let parts = record.headers.iter().map(|header| &header.value).chain([&record.key, &record.value]);
-            let bytes: usize = parts.map(|part| 16 + part.as_ref().map_or(0, |part| part.len())).sum();
-            let share = self.share_of(&record.topic).acquire_many_owned(bytes.min(TOPIC_BYTES_MAX) as u32);
-            let share = timeout(PATIENCE, share).await.map_err(|_| timed_out(&record.topic))?;
-            Ok(PendingWrite { _share: share.ok(), delivery: self.producer.queue(record).await? })
+            self.queue_placed(record).await
         })
     }
 
-    /// Commits those of the records that the partition does not have, as one batch.
+    pub(crate) async fn queue_placed(&self, record: ProducerRecord) -> Result<PendingWrite, ProduceError> {
+        let parts = record.headers.iter().map(|header| &header.value).chain([&record.key, &record.value]);
+        let bytes: usize = parts.map(|part| 16 + part.as_ref().map_or(0, |part| part.len())).sum();
+        let bytes = bytes.min(TOPIC_BYTES_MAX) as u32;
+        let mut share = self.share_of(&record.topic).try_acquire_many_owned(bytes).ok();
+        if share.is_none() {
+            let waited = timeout(self.patience, self.share_of(&record.topic).acquire_many_owned(bytes)).await;
+            share = waited.map_err(|_| timed_out(&record.topic))?.ok();
+        }
+        Ok(PendingWrite { _share: share, delivery: self.producer.queue(record).await? })
+    }
+
+    /// Commits those of the broker's own records that the partition does not have, as one batch.
     ///
     /// # Errors
     /// The result is unknown, and the call can be repeated.

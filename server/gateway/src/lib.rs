@@ -1,18 +1,51 @@
 //! The way by which a protocol uses the broker in its process.
+//!
+//! All callers share one client of the cluster. What is done for a caller needs its [`Access`], which applies its
+//! permissions and quotas: only an [`Admitted`] record can be appended, and only an `Access` opens a [`Guarded`] value.
+//!
+//! | a protocol needs | it uses |
+//! | --- | --- |
+//! | connections | [`Protocol::listen`] |
+//! | logins | [`log_in`] |
+//! | appends | [`Access::permit`], then [`LocalCluster::append`] |
+//! | the records of a topic | [`Follower`] |
+//! | the records of a queue | [`Worker`] |
+//! | its own state, and one owner for a thing in the cluster | [`StateTable`], and [`StateTable::claim`] |
+//! | unit tests | the module `fake`, behind the feature of that name |
 
+mod access;
+mod append;
 mod broker;
 mod cluster;
+#[cfg(any(test, feature = "fake"))]
+pub mod fake;
+mod follower;
+mod guarded;
 mod host;
+mod listener;
+mod login;
 mod memory_budget;
 mod pending;
+mod protocol;
 mod table;
+#[cfg(test)]
+mod tests;
+mod worker;
 
+pub use access::Access;
+pub use append::{Admitted, AppendRefusal, Permit};
 pub use broker::{Actor, AutoCreation, LocalBroker, Metric, Permission, TopicView};
 pub use cluster::{LocalCluster, PendingWrite, digest};
+pub use follower::{Event, Follower, PartitionId, Sink};
+pub use guarded::{Guarded, GuardedRecord, Withheld};
 pub use host::{
     ANONYMOUS, AcceptedConnection, ByteStream, Caller, ConnectionWithLogins, Credential, Host, Identity, LoginFailure,
     Logins, Peers, Tls, Unverified,
 };
+pub use listener::{Handshake, Incoming, Visit};
+pub use login::{LoginRefusal, credential, log_in};
 pub use memory_budget::{FREE_BYTES, MemoryBudget, OutOfMemory, Reservation};
 pub use pending::Pending;
+pub use protocol::Protocol;
 pub use table::{StateTable, rows_under};
+pub use worker::{Consumers, Lease, Worker};

@@ -9,7 +9,10 @@ use std::{
 };
 
 use futures_util::{FutureExt, future::BoxFuture};
-use tidemark_client::{ClientError, CompactedTable, ProduceError, ProducerRecord, ReadError, RowObserver, Rows};
+use tidemark_client::{
+    ClientError, CompactedTable, ProduceError, ProducerRecord, ReadError, RowChanges, RowObserver, Rows, StampedRecord,
+};
+use tidemark_record::dedup::{Sequence, Stamp, Verdict};
 
 use super::{LocalCluster, Metric, PendingWrite};
 
@@ -74,6 +77,26 @@ impl StateTable {
     /// Nothing was queued.
     pub fn put(&self, key: String, value: Option<bytes::Bytes>) -> BoxFuture<'_, Result<PendingWrite, ProduceError>> {
         self.cluster.queue(ProducerRecord { value, ..ProducerRecord::new(self.topic).partition(0).key(key) })
+    }
+
+    /// Writes rows as one batch, unless another broker was first with the claim `id`. With a sequence, a higher epoch
+    /// takes the claim over, and the leader refuses all lower ones from then on. Each row uses up one number.
+    ///
+    /// # Errors
+    /// The result is unknown.
+    pub async fn claim(&self, id: u128, first: Option<Sequence>, rows: RowChanges) -> Result<Verdict, ClientError> {
+        let stamped = |(index, (key, value)): (i64, (String, _))| StampedRecord {
+            record: ProducerRecord { value, ..ProducerRecord::default().key(key) },
+            stamp: Stamp {
+                id,
+                // It tells a retry of this call from another broker's call.
+                fingerprint: self.cluster.client.environment().random().u64() as u32,
+                sent_ms: self.cluster.now_ms(),
+                sequence: first.map(|first| Sequence { number: first.number + index, ..first }),
+            },
+        };
+        let records: Vec<_> = (0..).zip(rows).map(stamped).collect();
+        Ok(self.cluster.append_stamped(self.topic, 0, &records).await?.first().copied().unwrap_or(Verdict::Aborted))
     }
 
     /// Creates the topic unless it exists.

@@ -23,7 +23,7 @@ use crate::{
     signal::USER_REMOVED,
 };
 
-/// The search for due sessions looks at all of them, so it runs no more often than this.
+/// The search for due sessions runs no more often than this.
 const SEARCH_PAUSE: Duration = Duration::from_millis(250);
 /// The wall clock may jump during a longer wait.
 const WAIT_MAX_MS: i64 = 60_000;
@@ -167,10 +167,12 @@ impl Broker {
 
     async fn close_due_sessions(self: Arc<Self>) {
         let (cluster, mut metadata) = (&self.services.cluster, self.services.cluster.broker.changes());
+        let mut checked_at = None;
         loop {
             // After a failure, the next connection tries again.
             let _ = self.sessions.record_rules().await;
-            let (due, next_ms) = self.sessions.due(cluster.now_ms());
+            let offset = *metadata.borrow_and_update();
+            let (due, next_ms) = self.sessions.due(cluster.now_ms(), checked_at.replace(offset) != Some(offset));
             for keys in due.chunks(CLOSED_AT_ONCE) {
                 let closing: Vec<_> = keys.iter().map(|key| self.close_due(key.clone(), None).boxed()).collect();
                 if let Some(refusal) = join_all(closing).await.into_iter().find_map(Result::err) {

@@ -4,12 +4,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use tidemark_system::RwLock;
-use uuid::Uuid;
 
 use crate::rules::{Rules, Target};
 
-/// A topic's id and a partition. A topic that is created again has other partitions.
-pub(crate) type PartitionId = (Uuid, i32);
+pub(crate) use tidemark_server_gateway::PartitionId;
 pub(crate) type Offsets = BTreeMap<PartitionId, i64>;
 
 /// The replacement of one list of rules.

@@ -7,7 +7,6 @@ use crate::{
     message::{self, Message},
     packet::{self, Packet, Publish, Version},
     retained,
-    rules::Target,
     session::Session,
 };
 
@@ -24,7 +23,7 @@ pub fn packets(bytes: &[u8]) {
             && !content.name.is_empty()
         {
             let sent = Message { content: Publish { id: 0, alias: None, ..content }, ..Message::default() };
-            let written = sent.clone().into_record(Target::default());
+            let written = sent.clone().into_record(None);
             let record =
                 Record { offset: 0, timestamp_ms: 0, key: written.key, value: written.value, headers: written.headers };
             assert!(message::name_of(&record).map(|name| Message::of_record(name, &record)) == Some(sent));

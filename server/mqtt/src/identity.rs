@@ -2,10 +2,8 @@
 
 use std::{fmt, sync::Arc};
 
-use tidemark_client::Traffic;
 use tidemark_devices::Tenant;
-use tidemark_server_gateway::{ANONYMOUS, Actor, Permission, StateTable, TopicView};
-use tokio::time::Instant;
+use tidemark_server_gateway::{ANONYMOUS, Access, Actor, Permission, StateTable, TopicView};
 
 use crate::{
     former_rules::RuleChange,
@@ -17,20 +15,20 @@ use crate::{
 
 pub(crate) struct Identity {
     pub services: Arc<Services>,
-    pub actor: Actor,
-    pub client_id: String,
+    access: Access,
     pub sender: Sender,
     /// The replaced rules in whose topics the session may have messages.
     pub former: Box<[Arc<RuleChange>]>,
-    confinement: Option<Box<Confinement>>,
+    /// Take the place of the broker's rules for a registered device.
+    own_rules: Option<Rules>,
 }
 
-/// Takes the place of the rules and the ACLs for a registered device.
-struct Confinement {
-    topic: String,
-    rules: Rules,
-    /// Whose quota applies.
-    payer: Actor,
+impl std::ops::Deref for Identity {
+    type Target = Access;
+
+    fn deref(&self) -> &Access {
+        &self.access
+    }
 }
 
 /// The principal of a registered device is this, its tenant's scope, and its id.
@@ -60,19 +58,14 @@ impl Identity {
         let user = if *actor.principal == *ANONYMOUS { "" } else { actor.user() };
         let tenant = actor.principal.strip_prefix(DEVICE).and_then(|rest| rest.split('/').next());
         let user = if tenant.is_some() { user.rsplit('/').next().unwrap_or_default() } else { user };
-        let confine = |id| {
-            let (topic, payer) =
-                (Tenant::mqtt_topic(id), Actor { principal: Tenant::principal(id).into(), address: actor.address });
-            Box::new(Confinement { rules: Rules::all_to(topic.clone()), topic, payer })
-        };
-        Self {
-            confinement: tenant.map(confine),
-            former: Box::default(),
-            sender: Sender { client_id: client_id.clone().into(), user: user.to_owned().into() },
-            services,
-            actor,
-            client_id,
+        let sender = Sender { client_id: client_id.clone().into(), user: user.to_owned().into() };
+        let mut access = Access::new(services.cluster.clone(), actor.clone(), client_id);
+        if let Some(id) = tenant {
+            let payer = Actor { principal: Tenant::principal(id).into(), address: actor.address };
+            access = access.confined_to(Tenant::mqtt_topic(id), payer);
         }
+        let own_rules = access.confinement().map(|topic| Rules::all_to(topic.to_owned()));
+        Self { services, access, sender, former: Box::default(), own_rules }
     }
 
     pub fn scope(&self) -> &str {
@@ -80,12 +73,12 @@ impl Identity {
     }
 
     pub fn rules(&self) -> &Rules {
-        self.confinement.as_ref().map_or(&self.services.config.rules, |own| &own.rules)
+        self.own_rules.as_ref().unwrap_or(&self.services.config.rules)
     }
 
     /// Returns the changes of this client's rules, oldest first.
     pub fn rule_changes(&self) -> Vec<Arc<RuleChange>> {
-        if self.confinement.is_some() { Vec::new() } else { self.services.former_rules.all() }
+        if self.own_rules.is_some() { Vec::new() } else { self.services.former_rules.all() }
     }
 
     /// Returns where the messages for a filter are under the current rules and under these former ones.
@@ -102,48 +95,32 @@ impl Identity {
     pub fn has_space(&self, table: &StateTable, prefix: &str, bytes_max: usize, more: usize) -> bool {
         let has_share =
             || table.is_below(&[prefix, self.scope()].concat(), (bytes_max / TENANT_SHARE).saturating_sub(more));
-        table.is_below("", bytes_max.saturating_sub(more)) && (self.confinement.is_none() || has_share())
+        table.is_below("", bytes_max.saturating_sub(more)) && (self.own_rules.is_none() || has_share())
     }
 
     /// Whether a message is in this client's world at all. This is quicker than a check of the ACLs.
     pub fn can_reach(&self, target: &Target) -> bool {
-        self.confinement.as_ref().map_or(!target.is_confined, |own| own.topic == target.topic)
+        self.confinement().map_or(!target.is_confined, |own| own == target.topic)
     }
 
     /// Whether a level that a rule calls `{user}` is open to this client.
-    fn may_enter(&self, topic: &str, owner: Option<&str>) -> bool {
-        owner.is_none_or(|owner| {
-            (owner == self.actor.user() && owner != "+")
-                || self.services.cluster.broker.may(&self.actor, Permission::Alter(topic))
-        })
+    pub fn may_enter(&self, topic: &str, owner: Option<&str>) -> bool {
+        let is_own = |owner| (owner == self.actor.user() && owner != "+") || self.may(Permission::Alter(topic));
+        self.own_rules.is_some() || owner.is_none_or(is_own)
     }
 
-    pub fn may_read(&self, topic: &str, owner: Option<&str>) -> bool {
-        match &self.confinement {
-            Some(own) => own.topic == topic,
-            None => {
-                self.services.cluster.broker.may(&self.actor, Permission::Read(topic)) && self.may_enter(topic, owner)
-            }
-        }
+    fn may_read(&self, topic: &str, owner: Option<&str>) -> bool {
+        self.may(Permission::Read(topic)) && self.may_enter(topic, owner)
     }
 
-    pub fn may_share(&self, filter: &str) -> bool {
-        self.confinement.is_some() || self.services.cluster.broker.authorize(&self.actor, Permission::ReadGroup(filter))
-    }
-
+    /// Whether the rules let this client have a message. The ACLs apply when its payload is opened.
     pub fn may_receive(&self, target: &Target) -> bool {
-        self.can_reach(target) && self.may_read(&target.topic, target.owner.as_deref())
+        self.can_reach(target) && self.may_enter(&target.topic, target.owner.as_deref())
     }
 
     /// Returns where a message of this client belongs.
-    pub fn authorize_publish(&self, name: &str) -> Result<Target> {
+    pub fn target(&self, name: &str) -> Result<Target> {
         let target = self.rules().target(name)?;
-        if self.confinement.is_none()
-            && !self.services.cluster.broker.authorize(&self.actor, Permission::Write(&target.topic))
-        {
-            return Err(Reason::NotAuthorized
-                .with(format!("{} needs Write on the Kafka topic {}", self.actor.principal, target.topic)));
-        }
         Reason::NotAuthorized
             .unless(self.may_enter(&target.topic, target.owner.as_deref()), "the topic belongs to another user")?;
         Ok(target)
@@ -162,21 +139,12 @@ impl Identity {
         match targets.first() {
             _ if targets.iter().any(is_readable) => Ok(()),
             None => Err(Reason::NotAuthorized.because("a rule of the broker denies this filter")),
-            Some(Target { topic, .. }) => {
-                Err(match self.services.cluster.broker.authorize(&self.actor, Permission::Read(topic)) {
-                    true => Reason::NotAuthorized.because("the filter names the topics of another user"),
-                    false => Reason::NotAuthorized
-                        .with(format!("{} needs Read on the Kafka topic {topic}", self.actor.principal)),
-                })
-            }
+            Some(Target { topic, .. }) => Err(match self.authorize(Permission::Read(topic)) {
+                true => Reason::NotAuthorized.because("the filter names the topics of another user"),
+                false => Reason::NotAuthorized
+                    .with(format!("{} needs Read on the Kafka topic {topic}", self.actor.principal)),
+            }),
         }
-    }
-
-    /// Charges bytes to the client's quota, and returns the end of the pause if it must make one.
-    pub fn charge(&self, traffic: Traffic, bytes: usize) -> Option<Instant> {
-        let payer = self.confinement.as_ref().map_or(&self.actor, |own| &own.payer);
-        let pause = self.services.cluster.broker.charge(payer, &self.client_id, traffic, bytes);
-        (!pause.is_zero()).then(|| Instant::now() + pause)
     }
 }
 

@@ -36,8 +36,11 @@ mod services;
 mod session;
 mod signal;
 mod socket;
+#[cfg(test)]
+mod tests;
 mod timer;
 
 pub use config::{MqttConfig, MqttOptions};
-pub use port::{Handshake, Incoming, serve, serve_with};
+pub use port::{serve, serve_with};
 pub use rules::Rules;
+pub use tidemark_server_gateway::{Handshake, Incoming};

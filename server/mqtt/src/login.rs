@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_devices::{Adapter, Cause, Client, DeviceError, DeviceService, Devices, LoginAttempt, OpenConnection};
-use tidemark_server_gateway::{ANONYMOUS, Actor, Credential, LoginFailure, Logins, Unverified};
+use tidemark_server_gateway::{Actor, Logins, Unverified, credential, log_in};
 
 use crate::{
     identity::DEVICE,
@@ -56,33 +56,14 @@ impl DeviceLogin {
     }
 }
 
-fn credential(connect: &Connect) -> Credential {
-    let (user, password) = (
-        connect.user.clone().unwrap_or_default(),
-        String::from_utf8_lossy(connect.password.as_deref().unwrap_or_default()).into_owned(),
-    );
-    // A JWT begins with `{` in Base64, and its signature alone has 86 characters.
-    match password.starts_with('e') && password.len() > 100 && password.split('.').count() == 3 {
-        true => Credential::Token(password),
-        false if user.is_empty() && password.is_empty() => Credential::None,
-        false => Credential::Password { user, password },
-    }
+fn user_and_password(connect: &Connect) -> (&str, &[u8]) {
+    (connect.user.as_deref().unwrap_or_default(), connect.password.as_deref().unwrap_or_default())
 }
 
 pub(crate) async fn log_in_user(logins: &dyn Logins, connect: &Connect, address: IpAddr) -> Result<Login> {
-    let has_password =
-        logins.checks_credentials() && connect.password.as_ref().is_some_and(|password| !password.is_empty());
-    let (principal, expires_ms) =
-        match logins.log_in(if has_password { credential(connect) } else { Credential::None }, address).await {
-            Ok(caller) => caller
-                .map_or((ANONYMOUS.into(), None), |caller| (caller.identity.principal, caller.identity.expires_ms)),
-            Err(LoginFailure::Rejected) if has_password => {
-                return Err(Reason::BadLogin.because("the user name, the password or the token is wrong"));
-            }
-            Err(LoginFailure::Rejected) => return Err(Reason::NotAuthorized.because("the broker requires a login")),
-            Err(LoginFailure::Unavailable(error)) => return Err(error.into()),
-        };
-    Ok(Login { actor: Actor { principal, address }, expires_ms, device: None })
+    let (user, password) = user_and_password(connect);
+    let (actor, expires_ms) = log_in(logins, user, password, address).await?;
+    Ok(Login { actor, expires_ms, device: None })
 }
 
 pub(crate) async fn log_in_device(
@@ -97,10 +78,11 @@ pub(crate) async fn log_in_device(
         _ => Refusal::from(error),
     };
     let devices = service.devices().await.map_err(refusal)?;
+    let (user, password) = user_and_password(connect);
     let attempt = LoginAttempt {
         adapter: Adapter::Mqtt,
         address,
-        credential: credential(connect),
+        credential: credential(user, password),
         handshake: Some(handshake),
         client_id: &connect.client_id,
     };

@@ -10,7 +10,6 @@ use crate::{
         Publish,
         property::{self, USER_PROPERTY, Value},
     },
-    rules::Target,
 };
 
 const TOPIC: &str = "mqtt-topic";
@@ -74,7 +73,8 @@ impl Message {
         Some(interval_s.saturating_sub(waited_s.try_into().unwrap_or(u32::MAX)))
     }
 
-    pub fn into_record(self, target: Target) -> ProducerRecord {
+    /// Without a key, the name is the key.
+    pub fn into_record(self, key: Option<String>) -> ProducerRecord {
         let Self { content, sender, published_ms } = self;
         let header = |name: &'static str, value: Bytes| Header { name: name.into(), value: Some(value) };
         let (name, qos) = (Bytes::from(content.name), ["0", "1", "2"][usize::from(content.qos.min(2))]);
@@ -97,8 +97,8 @@ impl Message {
                 }
             });
         }
-        let (key, value) = (Some(target.key.map_or(name, Bytes::from)), Some(content.payload));
-        ProducerRecord { topic: target.topic, partition: None, key, value, headers, timestamp_ms: Some(published_ms) }
+        let (key, value) = (Some(key.map_or(name, Bytes::from)), Some(content.payload));
+        ProducerRecord { topic: String::new(), partition: None, key, value, headers, timestamp_ms: Some(published_ms) }
     }
 
     /// Copies a record, because a slice would keep a whole response in memory. Any Kafka producer may have written the

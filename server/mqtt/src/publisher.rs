@@ -7,9 +7,9 @@ use std::{
 };
 
 use futures_util::{FutureExt, future::BoxFuture};
-use tidemark_client::{KafkaError, ProducerRecord, StampedRecord, partition_by_key};
-use tidemark_record::dedup::{Stamp, Verdict};
-use tidemark_server_gateway::{PendingWrite, digest};
+use tidemark_client::{Traffic, partition_by_key};
+use tidemark_record::dedup::Verdict;
+use tidemark_server_gateway::{Admitted, PendingWrite, digest};
 
 use crate::{
     identity::Identity,
@@ -51,7 +51,16 @@ async fn complete(admission: Option<Admission>, offset: Option<i64>) -> Result {
 }
 
 impl Publisher<'_> {
-    pub fn check(&self, content: &Publish) -> Result<Target> {
+    /// Returns what a message counts against the quota.
+    pub fn size(&self, content: &Publish) -> usize {
+        content.name.len() + content.properties.len() + content.payload.len() + self.identity.client_id.len()
+    }
+
+    pub fn check_will(&self, will: &Publish) -> Result {
+        Ok(self.identity.authorize_append(&self.check(will)?.topic)?)
+    }
+
+    fn check(&self, content: &Publish) -> Result<Target> {
         let is_text = property::number(&content.properties, property::PAYLOAD_FORMAT) == Some(1);
         Reason::InvalidPayloadFormat.unless(
             !is_text || str::from_utf8(&content.payload).is_ok(),
@@ -59,44 +68,26 @@ impl Publisher<'_> {
         )?;
         Reason::NotAuthorized
             .unless(!name::is_reserved(&content.name), "the topics below $SYS and $share belong to the broker")?;
-        self.identity.authorize_publish(&content.name)
+        self.identity.target(&content.name)
     }
 
     /// Checks a message, creates its topic if that is missing, and returns its record.
-    async fn prepare(&self, content: Publish) -> Result<(ProducerRecord, Option<Admission>)> {
+    async fn prepare(&self, content: Publish) -> Result<(Admitted, Option<Admission>)> {
         let mut admission = content.retain.then(|| self.retained.admit());
-        let (target, cluster) = (self.check(&content).map_err(Refusal::into_final)?, &self.identity.services.cluster);
-        let topic = &target.topic;
-        let create = || {
-            if self.identity.scope().is_empty() {
-                cluster.create_for(&self.identity.actor, topic)
-            } else {
-                cluster.create(topic, None, &[])
-            }
-        };
-        let created = match cluster.broker.topic(topic) {
-            Some(view) => Ok(view),
-            None => create().await,
-        };
-        let view = created.map_err(|error| {
-            let reason = match error.kafka_error().map(|error| error.code) {
-                Some(KafkaError::TOPIC_AUTHORIZATION_FAILED) => Reason::NotAuthorized,
-                Some(KafkaError::UNKNOWN_TOPIC_OR_PARTITION) => Reason::InvalidTopicName,
-                _ => return Refusal::from(error),
-            };
-            reason.with(format!(
-        "the Kafka topic {topic} does not exist, and this client cannot create it; run `tidemark topic create {topic}`"
-    ))
-        })?;
-        let partition = partition_by_key(target.key.as_ref().unwrap_or(&content.name).as_bytes(), view.partitions);
+        let (bytes, cluster) = (self.size(&content), &self.identity.services.cluster);
+        let checked = self.check(&content).inspect_err(|_| self.identity.charge(Traffic::Produce, bytes));
+        let Target { topic, key, .. } = checked.map_err(Refusal::into_final)?;
+        let permit = self.identity.permit(topic, bytes).await?;
+        let (topic, view) = (permit.topic(), permit.view);
+        let partition = partition_by_key(key.as_ref().unwrap_or(&content.name).as_bytes(), view.partitions);
         let (message, mut marker) =
             (Message { content, sender: self.identity.sender.clone(), published_ms: cluster.now_ms() }, None);
         if let Some(admission) = &mut admission {
             marker = Some(admission.prepare(self.identity, &message, topic, (view.id, partition)).boxed().await?);
         }
-        let mut record = message.into_record(target).partition(partition);
+        let mut record = message.into_record(key).partition(partition);
         record.headers.extend(marker);
-        Ok((record, admission))
+        Ok((permit.admit(record), admission))
     }
 
     /// Queues a message. It keeps its order only among those that have the same `fenced`.
@@ -106,7 +97,7 @@ impl Publisher<'_> {
             let written = fenced.queue(record);
             return Ok(Write::Other(async { complete(admission, Some(written.await?)).await }.boxed()));
         }
-        let written = self.identity.services.cluster.queue(record).await?;
+        let written = self.identity.services.cluster.append(record).await?;
         Ok(match admission {
             None => Write::Plain(written),
             admission => Write::Other(async { complete(admission, written.await?.offset).await }.boxed()),
@@ -123,13 +114,10 @@ impl Publisher<'_> {
             &content.payload,
         ]);
         let ((record, admission), cluster) = (self.prepare(content).await?, &self.identity.services.cluster);
-        let records =
-            [StampedRecord { record, stamp: Stamp { id, fingerprint: 0, sent_ms: cluster.now_ms(), sequence: None } }];
-        let record = &records[0].record;
-        match cluster.append_stamped(&record.topic, record.partition.unwrap_or(0), &records).await?[..] {
-            [Verdict::Written(at)] => complete(admission, Some(at.offset)).await,
+        match cluster.append_once(record, id).await? {
+            Verdict::Written(at) => complete(admission, Some(at.offset)).await,
             // The window of the first attempt has not been closed without it.
-            [Verdict::Duplicate(_)] => Ok(()),
+            Verdict::Duplicate(_) => Ok(()),
             _ => Err(Reason::Unavailable.because("an earlier attempt to write this message has not finished")),
         }
     }

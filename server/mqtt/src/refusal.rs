@@ -4,6 +4,7 @@ use std::{borrow::Cow, fmt};
 
 use tidemark_client::{ClientError, KafkaError, ProduceError, ReadError};
 use tidemark_devices::{Cause, DeviceError};
+use tidemark_server_gateway::{AppendRefusal, LoginRefusal};
 
 /// A reason code of MQTT 5 that reports a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,6 +98,32 @@ impl From<ClientError> for Refusal {
 impl From<ProduceError> for Refusal {
     fn from(error: ProduceError) -> Self {
         Self::of_cluster(&error, error.kafka_error(), error.retryable() || error.maybe_written())
+    }
+}
+
+impl From<AppendRefusal> for Refusal {
+    fn from(refusal: AppendRefusal) -> Self {
+        let AppendRefusal::NotCreated { topic, cause } = refusal else {
+            return Reason::NotAuthorized.with(refusal.to_string()).into_final();
+        };
+        let reason = match cause.kafka_error().map(|error| error.code) {
+            Some(KafkaError::TOPIC_AUTHORIZATION_FAILED) => Reason::NotAuthorized,
+            Some(KafkaError::UNKNOWN_TOPIC_OR_PARTITION) => Reason::InvalidTopicName,
+            _ => return cause.into(),
+        };
+        reason.with(format!(
+            "the Kafka topic {topic} does not exist, and this client cannot create it; run `tidemark topic create {topic}`"
+        ))
+    }
+}
+
+impl From<LoginRefusal> for Refusal {
+    fn from(refusal: LoginRefusal) -> Self {
+        match refusal {
+            LoginRefusal::Wrong => Reason::BadLogin.with(refusal.to_string()),
+            LoginRefusal::Required => Reason::NotAuthorized.with(refusal.to_string()),
+            LoginRefusal::Unavailable(error) => error.into(),
+        }
     }
 }
 

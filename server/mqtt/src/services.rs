@@ -2,10 +2,7 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use tidemark_client::IdempotentWriter;
-use tidemark_server_gateway::{LocalCluster, MemoryBudget, Metric};
-use tidemark_system::Mutex;
-use tokio::time::Instant;
+use tidemark_server_gateway::{LocalCluster, MemoryBudget, Metric, Protocol};
 
 use crate::{
     config::{MqttConfig, MqttOptions},
@@ -19,41 +16,39 @@ const LARGE_PACKETS_BYTES: usize = 128 << 20;
 const SMALL_PACKET_BYTES: usize = 32 << 10;
 /// A write fails after this time, which is enough for an election.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(15);
-const WARNINGS_MAX: u32 = 20;
-const WARNINGS_PERIOD: Duration = Duration::from_secs(10);
 
 pub(crate) struct Services {
     pub cluster: Arc<LocalCluster>,
     pub config: MqttConfig,
     pub options: MqttOptions,
     pub metrics: Metrics,
-    /// Writes the records that a later connection of the same session must be able to stop.
-    pub fenced_writer: IdempotentWriter,
+    pub protocol: Arc<Protocol>,
     pub former_rules: FormerRules,
     pub refused_clients: Arc<RefusedClients>,
     pub large_packets: MemoryBudget,
-    /// The start of the period, and the warnings in it.
-    warnings: Mutex<(Instant, u32)>,
 }
 
 pub(crate) struct Metrics {
-    pub connections: Metric,
-    pub closed: Metric,
     pub published: Metric,
     pub refused: Metric,
     pub discarded: Metric,
     pub delivered: Metric,
     pub dropped: Metric,
-    pub missed: Metric,
+
     pub backlog_reads: Metric,
 }
 
 impl Services {
     pub fn new(cluster: Arc<LocalCluster>, config: MqttConfig, options: MqttOptions) -> Self {
         let metric = |name, help| cluster.broker.metric(name, help);
+        let protocol = Protocol::new(
+            cluster.clone(),
+            "MQTT",
+            metric("tidemark_mqtt_connections", "open MQTT connections"),
+            metric("tidemark_mqtt_connections_refused_total", "connections that the broker refused or closed"),
+            metric("tidemark_mqtt_missed_offsets_total", "offsets that were gone before subscribers had read them"),
+        );
         let metrics = Metrics {
-            connections: metric("tidemark_mqtt_connections", "open MQTT connections"),
-            closed: metric("tidemark_mqtt_connections_refused_total", "connections that the broker refused or closed"),
             published: metric("tidemark_mqtt_published_total", "messages that were committed"),
             refused: metric("tidemark_mqtt_publishes_refused_total", "messages that were refused or not confirmed"),
             discarded: metric("tidemark_mqtt_publishes_dropped_total", "refused messages whose clients were not told"),
@@ -62,19 +57,16 @@ impl Services {
                 "tidemark_mqtt_dropped_total",
                 "messages that had expired or were too large for a subscriber",
             ),
-            missed: metric(
-                "tidemark_mqtt_missed_offsets_total",
-                "offsets that were gone before subscribers had read them",
-            ),
+
             backlog_reads: metric("tidemark_mqtt_backlog_reads_total", "fetches for single sessions that were behind"),
         };
         let large_packets = MemoryBudget::new(LARGE_PACKETS_BYTES).exempting(SMALL_PACKET_BYTES);
         let refused_clients = Arc::<RefusedClients>::default();
         cluster.broker.add_health_source(Arc::downgrade(&refused_clients) as _);
         Self {
-            fenced_writer: IdempotentWriter::new(cluster.client.clone(), PATIENCE).only_fencing(),
+            protocol: Arc::new(protocol),
             former_rules: FormerRules::default(),
-            warnings: Mutex::new((Instant::now(), 0)),
+
             cluster,
             config,
             options,
@@ -94,17 +86,7 @@ impl Services {
         drops
     }
 
-    /// Logs a warning. Clients can cause any number of them, so those beyond a limit get the level `debug`.
     pub fn warn(&self, message: fmt::Arguments<'_>) {
-        let mut warnings = self.warnings.lock();
-        if warnings.0.elapsed() >= WARNINGS_PERIOD {
-            *warnings = (Instant::now(), 0);
-        }
-        warnings.1 += 1;
-        match warnings.1 {
-            ..WARNINGS_MAX => tracing::warn!("{message}"),
-            WARNINGS_MAX => tracing::warn!("{message}; further warnings about MQTT are left out for up to 10 seconds"),
-            _ => tracing::debug!("{message}"),
-        }
+        self.protocol.warn(message);
     }
 }

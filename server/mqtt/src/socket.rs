@@ -196,7 +196,7 @@ impl Socket {
                 .iter()
                 .for_each(|name| self.services.refused_clients.note(client, address, name, &refusal));
             if refusal.reason != Reason::ShuttingDown {
-                (self.services.metrics.closed)(1);
+                (self.services.protocol.closed)(1);
                 let cause = self
                     .refused_name
                     .as_ref()

@@ -102,7 +102,7 @@ impl BrokerServices {
     pub(crate) fn broker_of_route(&self, image: &Image, route: &Route) -> Result<Option<i32>, String> {
         let name = &route.principal;
         let principal = Principal::parse(name).ok_or_else(|| format!("its creator {name} is not a principal"))?;
-        if route.has_password && !image.users().contains_key(principal.name()) {
+        if route.has_password && !image.user_entries().contains_key(principal.name()) {
             return Err(format!("its creator {name} was deleted; remove the route, and add it as another user"));
         }
         if let Some(authorizer) = &self.config.authorizer {

@@ -8,10 +8,7 @@ use super::{
     controller::Controller,
     error::ControllerError::{self, InvalidPartitions},
 };
-use crate::{
-    metadata::{Image, PartitionInfo},
-    os::descriptors,
-};
+use crate::{metadata::Image, os::descriptors};
 
 /// Checks that the cluster may have `more` additional partitions.
 pub(super) fn check_partitions(image: &Image, more: usize, partitions_max: usize) -> Result<(), ControllerError> {
@@ -35,14 +32,7 @@ pub(super) fn check_replicas(
     replicas_max: usize,
 ) -> Result<(), ControllerError> {
     let mut more: BTreeMap<i32, usize> = BTreeMap::new();
-    new.for_each(|broker| *more.entry(broker).or_default() += 1);
-    if more.is_empty() {
-        return Ok(());
-    }
-    let partitions = image.topics().flat_map(|topic| topic.partitions.iter());
-    for replica in partitions.map(|info| info.wanted()).filter(|wanted| wanted.len() > 1).flatten() {
-        more.entry(replica.broker_id).and_modify(|count| *count += 1);
-    }
+    new.for_each(|broker| *more.entry(broker).or_insert_with(|| image.members_on(broker)) += 1);
     match more.into_iter().find(|(_, count)| *count > replicas_max) {
         None => Ok(()),
         Some((broker, count)) => Err(InvalidPartitions(format!(
@@ -60,12 +50,7 @@ impl Controller {
         let limit =
             |broker| image.capacity_of(broker).filter(|_| broker != self.config.node_id).unwrap_or(own) as usize;
         let mut counts: BTreeMap<i32, usize> = BTreeMap::new();
-        new.for_each(|broker| *counts.entry(broker).or_default() += 1);
-        counts.retain(|broker, more| image.partition_count() + *more > limit(*broker));
-        let partitions = image.topics().filter(|_| !counts.is_empty()).flat_map(|topic| topic.partitions.iter());
-        for broker in partitions.flat_map(PartitionInfo::broker_ids).collect::<Vec<_>>() {
-            counts.entry(broker).and_modify(|count| *count += 1);
-        }
+        new.for_each(|broker| *counts.entry(broker).or_insert_with(|| image.replicas_on(broker)) += 1);
         match counts.into_iter().find(|(broker, count)| *count > limit(*broker)) {
             None => Ok(()),
             Some((broker, count)) => Err(InvalidPartitions(format!(

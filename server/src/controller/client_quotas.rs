@@ -88,7 +88,7 @@ fn plan_one(image: &Image, change: &QuotaChange) -> Result<Vec<MetadataRecord>, 
     let entity = entity_of(&change.entity)?;
     let keys = keys_of(&entity)?;
     let none = BTreeMap::new();
-    let known = image.client_quotas().get(&entity).unwrap_or(&none);
+    let known = image.quota_entries().get(&entity).unwrap_or(&none);
     let mut records = Vec::new();
     for (key, value) in wanted {
         let value = value.map(|value| checked(keys, key, value)).transpose()?;

@@ -65,11 +65,11 @@ impl Controller {
         check_request_size(changes.len())?;
         let _guard = self.lock_changes().await?;
         let image = self.image.load();
-        let (mut records, mut results, mut users) = (Vec::new(), Vec::new(), image.users().len());
+        let (mut records, mut results, mut users) = (Vec::new(), Vec::new(), image.user_entries().size());
         for CredentialChange { user, mechanism, credential } in changes {
             let applies = credential.is_some() || image.scram_credential(&user, mechanism).is_some();
             if applies {
-                users += usize::from(!image.users().contains_key(&user));
+                users += usize::from(!image.user_entries().contains_key(&user));
                 records.push(SecurityRecord::Credential { user, mechanism, credential });
             }
             results.push(applies);

@@ -56,9 +56,11 @@ impl GroupContext {
     }
 
     /// Applies a metadata change. Calls must not overlap.
-    pub fn follow(&self, image: &Image) {
-        if let Some(topics) = self.topics.load().renewed(image) {
-            self.topics.store(Arc::new(topics));
+    pub fn follow(&self, old: &Image, image: &Image) {
+        self.topics.store(Arc::new(self.topics.load().renewed(image)));
+        let has_same = |id: &i32| old.broker_configs(*id) == image.broker_configs(*id);
+        if std::ptr::eq(old.owner_configs(), image.owner_configs()) && [-1, self.broker_id].iter().all(has_same) {
+            return;
         }
         self.times.store(Arc::new(Times::of(image, self.broker_id, &self.config.consumer)));
         self.share_settings.store(Arc::new(SettingsByGroup::of(image, &self.config.share)));
@@ -140,7 +142,7 @@ mod tests {
         let mut set = |group_id: &str, key: &str, value: Option<&str>| {
             let (owner, value) = (ConfigOwner::Group(group_id.to_owned()), value.map(str::to_owned));
             image.apply(&MetadataRecord::OwnerConfig { owner, key: format!("consumer.{key}"), value });
-            context.follow(&image);
+            context.follow(&Image::default(), &image);
         };
         set("own", "session.timeout.ms", Some("50000"));
         set("own", "heartbeat.interval.ms", Some(" 6000"));
@@ -161,7 +163,7 @@ mod tests {
         let mut set = |broker_id, value: Option<&str>| {
             let value = value.map(str::to_owned);
             image.apply(&MetadataRecord::BrokerConfig { broker_id, key: INTERVAL.to_owned(), value });
-            context.follow(&image);
+            context.follow(&Image::default(), &image);
             times(&context, "g")[2]
         };
         assert_eq!([set(-1, Some("200")), set(2, Some("300")), set(1, Some("400"))], [200, 200, 400]);

@@ -56,9 +56,9 @@ impl GroupCoordinator {
     /// Applies a metadata change: tracks [`OFFSETS_TOPIC`] and deletes the offsets of deleted topics. Call this after
     /// the partitions have applied it.
     pub fn follow(&self, old: &Image, new: &Image) {
-        self.context.follow(new);
+        self.context.follow(old, new);
         self.shards.follow(new);
-        for gone in old.topics().filter(|topic| new.topic_by_id(topic.id).is_none()) {
+        for gone in new.topic_changes(old).into_iter().filter_map(|(old, new)| old.filter(|_| new.is_none())) {
             for shard in self.shards.all() {
                 let (topic, topic_id) = (gone.name.clone(), gone.id);
                 shard.when_active(move |active, at| {

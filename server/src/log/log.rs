@@ -3,7 +3,7 @@
 use std::{
     collections::VecDeque,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 use super::{
@@ -59,6 +59,7 @@ pub struct Log {
     pub(super) kept_from: i64,
     /// The log start offset that a crash would restore, while a higher one is on its way to the disk.
     pub(super) durable_start: Option<i64>,
+    pub(super) keys: OnceLock<Arc<super::keys::KeyIndex>>,
 }
 
 /// The files that a checkpoint must sync before it may record `end`.
@@ -160,6 +161,7 @@ impl Log {
             snapshot_good: 0,
             kept_from: i64::MAX,
             durable_start: None,
+            keys: OnceLock::new(),
         }
     }
 

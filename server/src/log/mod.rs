@@ -7,6 +7,7 @@
 //!                                   timestamp before it, position, running CRC); the timestamps make it the time index too
 //!   00000000000000000000.txnindex   aborted transactions whose marker lies in the segment; created on demand
 //!   00000000000000000000.snapshot   producer state at a segment's start, or at a checkpoint
+//!   START-END-EPOCH-MERGES.keys     the batches of each key in a range of offsets; created on demand
 //!   leader-epoch-checkpoint         (epoch, first offset)
 //!   partition.metadata              topic id
 //! ```
@@ -31,6 +32,7 @@ mod error;
 mod frame;
 mod header_check;
 mod index;
+pub(crate) mod keys;
 mod leader_epoch;
 #[allow(clippy::module_inception, reason = "the module is named after its main type")]
 mod log;

@@ -124,6 +124,7 @@ impl Log {
         bases.iter().try_for_each(|base_offset| log.check_owner(*base_offset))?;
         let entries = at(dir, log.disk.read_dir(dir))?;
         log.list_snapshots(&entries);
+        log.list_key_files(&entries);
         log.drop_swaps(&entries)?;
         for base_offset in bases {
             log.remove_files(base_offset)?;
@@ -214,6 +215,7 @@ impl Log {
             return Err(self.damaged("the directory contains no segment"));
         }
         self.list_snapshots(&entries);
+        self.list_key_files(&entries);
         Ok(())
     }
 

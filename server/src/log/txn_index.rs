@@ -14,6 +14,8 @@ use std::{
     sync::OnceLock,
 };
 
+use tidemark_record::BatchHeader;
+
 use super::error::{LogError, at};
 use crate::os::{
     cached,
@@ -42,6 +44,12 @@ pub struct AbortedTransaction {
 }
 
 impl AbortedTransaction {
+    /// Whether a batch belongs to this transaction.
+    pub(crate) fn includes(&self, header: &BatchHeader) -> bool {
+        header.attributes.is_transactional()
+            && header.producer_id == self.producer_id
+            && (self.first_offset..=self.last_offset).contains(&header.last_offset())
+    }
     fn encode(&self) -> [u8; ENTRY_LEN] {
         let mut out = [0; ENTRY_LEN];
         out[..2].copy_from_slice(&VERSION.to_be_bytes());

@@ -2,16 +2,18 @@
 //!
 //! The index is part of the image, so a reader never sees half of a change.
 
-use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
-use super::acl::{Acl, PatternType, ResourceType, WILDCARD};
+use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
+
+use super::{
+    acl::{Acl, PatternType, ResourceType, WILDCARD},
+    shared_map::update,
+};
 
 /// ACLs grouped by principal.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct AclsByPrincipal(BTreeMap<String, BTreeSet<Arc<Acl>>>);
+pub struct AclsByPrincipal(Map<String, Set<Arc<Acl>>>);
 
 impl AclsByPrincipal {
     /// The ACLs that name exactly this principal.
@@ -20,20 +22,18 @@ impl AclsByPrincipal {
     }
 
     fn insert(&mut self, acl: &Arc<Acl>) {
-        self.0.entry(acl.principal.clone()).or_default().insert(acl.clone());
+        update(&mut self.0, acl.principal.clone(), |acls| acls.insert_mut(acl.clone()));
     }
 
     fn remove(&mut self, acl: &Acl) {
-        if self.0.get_mut(&acl.principal).is_some_and(|acls| acls.remove(acl) && acls.is_empty()) {
-            self.0.remove(&acl.principal);
-        }
+        update(&mut self.0, acl.principal.clone(), |acls| _ = acls.remove_mut(acl));
     }
 }
 
 /// The ACLs of one resource type and one pattern type.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Patterns {
-    by_name: HashMap<String, Arc<AclsByPrincipal>>,
+    by_name: Map<String, AclsByPrincipal>,
     /// The number of ACLs for each length of name. Only prefixes of these lengths have to be looked up.
     name_lengths: BTreeMap<usize, usize>,
 }
@@ -41,7 +41,7 @@ struct Patterns {
 /// A set of ACLs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AclIndex {
-    all: BTreeSet<Arc<Acl>>,
+    all: Set<Arc<Acl>>,
     by_principal: AclsByPrincipal,
     patterns: BTreeMap<(ResourceType, PatternType), Patterns>,
 }
@@ -50,26 +50,22 @@ impl AclIndex {
     /// Adds an ACL unless it is already present.
     pub fn insert(&mut self, acl: &Acl) {
         let acl = Arc::new(acl.clone());
-        if !self.all.insert(acl.clone()) {
+        if self.all.contains(&acl) {
             return;
         }
+        self.all.insert_mut(acl.clone());
         self.by_principal.insert(&acl);
         let patterns = self.patterns.entry((acl.resource_type, acl.pattern_type)).or_default();
-        Arc::make_mut(patterns.by_name.entry(acl.name.clone()).or_default()).insert(&acl);
+        update(&mut patterns.by_name, acl.name.clone(), |acls| acls.insert(&acl));
         *patterns.name_lengths.entry(acl.name.len()).or_default() += 1;
     }
 
     /// Removes an ACL if it is present.
     pub fn remove(&mut self, acl: &Acl) {
         let key = (acl.resource_type, acl.pattern_type);
-        let (true, Some(patterns)) = (self.all.remove(acl), self.patterns.get_mut(&key)) else { return };
+        let (true, Some(patterns)) = (self.all.remove_mut(acl), self.patterns.get_mut(&key)) else { return };
         self.by_principal.remove(acl);
-        if let Some(acls) = patterns.by_name.get_mut(&acl.name) {
-            Arc::make_mut(acls).remove(acl);
-            if acls.0.is_empty() {
-                patterns.by_name.remove(&acl.name);
-            }
-        }
+        update(&mut patterns.by_name, acl.name.clone(), |acls| acls.remove(acl));
         if let Some(count @ 2..) = patterns.name_lengths.remove(&acl.name.len()) {
             patterns.name_lengths.insert(acl.name.len(), count - 1);
         }
@@ -102,6 +98,6 @@ impl AclIndex {
             let lengths = patterns.name_lengths.range(..=name.len());
             lengths.filter_map(move |(len, _)| patterns.by_name.get(name.get(..*len)?))
         });
-        literal.chain(prefixed).map(|acls| &**acls)
+        literal.chain(prefixed)
     }
 }

@@ -1,13 +1,13 @@
-//! The metadata image, which is the result of all applied records. Images share unchanged topics, so a copy is cheap.
+//! The metadata image, which is the result of all applied records. A copy shares everything that grows with the cluster.
 
 mod snapshot;
+mod topics;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Bound,
-    sync::Arc,
-};
+pub use topics::TopicChange;
 
+use std::{collections::BTreeMap, sync::Arc};
+
+use rpds::RedBlackTreeMapSync as Map;
 use tidemark_wire::{
     Secret,
     broker::CORDONED,
@@ -23,10 +23,10 @@ use super::{
     config_owner::ConfigOwner,
     feature::{GROUP_VERSION, TIDEMARK_VERSION},
     format::Format,
-    name::metric_name,
     record::MetadataRecord,
     route::{ROUTE_STATE_PREFIX, Route},
     security::{Security, Users},
+    shared_map::ListedMap,
     topic::{NO_BROKER, PartitionInfo, Topic},
 };
 
@@ -39,22 +39,18 @@ pub struct Image {
     former_directories: BTreeMap<i32, Uuid>,
     /// How many replicas each broker has file descriptors for, if it has said so.
     capacities: BTreeMap<i32, u32>,
-    topics: BTreeMap<String, Arc<Topic>>,
-    names: BTreeMap<Uuid, String>,
-    /// Maps metric names to topic names, for the topics whose names can collide.
-    metric_names: BTreeMap<String, BTreeSet<String>>,
+    topics: topics::Topics,
     broker_configs: BTreeMap<i32, BTreeMap<String, String>>,
-    client_quotas: BTreeMap<QuotaEntity, BTreeMap<String, QuotaValue>>,
-    owner_configs: BTreeMap<ConfigOwner, BTreeMap<String, String>>,
+    client_quotas: ListedMap<QuotaEntity, BTreeMap<String, QuotaValue>>,
+    owner_configs: Arc<BTreeMap<ConfigOwner, BTreeMap<String, String>>>,
     /// The features with a level above 0.
     feature_levels: BTreeMap<String, i16>,
     security: Security,
-    routes: BTreeMap<String, Arc<Route>>,
-    namespaces: Arc<BTreeMap<String, Namespace>>,
+    routes: Arc<BTreeMap<String, Arc<Route>>>,
+    namespaces: Map<String, Namespace>,
     restore: Restore,
     losses: Losses,
     next_producer_id: i64,
-    partitions: usize,
 }
 
 impl Image {
@@ -67,20 +63,8 @@ impl Image {
                 self.feature_levels.entry(GROUP_VERSION.to_owned()).or_insert(1);
             }
             MetadataRecord::Snapshot => *self = Self::default(),
-            MetadataRecord::CreateTopic { topic_id, name } => self.create_topic(*topic_id, name),
-            MetadataRecord::DeleteTopic { topic_id } => {
-                if let Some(topic) = self.names.remove(topic_id).and_then(|name| self.topics.remove(&name)) {
-                    self.partitions -= topic.partitions.len();
-                    if let Some(metric_name) = metric_name(&topic.name)
-                        && let Some(names) = self.metric_names.get_mut(&metric_name)
-                    {
-                        names.remove(&topic.name);
-                        if names.is_empty() {
-                            self.metric_names.remove(&metric_name);
-                        }
-                    }
-                }
-            }
+            MetadataRecord::CreateTopic { topic_id, name } => self.topics.create(*topic_id, name),
+            MetadataRecord::DeleteTopic { topic_id } => self.topics.delete(*topic_id),
             MetadataRecord::TopicConfig { topic_id, key, value } => {
                 if let Some(topic) = self.topic_mut(topic_id) {
                     set(&mut topic.configs, key, value.as_deref());
@@ -120,15 +104,19 @@ impl Image {
             MetadataRecord::FeatureLevel { name, level: 0 } => drop(self.feature_levels.remove(name)),
             MetadataRecord::FeatureLevel { name, level } => drop(self.feature_levels.insert(name.clone(), *level)),
             MetadataRecord::OwnerConfig { owner, key, value } => {
-                let configs = self.owner_configs.entry(owner.clone()).or_default();
+                let all = Arc::make_mut(&mut self.owner_configs);
+                let configs = all.entry(owner.clone()).or_default();
                 set(configs, key, value.as_deref());
                 if configs.is_empty() {
-                    self.owner_configs.remove(owner);
+                    all.remove(owner);
                 }
             }
-            MetadataRecord::Route { name, route: Some(route) } => drop(self.routes.insert(name.clone(), route.clone())),
-            MetadataRecord::Route { name, route: None } => drop(self.routes.remove(name)),
-            MetadataRecord::Namespace { name, namespace } => self.set_namespace(name, *namespace),
+            MetadataRecord::Route { name, route: Some(route) } => {
+                drop(Arc::make_mut(&mut self.routes).insert(name.clone(), route.clone()))
+            }
+            MetadataRecord::Route { name, route: None } => drop(Arc::make_mut(&mut self.routes).remove(name)),
+            MetadataRecord::Namespace { name, namespace: Some(own) } => self.namespaces.insert_mut(name.clone(), *own),
+            MetadataRecord::Namespace { name, namespace: None } => _ = self.namespaces.remove_mut(name),
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::ProducerIds { next_producer_id } => {
                 self.next_producer_id = self.next_producer_id.max(*next_producer_id);
@@ -195,22 +183,10 @@ impl Image {
     }
 
     fn set_quota(&mut self, entity: &QuotaEntity, key: &str, value: Option<QuotaValue>) {
-        let quotas = self.client_quotas.entry(entity.clone()).or_default();
-        match value {
-            Some(value) => quotas.insert(key.to_owned(), value),
-            None => quotas.remove(key),
-        };
-        if quotas.is_empty() {
-            self.client_quotas.remove(entity);
-        }
-    }
-
-    fn set_namespace(&mut self, name: &str, namespace: Option<Namespace>) {
-        let namespaces = Arc::make_mut(&mut self.namespaces);
-        match namespace {
-            Some(namespace) => namespaces.insert(name.to_owned(), namespace),
-            None => namespaces.remove(name),
-        };
+        self.client_quotas.update(entity.clone(), |quotas| match value {
+            Some(value) => _ = quotas.insert(key.to_owned(), value),
+            None => _ = quotas.remove(key),
+        });
     }
 
     fn fence(&mut self, broker_id: i32, incarnation: &Uuid, fenced: bool) {
@@ -219,71 +195,38 @@ impl Image {
         }
     }
 
-    fn create_topic(&mut self, topic_id: Uuid, name: &str) {
-        if self.topics.contains_key(name) || self.names.contains_key(&topic_id) {
-            return;
-        }
-        let (partitions, configs) = (Vec::new(), BTreeMap::new());
-        let topic = Topic {
-            id: topic_id,
-            name: name.to_owned(),
-            partitions,
-            configs,
-            mirror: None,
-            mirrored_offsets: Vec::new(),
-            restored_ends: Vec::new(),
-            restored_epoch: 0,
-            breaks: Vec::new(),
-            offset_maps: BTreeMap::new(),
-            keeps_fewer_replicas: false,
-        };
-        self.names.insert(topic_id, name.to_owned());
-        if let Some(metric_name) = metric_name(name) {
-            self.metric_names.entry(metric_name).or_default().insert(name.to_owned());
-        }
-        self.topics.insert(name.to_owned(), Arc::new(topic));
-    }
-
     fn apply_to_partition(&mut self, record: &MetadataRecord) {
+        let topics = &mut self.topics;
         match record {
             MetadataRecord::CreatePartition { topic_id, partition, replicas } => {
-                let added = self.topic_mut(topic_id).is_some_and(|topic| {
-                    let next = usize::try_from(*partition) == Ok(topic.partitions.len());
-                    if next {
-                        topic.partitions.push(PartitionInfo::new(replicas.clone()));
-                    }
-                    next
-                });
-                self.partitions += usize::from(added);
+                topics.add_partition(*topic_id, *partition, PartitionInfo::new(replicas.clone()));
             }
             MetadataRecord::PartitionState { topic_id, partition, leader, leader_epoch, isr } => {
-                let known = self.partition_mut(topic_id, *partition);
-                if let Some(known) = known.filter(|known| *leader_epoch >= known.leader_epoch) {
-                    (known.leader, known.leader_epoch) = (*leader, *leader_epoch);
-                    known.isr.clone_from(isr);
-                }
+                topics.change_partition(*topic_id, *partition, |known| {
+                    if *leader_epoch >= known.leader_epoch {
+                        (known.leader, known.leader_epoch) = (*leader, *leader_epoch);
+                        known.isr.clone_from(isr);
+                    }
+                });
             }
             MetadataRecord::PartitionReplicas { topic_id, partition, replicas, last_incarnation } => {
-                if let Some(known) = self.partition_mut(topic_id, *partition) {
-                    known.set_replicas(replicas, *last_incarnation);
-                }
+                topics.change_partition(*topic_id, *partition, |known| known.set_replicas(replicas, *last_incarnation));
             }
             MetadataRecord::PartitionTarget { topic_id, partition, target } => {
-                if let Some(known) = self.partition_mut(topic_id, *partition) {
-                    known.set_target(target.as_deref());
-                }
+                topics.change_partition(*topic_id, *partition, |known| known.set_target(target.as_deref()));
             }
             _ => {}
         }
     }
 
     fn topic_mut(&mut self, topic_id: &Uuid) -> Option<&mut Topic> {
-        let name = self.names.get(topic_id)?;
-        self.topics.get_mut(name).map(Arc::make_mut)
+        self.topics.get_mut(*topic_id).map(|(topic, _)| topic)
     }
 
-    fn partition_mut(&mut self, topic_id: &Uuid, index: i32) -> Option<&mut PartitionInfo> {
-        self.topic_mut(topic_id)?.partitions.get_mut(usize::try_from(index).ok()?)
+    /// Returns the topics that differ from those of another image: first the deleted ones, and then the others by name.
+    /// If this image has recently come from that one, the other topics cost nothing.
+    pub fn topic_changes<'a>(&'a self, old: &'a Self) -> Vec<TopicChange<'a>> {
+        self.topics.changes_since(&old.topics)
     }
 
     /// The cluster's id; empty before the first record.
@@ -328,12 +271,12 @@ impl Image {
 
     /// All topics in the order of their names.
     pub fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<Topic>> {
-        self.topics.values()
+        self.topics.by_name.values()
     }
 
     /// The topics in the order of their names, starting at `first`.
     pub fn topics_from(&self, first: &str) -> impl Iterator<Item = &Arc<Topic>> {
-        self.topics.range::<str, _>((Bound::Included(first), Bound::Unbounded)).map(|(_, topic)| topic)
+        self.topics.by_name.range(first.to_owned()..).map(|(_, topic)| topic)
     }
 
     /// The topics whose names begin with `prefix`.
@@ -359,22 +302,37 @@ impl Image {
 
     /// Finds a topic by its name.
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
-        self.topics.get(name)
+        self.topics.by_name.get(name)
     }
 
     /// Finds a topic that has the same metric name as `name`.
     pub fn topic_colliding(&self, name: &str) -> Option<&Arc<Topic>> {
-        self.topics.get(self.metric_names.get(&metric_name(name)?)?.first()?)
+        self.topics.colliding(name)
     }
 
     /// Finds a topic by its id.
     pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
-        self.topics.get(self.names.get(&id)?)
+        self.topics.by_id(id)
     }
 
     /// The total number of partitions.
     pub fn partition_count(&self) -> usize {
-        self.partitions
+        self.topics.counts.partitions
+    }
+
+    /// Whether any partition should have other replicas than it has.
+    pub(crate) fn has_targets(&self) -> bool {
+        self.topics.counts.with_target > 0
+    }
+
+    /// The number of replicas that a broker has or should have.
+    pub(crate) fn replicas_on(&self, broker_id: i32) -> usize {
+        self.topics.counts.replicas.get(&broker_id).copied().unwrap_or(0)
+    }
+
+    /// The number of Raft groups in which a broker should have a member.
+    pub(crate) fn members_on(&self, broker_id: i32) -> usize {
+        self.topics.counts.members.get(&broker_id).copied().unwrap_or(0)
     }
 
     /// The dynamic settings of a broker. The id -1 selects the cluster-wide defaults.
@@ -394,7 +352,12 @@ impl Image {
 
     /// The client quotas by entity.
     pub fn client_quotas(&self) -> &BTreeMap<QuotaEntity, BTreeMap<String, QuotaValue>> {
-        &self.client_quotas
+        self.client_quotas.list()
+    }
+
+    /// The same, without the copy that the first call after a change makes.
+    pub(crate) fn quota_entries(&self) -> &Map<QuotaEntity, BTreeMap<String, QuotaValue>> {
+        self.client_quotas.entries()
     }
 
     /// The routes by name.
@@ -415,12 +378,17 @@ impl Image {
 
     /// All users that have a SCRAM credential.
     pub fn users(&self) -> &Users {
-        &self.security.users
+        self.security.users.list()
+    }
+
+    /// The same, without the copy that the first call after a change makes.
+    pub(crate) fn user_entries(&self) -> &Map<String, BTreeMap<Mechanism, Credential>> {
+        self.security.users.entries()
     }
 
     /// A user's credential for one SCRAM mechanism.
     pub fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<&Credential> {
-        self.security.users.get(user)?.get(&mechanism)
+        self.user_entries().get(user)?.get(&mechanism)
     }
 
     /// The key from which fake salts for unknown users are derived, and under which the link seals its keys. It is

@@ -20,6 +20,7 @@ mod release;
 mod restore;
 mod route;
 mod security;
+mod shared_map;
 mod topic;
 pub mod topic_config;
 mod topic_mirror;
@@ -35,7 +36,7 @@ pub use feature::{
     FEATURES, Feature, GROUP_VERSION, SHARE_VERSION, TIDEMARK_VERSION, TRANSACTION_VERSION, first_release,
 };
 pub use format::Format;
-pub use image::Image;
+pub use image::{Image, TopicChange};
 pub use losses::Losses;
 pub use name::{NameError, check_topic_name, metric_name};
 pub use namespace::{Namespace, RESERVED_NAMESPACES};

@@ -11,6 +11,7 @@ use super::{
     FieldReader, FieldWriter,
     acl::{Acl, Operation, PatternType, Permission, ResourceType},
     acl_index::AclIndex,
+    shared_map::ListedMap,
 };
 
 pub(super) const ACL: u8 = 20;
@@ -44,7 +45,7 @@ pub enum SecurityRecord {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Security {
     pub(super) acls: Arc<AclIndex>,
-    pub(super) users: Arc<Users>,
+    pub(super) users: ListedMap<String, BTreeMap<Mechanism, Credential>>,
     pub(super) login_secret: Option<Secret>,
 }
 
@@ -55,22 +56,17 @@ impl Security {
             SecurityRecord::DeleteAcl(acl) => Arc::make_mut(&mut self.acls).remove(acl),
             SecurityRecord::LoginSecret(secret) => self.login_secret = Some(secret.clone()),
             SecurityRecord::Credential { user, mechanism, credential } => {
-                let users = Arc::make_mut(&mut self.users);
-                let credentials = users.entry(user.clone()).or_default();
-                match credential {
-                    Some(credential) => credentials.insert(*mechanism, credential.clone()),
-                    None => credentials.remove(mechanism),
-                };
-                if credentials.is_empty() {
-                    users.remove(user);
-                }
+                self.users.update(user.clone(), |credentials| match credential {
+                    Some(credential) => _ = credentials.insert(*mechanism, credential.clone()),
+                    None => _ = credentials.remove(mechanism),
+                });
             }
         }
     }
 
     /// The records that rebuild this state in a snapshot.
     pub(super) fn to_records(&self) -> impl Iterator<Item = SecurityRecord> {
-        let credentials = self.users.iter().flat_map(|(user, credentials)| {
+        let credentials = self.users.entries().iter().flat_map(|(user, credentials)| {
             credentials.iter().map(|(mechanism, credential)| SecurityRecord::Credential {
                 user: user.clone(),
                 mechanism: *mechanism,

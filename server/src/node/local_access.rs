@@ -54,6 +54,11 @@ impl LocalAccess {
         })
     }
 
+    /// Whether any quota applies to a client.
+    pub fn has_quotas(&self, user: &str, client_id: &str) -> bool {
+        !ClientQuotas::find(&self.0.controller.image(), user, client_id).is_empty()
+    }
+
     /// Charges bytes to `producer_byte_rate` or to `consumer_byte_rate`, and returns the throttle time.
     pub fn charge(&self, user: &str, client_id: &str, is_write: bool, bytes: usize) -> Duration {
         let quotas = ClientQuotas::find(&self.0.controller.image(), user, client_id);

@@ -17,20 +17,17 @@ use std::{
 };
 
 use tidemark_wire::direct::DirectWrites;
-use tokio::sync::watch;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    sync::mpsc,
+    sync::{mpsc, watch},
     time::timeout,
 };
 
-use crate::api::ConnectionInfo;
-use crate::net::{Net, direct::DirectClient};
 use crate::{
-    api::{BrokerServices, ForwardedPort},
+    api::{BrokerServices, ConnectionInfo, ForwardedPort},
     auth::Principal,
     metadata::Broker,
-    net::TrustedConnection,
+    net::{Net, TrustedConnection, direct::DirectClient},
     os::network::{Stream, in_process_pair},
     transport::{Dialer, Transport, Wire},
 };

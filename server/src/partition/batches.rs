@@ -96,10 +96,7 @@ impl Partition {
                 .with_log(|log| log.aborted_between(offsets.start, next_offset))?
                 .map_err(|error| failed(&error))?;
             for StoredBatch { header, is_aborted, .. } in &mut batches {
-                let mut own = aborted
-                    .iter()
-                    .filter(|one| header.attributes.is_transactional() && one.producer_id == header.producer_id);
-                *is_aborted = own.any(|one| (one.first_offset..=one.last_offset).contains(&header.last_offset()));
+                *is_aborted = aborted.iter().any(|one| one.includes(header));
             }
         }
         Ok(batches)

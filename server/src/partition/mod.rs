@@ -17,6 +17,7 @@
 
 mod append;
 mod batches;
+pub(crate) mod by_keys;
 mod clock_history;
 mod compaction;
 mod conditional;
@@ -31,6 +32,7 @@ mod groups;
 mod handover;
 mod hold;
 mod intake;
+mod key_index;
 mod leadership;
 mod min_insync;
 mod mirrored;

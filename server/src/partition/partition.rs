@@ -74,6 +74,7 @@ pub struct Partition {
     /// Whether groups and queues must wait for the work that the core knows to be finished.
     pub(super) awaits_takeover: AtomicBool,
     pub(super) dedup: DedupSlot,
+    pub(super) indexing_ahead: super::key_index::IndexingAhead,
     pub(super) reassignment: ReassignmentTarget,
     /// The replication factor from the metadata, or `usize::MAX` until it is known.
     pub(super) replication_factor: AtomicUsize,
@@ -121,6 +122,7 @@ impl Partition {
             handed_over: Mutex::default(),
             awaits_takeover: AtomicBool::new(false),
             dedup: DedupSlot::default(),
+            indexing_ahead: Default::default(),
             reassignment: ReassignmentTarget::default(),
             replication_factor: AtomicUsize::new(usize::MAX),
         }

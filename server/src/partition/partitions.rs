@@ -243,16 +243,18 @@ impl Partitions {
         }
         let mut missing = self.missing.lock();
         // Delete first, because a topic that was created again under the same name uses the same directories.
-        for gone in old.topics().filter(|topic| new.topic_by_id(topic.id).is_none()) {
+        let changes = new.topic_changes(old);
+        for gone in changes.iter().filter_map(|(old, new)| old.filter(|_| new.is_none())) {
             missing.retain(|(topic_id, _), _| *topic_id != gone.id);
             self.delete(gone.id);
         }
         let mut cached = Vec::new();
-        for topic in new.topics() {
-            let before = old.topic_by_id(topic.id);
-            if !defaults_changed && before.is_some_and(|before| Arc::ptr_eq(before, topic)) {
-                continue;
-            }
+        let changed: Vec<_> = if defaults_changed {
+            new.topics().collect()
+        } else {
+            changes.iter().filter_map(|(_, new)| *new).collect()
+        };
+        for topic in changed {
             let settings = Arc::new(self.settings_of(topic, new));
             for (index, info) in (0..).zip(&topic.partitions) {
                 let key = (topic.id, index);

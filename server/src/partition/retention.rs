@@ -44,6 +44,7 @@ impl Partitions {
         let now_ms = self.expiry_ms();
         for partition in self.all() {
             partition.retain(now_ms, &partition.segment_times()).await;
+            partition.trim_key_index().await;
         }
         self.trim_dedup_tables();
         self.make_missing();

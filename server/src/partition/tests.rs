@@ -27,6 +27,7 @@ use crate::{
     tests::partitions_config,
 };
 
+mod by_keys;
 mod lagging;
 mod mirrored;
 mod recreated;

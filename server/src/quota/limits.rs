@@ -48,7 +48,7 @@ impl Quota {
         let (kind, address) = (QuotaKind::Connections, address.to_canonical());
         let is_own = |name: &String| name.parse::<IpAddr>().is_ok_and(|named| named.to_canonical() == address);
         // Addresses sort after all other entities, and the default sorts first among them.
-        let mut entities = image.client_quotas().range(QuotaEntity::from([(EntityType::Ip, None)])..);
+        let mut entities = image.quota_entries().range(QuotaEntity::from([(EntityType::Ip, None)])..);
         let (_, values) = entities.rfind(|(entity, _)| entity.values().flatten().all(is_own))?;
         let shared_by = vec![(EntityType::Ip, address.to_string())];
         Some(Self { kind, per_second: values.get(kind.key())?.get(), shared_by })
@@ -63,7 +63,7 @@ impl ClientQuotas {
     /// Looks up the quotas. This allocates nothing in a cluster without quotas.
     pub fn find(image: &Image, user: &str, client_id: &str) -> Self {
         let mut quotas = Vec::new();
-        if image.client_quotas().is_empty() {
+        if image.quota_entries().is_empty() {
             return Self(quotas);
         }
         // Each part of an entity has the client's own name, is the default, or is absent.
@@ -71,7 +71,7 @@ impl ClientQuotas {
         for user_part in variants(EntityType::User, user) {
             for client_part in variants(EntityType::ClientId, client_id) {
                 let entity: QuotaEntity = user_part.clone().into_iter().chain(client_part).collect();
-                let Some(values) = image.client_quotas().get(&entity) else { continue };
+                let Some(values) = image.quota_entries().get(&entity) else { continue };
                 let named =
                     |part: &EntityType| (*part, if *part == EntityType::User { user } else { client_id }.to_owned());
                 quotas.extend(QuotaKind::OF_CLIENTS.into_iter().filter_map(|kind| {

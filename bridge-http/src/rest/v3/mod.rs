@@ -1,7 +1,6 @@
 //! The part of Confluent's version 3 that manages topics and writes records. It is the same in both dialects.
 
 mod cluster;
-mod object_splitter;
 pub(super) mod produce;
 mod record;
 mod stream;

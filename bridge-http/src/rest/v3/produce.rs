@@ -14,7 +14,6 @@ use serde::Deserialize;
 use serde_json::{json, value::RawValue};
 
 use super::{
-    object_splitter::ObjectSplitter,
     record::{self, Destination},
     stream::RecordStream,
 };
@@ -25,6 +24,7 @@ use crate::{
         headers::add_warning,
         schema::{any, array, integer, object, string},
     },
+    records::splitter::Splitter,
     rest::{
         call::{Call, JSON, json_response, parse},
         error::{RestError, code},
@@ -75,10 +75,10 @@ async fn produce(mut call: Call) -> Result<Response, RestError> {
 }
 
 fn only_record(body: &[u8]) -> Option<Bytes> {
-    let mut splitter = ObjectSplitter::default();
+    let mut splitter = Splitter::of_objects();
     splitter.push(body);
-    let record = splitter.next().ok()??;
-    (matches!(splitter.next(), Ok(None)) && splitter.buffered_bytes() == 0).then_some(record)
+    let record = splitter.next_object().ok()??;
+    (matches!(splitter.next_object(), Ok(None)) && splitter.buffered_bytes() == 0).then_some(record)
 }
 
 #[derive(Deserialize)]

@@ -9,13 +9,13 @@ use bytes::Bytes;
 use tidemark_gateway::Reservation;
 
 use super::{
-    object_splitter::ObjectSplitter,
     produce::BATCH_RECORDS_MAX,
     record::{Destination, Report},
 };
 use crate::{
     config::Dialect,
     http::body,
+    records::splitter::Splitter,
     rest::{
         call::JSON,
         error::{RestError, code},
@@ -27,7 +27,7 @@ use crate::{
 pub(super) struct RecordStream {
     destination: Destination,
     body: UploadBody,
-    splitter: ObjectSplitter,
+    splitter: Splitter,
     memory: Reservation,
     has_records: bool,
     /// Whether the error that ends the stream already has its report.
@@ -37,7 +37,7 @@ pub(super) struct RecordStream {
 impl RecordStream {
     /// The stream consists of the bytes that have been `read`, and the `rest`.
     pub(super) fn new(destination: Destination, rest: Option<Body>, read: &[u8]) -> Self {
-        let (body, mut splitter) = (UploadBody::new(rest), ObjectSplitter::default());
+        let (body, mut splitter) = (UploadBody::new(rest), Splitter::of_objects());
         splitter.push(read);
         Self { destination, body, splitter, memory: Reservation::default(), has_records: false, is_reported: false }
     }
@@ -52,10 +52,10 @@ impl Source for RecordStream {
         let bridge = &self.destination.writer.bridge;
         loop {
             self.memory.resize(&bridge.bodies.budget, self.splitter.buffered_bytes())?;
-            if let Some(first) = self.splitter.next()? {
+            if let Some(first) = self.splitter.next_object()? {
                 self.has_records = true;
                 // The splitter repeats an error in the next call.
-                let more = std::iter::from_fn(|| self.splitter.next().ok().flatten());
+                let more = std::iter::from_fn(|| self.splitter.next_object().ok().flatten());
                 return Ok(Some([first].into_iter().chain(more).take(BATCH_RECORDS_MAX).collect()));
             }
             if self.splitter.buffered_bytes() > bridge.config.body_bytes_max {

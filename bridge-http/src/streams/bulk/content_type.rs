@@ -2,7 +2,6 @@
 
 use axum::http::HeaderMap;
 
-use super::splitter::{ArrayState, Framing, LineState};
 use crate::{
     http::{
         error::{Kind, Problem},
@@ -11,13 +10,14 @@ use crate::{
     records::{
         cbor::Scanner,
         input::{ItemFormat, Syntax},
+        splitter::{Framing, JsonState, LineState},
     },
 };
 
 /// Returns the framing of a body, and the meaning and content type of its items.
 pub(super) fn format_of(headers: &HeaderMap) -> Result<(Framing, ItemFormat, String), Problem> {
     use ItemFormat::{CloudEvent, Envelope, Value};
-    let (lines, array) = (Framing::Lines(LineState::default()), Framing::Array(ArrayState::default()));
+    let (lines, array) = (Framing::Lines(LineState::default()), Framing::Array(JsonState::default()));
     let sequence = Framing::Cbor(Scanner::default());
     let (json, cbor) = (Syntax::Json.content_type(), Syntax::Cbor.content_type());
     let (framing, format, of_items) = match media_type::essence(headers).unwrap_or_default().as_str() {

@@ -4,7 +4,6 @@ use axum::http::{header::CONTENT_TYPE, request::Parts};
 use bytes::Bytes;
 use tidemark_table::{CsvError, CsvInput, CsvOptions};
 
-use super::splitter::Splitter;
 use crate::{
     bridge::route::Route,
     http::{
@@ -13,6 +12,7 @@ use crate::{
         query::{Query, invalid},
         schema::string,
     },
+    records::splitter::Splitter,
 };
 
 /// An item, with the key and the timestamp that its row has.

@@ -15,7 +15,6 @@ mod lines;
 mod numbered;
 mod reader;
 mod route;
-mod splitter;
 mod stamped;
 mod writer;
 

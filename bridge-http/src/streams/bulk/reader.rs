@@ -16,7 +16,6 @@ use super::{
     content_type::format_of,
     decompressor::Decompressor,
     items::{self, Item, Items},
-    splitter::Splitter,
 };
 use crate::{
     bridge::Bridge,
@@ -26,6 +25,7 @@ use crate::{
     },
     records::{
         input::{Input, ItemFormat, set_content_type},
+        splitter::Splitter,
         strict_json,
     },
     upload::UploadBody,

@@ -96,8 +96,8 @@ fn apply<'a>(operator: &Operator, first: Value<'a>, second: &Value<'_>) -> Optio
         (Operator::ToTimestamp, first) => {
             first.to_time(if let Value::Text(spelling) = second { spelling } else { "" })?
         }
-        (Operator::Like(pattern), Value::Text(text) | Value::Json(text)) => Value::Boolean(pattern.is_match(&text)),
-        (Operator::Like(pattern), Value::Digits(digits)) => Value::Boolean(pattern.is_match(digits)),
+        (Operator::Like(pattern, _), Value::Text(text) | Value::Json(text)) => Value::Boolean(pattern.is_match(&text)),
+        (Operator::Like(pattern, _), Value::Digits(digits)) => Value::Boolean(pattern.is_match(digits)),
         (Operator::Lower, Value::Text(text) | Value::Json(text)) => Value::Text(text.to_lowercase().into()),
         (Operator::Upper, Value::Text(text) | Value::Json(text)) => Value::Text(text.to_uppercase().into()),
         (Operator::Abs, first) if first.double()? < 0.0 => {

@@ -98,7 +98,8 @@ pub(super) enum Operator {
     /// The first operand is compared with the others.
     In,
     Between,
-    Like(Regex),
+    /// The pattern, and its text before the first special character.
+    Like(Regex, String),
     Cast(Type),
     /// Reads a time in the unit or the format that the second operand names.
     ToTimestamp,
@@ -210,7 +211,7 @@ fn check(operator: &Operator, operands: &mut [Expression]) -> Result<Type, Mista
             None => Type::Time,
         },
         Operator::And | Operator::Or | Operator::Not => all(operands, Type::Boolean).map(|()| Type::Boolean)?,
-        Operator::Like(_) => all(operands, Type::Text).map(|()| Type::Boolean)?,
+        Operator::Like(..) => all(operands, Type::Text).map(|()| Type::Boolean)?,
         Operator::Lower | Operator::Upper => all(operands, Type::Text).map(|()| Type::Text)?,
         Operator::Abs | Operator::Round | Operator::Floor => all(operands, Type::Number).map(|()| Type::Number)?,
         Operator::Compare(_) | Operator::In | Operator::Between | Operator::Coalesce => {

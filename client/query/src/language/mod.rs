@@ -4,6 +4,7 @@
 mod error;
 mod evaluate;
 mod expression;
+mod keys;
 mod lexer;
 mod parser;
 #[cfg(test)]

@@ -198,7 +198,8 @@ impl<'a> Parser<'a> {
         let mut builder = RegexBuilder::new(&(translated + "$"));
         let built =
             builder.dot_matches_new_line(true).size_limit(PATTERN_BYTES_MAX).dfa_size_limit(PATTERN_BYTES_MAX).build();
-        built.map(Operator::Like).or_else(|_| mistake(&at, "the pattern has too many wildcards"))
+        let start = pattern.chars().take_while(|c| !matches!(c, '%' | '_') && Some(*c) != escape).collect();
+        built.map(|built| Operator::Like(built, start)).or_else(|_| mistake(&at, "the pattern has too many wildcards"))
     }
 
     fn sum(&mut self) -> Parsed {

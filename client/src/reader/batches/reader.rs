@@ -5,7 +5,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 use super::requests::{FetchKind, Request};
-use crate::{Client, FetchLimits, Fetched, KafkaError, Missed, Position, ReadError};
+use crate::{Client, FetchLimits, Fetched, KafkaError, Missed, Position, ReadError, wire::wanted_keys::WantedKeys};
 
 /// What a [`BatchReader`] has found in one partition.
 #[derive(Debug, Clone)]
@@ -61,6 +61,7 @@ pub struct BatchReader {
     pub(super) counter: u64,
     pub(super) last_fetch_time: Duration,
     pub(super) interrupts_waits: bool,
+    pub(super) keys: Option<Arc<WantedKeys>>,
 }
 
 /// A topic and a partition.
@@ -106,6 +107,7 @@ impl BatchReader {
             counter: 0,
             last_fetch_time: Duration::ZERO,
             interrupts_waits: false,
+            keys: None,
         }
     }
 
@@ -119,6 +121,12 @@ impl BatchReader {
     /// Changes the limits of the requests that have not begun. `partition_bytes_max` limits each partition's share.
     pub fn set_limits(&mut self, limits: FetchLimits, partition_bytes_max: i32) {
         (self.limits, self.partition_bytes_max) = (limits, partition_bytes_max);
+    }
+
+    /// Lets a Tidemark broker leave out the records with other keys, from the next request on. Any broker may still send
+    /// them. The batches are then no longer those that are stored.
+    pub fn set_keys(&mut self, keys: Option<Arc<WantedKeys>>) {
+        self.keys = keys;
     }
 
     /// Adds a partition, or moves its position and discards what was fetched for it.

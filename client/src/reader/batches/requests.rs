@@ -100,7 +100,15 @@ impl BatchReader {
     fn start_fetch(&mut self, leader: i32, kind: FetchKind, slots: Vec<(usize, Arc<TopicMetadata>)>) {
         let place = |(at, topic): &(usize, Arc<TopicMetadata>)| {
             let (partition, position) = (self.slots[*at].key.1, self.slots[*at].position);
-            FetchPosition { topic: Arc::clone(topic), partition, offset: position.offset, epoch: position.leader_epoch }
+            // The other readers of a shared fetch may want other keys.
+            let keys = self.keys.clone().filter(|_| kind != FetchKind::SharedWait);
+            FetchPosition {
+                topic: Arc::clone(topic),
+                keys,
+                partition,
+                offset: position.offset,
+                epoch: position.leader_epoch,
+            }
         };
         // A retry does not wait for records, or a failure at the end of the wait would count as the same outage.
         let is_retry = slots.iter().any(|(at, _)| self.slots[*at].failures.is_some());

@@ -49,6 +49,7 @@ fn settings(random: &mut Random, world: &World) -> TopicReaderConfig {
     let follows = order != Order::NewestFirst && random.one_in(2);
     let memory_bytes = random.pick(&[1, 3000, 50_000, 32 << 20]);
     TopicReaderConfig {
+        keys: None,
         partitions: random.one_in(5).then(|| (0..world.logs().len() as i32).step_by(2).collect()),
         from: if random.one_in(2) { Bound::Earliest } else { random.pick(&from) },
         to: if follows || random.one_in(2) { Bound::Latest } else { random.pick(&to) },

@@ -1,8 +1,8 @@
 //! What a topic reader reads, in which order, and with how much memory.
 
-use std::ops::Range;
+use std::{ops::Range, sync::Arc};
 
-use crate::{Cursor, Isolation};
+use crate::{Cursor, Isolation, wire::wanted_keys::WantedKeys};
 
 /// One end of a range. It is resolved in each partition when the reader opens.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,6 +68,8 @@ pub struct TopicReaderConfig {
     pub fetch_bytes: usize,
     /// Whether the next fetch is sent before its records are needed. Default true.
     pub reads_ahead: bool,
+    /// Lets a Tidemark broker leave out the records with other keys. The reader may still return them. Default none.
+    pub keys: Option<Arc<WantedKeys>>,
 }
 
 impl Default for TopicReaderConfig {
@@ -83,6 +85,7 @@ impl Default for TopicReaderConfig {
             memory_bytes: 32 << 20,
             fetch_bytes: 4 << 20,
             reads_ahead: true,
+            keys: None,
         }
     }
 }

@@ -195,6 +195,9 @@ impl TopicReader {
     fn set_limits(&mut self, bytes_max: usize, partition_bytes_max: usize, wait_max: Duration) {
         let narrow = |bytes| i32::try_from(bytes).unwrap_or(i32::MAX);
         let (bytes_max, isolation) = (narrow(bytes_max), self.config.isolation);
+        //  A count of records and an end at a time depend on all records.
+        let needs_all = self.config.last.is_some() || (self.config.follows && self.config.timestamps().is_some());
+        self.batches.set_keys(self.config.keys.clone().filter(|_| !needs_all));
         let limits = FetchLimits { bytes_max, wait_max, isolation, ..FetchLimits::default() };
         self.batches.set_limits(limits, narrow(partition_bytes_max));
     }

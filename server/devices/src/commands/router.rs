@@ -103,11 +103,9 @@ impl Router {
     /// Writes one version of a row, and reads the topic to its end. Returns false if another broker was first.
     pub(super) async fn write(&self, key: String, number: u32, row: Vec<u8>) -> Result<bool> {
         self.claims.create().await?;
-        let stamp = stamp(&key, number, self.cluster.client.environment().random().u64() as u32, self.cluster.now_ms());
-        let records = [StampedRecord { record: ProducerRecord::default().key(key).value(row), stamp }];
-        let verdicts = self.cluster.append_stamped(TOPIC, 0, &records).await?;
+        let verdict = self.claims.claim(stamp(&key, number, 0, 0).id, None, vec![(key, Some(row.into()))]).await?;
         self.claims.refresh().await?;
-        Ok(matches!(verdicts[..], [Verdict::Written(_) | Verdict::Duplicate(_)]))
+        Ok(matches!(verdict, Verdict::Written(_) | Verdict::Duplicate(_)))
     }
 
     /// Appends each record to the partition of its key, unless that has one with the same name already.

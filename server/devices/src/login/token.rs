@@ -1,14 +1,13 @@
 //! Logins with a JSON Web Token that the device has signed itself.
 
-use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
-use tidemark_tls::TokenKey;
+use tidemark_tls::{Jwt, TokenKey};
 
 use super::attempt::wrong;
 use crate::{
     devices::Devices,
     error::{Cause, Result},
     registry::Proof,
-    schema::{bytes, items, parse, text},
+    schema::{bytes, text},
 };
 
 const AUDIENCE: &str = "hono-adapter";
@@ -18,24 +17,16 @@ const TOKEN_BYTES_MAX: usize = 8192;
 
 impl Devices {
     pub(super) fn check_token(&self, token: &str, client_id: &str, claimed: &mut String) -> Result<Proof> {
-        let decode = |part: &str| BASE64_URL_SAFE_NO_PAD.decode(part).ok();
-        let parts =
-            token.rsplit_once('.').filter(|_| token.len() <= TOKEN_BYTES_MAX).and_then(|(signed, signature)| {
-                let (header, claims) = signed.split_once('.')?;
-                Some((signed, parse(&decode(header)?)?, parse(&decode(claims)?)?, decode(signature)?))
-            });
-        let (signed, header, claims, signature) =
-            parts.ok_or_else(|| Cause::Invalid.because("the token is not a well-formed JSON Web Token"))?;
-        let (tenant, auth_id) = match (&claims["aud"], &client_id.rsplitn(4, '/').collect::<Vec<_>>()[..]) {
-            (audience, _) if audience == AUDIENCE || items(audience).iter().any(|one| one == AUDIENCE) => {
-                (text(&claims["tid"]), text(&claims["sub"]))
-            }
-            (_, [auth_id, _, tenant, ..]) => (*tenant, *auth_id),
+        let parsed = Jwt::parse(token, TOKEN_BYTES_MAX)
+            .ok_or_else(|| Cause::Invalid.because("the token is not a well-formed JSON Web Token"))?;
+        let Jwt { header, claims, signed, signature } = &parsed;
+        let (tenant, auth_id) = match &client_id.rsplitn(4, '/').collect::<Vec<_>>()[..] {
+            _ if parsed.is_for(AUDIENCE) => (text(&claims["tid"]), text(&claims["sub"])),
+            [auth_id, _, tenant, ..] => (*tenant, *auth_id),
             _ => return Err(wrong("the token needs the claims tid and sub, and the audience hono-adapter")),
         };
         *claimed = format!("{auth_id}@{tenant}");
-        let [issued_ms, expires_ms, starts_ms] =
-            ["iat", "exp", "nbf"].map(|name| claims[name].as_f64().map(|seconds| (seconds * 1000.0) as i64));
+        let [issued_ms, expires_ms, starts_ms] = ["iat", "exp", "nbf"].map(|name| parsed.time_ms(name));
         let ((issued_ms, expires_ms), now_ms) = (
             issued_ms.zip(expires_ms).ok_or_else(|| wrong("the token needs the claims iat and exp"))?,
             self.cluster.now_ms(),
@@ -59,7 +50,7 @@ impl Devices {
             let verifies = || {
                 bytes(key)
                     .and_then(|key| TokenKey::from_der(&key))
-                    .is_some_and(|key| key.verifies(text(&header["alg"]), signed.as_bytes(), &signature))
+                    .is_some_and(|key| key.verifies(text(&header["alg"]), signed, signature))
             };
             if self.passwords.recalls(text(key), token) == Some(true) || verifies() {
                 self.passwords.remember(text(key), token);

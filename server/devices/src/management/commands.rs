@@ -7,7 +7,7 @@ use tidemark_client::{
     admin::OffsetSpec,
     wire::devices::{ManageDevicesResponse as Response, Parameter},
 };
-use tidemark_server_gateway::Permission;
+use tidemark_server_gateway::{Access, Permission};
 use tokio::time::{sleep, timeout};
 
 use super::call::{Call, denial, json};
@@ -67,18 +67,21 @@ impl Call<'_> {
         let (correlation_id, ttl) =
             (self.registry.new_uuid(), lifetime.map(|lifetime| lifetime.as_millis().to_string()));
         let record = self.command_record(&tenant, ttl.as_deref(), wait.map(|_| &*correlation_id))?;
-        let charge = |bytes| cluster.broker.charge(self.actor, "", Traffic::Produce, bytes);
-        Cause::Limited.unless(charge(0).is_zero(), "the user has exceeded its producer_byte_rate")?;
-        charge(256 + self.request.body.len());
+        let access = Access::new(cluster.clone(), self.actor.clone(), String::new())
+            .confined_to(commands.clone(), self.actor.clone());
+        access.charge(Traffic::Produce, 0);
+        Cause::Limited
+            .unless(access.paused_until(Traffic::Produce).is_none(), "the user has exceeded its producer_byte_rate")?;
         cluster.create(&commands, None, COMMAND_SETTINGS).await?;
         let reader = self.reader_at_end(wait.map(|_| &*responses)).await?;
         let record = ProducerRecord {
             key: record.key,
             value: record.value,
             headers: record.headers,
-            ..ProducerRecord::new(commands.clone())
+            ..ProducerRecord::default()
         };
-        let position = cluster.queue(record).await?.await?;
+        let permit = access.permit(commands.clone(), 256 + self.request.body.len()).await?;
+        let position = cluster.append(permit.admit(record)).await?.await?;
         let Some(wait) = wait else {
             return Ok(json(
                 202,

@@ -1,7 +1,7 @@
 //! Reads and writes the rows. At an edge, those of the core take precedence over the edge's own.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -39,6 +39,8 @@ pub(crate) struct Registry {
     /// Every message needs its tenant, so these stay parsed until their rows change.
     tenants: Arc<Mutex<BTreeMap<String, Arc<Tenant>>>>,
     version: Arc<AtomicU64>,
+    /// The tenants of the rows that have changed since the last round of upkeep.
+    pub(super) touched: Arc<Mutex<BTreeSet<String>>>,
 }
 
 /// The rows at one moment.
@@ -58,9 +60,11 @@ impl Registry {
     pub fn start(cluster: Arc<LocalCluster>) -> Arc<Self> {
         let (changes, tenants, version): (Arc<Listeners>, Arc<Mutex<BTreeMap<_, _>>>, Arc<AtomicU64>) =
             Default::default();
+        let touched = Arc::<Mutex<BTreeSet<_>>>::default();
         let [own, of_core] = [REGISTRY_TOPIC, CORE_REGISTRY_TOPIC].map(|topic| {
             let size = cluster.broker.metric("tidemark_devices_registry_bytes", "the size of the registry");
-            let (changes, tenants, version) = (changes.clone(), tenants.clone(), version.clone());
+            let (touched, changes, tenants, version) =
+                (touched.clone(), changes.clone(), tenants.clone(), version.clone());
             StateTable::start(
                 cluster.clone(),
                 topic,
@@ -68,6 +72,7 @@ impl Registry {
                 Box::new(move |key, _, _| {
                     let (_, rest) = key.split_once('/').unwrap_or_default();
                     version.fetch_add(1, Ordering::Relaxed);
+                    touched.lock().extend(rest.split('/').next().map(str::to_owned));
                     if key.starts_with(TENANT) {
                         tenants.lock().remove(rest);
                         changes.wake(Self::ANY_TENANT);
@@ -76,7 +81,7 @@ impl Registry {
                 }),
             )
         });
-        Arc::new(Self { cluster, own, of_core, changes, tenants, version })
+        Arc::new(Self { cluster, own, of_core, changes, tenants, version, touched })
     }
 
     /// The key of [`Self::changes`] for the changes of all tenants' own rows.

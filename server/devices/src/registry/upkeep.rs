@@ -10,7 +10,8 @@ use tidemark_client::{
     wire::{Secret, devices::CORE_REGISTRY_TOPIC, edge::DOWN_PREFIX, own_topics::LASTING_TOMBSTONES},
 };
 use tidemark_server_gateway::rows_under;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
+use uuid::Uuid;
 
 use super::{AUTH_ID, CREDENTIALS, DEVICE, Registry, SEALED_KEY, TENANT, Tenant, View, encode};
 use crate::{
@@ -27,6 +28,13 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 const ROWS_MAX: usize = 200;
 /// The row in which an edge keeps the secret that opens the core's sealed keys.
 const CORE_SECRET: &str = "k/core";
+
+/// The part of the registry that one edge gets.
+struct EdgeCopy {
+    table: CompactedTable,
+    /// When it was last found to be current, the id of its topic, and the number of its tenants.
+    compared: Option<(Instant, Uuid, usize)>,
+}
 
 impl Registry {
     pub async fn keep_up(self: Arc<Self>, topics: TopicTemplate) {
@@ -64,23 +72,33 @@ impl Registry {
         });
     }
 
-    async fn lead(&self, copies: &mut BTreeMap<String, CompactedTable>) -> Result {
+    async fn lead(&self, copies: &mut BTreeMap<String, EdgeCopy>) -> Result {
         if !self.own.is_led_here() {
             copies.clear();
+            self.touched.lock().clear();
             return Ok(());
         }
         self.refresh().await?;
-        let mut result = Ok(());
-        for (topic, _) in self.cluster.broker.topics_under(DOWN_PREFIX) {
-            let edge = topic[DOWN_PREFIX.len()..].split_once('.').filter(|(_, name)| *name == CORE_REGISTRY_TOPIC);
-            if let Some((edge, _)) = edge {
-                if !copies.contains_key(&topic) {
-                    result = result.and(self.keep_tombstones(&topic).await);
-                }
-                let copy = copies
-                    .entry(topic.clone())
-                    .or_insert_with(|| CompactedTable::new(self.cluster.client.clone(), &topic, 0));
-                result = result.and(self.copy(edge, copy).await);
+        let touched = std::mem::take(&mut *self.touched.lock());
+        let (mut result, tenants, mut by_edge) = (Ok(()), self.tenants(), BTreeMap::<_, Vec<_>>::new());
+        tenants.iter().for_each(|tenant| by_edge.entry(tenant.edge()).or_default().push(&*tenant.id));
+        for (topic, view) in self.cluster.broker.topics_under(DOWN_PREFIX) {
+            let Some((edge, CORE_REGISTRY_TOPIC)) = topic[DOWN_PREFIX.len()..].split_once('.') else { continue };
+            if !copies.contains_key(&topic) {
+                result = result.and(self.keep_tombstones(&topic).await);
+            }
+            let new =
+                || EdgeCopy { table: CompactedTable::new(self.cluster.client.clone(), &topic, 0), compared: None };
+            let (copy, own) = (
+                copies.entry(topic.clone()).or_insert_with(new),
+                by_edge.get(&Some(edge)).map_or(&[][..], Vec::as_slice),
+            );
+            let is_current =
+                |(at, id, count): (Instant, _, _)| at.elapsed() < INTERVAL && (id, count) == (view.id, own.len());
+            if !copy.compared.is_some_and(is_current) || own.iter().any(|id| touched.contains(*id)) {
+                let copied = self.copy(edge, own, &copy.table).await;
+                copy.compared = copied.is_ok().then(|| (Instant::now(), view.id, own.len()));
+                result = result.and(copied);
             }
         }
         for rows in self.read(orphans).chunks(ROWS_MAX) {
@@ -100,11 +118,11 @@ impl Registry {
         Ok(())
     }
 
-    async fn copy(&self, edge: &str, copy: &CompactedTable) -> Result {
+    async fn copy(&self, edge: &str, tenants: &[&str], copy: &CompactedTable) -> Result {
         let secret =
             self.cluster.broker.secret().ok_or_else(|| Cause::Unavailable.because("the cluster has no secret yet"))?;
         copy.catch_up().await?;
-        let changes = self.read(|view| difference(view, edge, &copy.rows(), &secret));
+        let changes = self.read(|view| difference(view, edge, tenants, &copy.rows(), &secret));
         for rows in changes.chunks(ROWS_MAX) {
             copy.update(&mut |_| rows.to_vec()).await?;
         }
@@ -157,7 +175,7 @@ fn has_sealed_key(row: &[u8]) -> bool {
 }
 
 /// Returns the changes that make a copy current. Deletions come first.
-fn difference(view: View<'_>, edge: &str, copy: &Rows, secret: &Secret) -> RowChanges {
+fn difference(view: View<'_>, edge: &str, tenants: &[&str], copy: &Rows, secret: &Secret) -> RowChanges {
     let is_wanted = |key: &str| {
         let (_, rest) = key.split_once('/').unwrap_or_default();
         let tenant =
@@ -166,7 +184,7 @@ fn difference(view: View<'_>, edge: &str, copy: &Rows, secret: &Secret) -> RowCh
     };
     let mut changes: RowChanges =
         copy.keys().rev().filter(|key| !is_wanted(key)).map(|key| (key.clone(), None)).collect();
-    for tenant in view.tenants().iter().filter(|tenant| tenant.edge() == Some(edge)) {
+    for tenant in tenants.iter().filter_map(|id| view.tenant(id)).filter(|tenant| tenant.edge() == Some(edge)) {
         let (key, mut row) = ([TENANT, &tenant.id].concat(), tenant.row.clone());
         // A user of the edge is not the core's user with the same name.
         drop(["edge", "user"].map(|name| remove(&mut row, name)));

@@ -61,16 +61,21 @@ impl Connection<'_> {
     }
 
     pub(super) async fn publish(&mut self, publish: Publish) -> Result {
+        let handled = self.take_publish(publish).await;
+        self.inbound.paused_until = self.subscriber.identity.paused_until(Traffic::Produce);
+        handled
+    }
+
+    async fn take_publish(&mut self, publish: Publish) -> Result {
         let (config, subscriber, Publish { id, qos, .. }) =
             (&self.broker.services.config, self.subscriber.clone(), &publish);
         let (id, qos, publisher) = (*id, *qos, self.broker.publisher(&subscriber.identity));
-        let bytes =
-            publish.name.len() + publish.properties.len() + publish.payload.len() + subscriber.identity.client_id.len();
-        self.inbound.paused_until = subscriber.identity.charge(Traffic::Produce, bytes);
+        let bytes = publisher.size(&publish);
         if qos == 2 && (self.is_persistent() || self.session.unreleased.contains(&id)) {
             poll_fn(|context| self.poll_commits(context)).await?;
         }
         if qos == 2 && self.session.unreleased.contains(&id) {
+            subscriber.identity.charge(Traffic::Produce, bytes);
             self.socket.out.ack(Ack::Received, id, None);
             return Ok(());
         }
@@ -81,6 +86,7 @@ impl Connection<'_> {
         if let Some(Err(error)) =
             self.device.as_ref().map(|own| own.devices.count_message(&own.client, publish.payload.len()))
         {
+            subscriber.identity.charge(Traffic::Produce, bytes);
             return self.refuse(publish, error.into()).await;
         }
         let rivals = if publish.retain { self.claim.rival_wills(&publish.name) } else { Vec::new() };

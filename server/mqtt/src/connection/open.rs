@@ -41,7 +41,7 @@ impl<'a> Connection<'a> {
             .will
             .iter()
             .filter(|(will, _)| !crate::name::is_reserved(&will.name))
-            .try_for_each(|(will, _)| broker.publisher(&identity).check(will).map(drop))?;
+            .try_for_each(|(will, _)| broker.publisher(&identity).check_will(will))?;
         let mut claim = broker.sessions.enter(&identity.actor.principal, &identity.client_id).await;
         if has_stored_password {
             broker.users.lock().insert(identity.actor.principal.clone());

@@ -3,14 +3,14 @@
 use std::collections::VecDeque;
 
 use tidemark_client::{Fetched, Isolation, KafkaError, ReadError, Traffic};
+use tidemark_server_gateway::{GuardedRecord, Lease, Withheld};
 use tokio::time::Instant;
 
 use super::Connection;
 use crate::{
     broker::Broker,
-    delivery::{Delivery, Entry, Lease, Source, Terms},
+    delivery::{Delivery, Entry, Source, Terms},
     identity::Identity,
-    message::Message,
     packet::{
         Ack, Connect, Outgoing,
         property::{self, Value},
@@ -36,7 +36,7 @@ pub(super) struct Outbound {
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
     /// What the last connection had in flight. A flight without a message continues with PUBREL.
-    repeats: VecDeque<(Flight, Option<Message>)>,
+    repeats: VecDeque<(Flight, Option<Entry>)>,
     last_id: u16,
     /// The name of each alias from 1 on.
     aliases: Vec<String>,
@@ -96,12 +96,13 @@ impl Outbound {
                         .as_ref()
                         .and_then(|fetched| fetched.records().flatten().find(|record| record.offset == *offset));
                     let record = record.filter(|record| record.timestamp_ms == *timestamp_ms);
-                    (services.metrics.missed)(record.is_none().into());
-                    record.and_then(|record| Entry::of_record(services, identity.rules(), (topic, *partition), &record))
+                    (services.protocol.missed)(record.is_none().into());
+                    record.and_then(|record| {
+                        Entry::of_record(services, identity.rules(), &GuardedRecord::new(topic, *partition, record))
+                    })
                 }
             };
-            let message = entry.filter(|entry| identity.may_receive(&entry.target)).map(|entry| entry.message);
-            self.repeats.push_back((flight.clone(), message));
+            self.repeats.push_back((flight.clone(), entry.filter(|entry| identity.may_receive(&entry.target))));
             self.last_id = flight.id;
         }
         Ok(())
@@ -154,7 +155,7 @@ impl Connection<'_> {
     }
 
     pub(super) fn send_messages(&mut self) {
-        let (before, mut sent) = (self.outbound.unsent_bytes, 0);
+        let mut sent = 0;
         for _ in 0..STEPS_PER_TURN {
             if !self.may_send() {
                 break;
@@ -168,15 +169,14 @@ impl Connection<'_> {
                 self.broker.hub.refill(&self.subscriber);
             }
         }
-        if let bytes @ 1.. = self.outbound.unsent_bytes - before {
+        if sent > 0 {
             (self.broker.services.metrics.delivered)(sent);
-            self.outbound.paused_until = self.subscriber.identity.charge(Traffic::Fetch, bytes);
         }
     }
 
-    fn repeat(&mut self, flight: Flight, message: Option<&Message>) {
+    fn repeat(&mut self, flight: Flight, message: Option<&Entry>) {
         match message {
-            Some(message) if self.encode(message, &flight.terms, flight.id, true) => {
+            Some(message) if self.encode(message, &flight.terms, flight.id, true) == Ok(true) => {
                 self.outbound.push(flight, message.wire_size(), None)
             }
             // The client may hold the id even if the message is gone.
@@ -189,9 +189,9 @@ impl Connection<'_> {
     }
 
     fn deliver(&mut self, delivery: Delivery) -> bool {
-        let (message, qos) = (&delivery.entry.message, delivery.terms.qos);
+        let (message, qos) = (&delivery.entry, delivery.terms.qos);
         let id = if qos > 0 { self.outbound.next_id() } else { 0 };
-        let is_sent = self.encode(message, &delivery.terms, id, false);
+        let Ok(is_sent) = self.encode(message, &delivery.terms, id, false) else { return false };
         if is_sent && qos > 0 {
             let flight = Flight { id, source: Some(delivery.source()), terms: delivery.terms };
             self.outbound.push(flight, message.wire_size(), delivery.lease);
@@ -204,11 +204,25 @@ impl Connection<'_> {
     }
 
     /// Returns false if the message has expired or is too large for the client. It counts as delivered then.
-    fn encode(&mut self, message: &Message, terms: &Terms, id: u16, is_repeat: bool) -> bool {
-        let (services, content, Outbound { aliases, aliases_max, unsent_bytes, .. }) =
+    fn encode(
+        &mut self,
+        entry: &Entry,
+        terms: &Terms,
+        id: u16,
+        is_repeat: bool,
+    ) -> std::result::Result<bool, Withheld> {
+        let (message, identity) = (&entry.message, &self.subscriber.identity);
+        let (services, content, Outbound { aliases, aliases_max, unsent_bytes, paused_until, .. }) =
             (&self.broker.services, &message.content, &mut self.outbound);
         let (mut own, out) = (Vec::new(), &mut self.socket.out);
         let seconds_left = message.seconds_left(|| services.cluster.now_ms());
+        if seconds_left == Some(0) && !is_repeat {
+            (services.metrics.dropped)(1);
+            return Ok(false);
+        }
+        // No message is taken during a pause, so only the ACLs can withhold this one.
+        let payload = identity.open(&entry.payload, message.wire_size())?;
+        *paused_until = identity.paused_until(Traffic::Fetch);
         let known = aliases.iter().position(|name| *name == content.name);
         let alias = known
             .or((aliases.len() < *aliases_max && content.name.len() <= ALIASED_BYTES_MAX).then_some(aliases.len()));
@@ -230,16 +244,16 @@ impl Connection<'_> {
             retain: terms.retain,
             is_repeat,
             properties: [&content.properties, &own],
-            payload: &content.payload,
+            payload,
         };
-        if (seconds_left == Some(0) && !is_repeat) || !out.publish(&outgoing) {
+        if !out.publish(&outgoing) {
             (services.metrics.dropped)(1);
-            return false;
+            return Ok(false);
         } else if alias != known {
             aliases.push(content.name.clone());
         }
         *unsent_bytes += out.bytes.len() - before;
-        true
+        Ok(true)
     }
 
     /// Handles PUBACK, PUBREC and PUBCOMP.

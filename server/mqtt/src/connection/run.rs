@@ -219,6 +219,9 @@ impl<'a> Connection<'a> {
             let session = self.snapshot();
             let Self { broker, socket, claim, subscriber, outbound, must_save, .. } = *self;
             drop(outbound);
+            if session.lifetime.expiry_s > 0 {
+                broker.hub.prepare_return(&session.subscriptions, &session.positions);
+            }
             for one in &session.subscriptions {
                 broker.shared.leave(&subscriber, &one.filter).await;
             }

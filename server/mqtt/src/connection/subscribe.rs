@@ -2,6 +2,8 @@
 
 use std::future::poll_fn;
 
+use tidemark_server_gateway::Permission;
+
 use super::Connection;
 use crate::{
     delivery::Subscription,
@@ -71,7 +73,7 @@ impl Connection<'_> {
         let (identity, filter) = (&self.subscriber.identity, &wanted.filter);
         name::check_filter_size(filter)?;
         identity.authorize_filter(name::shared_filter(filter).unwrap_or(filter), wanted.is_shared())?;
-        if wanted.is_shared() && !identity.may_share(filter) {
+        if wanted.is_shared() && !identity.authorize(Permission::ReadGroup(filter)) {
             return Err(
                 Reason::NotAuthorized.with(format!("{} needs Read on the group {filter}", identity.actor.principal))
             );

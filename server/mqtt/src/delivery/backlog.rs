@@ -3,10 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
-use tidemark_client::{Position, Record};
-use tokio::time::{sleep, timeout};
+use tidemark_client::{Position, wire::wanted_keys::WantedKeys};
+use tidemark_server_gateway::{Follower, GuardedRecord};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::{Hub, Subscriber, feed::after};
+use super::{Hub, Subscriber, Subscription, feed::after};
 use crate::{former_rules::PartitionId, message, name, signal::WORK};
 
 /// A partition without a leader gives its turn to others after this time.
@@ -14,7 +15,36 @@ const TURN: Duration = Duration::from_secs(2);
 /// The pause after a read that has not moved the position.
 const STALL_PAUSE: Duration = Duration::from_millis(100);
 
+/// A partition may get another leader, so the request for its index is repeated after this time.
+const INDEX_AGAIN_AFTER: Duration = Duration::from_secs(60);
+
+/// Returns the names that the subscriptions can match, unless one of them begins with a wildcard.
+fn wanted_names(subscriptions: &[Subscription]) -> Option<WantedKeys> {
+    let mut names = Vec::new();
+    for Subscription { filter, .. } in subscriptions.iter().filter(|one| !one.is_shared()) {
+        names.push(filter.split(['+', '#']).next().filter(|start| !start.is_empty())?);
+        names.extend(filter.strip_suffix("/#"));
+    }
+    WantedKeys::new(names)
+}
+
 impl Hub {
+    /// Has the messages indexed that arrive while a session is away, so that its return does not read those of others.
+    pub fn prepare_return(&self, subscriptions: &[Subscription], positions: &[(PartitionId, Position)]) {
+        let (state, is_recent) = (&mut *self.state.lock(), |at: &Instant| at.elapsed() < INDEX_AGAIN_AFTER);
+        for (partition, position) in positions {
+            if !state.indexed.get(partition).is_some_and(is_recent)
+                && let Some((topic, _)) = state.feeds.get(partition)
+                && let names @ Some(_) = wanted_names(subscriptions)
+            {
+                state.indexed.retain(|_, at| is_recent(at));
+                state.indexed.insert(*partition, Instant::now());
+                let mut reader = Follower::new(self.services.protocol.clone(), Duration::ZERO, names);
+                reader.seek(topic, partition.1, *position);
+                self.services.cluster.spawn(Box::pin(async move { drop(timeout(TURN, reader.next()).await) }));
+            }
+        }
+    }
     /// Starts one fetch if the session is behind. The connection calls this whenever its outbox is empty.
     pub fn refill(self: &Arc<Self>, subscriber: &Arc<Subscriber>) {
         let mut outbox = subscriber.outbox.lock();
@@ -41,24 +71,34 @@ impl Hub {
     async fn read_backlog(&self, subscriber: &Subscriber, partition: PartitionId, from: Position) {
         let _turn = self.backlog_reads.acquire().await;
         let Some((topic, _)) = self.state.lock().feeds.get(&partition).cloned() else { return };
-        let (mut reader, mut expected) = (self.reader(Duration::ZERO), from);
+        let (names, additions) = {
+            // A session that has fallen behind while it was connected wants much of what there is.
+            let mut outbox = subscriber.outbox.lock();
+            let was_away = outbox.own_position(partition).is_some_and(|own| from.offset < own.connected_at);
+            (wanted_names(&outbox.subscriptions).filter(|_| was_away), outbox.additions)
+        };
+        let additions = names.is_some().then_some(additions);
+        let (mut reader, mut expected) = (Follower::new(self.services.protocol.clone(), Duration::ZERO, names), from);
         reader.seek(&topic, partition.1, from);
         (self.services.metrics.backlog_reads)(1);
-        let Ok(event) = timeout(TURN, reader.next().boxed()).await else { return };
+        let Ok(event) = timeout(TURN, reader.next()).await else { return };
         // QoS 0 promises nothing to a session that was away.
         if subscriber.outbox.lock().subscriptions.iter().any(|one| one.options.qos() > 0) {
-            self.report_deleted(&event, format_args!("the client {:?}", subscriber.identity.client_id));
+            reader.report_deleted(&event, format_args!("the client {:?}", subscriber.identity.client_id));
         }
-        let mut sink = |read, position: Position, record: Option<&Record>| {
+        let mut sink = |read, position: Position, record: Option<&GuardedRecord<'_>>| {
             let mut outbox = subscriber.outbox.lock();
-            let own = outbox.own_position(partition).filter(|own| read == partition && own.position == expected);
+            let is_complete = additions.is_none_or(|then| then == outbox.additions);
+            let own = outbox
+                .own_position(partition)
+                .filter(|own| is_complete && read == partition && own.position == expected);
             let Some(connected_at) = own.map(|own| own.connected_at) else { return false };
             if position.offset < expected.offset {
                 outbox.truncate(partition, position);
             }
             let is_wanted = |name| outbox.subscriptions.iter().any(|one| name::matches(&one.filter, name));
-            let queued = record.filter(|record| message::name_of(record).is_some_and(is_wanted));
-            let queued = queued.and_then(|record| self.queued(&topic, partition, position, record));
+            let queued = record.filter(|guarded| message::name_of(&guarded.record).is_some_and(is_wanted));
+            let queued = queued.and_then(|record| self.queued(partition, position, record));
             let queued = queued.filter(|queued| {
                 outbox
                     .terms(&subscriber.identity, queued)
@@ -71,7 +111,7 @@ impl Hub {
             }
             is_taken
         };
-        self.read(&mut reader, &event, &mut sink).await;
+        reader.read(&event, &mut sink).await;
     }
 
     /// Lets the feed serve a session that has reached it. Otherwise this returns the session's position.

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemark_client::Record;
-use tidemark_server_gateway::Reservation;
-use tokio::sync::mpsc;
+use tidemark_server_gateway::{Guarded, GuardedRecord, Lease, Reservation};
 
 use crate::{
     message::{self, Message},
@@ -14,19 +12,33 @@ use crate::{
 
 /// A message that all its subscribers share.
 pub(crate) struct Entry {
+    /// Its own payload is empty.
     pub message: Message,
+    pub payload: Guarded,
     pub target: Target,
     pub(super) memory: Reservation,
 }
 
 impl Entry {
-    pub fn of_retained(rules: &Rules, message: Message) -> Option<Self> {
-        Some(Self { target: rules.target(&message.content.name).ok()?, message, memory: Reservation::default() })
+    pub fn of_retained(rules: &Rules, mut message: Message) -> Option<Self> {
+        let target = rules.target(&message.content.name).ok()?;
+        let payload = Guarded::new(&target.topic, std::mem::take(&mut message.content.payload));
+        Some(Self { target, message, payload, memory: Reservation::default() })
+    }
+
+    /// The approximate memory that the entry takes.
+    pub fn size(&self) -> usize {
+        self.message.size() + self.payload.size()
+    }
+
+    pub fn wire_size(&self) -> usize {
+        self.message.wire_size() + self.payload.size()
     }
 
     /// The rules must map the record's name to its topic, or must have done so when it was written. Otherwise the writers
     /// of one topic could publish under the names of another.
-    pub fn of_record(services: &Services, rules: &Rules, (topic, index): (&str, i32), record: &Record) -> Option<Self> {
+    pub fn of_record(services: &Services, rules: &Rules, guarded: &GuardedRecord<'_>) -> Option<Self> {
+        let &GuardedRecord { topic, partition: index, ref record, .. } = guarded;
         let name = message::name_of(record)?;
         let place = || Some(((services.cluster.broker.topic(topic)?.id, index), record.offset, record.timestamp_ms));
         // The rules of a tenant's devices never change.
@@ -36,7 +48,12 @@ impl Entry {
         };
         let target =
             target.unwrap_or_else(|| Target { topic: topic.to_owned(), is_confined: true, ..Target::default() });
-        Some(Self { message: Message::of_record(name, record), target, memory: Reservation::default() })
+        Some(Self {
+            message: Message::of_record(name, record),
+            payload: guarded.value(),
+            target,
+            memory: Reservation::default(),
+        })
     }
 }
 
@@ -79,25 +96,5 @@ impl Delivery {
             }
             None => Source::Retained(message.content.name.clone()),
         }
-    }
-}
-
-/// A record that a share group has locked for one session. It returns to the group unless it is finished.
-pub(crate) struct Lease {
-    pub(super) number: u64,
-    pub(super) is_finished: bool,
-    pub(super) ended: mpsc::UnboundedSender<(u64, bool)>,
-}
-
-impl Lease {
-    pub fn finish(mut self) {
-        self.is_finished = true;
-    }
-}
-
-impl Drop for Lease {
-    fn drop(&mut self) {
-        // A worker that has stopped has given its records back.
-        let _ = self.ended.send((self.number, self.is_finished));
     }
 }

@@ -6,10 +6,13 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
-use tidemark_client::{Position, Record, admin::OffsetSpec};
-use tidemark_server_gateway::MemoryBudget;
+use tidemark_client::{Position, admin::OffsetSpec};
+use tidemark_server_gateway::{GuardedRecord, MemoryBudget};
 use tidemark_system::Mutex;
-use tokio::sync::{Notify, Semaphore};
+use tokio::{
+    sync::{Notify, Semaphore},
+    time::Instant,
+};
 
 use super::{Entry, Subscriber, Subscription, index::Index, outbox::Queued};
 use crate::{
@@ -45,6 +48,8 @@ pub(super) struct State {
     /// A feed was added or removed since the reader was given their positions.
     pub is_reader_stale: bool,
     pub offers: u64,
+    /// When each partition's leader was asked to index its keys.
+    pub indexed: BTreeMap<PartitionId, Instant>,
 }
 
 /// The topic's name and a position for each partition.
@@ -142,6 +147,7 @@ impl Hub {
         {
             outbox.add_barrier(starts.clone(), &state.feeds);
         }
+        outbox.additions = outbox.additions.wrapping_add(u32::from(!subscriptions.is_empty()));
         outbox.subscriptions.reserve_exact(subscriptions.len());
         outbox.subscriptions.extend(subscriptions.into_iter().map(|one| Subscription { starts: ahead.clone(), ..one }));
         starts
@@ -179,14 +185,14 @@ impl Hub {
 
     pub(super) fn queued(
         &self,
-        topic: &str,
         partition: PartitionId,
         position: Position,
-        record: &Record,
+        record: &GuardedRecord<'_>,
     ) -> Option<Arc<Queued>> {
-        let mut entry = Entry::of_record(&self.services, &self.services.config.rules, (topic, partition.1), record)?;
+        let mut entry = Entry::of_record(&self.services, &self.services.config.rules, record)?;
+        let size = entry.size();
         // Without memory, each outbox still takes a few messages, so that no subscriber can stop the others.
-        let _ = entry.memory.resize(&self.memory, entry.message.size());
+        let _ = entry.memory.resize(&self.memory, size);
         Some(Arc::new(Queued { entry: Arc::new(entry), partition, position }))
     }
 }

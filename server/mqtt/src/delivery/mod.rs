@@ -2,7 +2,7 @@
 //!
 //! `feed` reads each subscribed partition once, and `hub` offers each record to the outboxes that `index` finds. A
 //! session whose `outbox` is full, or that returns after a pause, reads its `backlog` alone until it has caught up.
-//! `shared` serves shared subscriptions from share groups, with one `worker` for each topic.
+//! `shared` serves shared subscriptions from share groups, with one of the gateway's workers for each topic.
 
 mod backlog;
 mod entry;
@@ -12,9 +12,8 @@ mod index;
 mod outbox;
 mod resume;
 mod shared;
-mod worker;
 
-pub(crate) use entry::{Delivery, Entry, Lease, Source, Terms};
+pub(crate) use entry::{Delivery, Entry, Source, Terms};
 pub(crate) use hub::Hub;
 pub(crate) use outbox::{Subscriber, Subscription};
 pub(crate) use shared::SharedSubscriptions;

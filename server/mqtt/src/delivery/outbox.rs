@@ -79,6 +79,8 @@ pub(crate) struct Subscriber {
 #[derive(Default)]
 pub(crate) struct Outbox {
     pub subscriptions: Vec<Subscription>,
+    /// How often filters were added, for which a read of the backlog has not asked.
+    pub(super) additions: u32,
     pub(super) queue: VecDeque<Arc<Queued>>,
     bytes: usize,
     pub(super) own_positions: Vec<OwnPosition>,
@@ -164,7 +166,7 @@ impl Outbox {
         let has_room = self.bytes < if is_scarce { SCARCE_QUEUE_BYTES_MAX } else { QUEUE_BYTES_MAX }
             && !self.is_held(queued.partition, queued.position.offset);
         if has_room {
-            self.bytes += queued.entry.message.size();
+            self.bytes += queued.entry.size();
             self.queue.push_back(queued.clone());
         }
         has_room
@@ -240,7 +242,7 @@ impl Subscriber {
             outbox.queue.shrink_to(4);
             return None;
         };
-        outbox.bytes -= queued.entry.message.size();
+        outbox.bytes -= queued.entry.size();
         let place = Some((queued.partition.1, queued.position.offset));
         Some(outbox.terms(identity, &queued).map(|terms| Delivery {
             entry: queued.entry.clone(),

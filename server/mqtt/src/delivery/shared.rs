@@ -4,15 +4,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures_util::FutureExt;
-use tidemark_client::{admin::OffsetSpec, queue::Queue};
+use tidemark_client::admin::OffsetSpec;
+use tidemark_server_gateway::{Access, Consumers, GuardedRecord, Lease, Worker};
 use tidemark_system::Mutex;
 use tokio::{sync::watch, task::JoinHandle};
 
-use super::{
-    Subscriber, Subscription,
-    worker::{Member, Worker},
-};
-use crate::{identity::Identity, name, refusal::Result, rules::Target, services::Services};
+use super::{Delivery, Entry, Subscriber, Subscription, Terms};
+use crate::{identity::Identity, name, refusal::Result, rules, rules::Target, services::Services, signal::WORK};
 
 pub(crate) struct SharedSubscriptions {
     services: Arc<Services>,
@@ -25,8 +23,51 @@ struct Group {
     task: JoinHandle<()>,
 }
 
+struct Member {
+    subscriber: Arc<Subscriber>,
+    subscription: Subscription,
+    window: usize,
+}
+
+impl AsRef<Access> for Member {
+    fn as_ref(&self) -> &Access {
+        &self.subscriber.identity
+    }
+}
+
+/// What a group wants from one topic.
+struct Share {
+    founder: Arc<Subscriber>,
+    filter: String,
+    topic: String,
+    /// The `{user}` levels that a member must be allowed to read.
+    owners: Vec<Option<String>>,
+}
+
+impl Consumers for Share {
+    type Member = Member;
+    type Message = Entry;
+
+    fn select(&self, record: &GuardedRecord<'_>) -> Option<Entry> {
+        let entry = Entry::of_record(&self.founder.identity.services, self.founder.identity.rules(), record)?;
+        (!entry.target.is_confined && name::matches(&self.filter, &entry.message.content.name)).then_some(entry)
+    }
+
+    fn window(&self, member: &Member) -> usize {
+        let may_enter = |owner: &Option<String>| member.subscriber.identity.may_enter(&self.topic, owner.as_deref());
+        if self.owners.iter().all(may_enter) { member.window } else { 0 }
+    }
+
+    fn deliver(&self, member: &Member, entry: Entry, lease: Lease) {
+        let terms = member.subscription.extend(Terms::default(), &entry.message);
+        let delivery = Delivery { entry: Arc::new(entry), terms, place: None, lease: Some(lease) };
+        member.subscriber.outbox.lock().leased.push_back(delivery);
+        member.subscriber.signal.raise(WORK);
+    }
+}
+
 /// A group that is older than a change of the rules also keeps reading its former topics.
-pub(super) fn targets(identity: &Identity, subscription: &Subscription) -> Vec<Target> {
+fn targets(identity: &Identity, subscription: &Subscription) -> Vec<Target> {
     let mut former = identity.rule_changes();
     former.retain(|change| subscription.since_ms <= change.at_ms || !change.pending.is_empty());
     identity.targets(name::shared_filter(&subscription.filter).unwrap_or_default(), &former)
@@ -46,9 +87,7 @@ impl SharedSubscriptions {
     pub async fn open(&self, subscriber: &Subscriber, wanted: &Subscription) -> Result {
         let group = &[subscriber.identity.scope(), &wanted.filter].concat();
         for topic in topics(&subscriber.identity, wanted) {
-            if subscriber.identity.may_read(&topic, None) {
-                Queue::new(self.services.cluster.client.clone(), group, &topic).open(Some(OffsetSpec::Latest)).await?;
-            }
+            subscriber.identity.open_queue(group, &topic).await?;
         }
         Ok(())
     }
@@ -94,7 +133,16 @@ async fn serve(founder: Arc<Subscriber>, mut first: Subscription, mut members: w
             members.borrow().iter().map(|member| member.subscription.since_ms).fold(first.since_ms, i64::min);
         for topic in topics(identity, &first) {
             if workers.iter().all(|(known, _)| *known != topic) {
-                let worker = Worker::new(identity, &first, &topic, members.clone());
+                let targets =
+                    targets(identity, &first).into_iter().filter(|target| rules::includes(&target.topic, &topic));
+                let share = Share {
+                    founder: founder.clone(),
+                    filter: name::shared_filter(&first.filter).unwrap_or_default().to_owned(),
+                    owners: targets.map(|target| target.owner).collect(),
+                    topic: topic.clone(),
+                };
+                let (group, from) = ([identity.scope(), &first.filter].concat(), OffsetSpec::Timestamp(first.since_ms));
+                let worker = Worker::new(services.protocol.clone(), group, topic.clone(), from, share, members.clone());
                 workers.push((topic, services.cluster.spawn(worker.run().boxed())));
             }
         }

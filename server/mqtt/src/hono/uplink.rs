@@ -8,7 +8,6 @@ use std::{
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_devices::{Cause, DeviceError, Kind, Upload};
-use tokio::time::Instant;
 
 use super::{
     DeviceConnection,
@@ -22,9 +21,6 @@ use crate::{
     },
     refusal::{Reason, Refusal, Result},
 };
-
-/// What a record counts against a quota besides its payload and its topic.
-const RECORD_BYTES: usize = 150;
 
 pub(super) struct Uncommitted {
     name: String,
@@ -50,11 +46,7 @@ impl DeviceConnection<'_> {
                 };
                 let ttl_s =
                     address.property("hono-ttl").and_then(|seconds| seconds.parse().ok()).or(expiry_s.map(u64::from));
-                let pause = devices.charge(
-                    &client,
-                    &subject.tenant,
-                    RECORD_BYTES + name.len() + properties.len() + payload.len(),
-                );
+
                 let headers = Vec::from_iter(retain.then(|| ("x-opt-retain", "true".to_owned())));
                 let upload = Upload {
                     kind,
@@ -64,7 +56,7 @@ impl DeviceConnection<'_> {
                     ttl_s,
                     headers,
                 };
-                Ok((devices.send(&client, &subject, upload).await?, pause))
+                devices.upload(&client, &subject, upload).await
             });
             // The earlier messages may hold the memory that this one waits for.
             poll_fn(|context| {
@@ -74,8 +66,8 @@ impl DeviceConnection<'_> {
             .await?
         };
         let has_failed = sent.is_err();
-        let (commit, pause) = sent.unwrap_or_else(|error| (async { Err(error) }.boxed(), Default::default()));
-        self.paused_until = (!pause.is_zero()).then(|| Instant::now() + pause);
+        let (commit, paused_until) = sent.unwrap_or_else(|error| (async { Err(error) }.boxed(), None));
+        self.paused_until = paused_until;
         self.uncommitted.push_back(Uncommitted { name, id, qos, commit });
         if has_failed { poll_fn(|context| self.poll_commits(context)).await } else { Ok(()) }
     }

@@ -13,9 +13,8 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use tidemark_client::{ProducerRecord, StampedRecord};
-use tidemark_record::dedup::{Gaps, Sequence, Stamp, Verdict};
-use tidemark_server_gateway::digest;
+use tidemark_record::dedup::{Sequence, Verdict};
+use tidemark_server_gateway::{Admitted, digest};
 use tidemark_system::Mutex;
 use tokio::{
     sync::oneshot,
@@ -24,14 +23,14 @@ use tokio::{
 
 use super::store::{CONTENDED, SessionStore, TAKEN_OVER_ELSEWHERE};
 use crate::{
-    refusal::{Reason, Refusal, Result},
+    refusal::{Reason, Result},
     services::PATIENCE,
 };
 
 /// The most records in one round of requests.
 const RECORDS_MAX: usize = 2000;
 
-type Queued = (ProducerRecord, oneshot::Sender<Result<i64>>);
+type Queued = (Admitted, oneshot::Sender<Result<i64>>);
 
 /// The records of one claim. A task sends them in order, with one batch for each partition at a time.
 pub(crate) struct FencedWrites {
@@ -58,7 +57,7 @@ impl FencedWrites {
     }
 
     /// Queues a record that names its partition. The result resolves to its offset.
-    pub fn queue(self: &Arc<Self>, record: ProducerRecord) -> impl Future<Output = Result<i64>> + use<> {
+    pub fn queue(self: &Arc<Self>, record: Admitted) -> impl Future<Output = Result<i64>> + use<> {
         let ((sender, written), mut queue) = (oneshot::channel(), self.queue.lock());
         if queue.is_none() {
             self.store.services.cluster.spawn(Box::pin(self.clone().run()));
@@ -71,18 +70,16 @@ impl FencedWrites {
         let (mut queue, mut batches) = (self.queue.lock(), BTreeMap::<_, Vec<_>>::new());
         queue.take_if(|queue| queue.is_empty());
         let queue = queue.as_mut()?;
-        for (mut record, sender) in queue.drain(..queue.len().min(RECORDS_MAX)) {
-            batches
-                .entry((std::mem::take(&mut record.topic), record.partition.unwrap_or(0)))
-                .or_default()
-                .push((record, sender));
+        for (record, sender) in queue.drain(..queue.len().min(RECORDS_MAX)) {
+            let (topic, partition) = record.place();
+            batches.entry((topic.to_owned(), partition)).or_default().push((record, sender));
         }
         Some(batches)
     }
 
     async fn run(self: Arc<Self>) {
         while let Some(batches) = self.next_batches() {
-            let sent = join_all(batches.into_iter().map(|(place, batch)| self.send(place, batch))).await;
+            let sent = join_all(batches.into_values().map(|batch| self.send(batch))).await;
             if sent.contains(&false) {
                 return *self.queue.lock() = None;
             }
@@ -90,11 +87,11 @@ impl FencedWrites {
     }
 
     /// Returns false if later records must not follow.
-    async fn send(&self, (topic, partition): (String, i32), mut batch: Vec<Queued>) -> bool {
+    async fn send(&self, mut batch: Vec<Queued>) -> bool {
         let mut count = batch.len();
         while !batch.is_empty() {
             count = count.min(batch.len());
-            match self.append(&topic, partition, &batch[..count]).await {
+            match self.append(&batch[..count]).await {
                 Ok(offsets) => {
                     batch.drain(..count).zip(offsets).for_each(|((_, sender), offset)| drop(sender.send(Ok(offset))))
                 }
@@ -112,23 +109,14 @@ impl FencedWrites {
         true
     }
 
-    async fn append(&self, topic: &str, partition: i32, batch: &[Queued]) -> Result<Vec<i64>> {
+    async fn append(&self, batch: &[Queued]) -> Result<Vec<i64>> {
         let (services, id, began) = (&self.store.services, digest(&[b"mqtt/", self.key.as_bytes()]), Instant::now());
         while began.elapsed() < PATIENCE {
-            let (epoch, first) =
+            let (epoch, number) =
                 (self.epoch.load(Ordering::Relaxed), self.number.fetch_add(batch.len() as i64, Ordering::Relaxed));
-            let stamp = |number| Stamp {
-                id,
-                fingerprint: 0,
-                sent_ms: services.cluster.now_ms(),
-                sequence: Some(Sequence { epoch, number, resume_at: 0 }),
-            };
-            let records: Vec<_> = (first..)
-                .zip(batch)
-                .map(|(number, (record, _))| StampedRecord { record: record.clone(), stamp: stamp(number) })
-                .collect();
+            let records: Vec<_> = batch.iter().map(|(record, _)| record).collect();
             let verdicts =
-                services.fenced_writer.append(topic, partition, &records, Gaps::Allow).await.map_err(Refusal::from)?;
+                services.cluster.append_fenced(&records, id, Sequence { epoch, number, resume_at: 0 }).await?;
             match verdicts.first() {
                 Some(Verdict::InProgress) => sleep(Duration::from_millis(5)).await,
                 Some(&Verdict::StaleEpoch(higher)) => {

@@ -5,16 +5,16 @@
 //! partition's leader refuses the records of all earlier owners. The state that the broker reads next is therefore final.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
 use bytes::Bytes;
-use tidemark_client::{ProducerRecord, Rows, StampedRecord, wire::own_topics::MQTT_SESSIONS};
+use tidemark_client::{Rows, wire::own_topics::MQTT_SESSIONS};
 use tidemark_record::{
     FieldReader,
-    dedup::{Sequence, Stamp, Verdict},
+    dedup::{Sequence, Verdict},
 };
 use tidemark_server_gateway::{StateTable, digest, rows_under};
 use tidemark_system::Mutex;
@@ -68,6 +68,10 @@ struct Local {
     slots: Mutex<BTreeMap<Arc<str>, Slot>>,
     owners_changed: Notify,
     wills: RetainedWills,
+    /// When each closed session's will is due, or else when it expires.
+    deadlines: Mutex<BTreeSet<(i64, Arc<str>)>>,
+    /// The sessions that may have an owner without a connection.
+    unchecked: Mutex<BTreeSet<Arc<str>>>,
 }
 
 /// The exclusive use of a session on this broker, and with an epoch also in the cluster.
@@ -110,9 +114,14 @@ impl Local {
         let slots = self.slots.lock();
         if let Some(key) = key.strip_prefix(OWNER) {
             slots.get(key).into_iter().for_each(|(signal, _)| signal.raise(OWNER_CHANGED));
+            self.unchecked.lock().extend(new.map(|_| key.into()));
             self.owners_changed.notify_one();
         } else if let Some(key) = key.strip_prefix(STATE) {
             self.wills.observe(key, old, new);
+            let deadline = |row| lifetime(row).and_then(|own| Some((own.due_ms(own.closed_ms?), key.into())));
+            let mut deadlines = self.deadlines.lock();
+            old.and_then(deadline).inspect(|old| _ = deadlines.remove(old));
+            deadlines.extend(new.and_then(deadline));
             if old.is_none() || !slots.contains_key(key) {
                 self.owners_changed.notify_one();
             }
@@ -230,20 +239,20 @@ impl SessionStore {
     }
 
     /// Returns the sessions whose owner is gone, whose will is due or that have expired, and when the next will be.
-    pub fn due(&self, now_ms: i64) -> (Vec<Arc<str>>, i64) {
-        let (rows, mut due, mut next_ms) = (self.table.rows(), Vec::new(), i64::MAX);
-        for (key, row) in &*rows {
-            let closed =
-                || lifetime(row).filter(|own| own.closed_ms.is_some()).map_or(i64::MAX, |own| own.due_ms(now_ms));
-            let (key, due_ms) =
-                key.strip_prefix(OWNER).map_or_else(|| (key.trim_start_matches(STATE), closed()), |key| (key, now_ms));
-            if due_ms > now_ms {
-                next_ms = next_ms.min(due_ms);
-            } else if !self.local.slots.lock().contains_key(key) && self.due_ms(&rows, key, now_ms, None) <= now_ms {
-                due.push(key.into());
-            }
-        }
-        (due, next_ms)
+    /// Only `checks_all_owners` finds the sessions of a broker that has failed.
+    pub fn due(&self, now_ms: i64, checks_all_owners: bool) -> (Vec<Arc<str>>, i64) {
+        let rows = self.table.rows();
+        let mut due = std::mem::take(&mut *self.local.unchecked.lock());
+        due.extend(rows_under(&rows, OWNER).take_while(|_| checks_all_owners).map(|(key, _)| key.into()));
+        let next_ms = {
+            let (deadlines, later) = (self.local.deadlines.lock(), (now_ms.saturating_add(1), Arc::default()));
+            due.extend(deadlines.range(..&later).map(|(_, key)| key.clone()));
+            deadlines.range(later..).next().map_or(i64::MAX, |(due_ms, _)| *due_ms)
+        };
+        due.retain(|key| !self.local.slots.lock().contains_key(key) && self.due_ms(&rows, key, now_ms, None) <= now_ms);
+        // Closing them may fail.
+        self.local.unchecked.lock().extend(due.iter().cloned());
+        (Vec::from_iter(due), next_ms)
     }
 
     /// Claims a session that is due, unless anybody else has claimed it since it was read. `failed` is a broker that
@@ -392,22 +401,10 @@ impl Claim {
     }
 
     async fn append(&mut self, epoch: i64, rows: Vec<(&str, Option<Bytes>)>) -> Result<Verdict> {
-        let (cluster, id, mut records) = (&self.store.services.cluster, digest(&[self.key.as_bytes()]), Vec::new());
-        for (kind, value) in rows {
-            let sequence = Some(Sequence { epoch, number: self.next_number, resume_at: 0 });
-            let stamp = Stamp {
-                id,
-                fingerprint: cluster.client.environment().random().u64() as u32,
-                sent_ms: cluster.now_ms(),
-                sequence,
-            };
-            records.push(StampedRecord {
-                record: ProducerRecord { value, ..ProducerRecord::default().key([kind, &self.key].concat()) },
-                stamp,
-            });
-            self.next_number += 1;
-        }
-        Ok(cluster.append_stamped(TOPIC, 0, &records).await?.first().copied().unwrap_or(Verdict::Aborted))
+        let first = Sequence { epoch, number: self.next_number, resume_at: 0 };
+        self.next_number += rows.len() as i64;
+        let rows = rows.into_iter().map(|(kind, value)| ([kind, &self.key].concat(), value)).collect();
+        Ok(self.store.table.claim(digest(&[self.key.as_bytes()]), Some(first), rows).await?)
     }
 
     async fn write(&mut self, session: Option<&Session>, releases: bool) -> Result {
@@ -445,7 +442,8 @@ impl Drop for Claim {
             slots.remove(&self.key);
         }
         // The owner's row remains if the last write has failed.
-        if self.next_number > 0 {
+        if self.next_number > 0 || self.store.exists() {
+            self.store.local.unchecked.lock().insert(self.key.clone());
             self.store.local.owners_changed.notify_one();
         }
     }

@@ -47,7 +47,7 @@ async fn add(context: &RequestContext, request: AlterRouteRequest) -> Result<(),
         starts: starts.into_iter().map(|start| start.offset).collect(),
         principal: connection.principal.as_str().to_owned(),
         address: connection.peer.to_string(),
-        has_password: controller.image().users().contains_key(connection.principal.name()),
+        has_password: controller.image().user_entries().contains_key(connection.principal.name()),
         ..Route::default()
     };
     for (operation, topic) in permissions_of(&route) {

@@ -42,10 +42,10 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeUserScra
     }
     let image = context.broker.controller.image();
     if times.is_empty() {
-        times.extend(image.users().keys().map(|user| (text(user), 1)));
+        times.extend(image.user_entries().keys().map(|user| (text(user), 1)));
     }
     let results = times.into_iter().map(|(user, times)| {
-        if let (1, Some(credentials)) = (times, image.users().get(user.as_str())) {
+        if let (1, Some(credentials)) = (times, image.user_entries().get(user.as_str())) {
             let infos = credentials.iter().map(|(mechanism, credential)| {
                 CredentialInfo::default().with_mechanism(mechanism.code()).with_iterations(credential.iterations as i32)
             });

@@ -1,7 +1,6 @@
 //! A JSON Web Token (RFC 7519) and the checks of its claims.
 
-use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
-use serde_json::Value;
+use tidemark_tls::Jwt;
 
 use super::KeySet;
 use crate::auth::{Login, LoginError};
@@ -24,32 +23,24 @@ pub struct ClaimRules {
 }
 
 /// A token that has not been verified yet. It is a secret, so it does not implement `Debug`.
-pub struct Token<'a> {
-    header: Value,
-    payload: &'a str,
-    signed_text: &'a str,
-    signature: Vec<u8>,
-}
+pub struct Token<'a>(Jwt<'a>);
 
 impl<'a> Token<'a> {
-    /// Splits a token into its parts and parses the header.
+    /// Splits a token into its parts .
     ///
     /// # Errors
     /// The token is malformed or has no signature.
     pub fn parse(text: &'a str) -> Result<Self, LoginError> {
-        let (signed_text, signature) =
-            text.rsplit_once('.').filter(|_| text.len() <= TOKEN_BYTES_MAX).ok_or(MALFORMED)?;
-        let (header, payload) = signed_text.split_once('.').ok_or(MALFORMED)?;
-        let token = Self { header: decode_json(header)?, payload, signed_text, signature: decode(signature)? };
-        require(!token.signature.is_empty(), "is not signed")?;
-        require(token.header.get("crit").is_none(), "requires an unsupported extension")?;
+        let token = Self(Jwt::parse(text, TOKEN_BYTES_MAX).ok_or(MALFORMED)?);
+        require(!token.0.signature.is_empty(), "is not signed")?;
+        require(token.0.header.get("crit").is_none(), "requires an unsupported extension")?;
         require(token.key_id().is_none_or(|id| id.len() <= KEY_ID_BYTES_MAX), "has a key id that is too long")?;
         Ok(token)
     }
 
     /// Returns the id of the signing key, if the header names one.
     pub fn key_id(&self) -> Option<&str> {
-        self.header["kid"].as_str()
+        self.0.header["kid"].as_str()
     }
 
     /// Verifies the signature and then the claims.
@@ -57,17 +48,17 @@ impl<'a> Token<'a> {
     /// # Errors
     /// The first check that fails.
     pub fn verify(&self, keys: &KeySet, rules: &ClaimRules, now_ms: i64) -> Result<Login, LoginError> {
-        let algorithm = self.header["alg"].as_str().ok_or(MALFORMED)?;
+        let algorithm = self.0.header["alg"].as_str().ok_or(MALFORMED)?;
         require(keys.contains(self.key_id()), "is signed with an unknown key")?;
-        let is_authentic = keys.verifies(self.key_id(), algorithm, self.signed_text.as_bytes(), &self.signature);
+        let is_authentic = keys.verifies(self.key_id(), algorithm, self.0.signed, &self.0.signature);
         require(is_authentic, "has an invalid signature or an unsupported algorithm")?;
-        rules.check(&decode_json(self.payload)?, now_ms)
+        rules.check(&self.0, now_ms)
     }
 }
 
 impl ClaimRules {
-    fn check(&self, claims: &Value, now_ms: i64) -> Result<Login, LoginError> {
-        let time_ms = |name: &str| claims[name].as_f64().map(|seconds| (seconds * 1000.0) as i64);
+    fn check(&self, token: &Jwt<'_>, now_ms: i64) -> Result<Login, LoginError> {
+        let (claims, time_ms) = (&token.claims, |name| token.time_ms(name));
         let has_passed = |name| time_ms(name).is_some_and(|ms| ms <= now_ms.saturating_add(self.clock_skew_ms));
         let expires_ms = time_ms("exp").ok_or(LoginError::Token("has no `exp` claim"))?;
         // A token that is valid only thanks to the tolerance gets a session until the tolerance ends.
@@ -75,9 +66,7 @@ impl ClaimRules {
         require(expires_ms > now_ms, "has expired")?;
         require(has_passed("iat"), "has no `iat` claim in the past")?;
         require(claims.get("nbf").is_none() || has_passed("nbf"), "is not valid yet")?;
-        let audiences = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
-        let is_expected = |audience: &Value| self.audiences.iter().any(|expected| audience == expected);
-        require(audiences.iter().any(is_expected), "is for another audience")?;
+        require(self.audiences.iter().any(|audience| token.is_for(audience)), "is for another audience")?;
         require(self.issuer.as_ref().is_none_or(|issuer| claims["iss"] == *issuer), "is from another issuer")?;
         let user = claims[&self.subject_claim].as_str().ok_or(LoginError::Token("has no claim with the user name"))?;
         Login::new(user, Some(expires_ms))
@@ -86,12 +75,4 @@ impl ClaimRules {
 
 fn require(condition: bool, problem: &'static str) -> Result<(), LoginError> {
     if condition { Ok(()) } else { Err(LoginError::Token(problem)) }
-}
-
-fn decode(part: &str) -> Result<Vec<u8>, LoginError> {
-    BASE64_URL_SAFE_NO_PAD.decode(part).map_err(|_| MALFORMED)
-}
-
-fn decode_json(part: &str) -> Result<Value, LoginError> {
-    serde_json::from_slice(&decode(part)?).map_err(|_| MALFORMED)
 }

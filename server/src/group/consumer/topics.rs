@@ -1,10 +1,10 @@
 //! The topic metadata that assignments depend on: names, ids and partition counts.
 
-use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::metadata::Image;
+use crate::metadata::{Image, Topic};
 
 /// A topic that can be assigned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,27 +19,18 @@ pub struct KnownTopic {
 #[derive(Debug, Clone, Default)]
 pub struct Topics {
     version: u64,
-    by_name: BTreeMap<String, KnownTopic>,
-    names: HashMap<Uuid, String>,
+    image: Image,
+}
+
+fn known(topic: &Arc<Topic>) -> KnownTopic {
+    KnownTopic { id: topic.id, partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX) }
 }
 
 impl Topics {
-    /// The topics of a newer image, or `None` if nothing relevant to assignments has changed.
-    pub fn renewed(&self, image: &Image) -> Option<Self> {
-        let known = |topic: &crate::metadata::Topic| {
-            let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-            (topic.name.clone(), KnownTopic { id: topic.id, partitions })
-        };
-        let is_same = |topic: &crate::metadata::Topic| {
-            let same = |known: &KnownTopic| known.id == topic.id && known.partitions as usize == topic.partitions.len();
-            self.by_name.get(&topic.name).is_some_and(same)
-        };
-        if image.topics().len() == self.by_name.len() && image.topics().all(|topic| is_same(topic)) {
-            return None;
-        }
-        let by_name: BTreeMap<_, _> = image.topics().map(|topic| known(topic)).collect();
-        let names = by_name.iter().map(|(name, topic)| (topic.id, name.clone())).collect();
-        Some(Self { version: self.version + 1, by_name, names })
+    /// The topics of a newer image. They keep the version if nothing relevant to assignments has changed.
+    pub fn renewed(&self, image: &Image) -> Self {
+        let differs = image.topic_changes(&self.image).iter().any(|(old, new)| old.map(known) != new.map(known));
+        Self { version: self.version + u64::from(differs), image: image.clone() }
     }
 
     /// A counter that increases with each change. It is 0 before any metadata is known.
@@ -49,16 +40,16 @@ impl Topics {
 
     /// Looks up a topic by name.
     pub fn get(&self, name: &str) -> Option<KnownTopic> {
-        self.by_name.get(name).copied()
+        self.image.topic(name).map(known)
     }
 
     /// A topic's name.
     pub fn name_of(&self, id: Uuid) -> Option<&str> {
-        self.names.get(&id).map(String::as_str)
+        self.image.topic_by_id(id).map(|topic| topic.name.as_str())
     }
 
     /// The topic names in sorted order.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.by_name.keys().map(String::as_str)
+        self.image.topics().map(|topic| topic.name.as_str())
     }
 }

@@ -53,14 +53,14 @@ impl Image {
                 value: Some(value.clone()),
             }));
         }
-        for (owner, configs) in &self.owner_configs {
+        for (owner, configs) in self.owner_configs() {
             records.extend(configs.iter().map(|(key, value)| MetadataRecord::OwnerConfig {
                 owner: owner.clone(),
                 key: key.clone(),
                 value: Some(value.clone()),
             }));
         }
-        for (entity, quotas) in &self.client_quotas {
+        for (entity, quotas) in self.quota_entries() {
             records.extend(quotas.iter().map(|(key, value)| MetadataRecord::ClientQuota {
                 entity: entity.clone(),
                 key: key.clone(),
@@ -81,7 +81,7 @@ impl Image {
         );
         records.extend(self.routes.iter().map(route_record).chain(self.namespaces.iter().map(namespace_record)));
         records.extend(self.security.to_records().map(MetadataRecord::Security));
-        self.topics.values().for_each(|topic| topic_records(topic, &mut records));
+        self.topics().for_each(|topic| topic_records(topic, &mut records));
         records.extend(self.losses.all().cloned().map(MetadataRecord::Loss));
         records.extend((self.restore != Default::default()).then_some(MetadataRecord::Restore(self.restore)));
         if self.next_producer_id > 0 {

@@ -71,7 +71,7 @@ fn topics_collide_by_their_metric_names() {
     assert_eq!(image.topic_colliding("a_b.c").map(|topic| topic.id), Some(other), "the other is still there");
     image.apply(&MetadataRecord::DeleteTopic { topic_id: other });
     assert!(image.topic_colliding("a_b.c").is_none());
-    assert!(image.metric_names.is_empty());
+    assert!(image.topics.metric_names.is_empty());
 }
 
 #[test]
@@ -158,5 +158,44 @@ proptest! {
         // In the log, a snapshot follows the records that it replaces.
         std::iter::once(MetadataRecord::Snapshot).chain(image.to_records()).for_each(|record| again.apply(&record));
         prop_assert_eq!(again, image);
+    }
+}
+
+#[test]
+fn the_changes_and_the_counts_of_topics_equal_a_comparison_of_all() {
+    let (random, mut images) = (tidemark_system::Random::seeded(1), vec![Image::default()]);
+    let any = |images: &[Image], last: u64| {
+        images[images.len() - 1 - random.below(last.min(images.len() as u64)) as usize].clone()
+    };
+    for _ in 0..300 {
+        // Some images branch off, as the controller's plans do.
+        let mut new = any(&images, 2);
+        for _ in 0..random.below(40) {
+            let (topic_id, partition) = (Uuid::from_u128(random.below(30).into()), random.below(2) as i32);
+            let replicas = first_replicas(&[1, 2, 3][random.below(3) as usize..]);
+            new.apply(&match random.below(8) {
+                0 => MetadataRecord::DeleteTopic { topic_id },
+                1..=3 => MetadataRecord::CreateTopic { topic_id, name: format!("t.{}", random.below(40)) },
+                4 | 5 => MetadataRecord::CreatePartition { topic_id, partition, replicas },
+                6 => MetadataRecord::PartitionReplicas { topic_id, partition, replicas, last_incarnation: 0 },
+                _ => MetadataRecord::PartitionTarget {
+                    topic_id,
+                    partition,
+                    target: (partition == 0).then_some(replicas),
+                },
+            });
+        }
+        for old in [any(&images, 3), any(&images, 300)] {
+            let changes = new.topic_changes(&old);
+            for pair in (0..30).map(Uuid::from_u128).map(|id| (old.topic_by_id(id), new.topic_by_id(id))) {
+                assert!(pair.0 == pair.1 || changes.contains(&pair));
+            }
+        }
+        let partitions = || new.topics().flat_map(|topic| &topic.partitions);
+        assert_eq!(new.replicas_on(2), partitions().filter(|info| info.broker_ids().contains(&2)).count());
+        assert_eq!(new.members_on(3), partitions().filter(|info| info.wanted().len() > 1).count());
+        assert_eq!(new.has_targets(), partitions().any(|info| info.target.is_some()));
+        assert!(new.clone().topic_changes(&new).is_empty());
+        images.push(new);
     }
 }

@@ -112,7 +112,7 @@ enum Change {
 /// cannot elect a leader with their current members.
 fn wanted(image: &Image, partitions: &Partitions) -> Vec<(Key, Change)> {
     let mut wanted = Vec::new();
-    for topic in image.topics() {
+    for topic in image.topics().take_while(|_| image.has_targets()) {
         for (index, info) in (0..).zip(&topic.partitions) {
             let Some(target) = &info.target else { continue };
             let Some(partition) = partitions.get(topic.id, index) else { continue };

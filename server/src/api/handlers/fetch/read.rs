@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kafka_protocol::{error::ResponseError, messages::FetchRequest};
+use tidemark_wire::wanted_keys::{self, WantedKeys};
 
 use super::{
     envelope::{NODE_ENDPOINTS_SINCE, PartitionResult},
@@ -17,7 +18,7 @@ use crate::{
     },
     metadata::{Image, Operation},
     os::cached::when_cached,
-    partition::{FetchParams, FetchedRecords, Partition},
+    partition::{FetchParams, FetchedRecords, Partition, RecordSlice, by_keys::KeySearch},
 };
 
 /// The first version in which consumers may read from a follower (KIP-392).
@@ -26,9 +27,11 @@ pub(super) const FOLLOWERS_SINCE: i16 = 11;
 pub(in crate::api) const RESPONSE_BYTES_MAX: i32 = 57_671_680;
 /// The offset in a response with an error.
 const NO_OFFSET: i64 = -1;
+/// The feature level from which a log's directory may have an index of keys. An earlier release would never delete it.
+const KEY_INDEX_LEVEL: i16 = 2;
 
 /// The limits of a whole request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Limits {
     /// The fetch waits while it has fewer bytes.
     pub(super) min_bytes: usize,
@@ -37,6 +40,7 @@ pub(super) struct Limits {
     /// Whether reading stops at the last stable offset.
     pub(super) read_committed: bool,
     follower_may_serve: bool,
+    keys: Option<WantedKeys>,
 }
 
 impl Limits {
@@ -44,7 +48,8 @@ impl Limits {
         let max_bytes = request.max_bytes.min(RESPONSE_BYTES_MAX);
         let min_bytes = usize::try_from(request.min_bytes.min(max_bytes)).unwrap_or(0);
         let (read_committed, follower_may_serve) = (request.isolation_level == 1, version >= FOLLOWERS_SINCE);
-        Self { min_bytes, max_bytes, read_committed, follower_may_serve }
+        let keys = request.unknown_tagged_fields.get(&wanted_keys::TAG).and_then(|field| WantedKeys::decode(field));
+        Self { min_bytes, max_bytes, read_committed, follower_may_serve, keys }
     }
 }
 
@@ -131,12 +136,24 @@ pub(super) async fn read(
 ) -> Read {
     let mut found = Read { responses: Vec::with_capacity(wanted.len()), bytes: 0, ends_wait: false };
     let mut remaining = limits.max_bytes;
+    let may_index = limits.keys.is_some() && context.broker.controller.image().level() >= KEY_INDEX_LEVEL;
+    let mut search = limits.keys.as_ref().map(|keys| KeySearch::new(keys, limits.read_committed, may_index));
     for (wanted, source) in wanted.iter().zip(sources) {
         let response = match source {
             Source::Unknown(error) => Ok(refused(wanted, *error, Some(Vec::new()))),
             Source::Refused(error) => Err(*error),
             Source::Here(partition) => {
-                when_cached(|| read_partition(partition, limits, wanted, remaining, found.bytes == 0)).await
+                let mut read =
+                    when_cached(|| read_partition(partition, limits, wanted, remaining, found.bytes == 0)).await;
+                if let (Ok(read), Some(search)) = (&mut read, &mut search) {
+                    if may_index && limits.keys.as_ref().is_some_and(|keys| keys.indexes_ahead) {
+                        partition.index_keys_ahead(wanted.fetch_offset);
+                    }
+                    // The box keeps the future of an ordinary fetch small.
+                    Box::pin(thin(read, search, partition, limits, wanted.fetch_offset)).await;
+                    remaining = if search.is_spent() { 0 } else { remaining };
+                }
+                read
             }
             Source::Nearer(partition, nearer) => send_to(*nearer, partition, wanted),
         };
@@ -152,6 +169,24 @@ pub(super) async fn read(
         found.responses.push(response);
     }
     found
+}
+
+/// Replaces the records of a result by the wanted ones, which may come from much further on.
+async fn thin(
+    result: &mut PartitionResult,
+    search: &mut KeySearch<'_>,
+    partition: &Partition,
+    limits: &Limits,
+    offset: i64,
+) {
+    let end = if limits.read_committed { result.last_stable_offset } else { result.high_watermark };
+    if result.records.bytes > 0
+        && let thinned = search.read(partition, offset..end, result.records.bytes).await
+        && !thinned.is_empty()
+    {
+        result.aborted.iter_mut().for_each(Vec::clear);
+        result.records = FetchedRecords { bytes: thinned.len(), slices: vec![RecordSlice::Memory(thinned)] };
+    }
 }
 
 /// Builds a result with a preferred read replica and no records.

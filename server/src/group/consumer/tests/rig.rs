@@ -70,9 +70,7 @@ impl Rig {
     }
 
     fn follow(&mut self) {
-        if let Some(topics) = self.topics.renewed(&self.image) {
-            self.topics = topics;
-        }
+        self.topics = self.topics.renewed(&self.image);
     }
 
     pub fn at(&self) -> CurrentTime {

@@ -1,4 +1,4 @@
-//! Splits a stream of bytes into lines, CBOR items or the elements of a JSON array.
+//! Splits a stream of bytes into lines, CBOR items, the elements of a JSON array, or concatenated JSON objects.
 
 use std::io::BufRead;
 
@@ -17,14 +17,15 @@ use crate::{
 
 /// How items are separated, with the state of the search for the next separator.
 #[derive(Debug)]
-pub(super) enum Framing {
+pub(crate) enum Framing {
     Lines(LineState),
     Cbor(Scanner),
-    Array(ArrayState),
+    Array(JsonState),
+    Objects(JsonState),
 }
 
 #[derive(Debug, Default)]
-pub(super) struct LineState {
+pub(crate) struct LineState {
     /// Whether the rest of an oversized line is being discarded.
     skipping: bool,
     /// Whether a CR without LF ends a line. The first line decides, so that the lines of other files can contain one.
@@ -34,18 +35,33 @@ pub(super) struct LineState {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct ArrayState {
+pub(crate) struct JsonState {
     depth: usize,
-    in_string: bool,
-    escaped: bool,
+    strings: StringTracker,
     closed: bool,
 }
 
+/// Tracks whether a position in a JSON text is inside a string.
+#[derive(Debug, Default)]
+pub(crate) struct StringTracker {
+    inside: bool,
+    escaped: bool,
+}
+
+impl StringTracker {
+    /// Advances by one byte.
+    pub(crate) fn is_inside_after(&mut self, byte: u8) -> bool {
+        self.inside ^= byte == b'"' && !self.escaped;
+        self.escaped = self.inside && byte == b'\\' && !self.escaped;
+        self.inside
+    }
+}
+
 /// One item, or the reason why it is skipped.
-pub(super) type Item = Result<Bytes, Problem>;
+pub(crate) type Item = Result<Bytes, Problem>;
 
 #[derive(Debug)]
-pub(super) struct Splitter {
+pub(crate) struct Splitter {
     framing: Framing,
     buffer: BytesMut,
     /// How much of `buffer` has been searched.
@@ -53,14 +69,14 @@ pub(super) struct Splitter {
     item_bytes_max: usize,
     encoding_checked: bool,
     /// The number of the last item, from 1. Blank lines count, so that it is the number that an editor shows.
-    pub(super) line: u64,
+    pub(crate) line: u64,
     /// Set by the caller when the body has ended properly.
-    pub(super) complete: bool,
+    pub(crate) complete: bool,
 }
 
 impl Splitter {
-    pub(super) fn new(framing: Framing, item_bytes_max: usize) -> Self {
-        let encoding_checked = matches!(framing, Framing::Cbor(_));
+    pub(crate) fn new(framing: Framing, item_bytes_max: usize) -> Self {
+        let encoding_checked = matches!(framing, Framing::Cbor(_) | Framing::Objects(_));
         Self {
             framing,
             buffer: BytesMut::new(),
@@ -72,11 +88,21 @@ impl Splitter {
         }
     }
 
-    pub(super) fn push(&mut self, bytes: &[u8]) {
+    /// The caller limits [`Self::buffered_bytes`].
+    pub(crate) fn of_objects() -> Self {
+        Self::new(Framing::Objects(JsonState::default()), usize::MAX / 2)
+    }
+
+    /// Like [`Self::next`], for a caller that skips no item.
+    pub(crate) fn next_object(&mut self) -> Result<Option<Bytes>, Problem> {
+        self.next()?.transpose()
+    }
+
+    pub(crate) fn push(&mut self, bytes: &[u8]) {
         self.buffer.extend_from_slice(bytes);
     }
 
-    pub(super) fn buffered_bytes(&self) -> usize {
+    pub(crate) fn buffered_bytes(&self) -> usize {
         self.buffer.len()
     }
 
@@ -84,7 +110,7 @@ impl Splitter {
     ///
     /// # Errors
     /// The start of the next item cannot be found any more.
-    pub(super) fn next(&mut self) -> Result<Option<Item>, Problem> {
+    pub(crate) fn next(&mut self) -> Result<Option<Item>, Problem> {
         if !self.encoding_checked {
             if self.buffer.len() < BYTE_ORDER_MARK.len() && !self.complete && !self.buffer.iter().any(is_line_end) {
                 return Ok(None);
@@ -94,7 +120,7 @@ impl Splitter {
         let before = self.buffer.len();
         let item = match &mut self.framing {
             Framing::Lines(_) => self.next_line(),
-            Framing::Array(_) => self.next_element()?,
+            Framing::Array(_) | Framing::Objects(_) => self.next_json()?,
             Framing::Cbor(scanner) => match scanner.scan(&self.buffer) {
                 Ok(None) if self.complete && before > 0 => return Err(invalid("the body ends inside a CBOR item")),
                 Ok(len) => len.map(|len| self.take(len, len)),
@@ -172,25 +198,36 @@ impl Splitter {
         None
     }
 
-    fn next_element(&mut self) -> Result<Option<Item>, Problem> {
+    /// Finds the end of a value, and leaves its validation to the parser.
+    fn next_json(&mut self) -> Result<Option<Item>, Problem> {
         let not_an_array =
             || invalid("the body is not one complete JSON array; for lines of JSON use application/x-ndjson");
-        let Framing::Array(state) = &mut self.framing else { return Ok(None) };
+        let is_array = matches!(self.framing, Framing::Array(_));
+        let (Framing::Array(state) | Framing::Objects(state)) = &mut self.framing else { return Ok(None) };
         while let Some(&byte) = self.buffer.get(self.searched) {
-            if self.searched == 0 && (byte.is_ascii_whitespace() || state.depth == 0 || byte == b']') {
+            if self.searched == 0
+                && (is_array || byte != b'{')
+                && (byte.is_ascii_whitespace() || state.depth == 0 || byte == b']')
+            {
                 match (byte, state.depth) {
+                    // Each of several concatenated files may have a byte-order mark.
+                    _ if byte.is_ascii_whitespace() || (!is_array && BYTE_ORDER_MARK.contains(&byte)) => {}
+                    _ if !is_array => return Err(invalid("expected a JSON object in UTF-8")),
                     (b'[', 0) if !state.closed => state.depth = 1,
                     (b']', 1) => (state.depth, state.closed) = (0, true),
-                    _ if byte.is_ascii_whitespace() => {}
+
                     _ => return Err(not_an_array()),
                 }
                 self.buffer.advance(1);
                 continue;
             }
             match byte {
-                _ if state.escaped => state.escaped = false,
-                b'"' => state.in_string = !state.in_string,
-                _ if state.in_string => state.escaped = byte == b'\\',
+                _ if state.strings.is_inside_after(byte) => {}
+                b',' | b'[' | b']' if !is_array => {}
+                b'}' if state.depth == 1 && !is_array => {
+                    state.depth = 0;
+                    return Ok(Some(self.take(self.searched + 1, self.searched + 1)));
+                }
                 b',' | b']' if state.depth == 1 => {
                     let len = self.buffer[..self.searched].trim_ascii_end().len();
                     return Ok(Some(self.take(len, self.searched + usize::from(byte == b','))));
@@ -217,6 +254,23 @@ fn invalid(detail: impl Into<String>) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn objects_are_found_however_the_stream_is_cut() {
+        let objects = [r#"{"a":"}\"{\\"}"#, "{}", r#"{"b":[{"c":{}}]}"#];
+        let text = format!("\u{feff}{}{}\r\n {}\n", objects[0], objects[1], objects[2]);
+        for piece_bytes in 1..=text.len() {
+            let (mut splitter, mut found) = (Splitter::of_objects(), Vec::new());
+            for piece in text.as_bytes().chunks(piece_bytes) {
+                splitter.push(piece);
+                found.extend(std::iter::from_fn(|| splitter.next_object().unwrap()));
+            }
+            assert_eq!(found, objects);
+            assert_eq!(splitter.buffered_bytes(), 0);
+            splitter.push(b"}");
+            assert!(splitter.next().is_err());
+        }
+    }
 
     type Split = Option<Vec<(u64, Option<Bytes>)>>;
 
@@ -260,7 +314,7 @@ mod tests {
 
     #[test]
     fn arrays_are_split_outside_strings() {
-        let array = || Framing::Array(ArrayState::default());
+        let array = || Framing::Array(JsonState::default());
         assert_eq!(
             split(array, br#" [ {"a":[1,2]} , "],\"\\",3] "#),
             numbered(&[br#"{"a":[1,2]}"#, br#""],\"\\""#, b"3"])

@@ -1,4 +1,4 @@
-//! Acquires the records of one topic for one shared subscription, and hands them to this broker's members in turn.
+//! Acquires the records of one topic for one share group, and hands them to this broker's members in turn.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -17,14 +17,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Delivery, Entry, Lease, Subscriber, Subscription, Terms};
-use crate::{
-    identity::Identity,
-    name,
-    rules::{self, Rules},
-    services::Services,
-    signal::WORK,
-};
+use crate::{Access, GuardedRecord, Permission, Protocol};
 
 /// The records of a broker that has failed reach other members after this time.
 const LOCK: Duration = Duration::from_secs(30);
@@ -35,60 +28,107 @@ const HOLD_MAX: Duration = Duration::from_secs(1);
 const LEASES_PER_MEMBER: usize = 32;
 const RECORDS_MAX: usize = 1000;
 
-pub(super) struct Member {
-    pub subscriber: Arc<Subscriber>,
-    pub subscription: Subscription,
-    pub window: usize,
+/// The protocol's side of a [`Worker`].
+pub trait Consumers: Send + Sync + 'static {
+    /// A client in the group. Members with the same [`Access`] share their window.
+    type Member: AsRef<Access> + Send + Sync;
+    /// A record in the protocol's form.
+    type Message: Send + Sync;
+
+    /// Returns `None` for a record that the group does not want, which is then accepted.
+    fn select(&self, record: &GuardedRecord<'_>) -> Option<Self::Message>;
+    /// Returns how many leases a member may have now.
+    fn window(&self, member: &Self::Member) -> usize;
+    /// Passes a message to a member, without waiting.
+    fn deliver(&self, member: &Self::Member, message: Self::Message, lease: Lease);
 }
 
-impl Member {
-    fn key(&self) -> usize {
-        Arc::as_ptr(&self.subscriber).addr()
+/// A record that a share group has locked for one member. It returns to the group unless it is finished.
+pub struct Lease {
+    number: u64,
+    is_finished: bool,
+    ended: mpsc::UnboundedSender<(u64, bool)>,
+}
+
+impl Lease {
+    /// Accepts the record.
+    pub fn finish(mut self) {
+        self.is_finished = true;
     }
 }
 
-pub(super) struct Worker {
-    services: Arc<Services>,
+impl Drop for Lease {
+    fn drop(&mut self) {
+        // A worker that has stopped has given its records back.
+        let _ = self.ended.send((self.number, self.is_finished));
+    }
+}
+
+impl Access {
+    /// Creates a share group at the end of a topic, unless it exists or the caller may not read both.
+    ///
+    /// # Errors
+    /// A leader or the coordinator does not respond.
+    pub async fn open_queue(&self, group: &str, topic: &str) -> Result<(), tidemark_client::ClientError> {
+        if self.may_work(group, topic) {
+            Queue::new(self.cluster.client.clone(), group, topic).open(Some(OffsetSpec::Latest)).await?;
+        }
+        Ok(())
+    }
+
+    fn may_work(&self, group: &str, topic: &str) -> bool {
+        self.authorize(Permission::ReadGroup(group)) && self.may(Permission::Read(topic))
+    }
+}
+
+fn key(member: &impl AsRef<Access>) -> usize {
+    std::ptr::from_ref(member.as_ref()).addr()
+}
+
+/// Serves the members that may read the group and the topic, and renews the locks of their leases.
+pub struct Worker<C: Consumers> {
+    protocol: Arc<Protocol>,
+    consumers: C,
     queue: Queue,
-    /// The rules of a tenant's devices.
-    rules: Option<Rules>,
-    filter: String,
+    group: String,
     topic: String,
-    /// The `{user}` levels that a member must be allowed to read.
-    owners: Vec<Option<String>>,
     /// Where the group begins in a topic that did not exist when it was created.
     from: Option<OffsetSpec>,
-    members: watch::Receiver<Vec<Member>>,
+    members: watch::Receiver<Vec<C::Member>>,
     turn: usize,
     /// The records for which no member has had room.
-    held: VecDeque<(Receipt, Entry)>,
+    held: VecDeque<(Receipt, C::Message)>,
     /// The receipt and the member of each lease, by its number.
     leases: BTreeMap<u64, (Receipt, usize)>,
     last_number: u64,
     leases_by_member: BTreeMap<usize, usize>,
     finished: Vec<Receipt>,
     returned: Vec<Receipt>,
-    /// How many of the last records did not match the filter.
+    /// How many of the last records were not selected.
     skipped: usize,
 }
 
-impl Worker {
-    pub fn new(identity: &Identity, first: &Subscription, topic: &str, members: watch::Receiver<Vec<Member>>) -> Self {
-        let filter = name::shared_filter(&first.filter).unwrap_or_default().to_owned();
-        let services = identity.services.clone();
-        let targets = super::shared::targets(identity, first).into_iter();
+impl<C: Consumers> Worker<C> {
+    /// A group that does not have the topic yet begins at `from`.
+    pub fn new(
+        protocol: Arc<Protocol>,
+        group: String,
+        topic: String,
+        from: OffsetSpec,
+        consumers: C,
+        members: watch::Receiver<Vec<C::Member>>,
+    ) -> Self {
         let (held, leases, leases_by_member, finished, returned) = Default::default();
         Self {
-            queue: Queue::new(services.cluster.client.clone(), &[identity.scope(), &first.filter].concat(), topic),
-            rules: (!identity.scope().is_empty()).then(|| identity.rules().clone()),
-            owners: targets.filter(|target| rules::includes(&target.topic, topic)).map(|target| target.owner).collect(),
-            topic: topic.to_owned(),
-            from: Some(OffsetSpec::Timestamp(first.since_ms)),
+            queue: Queue::new(protocol.cluster.client.clone(), &group, &topic),
+            from: Some(from),
             turn: 0,
             last_number: 0,
             skipped: 0,
-            services,
-            filter,
+            protocol,
+            consumers,
+            group,
+            topic,
             members,
             held,
             leases,
@@ -98,6 +138,7 @@ impl Worker {
         }
     }
 
+    /// Runs until the sender of the members is dropped, and then gives the unfinished records back.
     pub async fn run(mut self) {
         let ((ended, mut endings), mut waiting) = (mpsc::unbounded_channel(), None::<JoinHandle<()>>);
         let (mut renewed_at, mut acquired_at) = (Instant::now(), Instant::now());
@@ -120,7 +161,7 @@ impl Worker {
             if room > 0
                 && waiting.is_none()
                 && self.held.is_empty()
-                && self.services.cluster.broker.topic(&self.topic).is_some()
+                && self.protocol.cluster.broker.topic(&self.topic).is_some()
             {
                 (waiting, acquired_at) = (self.acquire(room).await, Instant::now());
                 continue;
@@ -135,12 +176,10 @@ impl Worker {
         }
     }
 
-    fn room(&self, member: &Member) -> usize {
-        let identity = &member.subscriber.identity;
-        let is_allowed = identity.may_share(&member.subscription.filter)
-            && self.owners.iter().all(|owner| identity.may_read(&self.topic, owner.as_deref()));
-        let used = self.leases_by_member.get(&member.key()).copied().unwrap_or(0);
-        if is_allowed { member.window.min(LEASES_PER_MEMBER).saturating_sub(used) } else { 0 }
+    fn room(&self, member: &C::Member) -> usize {
+        let used = self.leases_by_member.get(&key(member)).copied().unwrap_or(0);
+        let is_allowed = member.as_ref().may_work(&self.group, &self.topic);
+        if is_allowed { self.consumers.window(member).min(LEASES_PER_MEMBER).saturating_sub(used) } else { 0 }
     }
 
     /// Without records, this returns a task that ends when there may be some.
@@ -151,19 +190,9 @@ impl Worker {
         match received {
             Ok(records) if !records.is_empty() => {
                 for (receipt, acquired) in records {
-                    match Entry::of_record(
-                        &self.services,
-                        self.rules.as_ref().unwrap_or(&self.services.config.rules),
-                        (&self.topic, acquired.partition),
-                        &acquired.record,
-                    ) {
-                        Some(entry)
-                            if !entry.target.is_confined
-                                && name::matches(&self.filter, &entry.message.content.name) =>
-                        {
-                            self.held.push_back((receipt, entry))
-                        }
-                        _ => self.finished.push(receipt),
+                    match self.consumers.select(&GuardedRecord::new(&self.topic, acquired.partition, acquired.record)) {
+                        Some(message) => self.held.push_back((receipt, message)),
+                        None => self.finished.push(receipt),
                     }
                 }
                 self.skipped = self.finished.len();
@@ -171,10 +200,12 @@ impl Worker {
             }
             received => {
                 let failure = received
-                    .inspect_err(|error| self.services.warn(format_args!("a shared subscription waits: {error}")))
+                    .inspect_err(|error| {
+                        self.protocol.warn(format_args!("the share group {} waits: {error}", self.group))
+                    })
                     .err();
                 let queue = self.queue.clone();
-                Some(self.services.cluster.spawn(Box::pin(async move {
+                Some(self.protocol.cluster.spawn(Box::pin(async move {
                     if failure.is_some() || queue.wait(from, LOCK).await.is_err() {
                         sleep(HOLD_MAX).await;
                     }
@@ -189,21 +220,13 @@ impl Worker {
             && let Some(turn) = (1..=members.len())
                 .map(|step| (self.turn + step) % members.len())
                 .find(|turn| self.room(&members[*turn]) > 0)
-            && let Some((receipt, entry)) = self.held.pop_front()
+            && let Some((receipt, message)) = self.held.pop_front()
         {
             let (member, number) = (&members[turn], self.last_number + 1);
             (self.turn, self.last_number) = (turn, number);
-            self.leases.insert(number, (receipt, member.key()));
-            *self.leases_by_member.entry(member.key()).or_default() += 1;
-            let terms = member.subscription.extend(Terms::default(), &entry.message);
-            let lease = Some(Lease { number, is_finished: false, ended: ended.clone() });
-            member.subscriber.outbox.lock().leased.push_back(Delivery {
-                entry: Arc::new(entry),
-                terms,
-                place: None,
-                lease,
-            });
-            member.subscriber.signal.raise(WORK);
+            self.leases.insert(number, (receipt, key(member)));
+            *self.leases_by_member.entry(key(member)).or_default() += 1;
+            self.consumers.deliver(member, message, Lease { number, is_finished: false, ended: ended.clone() });
         }
     }
 

@@ -1,0 +1,108 @@
+//! A tenant with one device on a fake broker.
+
+use std::{future::poll_fn, sync::Arc, time::Duration};
+
+use tidemark_client::{
+    KafkaError,
+    wire::devices::{ManageDevicesRequest, Parameter},
+};
+use tidemark_server_gateway::{Permission, credential, fake::FakeBroker};
+
+use crate::{error::Result, *};
+
+struct Site {
+    broker: Arc<FakeBroker>,
+    service: Arc<DeviceService>,
+}
+
+impl Site {
+    async fn start() -> (Self, Arc<Devices>, Client, Subject) {
+        let (broker, topics) = (FakeBroker::new(), TopicTemplate::parse("hono.{kind}.{tenant}").unwrap());
+        let config =
+            DevicesConfig { topics, payload_bytes_max: 10, body_bytes_max: 1000, ack_timeout: Duration::from_secs(1) };
+        let site = Self { service: DeviceService::new(broker.clone(), config), broker };
+        let password = r#"[{"type":"hashed-password","auth-id":"d","secrets":[{"pwd-plain":"right"}]}]"#;
+        assert_eq!(site.call("POST", "tenants", "", "{}").await, 201);
+        assert_eq!(site.call("POST", "devices", "d", "{}").await, 201);
+        assert_eq!(site.call("PUT", "credentials", "d", password).await, 204);
+        let (devices, client) = (site.service.devices().await.unwrap(), site.log_in("d@t", "right").await.unwrap());
+        let subject = devices.authorize(&client, "", "", false).await.unwrap();
+        (site, devices, client, subject)
+    }
+
+    async fn call(&self, method: &str, resource: &str, device: &str, body: &'static str) -> i16 {
+        let [method, resource, tenant, device] = [method, resource, "t", device].map(str::to_owned);
+        let parameters = vec![Parameter::new("content-type", "application/json"), Parameter::new("command", "stop")];
+        let request = ManageDevicesRequest { method, resource, tenant, device, parameters, body: body.into() };
+        self.service.manage(FakeBroker::user("operator"), request).await.status
+    }
+
+    async fn log_in(&self, user: &str, password: &str) -> Result<Client> {
+        let (address, credential) = (FakeBroker::user(user).address, credential(user, password.as_bytes()));
+        let attempt = LoginAttempt { adapter: Adapter::Http, address, credential, handshake: None, client_id: "" };
+        self.service.devices().await?.log_in(attempt).await
+    }
+}
+
+fn event(payload: &'static str) -> Upload<'static> {
+    Upload { payload: payload.into(), ..Upload::default() }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_is_charged_to_its_tenant_without_the_adapter() {
+    let (site, devices, client, subject) = Site::start().await;
+    site.broker.state().pause = Duration::from_secs(3);
+    let (commit, paused_until) = devices.upload(&client, &subject, event("hot")).await.unwrap();
+    assert_eq!((commit.await, paused_until.is_some()), (Ok(()), true));
+    assert_eq!(site.broker.values("hono.event.t"), ["hot"]);
+    assert_eq!(site.broker.state().charged, [(Tenant::principal("t"), [153, 0])].into());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_that_is_not_stored_says_so() {
+    let (site, devices, client, subject) = Site::start().await;
+    let oversized = devices.upload(&client, &subject, event("eleven byte")).await;
+    assert_eq!(oversized.err().map(|error| error.cause), Some(Cause::TooLarge));
+    site.broker.state().produce_error = KafkaError::NOT_LEADER_OR_FOLLOWER;
+    let (commit, _) = devices.upload(&client, &subject, event("hot")).await.unwrap();
+    assert_eq!(commit.await.unwrap_err().cause, Cause::Unavailable);
+    assert_eq!(site.broker.state().metrics["tidemark_devices_messages_failed_total"], 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_logins_look_alike_and_differ_only_in_the_audit_log() {
+    let (site, ..) = Site::start().await;
+    let mut failures = Vec::new();
+    site.broker.state().audit.clear();
+    for (user, password) in [("d@t", "wrong"), ("other@t", "right"), ("d@other", "right")] {
+        let began = tokio::time::Instant::now();
+        failures.push((site.log_in(user, password).await.err().unwrap(), began.elapsed()));
+    }
+    assert!(failures.iter().all(|one| *one == failures[0]), "{failures:?}");
+    assert_eq!(site.broker.state().audit[2], "d@other failed: the tenant is unknown");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_device_acts_only_for_itself_and_only_while_it_is_enabled() {
+    let (site, devices, client, subject) = Site::start().await;
+    assert_eq!(site.call("POST", "devices", "neighbour", "{}").await, 201);
+    assert_eq!(devices.authorize(&client, "t", "neighbour", true).await.err().unwrap().cause, Cause::Forbidden);
+    let refused = devices.until_refused(client, subject.tenant, subject.device);
+    assert_eq!(site.call("PUT", "devices", "d", r#"{"enabled":false}"#).await, 204);
+    tokio::time::timeout(Duration::from_secs(1), refused).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_needs_the_permission_and_the_quota_of_its_sender() {
+    let (site, devices, client, subject) = Site::start().await;
+    let wait = devices.wait(&client, &subject, false);
+    site.broker.state().denied = vec![("operator", Permission::Write("hono.command.t"))];
+    assert_eq!(site.call("POST", "commands", "d", "1").await, 403);
+    site.broker.state().denied.clear();
+    site.broker.state().pause = Duration::from_secs(1);
+    assert_eq!(site.call("POST", "commands", "d", "2").await, 429);
+    site.broker.state().pause = Duration::ZERO;
+    assert_eq!(site.call("POST", "commands", "d", "3").await, 202);
+    let offer = tokio::time::timeout(Duration::from_secs(5), poll_fn(|context| wait.poll_offer(context))).await;
+    assert_eq!(offer.unwrap().unwrap().command.payload, "3");
+}

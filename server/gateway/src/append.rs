@@ -1,0 +1,142 @@
+//! Appends on behalf of a caller. The records of all callers share batches.
+
+use tidemark_client::{ClientError, ProduceError, ProducerRecord, StampedRecord, Traffic, partition_by_key};
+use tidemark_record::dedup::{Gaps, Sequence, Stamp, Verdict};
+use tokio::time::sleep_until;
+
+use crate::{Access, LocalCluster, PendingWrite, Permission, TopicView};
+
+/// Why a caller gets no [`Permit`].
+#[derive(Debug, thiserror::Error)]
+pub enum AppendRefusal {
+    /// The caller lacks Write.
+    #[error("{principal} needs Write on the Kafka topic {topic}")]
+    Denied {
+        /// The caller.
+        principal: String,
+        /// The topic.
+        topic: String,
+    },
+    /// The topic does not exist, and could not be created for this caller.
+    #[error("{cause}")]
+    NotCreated {
+        /// The topic.
+        topic: String,
+        /// What the creation has ended with.
+        cause: ClientError,
+    },
+}
+
+/// The right to append one record to a topic.
+#[derive(Debug)]
+pub struct Permit {
+    topic: String,
+    /// The topic as it is now.
+    pub view: TopicView,
+}
+
+/// A record that its caller may append.
+#[derive(Debug)]
+pub struct Admitted(ProducerRecord);
+
+impl Access {
+    /// Checks that the caller may write to a topic.
+    ///
+    /// # Errors
+    /// [`AppendRefusal::Denied`].
+    pub fn authorize_append(&self, topic: &str) -> Result<(), AppendRefusal> {
+        match self.authorize(Permission::Write(topic)) {
+            true => Ok(()),
+            false => {
+                Err(AppendRefusal::Denied { principal: self.actor.principal.to_string(), topic: topic.to_owned() })
+            }
+        }
+    }
+
+    /// Waits until [`Self::paused_until`], charges `bytes`, checks the permission, and creates a missing topic.
+    ///
+    /// # Errors
+    /// See [`AppendRefusal`].
+    pub async fn permit(&self, topic: String, bytes: usize) -> Result<Permit, AppendRefusal> {
+        if let Some(end) = self.paused_until(Traffic::Produce) {
+            sleep_until(end).await;
+        }
+        self.charge(Traffic::Produce, bytes);
+        self.authorize_append(&topic)?;
+        let view = match self.cluster.broker.topic(&topic) {
+            Some(view) => Ok(view),
+            None if self.confinement().is_some() => self.cluster.create(&topic, None, &[]).await,
+            None => self.cluster.create_for(&self.actor, &topic).await,
+        };
+        match view {
+            Ok(view) => Ok(Permit { topic, view }),
+            Err(cause) => Err(AppendRefusal::NotCreated { topic, cause }),
+        }
+    }
+}
+
+impl Permit {
+    /// Returns the name of the topic.
+    pub fn topic(&self) -> &str {
+        &self.topic
+    }
+
+    /// Directs a record to the permit's topic, and to the partition of its key unless it names one.
+    pub fn admit(self, record: ProducerRecord) -> Admitted {
+        let of_key = || record.key.as_ref().map(|key| partition_by_key(key, self.view.partitions));
+        Admitted(ProducerRecord { partition: record.partition.or_else(of_key), topic: self.topic, ..record })
+    }
+}
+
+impl Admitted {
+    /// Returns the topic and the partition in which an append with a stamp looks for the record.
+    pub fn place(&self) -> (&str, i32) {
+        (&self.0.topic, self.0.partition.unwrap_or(0))
+    }
+}
+
+impl LocalCluster {
+    /// Queues a record. Records of one partition keep their order and are written once, also if its leader changes. The
+    /// caller must drop its earlier writes as they resolve, or this may wait for them.
+    ///
+    /// # Errors
+    /// Nothing was queued.
+    pub async fn append(&self, record: Admitted) -> Result<PendingWrite, ProduceError> {
+        self.queue_placed(record.0).await
+    }
+
+    /// Commits a record unless its partition has one with the same `id`, which may have come through any broker.
+    ///
+    /// # Errors
+    /// The result is unknown, and the call can be repeated.
+    pub async fn append_once(&self, Admitted(record): Admitted, id: u128) -> Result<Verdict, ClientError> {
+        let records =
+            [StampedRecord { record, stamp: Stamp { id, fingerprint: 0, sent_ms: self.now_ms(), sequence: None } }];
+        let record = &records[0].record;
+        let mut verdicts = self.append_stamped(&record.topic, record.partition.unwrap_or(0), &records).await?;
+        Ok(verdicts.pop().unwrap_or(Verdict::Aborted))
+    }
+
+    /// Commits records as one batch, unless their partition has seen the writer `id` with a higher epoch. They are
+    /// numbered from `first` on, and no number may be used twice.
+    ///
+    /// # Errors
+    /// The records have different places, the topic refuses the batch, or the result is unknown.
+    pub async fn append_fenced(
+        &self,
+        records: &[&Admitted],
+        id: u128,
+        first: Sequence,
+    ) -> Result<Vec<Verdict>, ClientError> {
+        let place =
+            records.first().map(|first| first.place()).filter(|place| records.iter().all(|one| one.place() == *place));
+        let (topic, partition) = place.ok_or_else(|| ClientError::Invalid("a batch needs one partition".to_owned()))?;
+        let sent_ms = self.now_ms();
+        let stamped = |(number, record): (i64, &&Admitted)| StampedRecord {
+            record: record.0.clone(),
+            stamp: Stamp { id, fingerprint: 0, sent_ms, sequence: Some(Sequence { number, ..first }) },
+        };
+        let stamped: Vec<_> = (first.number..).zip(records).map(stamped).collect();
+        self.fencing.append(topic, partition, &stamped, Gaps::Allow).await
+    }
+}

@@ -1,0 +1,82 @@
+//! Accepts a protocol's connections within its limit, and completes their TLS.
+
+use std::{fmt::Display, io, net::IpAddr, sync::Arc, time::Duration};
+
+use futures_util::{StreamExt, future::BoxFuture, stream::BoxStream};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::{Instant, timeout_at},
+};
+
+use crate::{ByteStream, Logins, Protocol};
+
+/// The time for the TLS handshake and the protocol's own together.
+const GREETING_WITHIN: Duration = Duration::from_secs(10);
+/// So many connections beyond the limit are told about it. Further ones are closed at once.
+const SURPLUS_MAX: usize = 32;
+
+/// Completes TLS if the port has it, and returns the stream with the logins that are possible on it. Those of a port
+/// for devices are [`crate::Unverified`].
+pub type Handshake = BoxFuture<'static, io::Result<(Box<dyn ByteStream>, Arc<dyn Logins>)>>;
+
+/// The new connections of all ports of a protocol.
+pub type Incoming = BoxStream<'static, (IpAddr, Handshake)>;
+
+/// A connection, which counts as open until this is dropped.
+pub struct Visit {
+    protocol: Arc<Protocol>,
+    /// The client's address.
+    pub address: IpAddr,
+    /// Whether the connection is within the limit. Otherwise the protocol only tells the client so.
+    pub has_place: bool,
+    /// The client must have presented its credential by then.
+    pub deadline: Instant,
+    _place: OwnedSemaphorePermit,
+}
+
+impl Protocol {
+    /// Runs `serve` in a task for each connection, until `incoming` ends.
+    pub async fn listen<F: Future<Output = ()> + Send + 'static>(
+        self: &Arc<Self>,
+        mut incoming: Incoming,
+        connections_max: usize,
+        serve: impl FnOnce(Visit, Box<dyn ByteStream>, Arc<dyn Logins>) -> F + Clone + Send + 'static,
+    ) {
+        let [places, surplus] = [connections_max, SURPLUS_MAX].map(|count| Arc::new(Semaphore::new(count)));
+        while let Some((address, handshake)) = incoming.next().await {
+            let place = places.clone().try_acquire_owned();
+            let (has_place, deadline, serve) = (place.is_ok(), Instant::now() + GREETING_WITHIN, serve.clone());
+            let Ok(_place) = place.or_else(|_| surplus.clone().try_acquire_owned()) else {
+                (self.closed)(1);
+                continue;
+            };
+            (self.connections)(1);
+            let visit = Visit { protocol: self.clone(), address, has_place, deadline, _place };
+            let task = async move {
+                let (stream, logins) = match timeout_at(visit.deadline, handshake).await {
+                    Ok(Ok(accepted)) => accepted,
+                    Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => return,
+                    Ok(Err(error)) => return visit.report_refusal(&error),
+                    Err(_) => return visit.report_refusal(&"the client has not completed TLS within 10 seconds"),
+                };
+                serve(visit, stream, logins).await;
+            };
+            self.cluster.broker.spawn(false, Box::pin(task));
+        }
+    }
+}
+
+impl Visit {
+    /// Counts and logs that the client was not admitted.
+    pub fn report_refusal(&self, cause: &dyn Display) {
+        (self.protocol.closed)(1);
+        self.protocol
+            .warn(format_args!("the {} connection from {} is refused: {cause}", self.protocol.name, self.address));
+    }
+}
+
+impl Drop for Visit {
+    fn drop(&mut self) {
+        (self.protocol.connections)(-1);
+    }
+}
