@@ -27,6 +27,23 @@ fn a_returning_client_gets_its_repeats_and_then_its_backlog() {
 }
 
 #[test]
+fn a_returning_client_gets_its_messages_without_reading_those_of_others() {
+    let broker = options().start();
+    let mut publisher = client(&broker);
+    publisher.publish("first", "");
+    resume(&broker, "s").subscribed("cmd/s/#", 1).subscribed("all", 1).disconnect();
+    for (topic, payload) in [("cmd/s", "1"), ("all", "2"), ("cmd/s/a/b", "3")] {
+        (0..10).for_each(|_| publisher.publish("cmd/other", &"x".repeat(60_000)));
+        publisher.publish(topic, payload);
+    }
+    until("the backlog is indexed", || !harness::files::files(&broker.data().join("mqtt-0"), ".keys").is_empty());
+
+    let broker = power_cut(broker);
+    resume(&broker, "s").gets("1 2 3");
+    assert!(metric(&broker, "response_bytes_total") < 60_000);
+}
+
+#[test]
 fn messages_that_were_deleted_before_their_delivery_are_counted() {
     let broker = options().start();
     resume(&broker, "s").subscribed("a", 1).disconnect();

@@ -8,5 +8,6 @@ mod downloads;
 mod exports;
 mod filters;
 mod incremental;
+mod keys;
 mod routes;
 pub mod setup;

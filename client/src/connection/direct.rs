@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use kafka_protocol::protocol::Decodable;
 
 use super::Throttle;
 use crate::{
     ClientError,
     wire::{
-        Call, decode_answer,
+        Call,
         direct::{DirectWrites, StartedWrite, Write},
     },
 };
@@ -45,7 +46,7 @@ impl Direct {
                 }
             };
             let body = Some(started.response.await.map_err(lost)?).filter(|body| !body.is_empty());
-            let response = body.map(|body| decode_answer::<C>(version, body)).transpose();
+            let response = body.map(|mut body| C::Response::decode(&mut body, version)).transpose();
             let response = response.map_err(|error| lost(error.to_string()))?;
             Ok(response.inspect(|response| self.throttle.extend(C::throttle_time_ms(version, response))))
         });

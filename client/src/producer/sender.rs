@@ -103,11 +103,11 @@ pub(super) async fn run(shared: Arc<Shared>) {
             break;
         }
         tokio::select! {
-                    Some(event) = sender.events.next(), if !sender.events.is_empty() => sender.on(event),
-                    Some(event) = next_answer(&mut sender.direct) => sender.on(event),
-        () = sender.shared.work.notified() => {}
-                    () = sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
-                }
+            Some(event) = sender.events.next(), if !sender.events.is_empty() => sender.on(event),
+            Some(event) = next_answer(&mut sender.direct) => sender.on(event),
+            () = sender.shared.work.notified() => {}
+            () = sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
+        }
     }
     for connection in sender.links.into_values().filter_map(|link| link.connection) {
         sender.shared.cluster.give_back(Purpose::Produce, connection);

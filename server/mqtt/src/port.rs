@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::{FutureExt, StreamExt, future::BoxFuture};
+use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_devices::DeviceService;
 use tidemark_server_gateway::{ByteStream, Incoming, LocalCluster, Logins, Visit};
 use tokio::time::{Instant, sleep, timeout_at};

@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::FutureExt;
 use tidemark_client::{Position, wire::wanted_keys::WantedKeys};
 use tidemark_server_gateway::{Follower, GuardedRecord};
 use tokio::time::{Instant, sleep, timeout};
