@@ -117,7 +117,7 @@ fn qos_2_delivers_each_message_once_and_in_order_through_takeovers_and_power_cut
             }
         });
         for id in 1..=3 {
-            until("messages arrive", || received.load(SeqCst) >= id * COUNT / 4);
+            (0..id * COUNT / 4).for_each(|number| until("a message arrives", || received.load(SeqCst) > number));
             ports.cut_power(&mut three, id);
         }
     });

@@ -28,7 +28,7 @@ fn a_returning_client_gets_its_repeats_and_then_its_backlog() {
 
 #[test]
 fn a_returning_client_gets_its_messages_without_reading_those_of_others() {
-    let broker = options().start();
+    let broker = crate::program::broker().http().set("tidemark.mqtt.listeners", "127.0.0.1:0").start();
     let mut publisher = client(&broker);
     publisher.publish("first", "");
     resume(&broker, "s").subscribed("cmd/s/#", 1).subscribed("all", 1).disconnect();

@@ -30,10 +30,10 @@ pub fn all_topics(admin: &Admin) -> Pending<'_, Vec<TopicMetadata>> {
     })
 }
 
-/// Returns the size of each partition's largest replica.
-pub(crate) async fn sizes(admin: &Admin) -> ByPartition {
+/// Returns the size of each partition's largest replica, for one topic or for all.
+pub(crate) async fn sizes(admin: &Admin, topic: Option<&TopicMetadata>) -> ByPartition {
     let mut sizes = ByPartition::new();
-    for (_, dirs) in admin.describe_all_log_dirs(BROKER_TIMEOUT).await.unwrap_or_default() {
+    for (_, dirs) in admin.describe_log_dirs_of(topic, BROKER_TIMEOUT).await.unwrap_or_default() {
         for replica in dirs.into_iter().flatten().flat_map(|dir| dir.replicas) {
             let size = sizes.entry((replica.topic, replica.partition)).or_default();
             *size = replica.size_bytes.max(*size);
@@ -45,7 +45,7 @@ pub(crate) async fn sizes(admin: &Admin) -> ByPartition {
 /// Lists all topics.
 pub fn list(admin: &Admin) -> Pending<'_, Value> {
     Box::pin(async move {
-        let (topics, sizes) = (all_topics(admin).await?, sizes(admin).await);
+        let (topics, sizes) = (all_topics(admin).await?, sizes(admin, None).await);
         let row = |topic: &TopicMetadata| {
             let all = || topic.partitions.iter();
             json!({
@@ -65,7 +65,8 @@ pub fn list(admin: &Admin) -> Pending<'_, Value> {
 /// Describes one topic.
 pub fn describe<'a>(admin: &'a Admin, name: &'a str) -> Pending<'a, Value> {
     Box::pin(async move {
-        let (topic, sizes) = (only(admin.describe_topics(&[name]).await?)?, sizes(admin).await);
+        let topic = only(admin.describe_topics(&[name]).await?)?;
+        let sizes = sizes(admin, Some(&topic)).await;
         let mut partitions = Vec::new();
         for one in &topic.partitions {
             partitions.push(json!({

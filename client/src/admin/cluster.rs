@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kafka_protocol::messages::{DescribeLogDirsRequest, describe_log_dirs_response::DescribeLogDirsResult};
+use kafka_protocol::messages::{TopicName, describe_log_dirs_request::DescribableLogDirTopic};
 use tokio::time::timeout;
 
 use super::Admin;
+use crate::cluster::TopicMetadata;
 pub use crate::wire::follower_lag::FollowerLag;
 use crate::{
     ClientError, KafkaError,
@@ -80,9 +82,21 @@ impl Admin {
     /// # Errors
     /// The brokers could not be listed. Each broker also has its own result.
     pub async fn describe_all_log_dirs(&self, wait_max: Duration) -> Result<LogDirOutcomes, ClientError> {
+        self.describe_log_dirs_of(None, wait_max).await
+    }
+
+    /// Like [`Self::describe_all_log_dirs`], with only the replicas of `topic` if there is one.
+    ///
+    /// # Errors
+    /// The brokers could not be listed. Each broker also has its own result.
+    pub async fn describe_log_dirs_of(
+        &self,
+        topic: Option<&TopicMetadata>,
+        wait_max: Duration,
+    ) -> Result<LogDirOutcomes, ClientError> {
         let brokers = self.describe_cluster().await?.brokers;
         let calls = brokers.into_iter().map(|broker| async move {
-            let dirs = timeout(wait_max, self.describe_log_dirs(broker.id)).await;
+            let dirs = timeout(wait_max, self.log_dirs(broker.id, topic)).await;
             let late = |_| ClientError::Timeout {
                 address: broker.address(),
                 api: DescribeLogDirsRequest::NAME,
@@ -98,8 +112,16 @@ impl Admin {
     /// # Errors
     /// The request failed or the broker rejected it.
     pub async fn describe_log_dirs(&self, broker: i32) -> Result<Vec<LogDir>, ClientError> {
+        self.log_dirs(broker, None).await
+    }
+
+    async fn log_dirs(&self, broker: i32, topic: Option<&TopicMetadata>) -> Result<Vec<LogDir>, ClientError> {
+        let only = |topic: &TopicMetadata| {
+            let named = DescribableLogDirTopic::default().with_topic(TopicName(topic.name.clone().into()));
+            vec![named.with_partitions(topic.partitions.iter().map(|one| one.partition).collect())]
+        };
         let subject = || Subject::Named(format!("broker {broker}"));
-        let build = |_| DescribeLogDirsRequest::default().with_topics(None);
+        let build = |_| DescribeLogDirsRequest::default().with_topics(topic.map(only));
         let response = self.with_retries(|| async { self.cluster().broker(broker).await?.call(build).await }).await?;
         if let Some(error) = KafkaError::from_code(response.error_code) {
             return Err(ClientError::kafka(subject(), error));

@@ -3,6 +3,8 @@
 //! An edge may be stolen, so it gets only what its two mirrors need. One permission of Kafka's covers several APIs, so
 //! each rule that allows a change also names the API, and a new API is closed until it is named here.
 
+use std::{collections::BTreeSet, sync::Arc};
+
 use kafka_protocol::{error::ResponseError, messages::ApiKey, protocol::Request};
 use tidemark_wire::{
     continuation::ContinueCopyRequest,
@@ -69,6 +71,20 @@ fn follows_edge(key: &str) -> bool {
 impl RequestContext {
     pub(super) fn is_of_edge(&self) -> bool {
         self.connection.principal.link_role() == Some(LinkRole::Edge)
+    }
+
+    /// Returns the topics that the caller may describe, in the order of their names. For an edge, that costs the same
+    /// however many others there are.
+    pub(super) fn visible_topics<'a>(&self, image: &'a Image) -> Vec<&'a Arc<Topic>> {
+        let is_visible = |topic: &&Arc<Topic>| self.may_describe_topic(&topic.name);
+        if !self.is_of_edge() {
+            return image.topics().filter(is_visible).collect();
+        }
+        let own = format!("{}.", self.connection.principal.name());
+        let prefixes = BTreeSet::from([format!("{DOWN_PREFIX}{own}"), DOWN_TO_ALL_PREFIX.to_owned(), own]);
+        let under =
+            |prefix: String| image.topics_from(&prefix).take_while(move |topic| topic.name.starts_with(&prefix));
+        prefixes.into_iter().flat_map(under).filter(is_visible).collect()
     }
 
     /// Checks a permission of a principal that has arrived over the link.

@@ -515,6 +515,11 @@ impl Partitions {
 
     /// Returns the data directory and the size of each partition.
     pub fn log_dir(&self) -> LogDir {
+        self.log_dir_with(&self.all())
+    }
+
+    /// Like [`Self::log_dir`], with the sizes of only these partitions.
+    pub(crate) fn log_dir_with(&self, partitions: &[Arc<Partition>]) -> LogDir {
         let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
         let (total_bytes, usable_bytes) =
             self.storage.space().map_or((-1, -1), |(total, free)| (bytes(total), bytes(free)));
@@ -524,7 +529,7 @@ impl Partitions {
             size_bytes: partition.size_bytes(),
             is_down: partition.replica.is_down() || partition.replica.is_damaged(),
         };
-        let partitions = self.all().iter().map(size).collect();
+        let partitions = partitions.iter().map(size).collect();
         LogDir { path: self.storage.dir().to_path_buf(), total_bytes, usable_bytes, partitions }
     }
 

@@ -52,7 +52,7 @@ pub fn create<'a>(
         let was_interrupted = directory.was_interrupted();
         let (unfinished, mut last) = (directory.begin()?, last.unwrap_or_default());
         let copier = Copier { client, directory: &directory, progress, bytes: 0.into(), overtaken: Default::default() };
-        notes.extend(drop_unfit_files(&copier, &mut last, &sizes(&client.admin()).await, trusts_files));
+        notes.extend(drop_unfit_files(&copier, &mut last, &sizes(&client.admin(), None).await, trusts_files));
         if was_interrupted {
             // The disk may be full. Older backups stay if the last one is damaged, and an error recurs below.
             let _ = directory.prune(if notes.is_empty() { keep } else { usize::MAX });

@@ -1,5 +1,7 @@
 //! Derives the rows that add, change or remove a device. They are committed together, so an auth-id has one owner.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 use tidemark_client::RowChanges;
 
@@ -26,7 +28,7 @@ impl View<'_> {
 
     pub fn add_devices(&self, tenant: &Tenant, devices: &[NewDevice], etag: &str) -> Result<RowChanges> {
         Cause::NotFound.unless(self.has_scope(&tenant.scope), "the tenant was deleted")?;
-        let mut changes = RowChanges::new();
+        let (mut changes, mut taken) = (RowChanges::new(), BTreeSet::new());
         for NewDevice { id, spec, credentials } in devices {
             let (key, mut spec) = (tenant.key(DEVICE, id), spec.clone());
             if self.raw(&key).is_some() {
@@ -35,11 +37,12 @@ impl View<'_> {
             spec["status"]["created"] = time(self.registry.cluster.now_ms());
             let mut own = self.set_credentials(tenant, id, credentials.clone(), etag)?;
             own.push(Self::versioned(key, etag, spec));
-            if own.iter().any(|(key, _)| changes.iter().any(|(other, _)| key == other)) {
+            if own.iter().any(|(key, _)| taken.contains(key)) {
                 return Err(
                     Cause::Conflict.because(format!("the request has the id or an auth-id of the device {id} twice"))
                 );
             }
+            taken.extend(own.iter().map(|(key, _)| key.clone()));
             changes.append(&mut own);
         }
         match tenant.limit("registration-limits", "max-devices") {

@@ -15,7 +15,12 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeContinua
     let names: BTreeSet<String> = request.topics.into_iter().map(|topic| topic.name).collect();
     let image = context.broker.controller.image();
     let mut topics: Vec<_> = match names.is_empty() {
-        true => image.topics().filter(|topic| !topic.breaks.is_empty()).map(|topic| topic.continuation()).collect(),
+        true => context
+            .visible_topics(&image)
+            .into_iter()
+            .filter(|topic| !topic.breaks.is_empty())
+            .map(|topic| topic.continuation())
+            .collect(),
         false => names.iter().filter_map(|name| Some(image.topic(name)?.continuation())).collect(),
     };
     topics.retain(|one| context.may_describe_topic(&one.topic));

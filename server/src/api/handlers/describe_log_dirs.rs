@@ -4,13 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use kafka_protocol::{
-    messages::{
-        DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName,
-        describe_log_dirs_request::DescribableLogDirTopic,
-        describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic},
-    },
-    protocol::StrBytes,
+use kafka_protocol::messages::{
+    DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName,
+    describe_log_dirs_request::DescribableLogDirTopic,
+    describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic},
 };
 use tidemark_wire::{
     follower_lag::{self, FollowerLag, encode},
@@ -24,7 +21,7 @@ use crate::{
         reply::{HandlerAction, Part, Reply},
         topic::text,
     },
-    metadata::Operation,
+    metadata::{Image, Operation},
 };
 
 /// The request from version 1. A null list selects all topics.
@@ -49,24 +46,26 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeLogDirsR
         return HandlerAction::ready(&response, context.version.min(VERSION_MAX - 1));
     }
     let image = context.broker.controller.image();
-    let requested = request.topics.map(|topics| requested(&topics));
-    let log_dir = context.broker.partitions.log_dir();
+    let partitions = &context.broker.partitions;
+    let log_dir = match &request.topics {
+        None => partitions.log_dir(),
+        Some(topics) => {
+            let local = requested(&image, topics).into_iter().filter_map(|(id, index)| partitions.get(id, index));
+            partitions.log_dir_with(&Vec::from_iter(local))
+        }
+    };
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for size in &log_dir.partitions {
         let Some(topic) = image.topic_by_id(size.topic_id) else { continue };
-        let wanted = |requested: &BTreeMap<StrBytes, BTreeSet<i32>>| {
-            requested.get(topic.name.as_bytes()).is_some_and(|partitions| partitions.contains(&size.partition))
-        };
-        if requested.as_ref().is_none_or(wanted) {
-            let mut partition = DescribeLogDirsPartition::default()
-                .with_partition_index(size.partition)
-                .with_offset_lag(if size.is_down { INVALID_OFFSET_LAG } else { 0 })
-                .with_partition_size(i64::try_from(size.size_bytes).unwrap_or(i64::MAX));
-            if context.version >= REQUEST.flexible_since {
-                partition.unknown_tagged_fields = followers(context, (size.topic_id, size.partition));
-            }
-            topics.entry(&topic.name).or_default().push(partition);
+
+        let mut partition = DescribeLogDirsPartition::default()
+            .with_partition_index(size.partition)
+            .with_offset_lag(if size.is_down { INVALID_OFFSET_LAG } else { 0 })
+            .with_partition_size(i64::try_from(size.size_bytes).unwrap_or(i64::MAX));
+        if context.version >= REQUEST.flexible_since {
+            partition.unknown_tagged_fields = followers(context, (size.topic_id, size.partition));
         }
+        topics.entry(&topic.name).or_default().push(partition);
     }
     let topics = topics.into_iter().map(|(name, mut partitions)| {
         partitions.sort_by_key(|partition| partition.partition_index);
@@ -111,10 +110,7 @@ fn followers(context: &RequestContext, (topic_id, index): (Uuid, i32)) -> BTreeM
     if lags.is_empty() { BTreeMap::new() } else { BTreeMap::from([(follower_lag::TAG, encode(&lags).into())]) }
 }
 
-fn requested(topics: &[DescribableLogDirTopic]) -> BTreeMap<StrBytes, BTreeSet<i32>> {
-    let mut requested: BTreeMap<StrBytes, BTreeSet<i32>> = BTreeMap::new();
-    for topic in topics {
-        requested.entry(topic.topic.0.clone()).or_default().extend(&topic.partitions);
-    }
-    requested
+fn requested(image: &Image, topics: &[DescribableLogDirTopic]) -> BTreeSet<(Uuid, i32)> {
+    let known = topics.iter().filter_map(|topic| Some((image.topic(&topic.topic)?.id, &topic.partitions)));
+    known.flat_map(|(id, partitions)| partitions.iter().map(move |index| (id, *index))).collect()
 }

@@ -1,6 +1,6 @@
 //! DescribeMirrors, an API of Tidemark's own: lists mirrored topics and their states from this broker's metadata.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 
 use tidemark_wire::{
     mirror::{
@@ -20,15 +20,21 @@ pub(in crate::api) static REQUEST: Shape = DescribeMirrorsRequest::SHAPE;
 
 /// Topics that are not mirrored are omitted.
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeMirrorsRequest) -> HandlerAction {
-    let requested: HashSet<String> = request.topics.into_iter().map(|topic| topic.name).collect();
+    let requested: BTreeSet<String> = request.topics.into_iter().map(|topic| topic.name).collect();
     let image = context.broker.controller.image();
-    let topics = image.topics().filter(|topic| requested.is_empty() || requested.contains(&topic.name));
-    let topics = topics.filter(|topic| context.may_describe_topic(&topic.name));
+    let topics = match requested.is_empty() {
+        true => context.visible_topics(&image),
+        false => requested
+            .iter()
+            .filter(|name| context.may_describe_topic(name))
+            .filter_map(|name| image.topic(name))
+            .collect(),
+    };
     let one = |topic: &Topic| {
         let mirror = topic.mirror.as_ref()?;
         Some(described(&topic.name, (topic.id, topic.partitions.len() as i32), mirror))
     };
-    let topics = topics.filter_map(|topic| one(topic)).collect();
+    let topics = topics.into_iter().filter_map(|topic| one(topic)).collect();
     HandlerAction::ready(&DescribeMirrorsResponse { topics }, context.version)
 }
 

@@ -159,9 +159,7 @@ fn response(
     let known = |topic: &Arc<Topic>| described(context, image, topic, operations(&topic.name));
     // Kafka's order is unknown ids, known topics, and then unknown names.
     let topics = match wanted {
-        TopicSelection::All => {
-            image.topics().filter(|topic| context.may_describe_topic(&topic.name)).map(known).collect()
-        }
+        TopicSelection::All => context.visible_topics(image).into_iter().map(known).collect(),
         TopicSelection::Names(names) => {
             let unknown = names.iter().filter(|name| image.topic(name).is_none());
             let unknown = unknown.map(|name| unknown_name(name, operations(name)));
