@@ -26,6 +26,8 @@ EXCUSED = re.compile(
     r"^all .* tidemark_server::(?!.*PemSource)"
     r"|^(field|fn) \S*(TlsSettings|DocumentSource|TlsContext).*(PemSource|TlsError)"
     r"|Deduplicator::append\(Self, & Bytes"
+    # rustdoc also lists a conversion under its source, if that is in the same crate. Its target has the line that counts.
+    r"|^impl From<(\w+)> for \S*::\4$"
 )
 
 

@@ -72,7 +72,7 @@ impl Broker {
         let (Some(will), (principal, client_id)) = (session.will.take(), claim.names()) else { return Ok(()) };
         let identity = Identity::new(
             self.services.clone(),
-            Actor { principal: principal.into(), address: will.address },
+            &Actor { principal: principal.into(), address: will.address },
             client_id.to_owned(),
         );
         let fenced = claim.fenced_writes().filter(|_| will.message.content.retain);

@@ -54,7 +54,7 @@ impl Services {
 }
 
 impl Identity {
-    pub fn new(services: Arc<Services>, actor: Actor, client_id: String) -> Self {
+    pub fn new(services: Arc<Services>, actor: &Actor, client_id: String) -> Self {
         let user = if *actor.principal == *ANONYMOUS { "" } else { actor.user() };
         let tenant = actor.principal.strip_prefix(DEVICE).and_then(|rest| rest.split('/').next());
         let user = if tenant.is_some() { user.rsplit('/').next().unwrap_or_default() } else { user };

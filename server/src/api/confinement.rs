@@ -82,9 +82,7 @@ impl RequestContext {
         }
         let own = format!("{}.", self.connection.principal.name());
         let prefixes = BTreeSet::from([format!("{DOWN_PREFIX}{own}"), DOWN_TO_ALL_PREFIX.to_owned(), own]);
-        let under =
-            |prefix: String| image.topics_from(&prefix).take_while(move |topic| topic.name.starts_with(&prefix));
-        prefixes.into_iter().flat_map(under).filter(is_visible).collect()
+        prefixes.iter().flat_map(|prefix| image.topics_under(prefix)).filter(is_visible).collect()
     }
 
     /// Checks a permission of a principal that has arrived over the link.

@@ -275,7 +275,7 @@ impl Image {
     }
 
     /// The topics in the order of their names, starting at `first`.
-    pub fn topics_from(&self, first: &str) -> impl Iterator<Item = &Arc<Topic>> + use<'_> {
+    pub fn topics_from(&self, first: &str) -> impl Iterator<Item = &Arc<Topic>> {
         self.topics.by_name.range(first.to_owned()..).map(|(_, topic)| topic)
     }
 

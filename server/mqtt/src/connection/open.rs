@@ -35,7 +35,7 @@ impl<'a> Connection<'a> {
         let has_stored_password = connect.password.is_some()
             && connect.user.as_deref() == Some(actor.user())
             && cluster.broker.has_user(actor.user());
-        let mut identity = Identity::new(services.clone(), actor, std::mem::take(&mut connect.client_id));
+        let mut identity = Identity::new(services.clone(), &actor, std::mem::take(&mut connect.client_id));
         // Mosquitto admits a client whose will has one of the broker's names. The log mentions that will when it is due.
         connect
             .will
