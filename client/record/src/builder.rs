@@ -21,7 +21,8 @@ pub struct BatchBuilder {
     header: BatchHeader,
     compression: Compression,
     level: Option<i32>,
-    records: Vec<u8>,
+    /// Room for the header, and then the records.
+    bytes: Vec<u8>,
 }
 
 impl Default for BatchBuilder {
@@ -33,7 +34,14 @@ impl Default for BatchBuilder {
 impl BatchBuilder {
     /// An empty, uncompressed batch without producer id.
     pub fn new() -> Self {
-        Self { header: BatchHeader::EMPTY, compression: Compression::None, level: None, records: Vec::new() }
+        Self::with_capacity(0)
+    }
+
+    /// Like [`Self::new`], with memory for this many bytes of records.
+    pub fn with_capacity(record_bytes: usize) -> Self {
+        let mut bytes = Vec::with_capacity(HEADER_LEN + record_bytes);
+        bytes.resize(HEADER_LEN, 0);
+        Self { header: BatchHeader::EMPTY, compression: Compression::None, level: None, bytes }
     }
 
     /// Sets the codec and its level.
@@ -85,7 +93,7 @@ impl BatchBuilder {
         }
         header.max_timestamp = header.max_timestamp.max(timestamp_ms);
         let timestamp_delta = timestamp_ms.wrapping_sub(header.base_timestamp);
-        record::write_record(&mut self.records, header.records_count, timestamp_delta, key, value, headers);
+        record::write_record(&mut self.bytes, header.records_count, timestamp_delta, key, value, headers);
         header.last_offset_delta += 1;
         header.records_count += 1;
     }
@@ -102,33 +110,35 @@ impl BatchBuilder {
 
     /// Bytes of the batch if it were not compressed.
     pub fn size_in_bytes(&self) -> usize {
-        HEADER_LEN + self.records.len()
+        self.bytes.len()
     }
 
     /// The finished batch.
     ///
     /// # Errors
     /// A compression level that the codec does not know.
-    pub fn build(self) -> Result<Bytes, CompressionError> {
-        let packed;
-        let payload = if self.compression == Compression::None {
-            &self.records
-        } else {
-            packed = self.compression.compress(&self.records, self.level)?;
-            &packed
-        };
-        let mut header = self.header;
-        header.attributes.0 |= i16::from(self.compression.id());
-        Ok(sealed(header, payload))
+    pub fn build(mut self) -> Result<Bytes, CompressionError> {
+        self.header.attributes.0 |= i16::from(self.compression.id());
+        Ok(match self.compression {
+            // Callers count the length of a batch, so it must not hold much more memory.
+            Compression::None if self.bytes.capacity() > 2 * self.bytes.len() => {
+                sealed(self.header, &self.bytes[HEADER_LEN..])
+            }
+            Compression::None => seal(self.header, self.bytes),
+            codec => sealed(self.header, &codec.compress(&self.bytes[HEADER_LEN..], self.level)?),
+        })
     }
 }
 
 /// Header and payload as one batch, with length and checksum set.
-pub fn sealed(mut header: BatchHeader, payload: &[u8]) -> Bytes {
-    header.batch_length = (HEADER_LEN - LENGTH_PREFIX + payload.len()) as i32;
-    let mut out = Vec::with_capacity(HEADER_LEN + payload.len());
-    out.extend_from_slice(&header.encode());
-    out.extend_from_slice(payload);
+pub fn sealed(header: BatchHeader, payload: &[u8]) -> Bytes {
+    seal(header, [&[0; HEADER_LEN], payload].concat())
+}
+
+/// Writes the header into the room before the payload.
+fn seal(mut header: BatchHeader, mut out: Vec<u8>) -> Bytes {
+    header.batch_length = (out.len() - LENGTH_PREFIX) as i32;
+    out[..HEADER_LEN].copy_from_slice(&header.encode());
     let crc = batch::checksum(&out);
     out[17..21].copy_from_slice(&crc.to_be_bytes());
     out.into()

@@ -164,28 +164,34 @@ pub fn write_record<'h>(
     value: Option<&[u8]>,
     headers: impl ExactSizeIterator<Item = (&'h [u8], Option<&'h [u8]>)>,
 ) {
-    let headers_count = headers.len() as i32;
-    let mut written = Vec::new();
-    for (name, value) in headers {
-        write_bytes(&mut written, Some(name));
-        write_bytes(&mut written, value);
-    }
-    let length = 1
-        + varint::len_i64(timestamp_delta)
-        + varint::len_i32(offset_delta)
-        + len_bytes(key)
-        + len_bytes(value)
-        + varint::len_i32(headers_count)
-        + written.len();
-    out.reserve(length + 5);
-    varint::write_i32(out, length as i32);
-    out.push(0);
+    // The length precedes the headers, which can be read only once. If this guess has another width, the record is moved.
+    let guess = 6 + len_bytes(key) + len_bytes(value) + 24 * headers.len();
+    let prefix = out.len()..out.len() + varint::len_i64(guess as i64);
+    out.reserve(guess + 32);
+    out.resize(prefix.end + 1, 0);
     varint::write_i64(out, timestamp_delta);
     varint::write_i32(out, offset_delta);
     write_bytes(out, key);
     write_bytes(out, value);
-    varint::write_i32(out, headers_count);
-    out.extend_from_slice(&written);
+    varint::write_i32(out, headers.len() as i32);
+    for (name, value) in headers {
+        write_bytes(out, Some(name));
+        write_bytes(out, value);
+    }
+    fill_in_length(out, prefix);
+}
+
+/// Replaces `prefix` with the number of the bytes after it.
+fn fill_in_length(out: &mut Vec<u8>, prefix: std::ops::Range<usize>) {
+    let end = out.len();
+    varint::write_i32(out, (end - prefix.end) as i32);
+    if out.len() - end == prefix.len() {
+        out.copy_within(end.., prefix.start);
+        out.truncate(end);
+    } else {
+        let length = out.split_off(end);
+        out.splice(prefix, length);
+    }
 }
 
 fn len_bytes(bytes: Option<&[u8]>) -> usize {
@@ -233,6 +239,21 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_length_is_right_and_shortest_for_any_headers(
+            value_len in prop_oneof![0_usize..80, 8100_usize..8200],
+            header_lens in prop::collection::vec(0_usize..70, 0..4),
+        ) {
+            let (mut out, text) = (two_records(), [b'x'; 8200]);
+            let (start, headers) = (out.len(), header_lens.iter().map(|len| (&b"h"[..], Some(&text[..*len]))));
+            write_record(&mut out, 2, 0, None, Some(&text[..value_len]), headers.clone());
+            prop_assert_eq!(Records::new(&out, 3).check_dense(), Ok(()));
+            let record = Records::new(&out, 3).last().unwrap().unwrap();
+            prop_assert!(record.headers().map(|header| (header.name, header.value)).eq(headers));
+            let length = varint::read_i32(&mut &out[start..]).unwrap();
+            prop_assert_eq!(out.len() - start, varint::len_i32(length) + length as usize);
+        }
+
         #[test]
         fn mutated_records_never_panic(place in 0_usize..40, byte: u8, count: i32) {
             let mut bytes = two_records();

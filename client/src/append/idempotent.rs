@@ -18,7 +18,7 @@ use crate::{
     connection::Connection,
     error::Subject,
     mirror_link::version_served,
-    producer::partition_by_key,
+    producer::{partition_by_key, size_max},
     retry::{Backoff, after},
     wire::{
         Call,
@@ -26,6 +26,8 @@ use crate::{
         direct::Write,
     },
 };
+
+const USUAL_STAMP_BYTES: usize = 96;
 
 /// A record with its identity across retries.
 #[derive(Debug, Clone)]
@@ -84,7 +86,10 @@ impl IdempotentWriter {
         if refresh {
             self.client.cluster().invalidate(topic);
         }
-        let metadata = self.retrying(topic, |_| self.client.cluster().topic(topic, Creation::Allowed)).await?;
+        let metadata = match self.client.cluster().cached(topic) {
+            Some(cached) => cached,
+            None => self.retrying(topic, |_| self.client.cluster().topic(topic, Creation::Allowed)).await?,
+        };
         Ok(i32::try_from(metadata.partitions.len()).unwrap_or(i32::MAX))
     }
 
@@ -218,7 +223,8 @@ pub(super) fn timed_out(topic: &str) -> ClientError {
 }
 
 fn batch(records: &[StampedRecord]) -> Result<Bytes, ClientError> {
-    let (mut batch, mut encoded) = (BatchBuilder::new(), Vec::new());
+    let bytes = records.iter().map(|one| size_max(&one.record) + USUAL_STAMP_BYTES).sum();
+    let (mut batch, mut encoded) = (BatchBuilder::with_capacity(bytes), Vec::with_capacity(USUAL_STAMP_BYTES));
     for StampedRecord { record, stamp } in records {
         encoded.clear();
         stamp.encode(&mut encoded);

@@ -34,7 +34,7 @@ pub(super) struct Accumulator {
     config: Arc<ProducerConfig>,
     buffer: Arc<Semaphore>,
     topics: Vec<Topic>,
-    names: HashMap<String, usize>,
+    names: BTreeMap<String, usize>,
     /// Partitions with something to send.
     active: BTreeSet<Place>,
     /// The partition with which the next request starts, so that none starves.
@@ -137,7 +137,7 @@ impl Accumulator {
             config,
             buffer,
             topics: Vec::new(),
-            names: HashMap::new(),
+            names: BTreeMap::new(),
             active: BTreeSet::new(),
             cursor: (0, 0),
             identity: None,
@@ -197,9 +197,11 @@ impl Accumulator {
             queue.close_open();
             wake = true;
         }
+        let capacity = queue.expected_bytes().min(self.config.batch_bytes).max(bytes);
         let open = queue.open.get_or_insert_with(|| {
             wake = true;
-            let builder = BatchBuilder::new().compression(self.config.compression, self.config.compression_level);
+            let builder = BatchBuilder::with_capacity(capacity)
+                .compression(self.config.compression, self.config.compression_level);
             let builder = if transactional { builder.transactional() } else { builder };
             let ordinal = self.next_ordinal;
             self.next_ordinal += 1;

@@ -15,7 +15,7 @@ const RECORD_OVERHEAD: usize = 36;
 const HEADER_OVERHEAD: usize = 10;
 
 /// The most bytes that a record takes in a batch.
-pub(super) fn size_max(record: &ProducerRecord) -> usize {
+pub(crate) fn size_max(record: &ProducerRecord) -> usize {
     let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
     let headers = record.headers.iter().map(|header| HEADER_OVERHEAD + header.name.len() + len(&header.value));
     RECORD_OVERHEAD + len(&record.key) + len(&record.value) + headers.sum::<usize>()

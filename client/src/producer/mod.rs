@@ -25,6 +25,7 @@ mod tests;
 mod transaction;
 mod verdict;
 
+pub(crate) use batch::size_max;
 pub use batch_producer::{BatchOutcome, BatchProducer, PartitionBatches};
 pub use config::{Acks, ProducerConfig};
 pub use delivery::{Delivery, RecordPosition};

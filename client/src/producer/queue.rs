@@ -25,6 +25,8 @@ pub(super) struct Queue {
     /// The batch that is collecting records.
     pub(super) open: Option<Batch>,
     ready: VecDeque<Batch>,
+    /// The size of the batch that was closed last.
+    last_bytes: usize,
     in_flight: usize,
     /// The broker of the batches in flight.
     broker: i32,
@@ -56,7 +58,15 @@ pub(super) enum Readiness {
 impl Queue {
     /// Closes the open batch.
     pub(super) fn close_open(&mut self) {
-        self.ready.extend(self.open.take());
+        if let Some(open) = self.open.take() {
+            self.last_bytes = open.size_in_bytes;
+            self.ready.push_back(open);
+        }
+    }
+
+    /// Returns the likely size of the next batch while records keep coming, and otherwise 0.
+    pub(super) fn expected_bytes(&self) -> usize {
+        if self.in_flight > 0 || self.has_ready() { self.last_bytes + self.last_bytes / 4 } else { 0 }
     }
 
     pub(super) fn is_idle(&self) -> bool {
