@@ -106,3 +106,22 @@ async fn a_command_needs_the_permission_and_the_quota_of_its_sender() {
     let offer = tokio::time::timeout(Duration::from_secs(5), poll_fn(|context| wait.poll_offer(context))).await;
     assert_eq!(offer.unwrap().unwrap().command.payload, "3");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_limit_counts_the_devices_that_a_tenant_has_now() {
+    let ((site, ..), limit) = (Site::start().await, r#"{"registration-limits":{"max-devices":2}}"#);
+    for (method, resource, device, body, status) in [
+        ("PUT", "tenants", "", limit, 204),
+        ("PUT", "devices", "d", "{}", 204),
+        ("POST", "devices", "e", "{}", 201),
+        ("POST", "devices", "f", "{}", 403),
+        ("DELETE", "devices", "d", "", 204),
+        ("POST", "devices", "f", "{}", 201),
+        ("POST", "devices", "g", "{}", 403),
+        ("GET", "devices", "", "", 200),
+        ("DELETE", "devices", "", "", 204),
+        ("GET", "devices", "", "", 404),
+    ] {
+        assert_eq!(site.call(method, resource, device, body).await, status, "{method} {resource} {device}");
+    }
+}

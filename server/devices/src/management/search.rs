@@ -30,6 +30,8 @@ struct Search {
     page: usize,
     /// The place of each hit among the candidates, and the values by which it is sorted.
     hits: Vec<(usize, Vec<Value>)>,
+    /// The number of all hits, if the candidates are only those of the page.
+    total: Option<usize>,
 }
 
 /// `*` stands for any text, and `?` for one character.
@@ -77,17 +79,21 @@ impl Search {
         }
     }
 
+    fn skipped(&self) -> usize {
+        self.page.saturating_mul(self.size)
+    }
+
     fn respond(mut self, item: &dyn Fn(usize) -> Value) -> Result<Response> {
-        Cause::NotFound.unless(!self.hits.is_empty(), "the search has found nothing")?;
+        let (total, skipped) = self.total.map_or((self.hits.len(), self.skipped()), |total| (total, 0));
+        Cause::NotFound.unless(total > 0, "the search has found nothing")?;
         self.hits.sort_by(|(_, one), (_, other)| {
             let each = self.orders.iter().zip(one.iter().zip(other));
             each.fold(Ordering::Equal, |so_far, (order, (one, other))| {
                 so_far.then(if order["direction"] == "desc" { compare(other, one) } else { compare(one, other) })
             })
         });
-        let page =
-            self.hits.iter().skip(self.page.saturating_mul(self.size)).take(self.size).map(|(place, _)| item(*place));
-        Ok(json(200, object(&mut [("total", self.hits.len().into()), ("result", page.collect())]).to_string()))
+        let page = self.hits.iter().skip(skipped).take(self.size).map(|(place, _)| item(*place));
+        Ok(json(200, object(&mut [("total", total.into()), ("result", page.collect())]).to_string()))
     }
 }
 
@@ -125,6 +131,7 @@ impl Call<'_> {
             size: size as usize,
             page: page as usize,
             hits: Vec::new(),
+            total: None,
         })
     }
 
@@ -145,7 +152,7 @@ impl Call<'_> {
             if has_details {
                 (item["user"], item["edge"], item["from-core"]) =
                     (tenant.row["user"].clone(), tenant.edge().into(), tenant.is_from_core.into());
-                item["devices"] = self.registry.read(|view| view.under(&tenant.key(DEVICE, "")).count()).into();
+                item["devices"] = self.registry.read(|view| view.device_count(tenant)).into();
             }
             item
         })
@@ -154,13 +161,20 @@ impl Call<'_> {
     pub(super) async fn search_devices(&self) -> Result<Response> {
         let (mut search, tenant, wants_gateways, has_details) =
             (self.search()?, self.tenant()?, self.flag("isGateway")?, self.has_details()?);
-        let mut rows: Vec<_> = self
-            .registry
-            .read(|view| view.under(&tenant.key(DEVICE, "")).map(|(id, row)| (id.to_owned(), row.clone())).collect());
+        let is_plain = search.filters.is_empty() && search.orders.is_empty() && wants_gateways.is_none();
+        let mut rows: Vec<_> = self.registry.read(|view| {
+            // The rows of one table are already in order.
+            search.total = (is_plain && view.of_core.is_empty()).then(|| view.device_count(&tenant));
+            let (skipped, size) = search.total.map_or((0, usize::MAX), |_| (search.skipped(), search.size));
+            view.under(&tenant.key(DEVICE, ""))
+                .skip(skipped)
+                .take(size)
+                .map(|(id, row)| (id.to_owned(), row.clone()))
+                .collect()
+        });
         rows.sort_by(|one, other| one.0.cmp(&other.0));
         let item = |place: usize| with_id(&rows[place].0, parse(&rows[place].1).unwrap_or_default()["spec"].take());
-        let (mut gateways, is_plain) =
-            (BTreeSet::new(), search.filters.is_empty() && search.orders.is_empty() && wants_gateways.is_none());
+        let mut gateways = BTreeSet::new();
         for (place, (id, _)) in rows.iter().enumerate() {
             let device = if is_plain { Value::Null } else { item(place) };
             let own = items(&device["memberOf"]).first().map(|_| id.as_str());

@@ -113,7 +113,9 @@ impl Call<'_> {
             }
         }
         (row["etag"], row["spec"]) = (self.etag.clone().into(), spec.clone());
-        for other in view.tenants().iter().filter(|other| other.id != id) {
+        let may_conflict = !spec["alias"].is_null() || !spec["trusted-ca"].is_null();
+        let others = if may_conflict { view.tenants() } else { Vec::new() };
+        for other in others.iter().filter(|other| other.id != id) {
             let is_same = |name: &str| !spec[name].is_null() && spec[name] == other.spec()[name];
             Cause::Conflict.unless(!is_same("alias"), "another tenant has this alias")?;
             let is_shared = |own: &Value| {

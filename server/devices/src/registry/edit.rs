@@ -46,7 +46,7 @@ impl View<'_> {
             changes.append(&mut own);
         }
         match tenant.limit("registration-limits", "max-devices") {
-            Some(max) if (self.under(&tenant.key(DEVICE, "")).count() + devices.len()) as u64 > max => {
+            Some(max) if (self.device_count(tenant) + devices.len()) as u64 > max => {
                 Err(Cause::Forbidden.because(format!(
                     "the tenant may have {max} devices; `tidemark tenant set {} --max-devices N` raises that",
                     tenant.id

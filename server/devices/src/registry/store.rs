@@ -21,7 +21,7 @@ use tidemark_client::{
 use tidemark_server_gateway::{LocalCluster, StateTable, rows_under};
 use tidemark_system::Mutex;
 
-use super::{TENANT, Tenant};
+use super::{DEVICE, TENANT, Tenant};
 use crate::{
     error::{Cause, Result},
     listeners::Listeners,
@@ -39,6 +39,8 @@ pub(crate) struct Registry {
     /// Every message needs its tenant, so these stay parsed until their rows change.
     tenants: Arc<Mutex<BTreeMap<String, Arc<Tenant>>>>,
     version: Arc<AtomicU64>,
+    /// The number of devices in the own table, by the scope of their tenant.
+    counts: Arc<Mutex<BTreeMap<String, usize>>>,
     /// The tenants of the rows that have changed since the last round of upkeep.
     pub(super) touched: Arc<Mutex<BTreeSet<String>>>,
 }
@@ -56,21 +58,37 @@ pub(crate) fn encode(mut row: Value) -> Option<Bytes> {
     Some(Bytes::copy_from_slice(row.to_string().as_bytes()))
 }
 
+/// `path` is `TENANT/UID/DEVICE`.
+fn count_device(counts: &mut BTreeMap<String, usize>, path: &str, is_added: bool) {
+    let scope = path.match_indices('/').nth(1).map_or(path, |(end, _)| &path[..=end]);
+    match counts.get_mut(scope) {
+        Some(count) if is_added => *count += 1,
+        None if is_added => _ = counts.insert(scope.to_owned(), 1),
+        Some(count @ 2..) => *count -= 1,
+        _ => _ = counts.remove(scope),
+    }
+}
+
 impl Registry {
     pub fn start(cluster: Arc<LocalCluster>) -> Arc<Self> {
         let (changes, tenants, version): (Arc<Listeners>, Arc<Mutex<BTreeMap<_, _>>>, Arc<AtomicU64>) =
             Default::default();
         let touched = Arc::<Mutex<BTreeSet<_>>>::default();
+        let counts = Arc::<Mutex<_>>::default();
         let [own, of_core] = [REGISTRY_TOPIC, CORE_REGISTRY_TOPIC].map(|topic| {
             let size = cluster.broker.metric("tidemark_devices_registry_bytes", "the size of the registry");
             let (touched, changes, tenants, version) =
                 (touched.clone(), changes.clone(), tenants.clone(), version.clone());
+            let counts = counts.clone();
             StateTable::start(
                 cluster.clone(),
                 topic,
                 size,
-                Box::new(move |key, _, _| {
+                Box::new(move |key, old, new| {
                     let (_, rest) = key.split_once('/').unwrap_or_default();
+                    if topic == REGISTRY_TOPIC && key.starts_with(DEVICE) && old.is_some() != new.is_some() {
+                        count_device(&mut counts.lock(), rest, new.is_some());
+                    }
                     version.fetch_add(1, Ordering::Relaxed);
                     touched.lock().extend(rest.split('/').next().map(str::to_owned));
                     if key.starts_with(TENANT) {
@@ -81,7 +99,7 @@ impl Registry {
                 }),
             )
         });
-        Arc::new(Self { cluster, own, of_core, changes, tenants, version, touched })
+        Arc::new(Self { cluster, own, of_core, changes, tenants, version, counts, touched })
     }
 
     /// The key of [`Self::changes`] for the changes of all tenants' own rows.
@@ -186,6 +204,14 @@ impl<'a> View<'a> {
 
     pub fn tenants(&self) -> Vec<Arc<Tenant>> {
         self.under(TENANT).filter_map(|(id, _)| self.tenant(id)).collect()
+    }
+
+    pub fn device_count(&self, tenant: &Tenant) -> usize {
+        let own = self.registry.counts.lock().get(&tenant.scope).copied().unwrap_or(0);
+        let prefix = tenant.key(DEVICE, "");
+        own + rows_under(self.of_core, &prefix)
+            .filter(|(id, _)| !self.own.contains_key(&tenant.key(DEVICE, id)))
+            .count()
     }
 
     /// Whether the text begins with the scope of a tenant that exists.
