@@ -22,7 +22,7 @@ use super::probe::Probe;
 const INTERVAL: Duration = Duration::from_millis(500);
 /// A mirror that falls silent changes nothing.
 const AGE_MAX: Duration = Duration::from_secs(30);
-/// Reading the state of mirrors takes at most one part in this many of the time.
+/// Finding the state of mirrors, and reading it, each take at most one part in this many of the time.
 const TIME_SHARE: u32 = 50;
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
@@ -142,9 +142,13 @@ async fn watch_copies(probe: &Probe) {
     let (readings, mut changes, mut states) = (Arc::new(Readings::default()), probe.state.changes(), BTreeMap::new());
     probe.state.add_health_source(Arc::downgrade(&readings) as _);
     changes.mark_changed();
+    let mut searched = Duration::ZERO;
     loop {
-        sleep(INTERVAL).await;
-        if (states.is_empty() || changes.has_changed().unwrap_or(false)) && changes.changed().await.is_ok() {
+        sleep((searched * TIME_SHARE).clamp(INTERVAL, PAUSE_MAX)).await;
+        let has_changed =
+            (states.is_empty() || changes.has_changed().unwrap_or(false)) && changes.changed().await.is_ok();
+        let began = Instant::now();
+        if has_changed {
             states = led_states(&probe.state.image(), probe.state.id());
             readings.0.lock().retain(|place, _| states.contains_key(place));
         }
@@ -160,7 +164,9 @@ async fn watch_copies(probe: &Probe) {
             let last = readings.get(place);
             (!last.is_some_and(is_current)).then(|| ((is_of_edge, last.map(|last| last.at)), place, copies, end))
         });
-        let Some(((is_of_edge, _), place, copies, end)) = due.min_by_key(|(rank, ..)| *rank) else { continue };
+        let next = due.min_by_key(|(rank, ..)| *rank);
+        searched = began.elapsed();
+        let Some(((is_of_edge, _), place, copies, end)) = next else { continue };
         let (Some(client), at) = (probe.client().await, Instant::now()) else { continue };
         let names: Vec<&str> = copies.iter().map(|(name, _)| name.as_str()).collect();
         let (mut findings, end) = match tidemark_mirror::findings(client, &names).await {

@@ -32,7 +32,7 @@ pub struct View<'a> {
     pub image: &'a Image,
     /// Offset that the image has reached.
     pub metadata_offset: i64,
-    /// The partitions that the broker leads, including those with one replica.
+    /// The partitions that the broker leads, including those with one replica. Those that need no report may be missing.
     pub led: &'a [Leadership],
 }
 

@@ -66,6 +66,7 @@ pub use mirrors::{MirrorChange, MirrorClaim, MirrorStep, MirroredTopic};
 pub use peers::{MessageKind, PeerCallFuture, Peers};
 pub use quorum::{Quorum, QuorumReplica};
 pub use reassignment::Reassignment;
+pub(crate) use reports::needs_report;
 pub use restore::Backup;
 pub use role::Role;
 pub use security::CredentialChange;

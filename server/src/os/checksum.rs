@@ -23,24 +23,23 @@ pub fn of_parts(parts: &[IoSlice<'_>]) -> u32 {
 /// A checksum is the remainder of the bytes, taken as a polynomial over GF(2); `len` bytes behind it multiply it by
 /// x^(8·len).
 pub fn combine(first: u32, second: u32, second_len: usize) -> u32 {
-    let (mut shifted, mut left) = (first, second_len);
-    while left != 0 {
-        shifted = product(BYTE_POWERS[left.trailing_zeros() as usize], shifted);
-        left &= left - 1;
-    }
-    shifted ^ second
+    let digits = second_len.to_le_bytes().into_iter().zip(&BYTE_POWERS).filter(|(digit, _)| *digit != 0);
+    digits.fold(first, |shifted, (digit, powers)| product(powers[usize::from(digit)], shifted)) ^ second
 }
 
 /// Castagnoli's polynomial, lowest power in the highest bit, x^32 left out.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
-/// x^(8·2^k) for each bit k of a length.
-static BYTE_POWERS: [u32; usize::BITS as usize] = {
-    let mut powers = [1 << (31 - 8); usize::BITS as usize];
-    let mut k = 1;
+/// x^(8·d·256^k) for each value d of each byte k of a length.
+static BYTE_POWERS: [[u32; 256]; size_of::<usize>()] = {
+    let (mut powers, mut base, mut k) = ([[1 << 31; 256]; size_of::<usize>()], 1 << (31 - 8), 0);
     while k < powers.len() {
-        powers[k] = product(powers[k - 1], powers[k - 1]);
-        k += 1;
+        let mut d = 1;
+        while d < 256 {
+            powers[k][d] = product(powers[k][d - 1], base);
+            d += 1;
+        }
+        (base, k) = (product(powers[k][255], base), k + 1);
     }
     powers
 };

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use super::{partition::Partition, partitions::Partitions, presence::ExpectedReplica};
 use crate::{
     metadata::Format,
-    raft::{NodeId, RaftGroupError, RaftGroups, Role},
+    raft::{NodeId, RaftGroupError, RaftGroups, ReplicaKey, Role},
 };
 
 /// The delay before the start of a Raft group is retried.
@@ -33,13 +33,24 @@ impl Partitions {
         let _first_wins = self.groups.set(groups);
     }
 
+    pub(super) fn schedule_start(&self, key: ReplicaKey) {
+        self.to_start.lock().insert(key);
+        self.presence_changed.notify_one();
+    }
+
     /// Keeps starting and stopping Raft groups as the metadata changes.
     pub async fn run_groups(self: Arc<Self>) {
         let Some(groups) = self.groups.get() else { return };
         loop {
             let mut failed = false;
-            for partition in self.all() {
-                failed |= !partition.start_group(groups).await;
+            let to_start = std::mem::take(&mut *self.to_start.lock());
+            for partition in
+                Vec::from_iter(to_start.into_iter().filter_map(|(topic_id, index)| self.get(topic_id, index)))
+            {
+                if !partition.start_group(groups).await {
+                    failed = true;
+                    self.to_start.lock().insert(partition.key());
+                }
             }
             groups.accept_sessions();
             let to_delete = self.to_delete.lock().clone();

@@ -1,16 +1,16 @@
 //! The partitions that this broker leads and their in-sync replicas, as reported to the controller, and changes of a
 //! Raft group's members. The Raft group itself elects the leader.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use tidemark_system::Mutex;
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 use uuid::Uuid;
 
 use super::{partition::Partition, partitions::Partitions};
 use crate::{
     metadata::{PartitionInfo, Replica},
-    raft::{MemberProgress, NodeId, RaftGroupError, RaftGroupStatus, Role},
+    raft::{MemberProgress, NodeId, RaftGroupError, RaftGroupStatus, ReplicaKey, Role},
 };
 
 /// The in-sync replicas change without an event, so cached values expire after this time.
@@ -34,21 +34,42 @@ pub struct Leadership {
     pub members: Vec<Replica>,
 }
 
+/// The replicas whose role or metadata has changed, and the signal that there are some.
+#[derive(Debug, Default)]
+pub(super) struct RoleChanges {
+    pub keys: Mutex<BTreeSet<ReplicaKey>>,
+    signal: Notify,
+}
+
+impl RoleChanges {
+    pub fn note(&self, key: ReplicaKey) {
+        self.keys.lock().insert(key);
+        self.signal.notify_one();
+    }
+}
+
 impl Partitions {
-    /// Returns all partitions that this broker leads. This is called after every role change, so it uses cached values
-    /// for partitions whose role is unchanged.
+    /// Like [`Self::leaderships`], for the partitions in `also` and those whose role or metadata has changed since the
+    /// last call.
+    pub(crate) fn changed_leaderships(&self, also: impl Iterator<Item = ReplicaKey>) -> Vec<Leadership> {
+        let mut keys = std::mem::take(&mut *self.roles.keys.lock());
+        keys.extend(also);
+        keys.into_iter().filter_map(|(topic_id, index)| self.get(topic_id, index)?.cached_leadership()).collect()
+    }
+
+    /// Returns all partitions that this broker leads. It uses cached values for partitions whose role is unchanged.
     pub fn leaderships(&self) -> Vec<Leadership> {
         self.all().iter().filter_map(|partition| partition.cached_leadership()).collect()
     }
 
-    /// Resolves when the role of any replica here has changed since the last call.
+    /// Resolves when the role or the metadata of any replica here has changed since the last call.
     pub async fn role_changed(&self) {
-        self.roles.notified().await;
+        self.roles.signal.notified().await;
     }
 
     /// Resolves when the role in the metadata's log has changed since the last call.
     pub async fn metadata_role_changed(&self) {
-        self.metadata_roles.notified().await;
+        self.metadata_roles.signal.notified().await;
     }
 }
 

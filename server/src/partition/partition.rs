@@ -1,5 +1,6 @@
 //! The handle through which request handlers use a partition. `raft` stores its records and elects its leader.
 
+use super::leadership::RoleChanges;
 use std::sync::{
     Arc, OnceLock,
     atomic::{AtomicBool, AtomicUsize},
@@ -9,7 +10,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use tidemark_record::BatchHeader;
 use tidemark_system::Mutex;
-use tokio::{sync::Notify, time::Instant};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{
@@ -84,7 +85,7 @@ pub struct Partition {
 pub(super) struct Shared<'a> {
     pub clock: Clock,
     pub expiry: Arc<ExpiryClock>,
-    pub roles: Arc<Notify>,
+    pub roles: Arc<RoleChanges>,
     pub groups: Arc<OnceLock<RaftGroups>>,
     pub expired: Arc<ExpiredArrivals>,
     pub intake: Arc<Intake>,
@@ -100,7 +101,7 @@ impl Partition {
         shared: Shared<'_>,
     ) -> Self {
         let Shared { clock, expiry, roles, groups, expired, intake, config } = shared;
-        let waiters = Arc::new(Waiters::new(replica.high_watermark(), roles));
+        let waiters = Arc::new(Waiters::new(replica.high_watermark(), ((topic_id, index), roles)));
         replica.listen(waiters.clone());
         replica.configure(settings.log, settings.flush_messages, settings.flush_ms);
         let (broker_id, lag_ms_max) = (config.node_id, config.replica_lag_ms_max);

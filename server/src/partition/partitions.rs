@@ -2,7 +2,7 @@
 //! changes.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     path::PathBuf,
     sync::{Arc, OnceLock, atomic::Ordering},
 };
@@ -18,6 +18,7 @@ use super::{
     expired_arrivals::ExpiredArrivals,
     expiry_clock::ExpiryClock,
     intake::Intake,
+    leadership::RoleChanges,
     partition::{Partition, Shared},
     presence::{ExpectedReplica, LogOrigin},
     settings::PartitionSettings,
@@ -25,7 +26,7 @@ use super::{
 use crate::{
     metadata::{Image, PartitionInfo, Topic, TopicSettings, topic_config::BrokerDefaults},
     os::{blocking::off_runtime, clock::Clock},
-    raft::{Durability, RaftGroups, Replica, ReplicaKey, ReplicaKind, Storage, StorageError},
+    raft::{Durability, RaftGroups, Replica, ReplicaKey, ReplicaKind, Role, Storage, StorageError},
 };
 
 /// The broker-wide settings of this module.
@@ -116,12 +117,14 @@ pub struct Partitions {
     pub(super) to_delete: Mutex<Vec<Arc<Partition>>>,
     /// Notified when Raft groups must be started or stopped.
     pub(super) presence_changed: Notify,
+    /// The replicas whose Raft groups must be started or converted.
+    pub(super) to_start: Mutex<BTreeSet<ReplicaKey>>,
     /// Notified when a topic has a hold. Brokers without one never poll for its overflow.
     pub(super) hold_configured: Notify,
     /// Notified when the role of any replica changes.
-    pub(super) roles: Arc<Notify>,
+    pub(super) roles: Arc<RoleChanges>,
     /// Notified when the role of the metadata replica changes.
-    pub(super) metadata_roles: Arc<Notify>,
+    pub(super) metadata_roles: Arc<RoleChanges>,
     /// Set only if the broker is part of a cluster.
     pub(super) groups: Arc<OnceLock<RaftGroups>>,
     pub(super) orphans: Orphans,
@@ -154,7 +157,7 @@ impl Partitions {
             Some(replica) => replica,
             None => storage.create_replica(key, METADATA_DIR, settings.log, metadata)?,
         };
-        let (metadata_roles, groups) = (Arc::<Notify>::default(), Arc::default());
+        let (metadata_roles, groups) = (Arc::<RoleChanges>::default(), Arc::default());
         let roles = metadata_roles.clone();
         storage.protect(&replica);
         let expired_arrivals = Arc::<ExpiredArrivals>::default();
@@ -182,6 +185,7 @@ impl Partitions {
             missing: Mutex::default(),
             to_delete: Mutex::default(),
             presence_changed: Notify::new(),
+            to_start: Mutex::default(),
             hold_configured: Notify::new(),
             roles: Arc::default(),
             metadata_roles,
@@ -332,7 +336,7 @@ impl Partitions {
         let presence = ExpectedReplica::of(info, self.config.node_id);
         if let Some(known) = self.get(topic.id, index).filter(|known| !known.is(&presence)) {
             if known.becomes(&presence) {
-                self.presence_changed.notify_one();
+                self.schedule_start(known.key());
             } else {
                 self.schedule_deletion(&known);
             }
@@ -358,6 +362,9 @@ impl Partitions {
             },
         };
         partition.reassignment.follow(info.target.as_ref());
+        if self.groups.get().is_some() {
+            partition.waiters.wake_reporter();
+        }
         partition.replication_factor.store(info.replicas.len(), Ordering::Relaxed);
         match (partition.replica.durability(), settings.write_caching) {
             (Durability::Journaled, true) => cached.push(partition.replica.clone()),
@@ -415,8 +422,8 @@ impl Partitions {
         let partition = Arc::new(Partition::new(key, replica, settings.clone(), shared));
         partition.becomes(presence);
         self.topics.write().entry(topic.id).or_default().insert(index, partition.clone());
-        if matches!(presence, ExpectedReplica::Member { .. }) {
-            self.presence_changed.notify_one();
+        if *presence != ExpectedReplica::Solo || !matches!(partition.role(), Role::Solo { .. }) {
+            self.schedule_start(key);
         }
         Ok(Some(partition))
     }
@@ -474,6 +481,7 @@ impl Partitions {
     }
 
     fn delete_files(&self, partition: &Partition) {
+        self.roles.keys.lock().remove(&partition.key());
         if let Err(error) = self.storage.delete_replica(&partition.replica) {
             let (topic_id, partition) = (partition.topic_id(), partition.partition_index());
             tracing::error!(%topic_id, partition, %error, "files of a deleted partition could not be removed");

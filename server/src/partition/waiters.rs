@@ -15,7 +15,8 @@ use std::{
 use tidemark_system::Mutex;
 use tokio::{sync::Notify, time::Instant};
 
-use crate::raft::{CommitListener, Role, VisibleData};
+use super::leadership::RoleChanges;
+use crate::raft::{CommitListener, ReplicaKey, Role, VisibleData};
 
 /// The reason why a batch was not committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -32,8 +33,8 @@ pub enum CommitError {
 #[derive(Debug)]
 pub(super) struct Waiters {
     high_watermark: AtomicI64,
-    /// Notified when the replica's role changes. All partitions share it.
-    roles: Arc<Notify>,
+    /// The replica, and the list that all partitions share.
+    roles: (ReplicaKey, Arc<RoleChanges>),
     lists: Mutex<WaiterLists>,
 }
 
@@ -85,13 +86,14 @@ struct CommitSlot {
 const SWEEP_MIN: usize = 8;
 
 impl Waiters {
-    pub(super) fn new(high_watermark: i64, roles: Arc<Notify>) -> Self {
+    pub(super) fn new(high_watermark: i64, roles: (ReplicaKey, Arc<RoleChanges>)) -> Self {
         Self { high_watermark: AtomicI64::new(high_watermark), roles, lists: Mutex::default() }
     }
 
     /// Wakes the task that reports leaders and members to the controller.
     pub(super) fn wake_reporter(&self) {
-        self.roles.notify_one();
+        let (key, changes) = &self.roles;
+        changes.note(*key);
     }
 
     pub(super) fn high_watermark(&self) -> i64 {
@@ -301,7 +303,7 @@ mod tests {
 
     #[test]
     fn a_commit_wakes_only_the_waiters_that_it_covers() {
-        let waiters = Arc::new(Waiters::new(0, Arc::default()));
+        let waiters = Arc::new(Waiters::new(0, Default::default()));
         let (mut first, mut second) = (waiters.committed(5), waiters.committed(9));
         let (one, two) = (Arc::new(Flag::default()), Arc::new(Flag::default()));
         assert!(poll(&mut first, &one).is_pending());
@@ -317,7 +319,7 @@ mod tests {
 
     #[test]
     fn dropped_waits_leave_nothing_behind() {
-        let waiters = Arc::new(Waiters::new(0, Arc::default()));
+        let waiters = Arc::new(Waiters::new(0, Default::default()));
         let flag = Arc::new(Flag::default());
         for _ in 0..100 {
             let mut wait = waiters.committed(1);
@@ -331,7 +333,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_long_poll_counts_bytes_over_its_partitions() {
-        let (a, b) = (Waiters::new(3, Arc::default()), Waiters::new(0, Arc::default()));
+        let (a, b) = (Waiters::new(3, Default::default()), Waiters::new(0, Default::default()));
         let waiter = FetchWaiter::new(100);
         a.watch(&waiter, 3, WaitCondition::Bytes);
         b.watch(&waiter, 0, WaitCondition::Bytes);
@@ -345,7 +347,7 @@ mod tests {
     #[tokio::test]
     async fn data_between_read_and_watch_errors_and_changes_fire_at_once() {
         let deadline = Instant::now() + Duration::from_secs(5);
-        let waiters = Waiters::new(3, Arc::default());
+        let waiters = Waiters::new(3, Default::default());
         let late = FetchWaiter::new(1000);
         waiters.watch(&late, 2, WaitCondition::Bytes);
         assert!(late.wait(deadline).await);

@@ -13,7 +13,7 @@ use super::{kind::Kind, links::Links};
 use crate::{
     controller::{
         Agent, Controller, ControllerReply, DamagedReplica, Leadership, Registration, RejectionReason, Request, Step,
-        View,
+        View, needs_report,
     },
     os::descriptors,
     partition::Partitions,
@@ -72,21 +72,34 @@ pub(in crate::node) struct Member {
 
 /// The partitions that this broker has found to lead.
 struct Scan {
-    led: Vec<Leadership>,
-    at: Instant,
-    took: Duration,
+    /// The leaderships that the metadata may lack.
+    unreported: Vec<Leadership>,
+    /// The number of leaderships in the last scan of all partitions, its time, and the time until the next one.
+    led: usize,
+    polled_at: Instant,
+    interval: Duration,
+    /// No scan follows a change before this time.
+    paused_until: Instant,
     metadata_offset: i64,
     /// A role or the metadata has changed since.
     is_stale: bool,
 }
 
 impl Scan {
-    fn interval(&self) -> Duration {
-        (self.took * POLLING_PART).clamp(CHECK_INTERVAL, CHECK_INTERVAL * 5)
+    fn new(now: Instant) -> Self {
+        Self {
+            unreported: Vec::new(),
+            led: 0,
+            polled_at: now,
+            interval: Duration::ZERO,
+            paused_until: now,
+            metadata_offset: -1,
+            is_stale: true,
+        }
     }
 
     fn due(&self) -> Instant {
-        self.at + if self.is_stale { (self.took * CHANGES_PART).min(CHECK_INTERVAL) } else { self.interval() }
+        if self.is_stale { self.paused_until } else { self.polled_at + self.interval }
     }
 }
 
@@ -98,21 +111,19 @@ impl Member {
         let started = Instant::now();
         let now_ms = || i64::try_from(started.elapsed().as_millis()).unwrap_or(i64::MAX);
         let mut hand_over: Option<HandOver> = None;
-        let (mut scan, mut checked) = (self.scan(-1), started);
+        let (mut scan, mut checked) = (Scan::new(started), started);
         let mut last_contact = Instant::now();
         // The sender is gone once the broker has failed.
         while self.stop.has_changed().is_ok() {
             if *self.stop.borrow() && hand_over.is_none() {
-                hand_over = Some(HandOver::begin(scan.led.len()));
+                self.scan(&mut scan, true);
+                hand_over = Some(HandOver::begin(scan.led));
                 agent.stop();
             }
-            if hand_over.as_mut().is_some_and(|hand_over| agent.may_stop() || hand_over.has_expired(scan.led.len())) {
+            if hand_over.as_mut().is_some_and(|hand_over| agent.may_stop() || hand_over.has_expired(scan.led)) {
                 if !agent.may_stop() {
                     // This is normal if the other brokers have already stopped.
-                    tracing::info!(
-                        led = scan.led.len(),
-                        "other brokers have not taken over all partitions; stopping anyway"
-                    );
+                    tracing::info!(led = scan.led, "other brokers have not taken over all partitions; stopping anyway");
                 }
                 self.stopped.send_replace(true);
                 return;
@@ -121,9 +132,9 @@ impl Member {
             scan.is_stale |=
                 self.partitions.role_changed().now_or_never().is_some() || scan.metadata_offset != metadata_offset;
             if scan.due() <= Instant::now() {
-                scan = self.scan(metadata_offset);
+                self.scan(&mut scan, hand_over.is_some());
             }
-            let view = View { now_ms: now_ms(), image: &image, metadata_offset, led: &scan.led };
+            let view = View { now_ms: now_ms(), image: &image, metadata_offset, led: &scan.unreported };
             match agent.next(&view) {
                 Step::Send(request) => {
                     let response = match &hand_over {
@@ -151,7 +162,7 @@ impl Member {
                     }
                 }
                 Step::WaitUntil(until_ms) => {
-                    if checked.elapsed() > scan.interval() {
+                    if checked.elapsed() > scan.interval {
                         checked = Instant::now();
                         agent.replace(self.damaged().await);
                     } else {
@@ -176,16 +187,31 @@ impl Member {
         }
     }
 
-    fn scan(&self, metadata_offset: i64) -> Scan {
-        let (at, led) = (Instant::now(), self.partitions.leaderships().into_iter());
-        let led = led.map(|led| Leadership {
+    /// Looks at the partitions that have changed, or at all of them if that is due or the caller `needs_all`.
+    fn scan(&self, scan: &mut Scan, needs_all: bool) {
+        let at = Instant::now();
+        let (metadata_offset, image) = (self.controller.image_handle().applied(), self.controller.image());
+        let mut led =
+            self.partitions.changed_leaderships(scan.unreported.iter().map(|led| (led.topic_id, led.partition)));
+        let polls = needs_all || scan.polled_at + scan.interval <= at;
+        if polls {
+            led = self.partitions.leaderships();
+            scan.led = led.len();
+        }
+        let led = led.into_iter().map(|led| Leadership {
             topic_id: led.topic_id,
             partition: led.partition,
             leader_epoch: led.leader_epoch,
             isr: led.in_sync,
             members: led.members,
         });
-        Scan { led: led.collect(), at, took: at.elapsed(), metadata_offset, is_stale: false }
+        scan.unreported = led.filter(|led| needs_report(&image, self.registration.broker_id, led)).collect();
+        if polls {
+            (scan.polled_at, scan.interval) =
+                (at, (at.elapsed() * POLLING_PART).clamp(CHECK_INTERVAL, CHECK_INTERVAL * 5));
+        }
+        scan.paused_until = at + (at.elapsed() * CHANGES_PART).min(CHECK_INTERVAL);
+        (scan.metadata_offset, scan.is_stale) = (metadata_offset, false);
     }
 
     async fn ask(&self, request: &Request) -> Option<ControllerReply> {
