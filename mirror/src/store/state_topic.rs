@@ -93,7 +93,11 @@ impl StateTopic {
     /// Writes the first batch. It is never empty, so a topic without records is one whose state has not moved yet.
     async fn fill(&self, target: &Client, prefix: &str) -> Result<(), StoreError> {
         let mut starts = Vec::new();
-        let copies = exact_copies(&target.admin(), &[]).await?.unwrap_or_default();
+        // A core with thousands of edges has a long list of copies, and usually no shared topic.
+        let copies = match find_topic(target, TOPIC).await {
+            Ok(None) => Vec::new(),
+            _ => exact_copies(&target.admin(), &[]).await?.unwrap_or_default(),
+        };
         for copy in copies.iter().filter(|copy| copy.topic.starts_with(prefix)) {
             starts.extend([
                 format!("{}/", copy.topic_id),

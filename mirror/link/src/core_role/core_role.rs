@@ -90,6 +90,7 @@ impl Core {
                 self.registry.follow(),
                 self.presences.follow(),
                 self.keep_storing(),
+                self.watch_changes(),
                 self.accept(edges),
                 repair,
                 keys

@@ -3,7 +3,10 @@
 use std::{
     convert::Infallible,
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -11,14 +14,14 @@ use tidemark_client::wire::edge::{DOWN_PREFIX, DOWN_TO_ALL_PREFIX};
 use tidemark_system::Mutex;
 use tokio::{
     io::{ReadHalf, WriteHalf},
-    sync::watch,
-    time::sleep,
+    sync::{Notify, watch},
+    time::{Instant, sleep},
 };
 
 use super::{
     Core,
     presence::Presence,
-    registry::{CoreKeys, EdgeRow},
+    registry::{CoreKeys, EdgeRow, KEYS},
 };
 use crate::{
     error::{Result, printable, refused, temporary, within},
@@ -35,6 +38,8 @@ const PROBE_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(250);
 /// How often a quiet link checks whether it was replaced, and the age of its key.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Finding the links that a change concerns takes at most one part in this many of the time.
+const TIME_SHARE: u32 = 50;
 
 pub(super) struct Session {
     name: String,
@@ -46,6 +51,9 @@ pub(super) struct Session {
     pong: watch::Sender<u64>,
     /// It is held while losses are recorded, which limits how often an edge changes the metadata.
     recording: tokio::sync::Mutex<()>,
+    /// A hash of what the notice is made from, and the signal that it has changed.
+    sources: AtomicU64,
+    changed: Notify,
 }
 
 impl Core {
@@ -59,7 +67,7 @@ impl Core {
         (presence.is_connected, presence.seen_ms) = (true, self.site.now_ms());
         self.publish(&presence);
         tracing::info!(edge = name, address = presence.address, "the edge is connected");
-        let (ping, pong, recording) = Default::default();
+        let (ping, pong, recording, sources, changed) = Default::default();
         let session = Arc::new(Session {
             name: name.clone(),
             caller,
@@ -68,6 +76,8 @@ impl Core {
             ping,
             pong,
             recording,
+            sources,
+            changed,
         });
         if let Some(older) = sessions.insert(name, session.clone()) {
             older.mux.close("a newer link has replaced it");
@@ -163,9 +173,38 @@ impl Core {
         })
     }
 
+    /// Wakes the links whose notices a change may concern, and never returns. Most changes concern one edge or none.
+    pub(super) async fn watch_changes(&self) {
+        let (host, hasher) = (&self.site.host, BuildHasherDefault::<DefaultHasher>::default());
+        let (mut registry, mut metadata) = (self.registry.subscribe(), host.changes());
+        loop {
+            tokio::select! {
+                _ = registry.changed() => {}
+                _ = metadata.changed() => {}
+            }
+            let (began, row) = (Instant::now(), |key: &str| self.registry.rows().get(key).cloned());
+            let common =
+                hasher.hash_one((row(KEYS), self.addresses(), self.ancestors(), host.fingerprint(DOWN_TO_ALL_PREFIX)));
+            for session in self.all_sessions() {
+                let name = &session.name;
+                let topics = ["", DOWN_PREFIX].map(|way| host.fingerprint(&[way, name, "."].concat()));
+                let sources = hasher.hash_one((
+                    common,
+                    topics,
+                    row(&EdgeRow::key(name)),
+                    host.limits(name),
+                    host.acknowledgements(name),
+                ));
+                if session.sources.swap(sources, Ordering::Relaxed) != sources {
+                    session.changed.notify_one();
+                }
+            }
+            sleep((began.elapsed() * TIME_SHARE).clamp(PAUSE / 2, CHECK_INTERVAL)).await;
+        }
+    }
+
     async fn send_notices(&self, session: &Session, mut writer: WriteHalf<Wire>) -> Result<Infallible> {
-        let (mut registry, mut metadata, mut ping) =
-            (self.registry.subscribe(), self.site.host.changes(), session.ping.subscribe());
+        let mut ping = session.ping.subscribe();
         let mut sent = Notice::default();
         loop {
             let notice = self.notice(session)?;
@@ -177,8 +216,7 @@ impl Core {
             }
             sleep(PAUSE).await;
             tokio::select! {
-                _ = registry.changed() => {}
-                _ = metadata.changed() => {}
+                () = session.changed.notified() => {}
                 _ = ping.changed() => {}
                 () = sleep(CHECK_INTERVAL) => {}
             }
