@@ -17,7 +17,7 @@ use tidemark_client::{Environment, Traffic};
 use tidemark_gateway::{ANONYMOUS, Denial};
 use tokio::time::{sleep, timeout};
 
-use super::{Bridge, route::BoxedHandler};
+use super::Bridge;
 use crate::http::{
     credential::{self, unauthorized},
     error::{Kind, Problem},
@@ -27,11 +27,11 @@ use crate::http::{
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs `handler` in the session of the caller. `path` is that of the route.
-pub(crate) async fn admit(
+pub(crate) async fn admit<F: Future<Output = Response>>(
     bridge: &Bridge,
     request: Request,
     path: &str,
-    handler: &BoxedHandler,
+    handler: impl FnOnce(Request, Bridge) -> F,
 ) -> Result<Response, Problem> {
     let (mut head, body) = request.into_parts();
     let (bridge, expires_ms) = authenticate(bridge, &head).await?;
@@ -44,13 +44,15 @@ pub(crate) async fn admit(
     let may_log_in = !head.headers.contains_key(AUTHORIZATION)
         && &*bridge.session.principal == ANONYMOUS
         && bridge.host.logins.as_ref().is_some_and(|logins| logins.checks_credentials());
-    head.extensions.insert(Denials { may_log_in });
+    if may_log_in {
+        head.extensions.insert(Denials { may_log_in });
+    }
     // A stale epoch is the only other cause of a 403.
     let finish = |response: Response| match response.status() {
         StatusCode::FORBIDDEN if may_log_in && !response.headers().contains_key(PRODUCER_EPOCH) => Err(unauthorized()),
         _ => Ok(end_at_expiry(response, expiry.as_ref())),
     };
-    let mut handling = handler(Request::from_parts(head, body), bridge.clone());
+    let mut handling = std::pin::pin!(handler(Request::from_parts(head, body), bridge.clone()));
     // A broker can throttle a read halfway, for minutes. Unlike a write or a poll, a read can be abandoned then.
     while traffic == Traffic::Fetch && !path.starts_with("/consumers/") && !path.starts_with("/v1/groups/") {
         match timeout(QUOTA_CHECK_INTERVAL, &mut handling).await {

@@ -1,5 +1,6 @@
 //! The state that a handler works with: the client and producer of its principal, and the state of the whole bridge.
 
+use axum::http::HeaderValue;
 use std::sync::Arc;
 
 use tidemark_client::{Client, ProducerConfig, ReadError, TopicReaderConfig};
@@ -9,10 +10,15 @@ use tidemark_system::States;
 use tokio::sync::{OnceCell, Semaphore, watch};
 
 use super::{metrics::Counters, spool::SpoolSpace};
-use crate::{BridgeConfig, MetricsPage, http::body::BodyLimits};
+use crate::{
+    BridgeConfig, MetricsPage,
+    http::{body::BodyLimits, keep_alive},
+};
 
 /// The allowance in a produce request for the key, the headers and the batch header.
 const RECORD_OVERHEAD_BYTES: usize = 64 * 1024;
+/// A full batch is large enough to bypass the broker's journal.
+const BATCH_BYTES: usize = 320 * 1024;
 
 /// The bridge as one principal uses it. It dereferences to the [`Shared`] state.
 #[derive(Clone)]
@@ -44,6 +50,7 @@ pub struct Embedding {
 /// The state of all principals. Data from the cluster must not be served from here, because that would bypass ACLs.
 pub(crate) struct Shared {
     pub(crate) config: BridgeConfig,
+    pub(crate) keep_alive: Option<HeaderValue>,
     pub(crate) bodies: BodyLimits,
     pub(crate) responses: MemoryBudget,
     /// Each download holds a permit, in place of a part of the budget for responses.
@@ -78,6 +85,7 @@ impl Bridge {
             request_bytes_max: config.body_bytes_max + RECORD_OVERHEAD_BYTES,
             buffer_bytes: usual.buffer_bytes.max(config.large_bodies_total_bytes_max),
             delivery_timeout: config.delivery_timeout,
+            batch_bytes: BATCH_BYTES,
             ..usual
         };
         let shared = Shared {
@@ -86,6 +94,7 @@ impl Bridge {
             downloads: Arc::new(Semaphore::new(config.downloads_max.min(Semaphore::MAX_PERMITS))),
             spool_space: SpoolSpace::new(config.spool_directory.clone()),
             partition_counts: PartitionCounts::default(),
+            keep_alive: keep_alive::announcement(config.idle_timeout),
             config,
             counters: Counters::default(),
             broker: devices.as_ref().map(|routes| routes.service.broker().clone()),

@@ -17,13 +17,16 @@ pub(crate) fn is_wanted<B>(request: &Request<B>) -> bool {
     !has_token("close") && (request.version() >= Version::HTTP_11 || has_token("keep-alive"))
 }
 
-/// Announces `idle` in a response, unless that ends the connection.
-pub(crate) fn announce(headers: &mut HeaderMap, idle: Duration) {
-    if !has(headers, "close") && idle.as_secs() > 0 {
-        headers.insert(CONNECTION, HeaderValue::from_static("keep-alive"));
-        if let Ok(value) = HeaderValue::try_from(format!("timeout={}", idle.as_secs())) {
-            headers.insert(KEEP_ALIVE, value);
-        }
+/// Returns the header's value for a timeout, unless that is less than a second.
+pub(crate) fn announcement(idle: Duration) -> Option<HeaderValue> {
+    HeaderValue::try_from(format!("timeout={}", idle.as_secs())).ok().filter(|_| idle.as_secs() > 0)
+}
+
+/// Adds the announcement to a response, unless that ends the connection.
+pub(crate) fn announce(headers: &mut HeaderMap, announcement: &HeaderValue) {
+    if !has(headers, "close") {
+        headers.insert(CONNECTION, const { HeaderValue::from_static("keep-alive") });
+        headers.insert(KEEP_ALIVE, announcement.clone());
     }
 }
 

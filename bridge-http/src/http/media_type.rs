@@ -45,8 +45,12 @@ impl MediaType {
         let unsupported = |detail| Err(Problem::new(Kind::UnsupportedMediaType, detail));
         let mut values = headers.get_all(CONTENT_TYPE).iter();
         let Some(value) = values.next() else { return Ok(Self::Other) };
+        let is_single = values.next().is_none();
+        if value == "application/json" && is_single {
+            return Ok(Self::Json(Charset::Utf8));
+        }
         let parsed = value.to_str().ok().and_then(parse).filter(|parsed| !parsed.essence_str().contains('*'));
-        let Some(parsed) = parsed.filter(|_| values.next().is_none()) else {
+        let Some(parsed) = parsed.filter(|_| is_single) else {
             return unsupported("Content-Type must be a single media type, such as application/json");
         };
         if is_json(&parsed) {
@@ -74,10 +78,7 @@ pub(crate) fn essence(headers: &HeaderMap) -> Option<String> {
 
 /// Returns a media type in lower case and without parameters. Other text is treated alike.
 pub(crate) fn essence_of(text: &str) -> String {
-    parse(text).map_or_else(
-        || text.split(';').next().unwrap_or_default().trim().to_ascii_lowercase(),
-        |parsed| parsed.essence_str().to_owned(),
-    )
+    text.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
 }
 
 /// Returns the character set that the request's content type names, as the request spells it.

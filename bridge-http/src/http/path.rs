@@ -44,7 +44,7 @@ pub(crate) fn normalized(path: &str) -> Option<String> {
     // Hono's examples have such a slash. Deleting `/v1/devices/TENANT/` may be a mistake, so that path stays unknown.
     let trimmed =
         trimmed.or(path.strip_suffix('/').filter(|path| ["/telemetry", "/event", "/v1/tenants"].contains(path)));
-    let has_colon = path.contains("%3A") || path.contains("%3a");
+    let has_colon = path.contains('%') && (path.contains("%3A") || path.contains("%3a"));
     (trimmed.is_some() || has_colon).then(|| trimmed.unwrap_or(path).replace("%3A", ":").replace("%3a", ":"))
 }
 

@@ -1,7 +1,5 @@
 //! Splits a stream of bytes into lines, CBOR items, the elements of a JSON array, or concatenated JSON objects.
 
-use std::io::BufRead;
-
 use bytes::{Buf, Bytes, BytesMut};
 
 use crate::{
@@ -166,12 +164,9 @@ impl Splitter {
                 self.buffer.advance(usize::from(first == b'\n'));
                 continue;
             }
-            let mut rest = &self.buffer[self.searched..];
-            let end = self.searched
-                + match state.ends_at_cr {
-                    Some(false) => rest.skip_until(b'\n').unwrap_or(0),
-                    _ => rest.iter().position(is_line_end).map_or(rest.len(), |index| index + 1),
-                };
+            let rest = &self.buffer[self.searched..];
+            let found = memchr::memchr2(b'\n', if state.ends_at_cr == Some(false) { b'\n' } else { b'\r' }, rest);
+            let end = self.searched + found.map_or(rest.len(), |index| index + 1);
             let line = &self.buffer[..end];
             state.after_cr = line.ends_with(b"\r") && state.ends_at_cr != Some(false);
             if line.ends_with(b"\n") {

@@ -4,15 +4,20 @@ use axum::{
     Router,
     extract::{Request, State},
     http::{Method, Uri},
+    response::{IntoResponse, Response},
     routing::{MethodFilter, on},
 };
+use futures_util::{FutureExt, future::BoxFuture};
 
 use super::{health, openapi};
 use crate::{
     admin,
     bridge::{Bridge, admission::admit, route::Route},
     console, devices, durable,
-    http::error::{Kind, Problem},
+    http::{
+        error::{Kind, Problem},
+        path,
+    },
     queues, rest, streams,
 };
 
@@ -45,9 +50,9 @@ pub(crate) fn table() -> Vec<Route> {
 /// Builds the router. The server validates each path before it calls the router.
 pub(crate) fn router(bridge: Bridge) -> Router {
     let mut router = Router::new();
-    let is_exclusive = bridge.devices.as_ref().is_some_and(|devices| devices.is_exclusive);
+
     for Route { method, path, handler, is_public, render_problem, .. } in
-        if is_exclusive { devices::adapter::routes() } else { table() }
+        if is_for_devices(&bridge) { devices::adapter::routes() } else { table() }
     {
         // Only methods that HTTP does not define lack a filter.
         let Ok(filter) = MethodFilter::try_from(method) else { continue };
@@ -55,12 +60,30 @@ pub(crate) fn router(bridge: Bridge) -> Router {
             if is_public {
                 return handler(request, bridge).await;
             }
-            let response = admit(&bridge, request, path, &handler).await;
+            let response = admit(&bridge, request, path, &*handler).await;
             response.unwrap_or_else(|problem| render_problem(problem, &bridge.config))
         };
         router = router.route(path, on(filter, serve));
     }
     router.fallback(unknown_path).method_not_allowed_fallback(method_not_allowed).with_state(bridge)
+}
+
+fn is_for_devices(bridge: &Bridge) -> bool {
+    bridge.devices.as_ref().is_some_and(|devices| devices.is_exclusive)
+}
+
+/// Returns the topic if a request posts one record, and its path needs no decoding.
+pub(crate) fn plain_post<'a, B>(bridge: &Bridge, request: &'a Request<B>) -> Option<&'a str> {
+    let topic = request.uri().path().strip_prefix("/v1/streams/")?.strip_suffix("/records")?;
+    (request.method() == Method::POST && path::topic(topic).is_ok() && !is_for_devices(bridge)).then_some(topic)
+}
+
+/// Serves that request as its row of the table would. It is the most frequent one, and the router would add a sixth to
+/// its instructions. The box keeps the future of an idle connection small.
+pub(crate) fn serve_plain_post(bridge: &Bridge, topic: String, request: Request) -> BoxFuture<'_, Response> {
+    let handler =
+        |request, bridge| streams::produce::post(bridge, topic, None, request).map(IntoResponse::into_response);
+    admit(bridge, request, streams::produce::PATH, handler).map(IntoResponse::into_response).boxed()
 }
 
 /// Completes a problem that no route renders. Outside `/v1/`, it gets the members that Kafka REST clients read.

@@ -12,7 +12,7 @@ use std::{
 };
 
 use axum::{Router, body::Body, response::IntoResponse};
-use futures_util::future::BoxFuture;
+use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use tidemark_client::Client;
@@ -233,9 +233,10 @@ async fn connection(
             .max_buf_size(HTTP_BUFFER_BYTES.max(bridge.config.head_bytes_max + 2 * CURSOR_BYTES_MAX))
             .serve_connection(TokioIo::new(guarded), service)
     );
-    let ended = tokio::select! {
-        ended = serving.as_mut() => ended,
-        () = bridge.stopped() => {
+    // The set polls its future only when that is woken, which saves a lock that all connections share.
+    let mut stopped = FuturesUnordered::from_iter([bridge.stopped()]);
+    let ended = tokio::select! { ended = serving.as_mut() => ended,
+        _ = stopped.next() => {
             serving.as_mut().graceful_shutdown();
             serving.await
         }
@@ -258,8 +259,8 @@ async fn response(
         Some(refusal) => Problem::from(refusal).into_response(),
         None => route(bridge, routes, exchange, source, request).await,
     };
-    if kept && !*bridge.stopping.borrow() {
-        keep_alive::announce(response.headers_mut(), bridge.config.idle_timeout);
+    if let Some(announcement) = bridge.keep_alive.as_ref().filter(|_| kept && !*bridge.stopping.borrow()) {
+        keep_alive::announce(response.headers_mut(), announcement);
     }
     let method = if exchange.refusal().is_some() { "other" } else { method.as_str() };
     bridge.counters.request(method, response.status().as_u16());
@@ -295,9 +296,9 @@ async fn route(
         request.extensions_mut().insert(Arc::clone(exchange));
         request.extensions_mut().insert(Arc::new(base_url));
         request.extensions_mut().insert(Arc::clone(source));
-        match routes.clone().call(request).await {
-            Ok(response) => response,
-            Err(never) => match never {},
+        match router::plain_post(bridge, &request).map(str::to_owned) {
+            Some(topic) => router::serve_plain_post(bridge, topic, request.map(Body::new)).await,
+            None => routes.clone().call(request).await.unwrap_or_else(|never| match never {}),
         }
     };
     origin.permit(response.headers_mut());

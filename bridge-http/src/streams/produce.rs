@@ -36,6 +36,7 @@ use crate::{
     },
 };
 
+pub(crate) const PATH: &str = "/v1/streams/{topic}/records";
 const JSON_ENVELOPE: &str = "application/vnd.tidemark.record+json";
 const CBOR_ENVELOPE: &str = "application/vnd.tidemark.record+cbor";
 const CLOUD_EVENT: &str = "application/cloudevents+json";
@@ -52,7 +53,7 @@ pub(crate) fn describe_request(route: Route) -> Route {
 }
 
 pub(crate) fn routes() -> Vec<Route> {
-    let (topic, key) = ("/v1/streams/{topic}/records", "/v1/streams/{topic}/keys/{key}");
+    let (topic, key) = (PATH, "/v1/streams/{topic}/keys/{key}");
     vec![
         describe(Route::new(Method::POST, topic, "writeRecord", produce)),
         describe(Route::new(Method::PUT, topic, "putRecord", produce)),
@@ -100,6 +101,16 @@ async fn produce(
     request: Request,
 ) -> Result<Response, Problem> {
     path::topic(&topic)?;
+    post(bridge, topic, key, request).await
+}
+
+/// The caller has checked the topic's name.
+pub(crate) async fn post(
+    bridge: Bridge,
+    topic: String,
+    key: Option<String>,
+    request: Request,
+) -> Result<Response, Problem> {
     let (parts, body) = request.into_parts();
     let headers = &parts.headers;
     let mut record = record_from_request(&parts, key.as_deref(), &bridge.config, &[])?;
@@ -255,11 +266,14 @@ pub(crate) fn written(
     if stored.is_repeat {
         headers.insert(IDEMPOTENCY_REPLAYED, HeaderValue::from_static("true"));
     }
+    let (mut partition_digits, mut offset_digits) = (itoa::Buffer::new(), itoa::Buffer::new());
+    let (partition, offset) = (partition_digits.format(partition), offset.map(|offset| offset_digits.format(offset)));
     if let Some(offset) = offset {
         let prefix = base_url.map_or("", |base_url| base_url.prefix.as_str());
-        let location = format!("{prefix}/v1/streams/{topic}/partitions/{partition}/records?offset={offset}&limit=1");
-        insert(&mut headers, RECORD_POSITION, format!("{partition}:{offset}"));
-        insert(&mut headers, LOCATION, location);
+        let location =
+            [prefix, "/v1/streams/", topic, "/partitions/", partition, "/records?offset=", offset, "&limit=1"];
+        insert(&mut headers, RECORD_POSITION, [partition, ":", offset].concat());
+        insert(&mut headers, LOCATION, location.concat());
     }
     add_warning(&mut headers, expired);
     if minimal {
@@ -267,12 +281,18 @@ pub(crate) fn written(
         return (StatusCode::NO_CONTENT, headers).into_response();
     }
     // A topic's name needs no escaping.
-    let offset = Value::from(offset);
+
     let warning = expired.map(|expired| format!(r#","warning":"{expired}""#)).unwrap_or_default();
-    let body = format!(
-        r#"{{"topic":"{topic}","partition":{partition},"offset":{offset},"timestamp":{timestamp_ms}{warning}}}"#
-    );
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    let body = [
+        [r#"{"topic":""#, topic],
+        [r#"","partition":"#, partition],
+        [r#","offset":"#, offset.unwrap_or("null")],
+        [r#","timestamp":"#, itoa::Buffer::new().format(timestamp_ms)],
+        [&warning, "}"],
+    ]
+    .as_flattened()
+    .concat();
+    headers.insert(CONTENT_TYPE, const { HeaderValue::from_static("application/json") });
     let mut response = Response::new(body.into());
     *response.status_mut() = if stored.is_repeat { StatusCode::OK } else { StatusCode::CREATED };
     *response.headers_mut() = headers;

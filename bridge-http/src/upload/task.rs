@@ -1,14 +1,14 @@
 //! The task of an upload. It writes every record that arrives, even if the client is gone, and decides when the status
 //! is sent.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::poll_fn, sync::Arc, time::Duration};
 
 use axum::{
     http::{header::TRANSFER_ENCODING, request::Parts},
     response::{IntoResponse, Response},
 };
 use tidemark_client::Traffic;
-use tokio::{sync::oneshot, time::sleep};
+use tokio::{sync::oneshot, task::coop::has_budget_remaining, time::sleep};
 
 use super::{Results, Source};
 use crate::{
@@ -46,8 +46,21 @@ pub(crate) async fn run<S: Source>(bridge: Bridge, head: &Parts, source: S) -> R
         source,
     };
     #[allow(clippy::disallowed_methods, reason = "hyper does not poll a response that the client is not reading")]
-    tokio::spawn(task.run());
+    tokio::spawn(movable(task.run()));
     response.await.unwrap_or_else(|_| Problem::new(Kind::Internal, "the upload ended unexpectedly").into_response())
+}
+
+/// Lets another worker continue a task that has used up its turn. tokio would keep it on its worker until the producer
+/// that it has woken there has written its batches, so an upload would use only one core.
+fn movable(task: impl Future<Output = ()>) -> impl Future<Output = ()> {
+    let mut task = Box::pin(task);
+    poll_fn(move |context| {
+        let polled = task.as_mut().poll(context);
+        if !has_budget_remaining() {
+            context.waker().wake_by_ref();
+        }
+        polled
+    })
 }
 
 struct Task<S> {

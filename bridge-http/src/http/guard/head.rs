@@ -52,7 +52,7 @@ fn is_read(request: &[u8]) -> bool {
 /// Percent-encodes the comparisons and double quotes in the query of a read, which curl and Python send as they were
 /// typed. Returns `None` if the head has none.
 pub(super) fn with_encoded_operators(head: &[u8]) -> Option<Vec<u8>> {
-    let target = head.split(|byte| *byte == b' ').nth(1).filter(|_| is_read(head))?;
+    let target = is_read(head).then(|| head.split(|byte| *byte == b' ').nth(1))??;
     let end = head.iter().position(|byte| *byte == b' ')? + 1 + target.len();
     let query = &target[target.iter().position(|byte| *byte == b'?')?..];
     query.iter().find(|byte| b"<>\"".contains(byte))?;
@@ -84,7 +84,7 @@ pub(super) enum Framing {
 /// The bytes so far are already invalid or too long.
 pub(super) fn end(bytes: &[u8], seen: usize, limits: Limits) -> Result<Option<usize>, Refusal> {
     let limits = limits.for_request(bytes);
-    for at in seen..bytes.len() {
+    for (at, _) in bytes.iter().enumerate().skip(seen).filter(|(_, byte)| byte.is_ascii_control()) {
         if bytes[at] == b'\n' {
             if at == 0 || bytes[at - 1] != b'\r' {
                 return Err(Refusal::Malformed("a request line or header ends without CR"));
@@ -92,7 +92,7 @@ pub(super) fn end(bytes: &[u8], seen: usize, limits: Limits) -> Result<Option<us
             if bytes[..at].ends_with(b"\r\n\r") {
                 return if at < limits.head_bytes_max { Ok(Some(at + 1)) } else { Err(Refusal::HeadersTooLarge) };
             }
-        } else if bytes[at].is_ascii_control() && !matches!(bytes[at], b'\r' | b'\t') {
+        } else if !matches!(bytes[at], b'\r' | b'\t') {
             return Err(Refusal::Malformed("the request line or a header has a control character"));
         }
     }
@@ -110,7 +110,7 @@ pub(super) fn end(bytes: &[u8], seen: usize, limits: Limits) -> Result<Option<us
 /// The reason for rejecting it.
 pub(super) fn validate(head: &[u8], limits: Limits) -> Result<Framing, Refusal> {
     let limits = limits.for_request(head);
-    let lines = head.iter().filter(|byte| **byte == b'\n').count();
+    let lines = memchr::memchr_iter(b'\n', head).count();
     let mut headers = vec![httparse::EMPTY_HEADER; lines.min(limits.headers_max)];
     let mut request = httparse::Request::new(&mut headers);
     let parsed = request.parse(head);

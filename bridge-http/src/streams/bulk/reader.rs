@@ -33,7 +33,9 @@ use crate::{
 
 /// The size at which a chunk is full. It fits a topic's default `max.message.bytes`.
 const CHUNK_BYTES: usize = 896 * 1024;
-/// Counted for each record in addition to its content. It also keeps a chunk below 4,000 records.
+/// The size up to which the chunks of a fast upload grow, if they need not fit into one batch.
+const GROWN_CHUNK_BYTES_MAX: usize = 4 * CHUNK_BYTES;
+/// Counted for each record in addition to its content. It also keeps [`CHUNK_BYTES`] below 4,000 records.
 const RECORD_OVERHEAD_BYTES: usize = 256;
 /// An upload that cannot get memory tries again this often, with [`MEMORY_PAUSE`] in between.
 const MEMORY_ATTEMPTS: usize = 40;
@@ -63,6 +65,7 @@ pub(super) struct Reader {
     template: ProducerRecord,
     chunk: Vec<Line>,
     chunk_bytes: usize,
+    chunk_bytes_max: usize,
     /// The size of the chunk that is being written.
     writing_bytes: usize,
     memory: Reservation,
@@ -99,6 +102,7 @@ impl Reader {
             template,
             chunk: Vec::new(),
             chunk_bytes: 0,
+            chunk_bytes_max: CHUNK_BYTES,
             writing_bytes: 0,
             memory: Reservation::default(),
             end: None,
@@ -148,9 +152,19 @@ impl Reader {
         self.items.buffered_bytes() > 0
     }
 
+    /// Lets the next chunks grow, so that several batches share the wait for the disk, or returns to their first size.
+    pub(super) fn adapt(&mut self, may_grow: bool) {
+        self.chunk_bytes_max =
+            if may_grow { GROWN_CHUNK_BYTES_MAX.min(self.chunk_bytes_max + CHUNK_BYTES) } else { CHUNK_BYTES };
+    }
+
+    fn has_room(&self) -> bool {
+        self.chunk_bytes < if self.bridge.bodies.budget.is_scarce() { CHUNK_BYTES } else { self.chunk_bytes_max }
+    }
+
     /// Fills the next chunk as far as the budget allows.
     pub(super) async fn read_ahead(&mut self) {
-        while self.end.is_none() && self.chunk_bytes < CHUNK_BYTES && self.reserve().is_ok() {
+        while self.end.is_none() && self.has_room() && self.reserve().is_ok() {
             self.advance().await;
         }
     }

@@ -126,6 +126,7 @@ impl Source for Upload {
             }
             self.line = line;
         }
+        self.reader.adapt(self.writer.takes_more);
         results.push(&text);
         ending
     }

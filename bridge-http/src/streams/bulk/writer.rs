@@ -1,6 +1,7 @@
 //! Writes the chunks of an upload, and tells the failure of one record from a failure that ends the upload.
 
 use bytes::Bytes;
+use std::time::Duration;
 use tidemark_client::{KafkaError, ProduceError, ProducerRecord, RecordPosition};
 use tokio::time::Instant;
 
@@ -17,6 +18,9 @@ use crate::{
 
 /// MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE, INVALID_TIMESTAMP and INVALID_RECORD, which single records can cause.
 const RECORD_ERROR_CODES: [i16; 4] = [10, 18, 32, 87];
+
+/// A chunk that takes longer has met a slow broker or a quota.
+const QUICK_WRITE: Duration = Duration::from_millis(100);
 
 /// What became of one record.
 pub(super) enum Outcome {
@@ -41,6 +45,8 @@ enum Mode {
 pub(super) struct Writer {
     to: Destination,
     mode: Mode,
+    /// Whether the last chunk was written quickly, and the next may have several batches for a partition.
+    pub(super) takes_more: bool,
 }
 
 impl Writer {
@@ -64,7 +70,7 @@ impl Writer {
             None if format == ItemFormat::CloudEvent => Mode::Events,
             None => Mode::Plain,
         };
-        Ok(Self { to, mode })
+        Ok(Self { to, mode, takes_more: false })
     }
 
     pub(super) fn partition_count(&self) -> i32 {
@@ -74,7 +80,8 @@ impl Writer {
     /// Writes a chunk and returns the outcomes with their line numbers, in order.
     pub(super) async fn write(&mut self, chunk: Vec<Line>) -> Vec<(u64, Outcome)> {
         let started = Instant::now();
-        let (mut lines, mut valid, mut outcomes) = (Vec::new(), Vec::new(), Outcomes::new());
+        let (mut lines, mut valid, mut outcomes) =
+            (Vec::with_capacity(chunk.len()), Vec::with_capacity(chunk.len()), Outcomes::new());
         for (index, Line { number, input, .. }) in chunk.into_iter().enumerate() {
             lines.push((
                 number,
@@ -94,13 +101,14 @@ impl Writer {
         let new =
             outcomes.iter().filter(|(_, outcome)| matches!(outcome, Outcome::Done(Ok(stored)) if !stored.is_repeat));
         let elapsed = started.elapsed();
+        self.takes_more = matches!(self.mode, Mode::Plain) && elapsed < QUICK_WRITE;
         new.for_each(|(index, _)| self.to.bridge.counters.written(lines[*index].1, elapsed));
         outcomes.into_iter().map(|(index, outcome)| (lines[index].0, outcome)).collect()
     }
 
     /// Writes records without an identity through the shared producer.
     async fn produce(&self, inputs: Vec<(usize, Input)>) -> Outcomes {
-        let (mut deliveries, mut outcomes) = (Vec::with_capacity(inputs.len()), Outcomes::new());
+        let (mut deliveries, mut outcomes) = (Vec::with_capacity(inputs.len()), Outcomes::with_capacity(inputs.len()));
         for (index, Input { record, .. }) in inputs {
             let queued =
                 self.to.bridge.session.producer.queue(ProducerRecord { topic: self.to.topic.clone(), ..record }).await;

@@ -92,7 +92,7 @@ async fn admit(bridge: &Bridge, parameters: Parameters, mut request: Request) ->
         let (input, parameters) = (decode(&parameters, &request), Arc::clone(&parameters));
         async move { write(&session, &parameters.topic, input?).await }.map(IntoResponse::into_response).boxed()
     });
-    admission::admit(bridge, request, PATH, &handler).await
+    admission::admit(bridge, request, PATH, &*handler).await
 }
 
 fn decode(parameters: &Parameters, request: &Request) -> Result<Input, Problem> {
