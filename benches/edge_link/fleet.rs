@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures_util::{StreamExt, TryStreamExt, future::BoxFuture, stream};
-use harness::{Broker, BrokerOptions, StartingBroker, free_address, voters};
+use harness::Broker;
 use tidemark::assembly::{Machine, Network, Settings, assemble};
 use tidemark_client::{Client, ClientConfig, Connector, Producer, ProducerConfig, ProducerRecord, admin::OffsetSpec};
 use tidemark_link::{Change, Invitation, Operator};
@@ -21,7 +21,10 @@ use tidemark_server::{
 };
 use tokio::sync::watch;
 
-use crate::rig::{Failure, Options};
+use crate::{
+    core_brokers::Core,
+    rig::{Failure, Options},
+};
 
 const EDGES: usize = 1000;
 const TOPICS: [&str; 2] = ["a", "b"];
@@ -55,38 +58,28 @@ impl Network for Outbound {
 }
 
 pub fn run(options: &Options) -> Result<(), Failure> {
-    let (home, voters, runtime) =
-        (tempfile::tempdir()?, voters([(); 3].map(|()| free_address())), tokio::runtime::Runtime::new()?);
-    let members = [1, 2, 3].map(|id| {
-        let member = BrokerOptions::new(&options.program).member(id, &voters).listen(free_address());
-        member.data(home.path().join(id.to_string())).set("tidemark.edge.listener", &free_address().to_string())
-    });
-    let start = || {
-        members
-            .clone()
-            .map(BrokerOptions::begin)
-            .map(StartingBroker::listening)
-            .into_iter()
-            .collect::<Result<Vec<_>, _>>()
-    };
-    let (mut core, (_stop, stopped), begun) = (start()?, watch::channel(false), Instant::now());
-    let operator = Operator(runtime.block_on(core[0].client()));
-    let edges = stream::iter(0..EDGES).map(|number| start_edge(&operator, number, stopped.clone()));
+    tidemark_server::os::descriptors::raise_limit();
+    let (count, runtime) = (options.count.unwrap_or(EDGES), tokio::runtime::Runtime::new()?);
+    let (mut core, (_stop, stopped), begun) = (Core::start(options)?, watch::channel(false), Instant::now());
+    let operator = Operator(runtime.block_on(core.brokers[0].client()));
+    let edges = stream::iter(0..count).map(|number| start_edge(&operator, number, stopped.clone()));
     let edges: Vec<Producer> = runtime.block_on(edges.buffered(8).try_collect())?;
-    runtime.block_on(await_copies(&core[0], 1))?;
-    println!("| {EDGES} edges have joined and mirror | {:.0} s |", begun.elapsed().as_secs_f64());
-
+    runtime.block_on(await_copies(&core.brokers[0], count, 1))?;
+    println!("| {count} edges have joined and mirror | {:.0} s | {} |", begun.elapsed().as_secs_f64(), core.usage()?);
     for round in 0..options.rounds {
-        core.clear();
+        if round == 0 {
+            core.print_idle(options)?;
+        }
+        core.brokers.clear();
         runtime.block_on(stream::iter(&edges).map(write).buffered(64).try_collect::<()>())?;
         let begun = Instant::now();
-        core = start()?;
+        core.restart()?;
         let ready = begun.elapsed().as_secs_f64();
-        runtime.block_on(await_copies(&core[0], round as i64 + 2))?;
-        let (seconds, mb) = (begun.elapsed().as_secs_f64(), core[0].resident_bytes() / 1_000_000);
+        runtime.block_on(await_copies(&core.brokers[0], count, round as i64 + 2))?;
+        let (seconds, usage) = (begun.elapsed().as_secs_f64(), core.usage()?);
         let ratio = seconds / GOAL_SECONDS;
         println!(
-            "| kill -9 of all three; they listen after {ready:.1} s; {mb} MB in one | all mirror again after {seconds:.1} s | ÷ the goal of {GOAL_SECONDS} s: {ratio:.2} |"
+            "| kill -9 of all three; they listen after {ready:.1} s; {usage} | all mirror again after {seconds:.1} s | ÷ the goal of {GOAL_SECONDS} s: {ratio:.2} |"
         );
     }
     runtime.shutdown_background();
@@ -116,9 +109,9 @@ async fn write(edge: &Producer) -> Result<(), Failure> {
 }
 
 /// Waits until every copy has this many records.
-async fn await_copies(core: &Broker, records: i64) -> Result<(), Failure> {
+async fn await_copies(core: &Broker, edges: usize, records: i64) -> Result<(), Failure> {
     let (client, begun) = (core.client().await, Instant::now());
-    for copy in (0..EDGES).flat_map(|number| TOPICS.map(|topic| format!("e{number}.{topic}"))) {
+    for copy in (0..edges).flat_map(|number| TOPICS.map(|topic| format!("e{number}.{topic}"))) {
         while client.list_offset(&copy, 0, OffsetSpec::Latest).await.ok().and_then(|end| end.offset) != Some(records) {
             if begun.elapsed() > TIMEOUT {
                 return Err(format!("{copy} lacks a record after {TIMEOUT:?}").into());

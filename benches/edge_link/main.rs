@@ -2,12 +2,15 @@
 //! mirror again after their core restarts?
 //!
 //! The link passes a proxy that has a rate and a delay, and that accepts every byte at once. Byte counts cover both
-//! directions with TLS, but without the headers of TCP and IP. `--only idle`, `long`, `full` or `fleet` selects a part.
+//! directions with TLS, but without the headers of TCP and IP. `--only idle`, `long`, `full`, `fleet` or `registry`
+//! selects a part.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
+mod core_brokers;
 mod fleet;
 #[path = "../floor/mod.rs"]
 mod floor;
+mod registry;
 #[path = "../rig/mod.rs"]
 mod rig;
 
@@ -58,6 +61,9 @@ fn run(options: &Options) -> Result<(), Failure> {
     }
     if options.wants("fleet") {
         fleet::run(options)?;
+    }
+    if options.wants("registry") {
+        registry::run(options)?;
     }
     if options.wants("idle") {
         let sites = Sites::start(options, shape(1e6, 200))?;

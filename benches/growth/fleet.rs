@@ -88,6 +88,7 @@ pub fn add_device(site: &Site, count: usize) -> Result<f64, Failure> {
         return Err(String::from_utf8_lossy(&imported.stderr).into());
     }
     site.measure(1, |number| {
+        site.call("GET", "/v1/devices/t")?;
         ["POST", "GET"].iter().try_for_each(|method| site.call(method, &format!("/v1/devices/t/new{number}")).map(drop))
     })
 }

@@ -39,7 +39,7 @@ const ROWS: &[(&str, usize, Job)] = &[
     ("an MQTT session returns for one message, behind messages", 100_000, fleet::return_session),
     ("an MQTT session connects and leaves, beside sessions", 1000, fleet::visit),
     ("store and get a retained message, beside retained messages", 5000, fleet::retain),
-    ("register and show a device, beside devices", 10_000, fleet::add_device),
+    ("list a page of devices, register one and show it, beside devices", 10_000, fleet::add_device),
 ];
 
 fn main() -> ExitCode {

@@ -1,8 +1,8 @@
 //! Measures the HTTP bridge against four goals.
 //!
 //! - posts: single posts of 1 KiB over 64 connections reach 60 % of the request rate of a bare hyper server, and
-//!   45 % with an `Idempotency-Key`.
-//! - bulk: an upload reaches 50 % of the rate of a Kafka producer for the same records.
+//!   50 % with an `Idempotency-Key`.
+//! - bulk: an upload reaches 70 % of the rate of a Kafka producer for the same records.
 //! - replay: a replay of 1 GB stays below 64 MiB of memory.
 //! - streams: 10,000 idle event streams cost at most 20 KiB each.
 //!
@@ -89,7 +89,7 @@ fn posts(options: &Options) -> Result<(), Failure> {
     for (name, caching, keyed) in
         [("synced", false, false), ("page cache", true, false), ("synced, Idempotency-Key", false, true)]
     {
-        let goal = if keyed { "45 %" } else { "60 %" };
+        let goal = if keyed { "50 %" } else { "60 %" };
         compare(&format!("posts, {name}: 1,000 requests/s against hyper"), goal, options.rounds, || {
             let (_data, _broker, http) = broker(options, caching)?;
             Ok((load::post(http, options.seconds, keyed)? / 1e3, load::post(bare, options.seconds, keyed)? / 1e3))
@@ -101,7 +101,7 @@ fn posts(options: &Options) -> Result<(), Failure> {
 fn bulk(options: &Options) -> Result<(), Failure> {
     let thousands = options.mb.unwrap_or(300);
     for (name, header) in [("plain", ""), ("Producer-Id", "Producer-Id: bench\r\n")] {
-        compare(&format!("bulk, {name}: MB/s against librdkafka"), "50 %", options.rounds, || {
+        compare(&format!("bulk, {name}: MB/s against librdkafka"), "70 %", options.rounds, || {
             let (_data, broker, http) = broker(options, false)?;
             Ok((load::upload(http, header, thousands)?, load::produce(broker.kafka(), thousands)?))
         })?;

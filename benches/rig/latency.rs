@@ -20,6 +20,14 @@ use super::{Failure, Server, load::reader};
 pub struct Latency(Vec<f64>);
 
 impl Latency {
+    /// The time from a call of [`at_fixed_rate`] to its first sample.
+    pub const BEGINS_AFTER: Duration = Duration::from_millis(1500);
+
+    /// Drops the later samples.
+    pub fn keep_first(&mut self, count: usize) {
+        self.0.truncate(count);
+    }
+
     /// Adds a sample.
     pub fn add(&mut self, took: Duration) {
         self.0.push(took.as_secs_f64() * 1e3);
@@ -76,8 +84,8 @@ fn due_of(payload: &[u8]) -> Option<Duration> {
 pub fn at_fixed_rate(server: &Server, topic: &str, per_s: u32, seconds: u64) -> Result<(Latency, Latency), Failure> {
     const WARM_UP: u64 = 1;
     const VALUE_BYTES: usize = 100;
-    let origin = Instant::now() + Duration::from_millis(500);
     let skipped = Duration::from_secs(WARM_UP);
+    let origin = Instant::now() + Latency::BEGINS_AFTER - skipped;
     let count = u64::from(per_s) * (seconds + WARM_UP);
     let consumer = reader(server, topic, 1, Offset::Beginning)?;
     let producer: ThreadedProducer<AckTimes> = ClientConfig::new()

@@ -12,6 +12,8 @@ pub struct Options {
     pub rounds: usize,
     /// Megabytes of payload in one repetition, instead of the scenario's own (`--mb N`).
     pub mb: Option<usize>,
+    /// The number of edges or devices, instead of the scenario's own (`--count N`).
+    pub count: Option<usize>,
     /// Seconds of a timed measurement (`--seconds N`).
     pub seconds: u64,
     /// Whether Apache Kafka is measured too (`--kafka`).
@@ -34,6 +36,7 @@ impl Options {
         let mut options = Self {
             rounds: 5,
             mb: None,
+            count: None,
             seconds: 10,
             kafka: false,
             only: None,
@@ -47,6 +50,7 @@ impl Options {
                 "--bench" => {}
                 "--rounds" => options.rounds = value()?.parse()?,
                 "--mb" => options.mb = Some(value()?.parse()?),
+                "--count" => options.count = Some(value()?.parse()?),
                 "--seconds" => options.seconds = value()?.parse()?,
                 "--only" => options.only = Some(value()?),
                 "--bin" => options.program = value()?.into(),
@@ -54,8 +58,8 @@ impl Options {
                 "--no-touch" => options.no_touch = true,
                 other => {
                     return Err(format!(
-                        "{other} is not known; there are --rounds N, --mb N, --seconds N, --only TEXT, --bin PATH, \
-                         --kafka, --no-touch"
+                        "{other} is not known; there are --rounds N, --mb N, --count N, --seconds N, --only TEXT, \
+                         --bin PATH, --kafka, --no-touch"
                     )
                     .into());
                 }
