@@ -12,6 +12,10 @@ jobs:
   run:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        stages: ["", "packages limits"]
     # The script installs Debian's packages. The tests of full disks mount file systems, which needs the privilege.
     container:
       image: rust:1-trixie
@@ -20,4 +24,4 @@ jobs:
       - uses: actions/checkout@v4
       # The tests of deploy/ take Helm and Docker Compose from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
-      - run: bash .ci/run
+      - run: bash .ci/run ${{ matrix.stages }}

@@ -1,32 +1,12 @@
 """Builds what a release ships, on amd64. The program for arm64 runs under qemu."""
 
 import os
-import re
-import time
-from pathlib import Path
 
 import pytest
 from commands import DEPLOY, ROOT, first_session, run, running
 from containers import Image
 
 ARM = {"PATH": f"{os.environ['ARM_TOOLS']}:{os.environ['PATH']}", "CARGO_TARGET_DIR": os.environ["ARM_TARGET"]}
-
-
-def check_idle_memory(program, folder):
-    def resident(process):
-        time.sleep(10)
-        return 1024 * int(re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{process.pid}/status").read_text())[1])
-
-    with running(program, "server --data alone", cwd=folder) as broker:
-        alone = resident(broker)
-    with running(program, "server --data core --no-http --edge-listen 127.0.0.1:7443", cwd=folder):
-        time.sleep(2)
-        flags = "--data edge --listen 127.0.0.1:9192 --mqtt 127.0.0.1:1883 --join"
-        with running(program, "server", flags, run(program, "edge invite site"), cwd=folder) as broker:
-            edge = resident(broker)
-            assert "online" in run(program, "edge list")
-    print("resident bytes of a broker and of an edge:", alone, edge)
-    assert alone <= 6e6 and edge <= 10e6
 
 
 @pytest.mark.parametrize(("architecture", "env"), [("amd64", {}), ("arm64", ARM)])
@@ -40,8 +20,6 @@ def test_the_release_is_small_and_opens_released_data(architecture, env, tmp_pat
     (tmp_path / "libraries").mkdir()
     (tmp_path / "libraries/lib").symlink_to(image.root / "lib")
     tidemark = ["qemu-aarch64", "-L", tmp_path / "libraries", program] if env else [program]
-    if not env:
-        check_idle_memory(program, tmp_path)
     with running(tidemark, "server", cwd=tmp_path):
         first_session(tmp_path, tidemark)
     if env:
