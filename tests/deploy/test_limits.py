@@ -12,7 +12,9 @@ IS_DEBUG = Path(TIDEMARK).parent.name == "debug"
 
 def anonymous_bytes(process):
     """Returns RssAnon. A debug build has far larger tables of addresses, so its own file does not count."""
-    maps = re.findall(r"^\w+-\w+ (.*)\n(?:.*\n)*?Anonymous: +(\d+)", Path(f"/proc/{process.pid}/smaps").read_text(), re.MULTILINE)
+    maps = re.findall(
+        r"^\w+-\w+ (.*)\n(?:.*\n)*?Anonymous: +(\d+)", Path(f"/proc/{process.pid}/smaps").read_text(), re.MULTILINE
+    )
     return 1024 * sum(int(size) for name, size in maps if not (IS_DEBUG and name.endswith(TIDEMARK)))
 
 
