@@ -27,8 +27,9 @@ def test_an_idle_broker_and_an_idle_edge_are_small(tmp_path):
         with running(TIDEMARK, edge, run(TIDEMARK, "edge invite site"), cwd=tmp_path) as site:
             until("the edge takes a message", lambda: succeeds("mosquitto_pub -h 127.0.0.1 -q 1 -t a -m 1"))
             until("the core has its topic", lambda: "site.mqtt" in run(TIDEMARK, "topic list"))
-            time.sleep(5)
+            time.sleep(10)
             sizes = anonymous_bytes(broker), anonymous_bytes(site)
+            assert "online" in run(TIDEMARK, "edge list")
     print("RssAnon of a broker and of an edge:", sizes)
     assert 0 < sizes[0] <= 6e6 and 0 < sizes[1] <= 10e6, sizes
 
