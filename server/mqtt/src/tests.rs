@@ -135,6 +135,20 @@ async fn puback_waits_for_the_commit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_replaced_connection_finishes_its_messages_although_a_commit_is_slow() {
+    let site = Site::start().await;
+    let mut first = site.connect("device", CLEAN | WILL).await;
+    site.broker.state().holds_commits = true;
+    for _ in 0..500 {
+        first.send(0x30, &[&text("a"), b"x"]).await;
+    }
+    first.send(0xE0, &[]).await;
+    let commit = sleep(Duration::from_secs(3)).map(|()| site.broker.state().holds_commits = false);
+    tokio::join!(site.connect("device", CLEAN), commit);
+    assert_eq!(site.broker.values("mqtt"), ["x"; 500]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_write_that_keeps_failing_ends_the_connection_without_puback() {
     let site = Site::start().await;
     let mut client = site.connect("writer", CLEAN).await;

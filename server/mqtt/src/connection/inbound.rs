@@ -20,6 +20,8 @@ use crate::{
 
 /// With this many uncommitted bytes, the broker stops reading from the client.
 const BYTES_MAX: usize = 512 << 10;
+/// A connection that must end takes this many uncommitted messages, because it has no time for several slow commits.
+const ENDING_MESSAGES_MAX: u16 = 4096;
 /// The QoS 2 messages that share a ticket, and their limit while repeats may still come.
 const USED_IDS: usize = 32;
 const USED_IDS_MAX: usize = 4096;
@@ -55,9 +57,9 @@ struct Uncommitted {
 impl Connection<'_> {
     pub(super) fn has_room_for_publishes(&self) -> bool {
         let Inbound { uncommitted, bytes, paused_until, .. } = &self.inbound;
-        uncommitted.len() < self.broker.services.config.receive_max.into()
-            && *bytes < BYTES_MAX
-            && paused_until.is_none()
+        let count_max =
+            self.broker.services.config.receive_max.max(if self.ending.is_some() { ENDING_MESSAGES_MAX } else { 0 });
+        uncommitted.len() < count_max.into() && *bytes < BYTES_MAX && paused_until.is_none()
     }
 
     pub(super) async fn publish(&mut self, publish: Publish) -> Result {

@@ -8,7 +8,10 @@ use std::{
 };
 
 use futures_util::{FutureExt, future::BoxFuture};
-use tokio::{task::coop::consume_budget, time::Instant};
+use tokio::{
+    task::coop::{consume_budget, has_budget_remaining},
+    time::Instant,
+};
 
 use super::{inbound::Inbound, outbound::Outbound};
 use crate::{
@@ -181,18 +184,21 @@ impl<'a> Connection<'a> {
             }
             (has_input, self.heard_at) = (true, Instant::now());
         }
-        if self.poll_timer(context)?.is_ready() || has_input || self.may_send() {
+        // A task without budget is not told what its socket has received.
+        let is_silent = !has_input && self.has_room_for_publishes() && has_budget_remaining();
+        if self.poll_timer(context, is_silent)?.is_ready() || has_input || self.may_send() {
             Poll::Ready(Ok(true))
         } else {
             Poll::Pending
         }
     }
 
-    fn poll_timer(&mut self, context: &mut Context<'_>) -> Poll<Result> {
+    fn poll_timer(&mut self, context: &mut Context<'_>, is_silent: bool) -> Poll<Result> {
         if self.is_persistent() && self.save_at.is_none() {
             self.save_at = Some(Instant::now() + IDLE_SAVE_AFTER);
         }
-        let ends_at = self.ending.as_ref().map(|ending| ending.1.min(self.heard_at + ENDING_SILENCE));
+        let patience = if is_silent { ENDING_SILENCE } else { ENDING_MAX };
+        let ends_at = self.ending.as_ref().map(|ending| ending.1.min(self.heard_at + patience));
         if let Some(ending) = self.ending.as_ref().filter(|_| ends_at <= Some(Instant::now())) {
             return Poll::Ready(Err(ending.0.clone()));
         }
