@@ -67,7 +67,7 @@ impl Devices {
 
     /// Whether any tenant takes messages without a login.
     pub fn has_open_tenant(&self, adapter: Adapter) -> bool {
-        self.registry.tenants().iter().any(|tenant| tenant.is_open(adapter))
+        self.registry.login_index().open.contains(&adapter)
     }
 
     /// Counts a connection. One that `replaces` another is also admitted at the limit.

@@ -125,3 +125,15 @@ async fn the_limit_counts_the_devices_that_a_tenant_has_now() {
         assert_eq!(site.call(method, resource, device, body).await, status, "{method} {resource} {device}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn logins_follow_each_change_of_a_tenant() {
+    let (site, devices, ..) = Site::start().await;
+    let open = r#"{"adapters":[{"type":"hono-mqtt","enabled":true,"device-authentication-required":false}]}"#;
+    for (method, body, is_open) in
+        [("PUT", open, true), ("PUT", "{}", false), ("PUT", open, true), ("DELETE", "", false)]
+    {
+        assert_eq!(site.call(method, "tenants", "", body).await, 204);
+        assert_eq!([Adapter::Mqtt, Adapter::Http].map(|adapter| devices.has_open_tenant(adapter)), [is_open, false]);
+    }
+}

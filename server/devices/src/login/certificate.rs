@@ -68,12 +68,11 @@ impl Devices {
     }
 
     fn find_anchor(&self, handshake: &Unverified, chain: &[Summary]) -> Result<(Arc<Tenant>, Value)> {
-        let (tenants, now_ms) = (self.registry.tenants(), self.cluster.now_ms());
+        let (index, now_ms) = (self.registry.login_index(), self.cluster.now_ms());
         let label = handshake.server_name.as_ref().and_then(|name| name.split('.').next()).unwrap_or_default();
         for (top, Summary { issuer, .. }) in chain.iter().enumerate() {
             let is_issuer = |anchor: &Value| anchor["subject-dn"] == **issuer;
-            let mut found: Vec<_> =
-                tenants.iter().filter(|tenant| items(&tenant.spec()["trusted-ca"]).iter().any(is_issuer)).collect();
+            let mut found: Vec<_> = index.by_issuer.get(issuer).into_iter().flatten().collect();
             if found.len() > 1 {
                 found.retain(|tenant| tenant.id.eq_ignore_ascii_case(label) || tenant.spec()["alias"] == label);
                 Cause::Unauthorized.unless(

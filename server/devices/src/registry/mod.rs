@@ -2,9 +2,11 @@
 //!
 //! `tenant` has the keys of the rows, `store` reads and writes them, and `edit` derives a device's rows. `access` decides
 //! what a device may do, and `upkeep` removes the rows of deleted tenants and copies rows to edges.
+//! `login_index` spares a login the search through all tenants.
 
 mod access;
 mod edit;
+mod login_index;
 mod store;
 mod tenant;
 mod upkeep;

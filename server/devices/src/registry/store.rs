@@ -21,7 +21,7 @@ use tidemark_client::{
 use tidemark_server_gateway::{LocalCluster, StateTable, rows_under};
 use tidemark_system::Mutex;
 
-use super::{DEVICE, TENANT, Tenant};
+use super::{DEVICE, TENANT, Tenant, login_index::LoginIndex};
 use crate::{
     error::{Cause, Result},
     listeners::Listeners,
@@ -38,6 +38,8 @@ pub(crate) struct Registry {
     pub changes: Arc<Listeners>,
     /// Every message needs its tenant, so these stay parsed until their rows change.
     tenants: Arc<Mutex<BTreeMap<String, Arc<Tenant>>>>,
+    /// The first login after a change of any tenant builds it again.
+    login_index: Arc<Mutex<Option<Arc<LoginIndex>>>>,
     version: Arc<AtomicU64>,
     /// The number of devices in the own table, by the scope of their tenant.
     counts: Arc<Mutex<BTreeMap<String, usize>>>,
@@ -74,12 +76,12 @@ impl Registry {
         let (changes, tenants, version): (Arc<Listeners>, Arc<Mutex<BTreeMap<_, _>>>, Arc<AtomicU64>) =
             Default::default();
         let touched = Arc::<Mutex<BTreeSet<_>>>::default();
-        let counts = Arc::<Mutex<_>>::default();
+        let (counts, login_index) = (Arc::<Mutex<_>>::default(), Arc::<Mutex<_>>::default());
         let [own, of_core] = [REGISTRY_TOPIC, CORE_REGISTRY_TOPIC].map(|topic| {
             let size = cluster.broker.metric("tidemark_devices_registry_bytes", "the size of the registry");
             let (touched, changes, tenants, version) =
                 (touched.clone(), changes.clone(), tenants.clone(), version.clone());
-            let counts = counts.clone();
+            let (counts, login_index) = (counts.clone(), login_index.clone());
             StateTable::start(
                 cluster.clone(),
                 topic,
@@ -93,13 +95,14 @@ impl Registry {
                     touched.lock().extend(rest.split('/').next().map(str::to_owned));
                     if key.starts_with(TENANT) {
                         tenants.lock().remove(rest);
+                        *login_index.lock() = None;
                         changes.wake(Self::ANY_TENANT);
                     }
                     changes.wake(&[rest, "/"].concat());
                 }),
             )
         });
-        Arc::new(Self { cluster, own, of_core, changes, tenants, version, counts, touched })
+        Arc::new(Self { cluster, own, of_core, changes, tenants, login_index, version, counts, touched })
     }
 
     /// The key of [`Self::changes`] for the changes of all tenants' own rows.
@@ -120,6 +123,12 @@ impl Registry {
 
     pub fn tenants(&self) -> Vec<Arc<Tenant>> {
         self.read(|view| view.tenants())
+    }
+
+    pub fn login_index(&self) -> Arc<LoginIndex> {
+        self.read(|view| {
+            self.login_index.lock().get_or_insert_with(|| Arc::new(LoginIndex::of(&view.tenants()))).clone()
+        })
     }
 
     /// Reads everything that was committed before the call.
