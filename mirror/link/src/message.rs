@@ -106,7 +106,7 @@ pub(crate) struct Reply {
 }
 
 /// What the core tells an edge.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Notice {
     /// The pin of the core's newest key.

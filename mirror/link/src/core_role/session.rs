@@ -2,7 +2,7 @@
 
 use std::{
     convert::Infallible,
-    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -54,6 +54,10 @@ pub(super) struct Session {
     /// A hash of what the notice is made from, and the signal that it has changed.
     sources: AtomicU64,
     changed: Notify,
+}
+
+fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }
 
 impl Core {
@@ -150,8 +154,30 @@ impl Core {
         }
     }
 
+    /// Returns the part of a notice that is the same for all edges.
+    fn common_notice(&self) -> Notice {
+        Notice {
+            addresses: self.addresses(),
+            ancestors: self.ancestors(),
+            down: self.site.host.fingerprint(DOWN_TO_ALL_PREFIX),
+            stops_copies: !self.site.host.continues_copies(),
+            ..Notice::default()
+        }
+    }
+
+    /// Adds what the metadata says about one edge.
+    fn with_metadata_of(&self, name: &str, common: Notice) -> Notice {
+        let host = &self.site.host;
+        Notice {
+            up: hash((host.fingerprint(&format!("{name}.")), host.limits(name))),
+            down: host.fingerprint(&format!("{DOWN_PREFIX}{name}.")) ^ common.down,
+            losses: host.acknowledgements(name),
+            ..common
+        }
+    }
+
     fn notice(&self, session: &Session) -> Result<Notice> {
-        let (row, name, host) = (self.row_of(session)?, &session.name, &self.site.host);
+        let (row, name) = (self.row_of(session)?, &session.name);
         let rank = session.presence.lock().rank();
         if self.presence(name).is_some_and(|latest| latest.rank() > rank) {
             return Err(temporary("a newer link has replaced it"));
@@ -159,42 +185,26 @@ impl Core {
         let keys = CoreKeys::of(&self.registry.rows());
         Ok(Notice {
             core_pin: keys.newest()?.pin.clone(),
-            addresses: self.addresses(),
-            ancestors: self.ancestors(),
-            up: BuildHasherDefault::<DefaultHasher>::default()
-                .hash_one((host.fingerprint(&format!("{name}.")), host.limits(name))),
-            down: host.fingerprint(&format!("{DOWN_PREFIX}{name}.")) ^ host.fingerprint(DOWN_TO_ALL_PREFIX),
             renews: row.is_renewal_due(self.site.now_ms()),
             next_pin: row.next_pin,
-            stops_copies: !host.continues_copies(),
-            losses: host.acknowledgements(name),
             ping: *session.ping.borrow(),
-            now_ms: 0,
+            ..self.with_metadata_of(name, self.common_notice())
         })
     }
 
     /// Wakes the links whose notices a change may concern, and never returns. Most changes concern one edge or none.
     pub(super) async fn watch_changes(&self) {
-        let (host, hasher) = (&self.site.host, BuildHasherDefault::<DefaultHasher>::default());
-        let (mut registry, mut metadata) = (self.registry.subscribe(), host.changes());
+        let (mut registry, mut metadata) = (self.registry.subscribe(), self.site.host.changes());
         loop {
             tokio::select! {
                 _ = registry.changed() => {}
                 _ = metadata.changed() => {}
             }
             let (began, row) = (Instant::now(), |key: &str| self.registry.rows().get(key).cloned());
-            let common =
-                hasher.hash_one((row(KEYS), self.addresses(), self.ancestors(), host.fingerprint(DOWN_TO_ALL_PREFIX)));
+            let common = hash((row(KEYS), self.common_notice()));
             for session in self.all_sessions() {
-                let name = &session.name;
-                let topics = ["", DOWN_PREFIX].map(|way| host.fingerprint(&[way, name, "."].concat()));
-                let sources = hasher.hash_one((
-                    common,
-                    topics,
-                    row(&EdgeRow::key(name)),
-                    host.limits(name),
-                    host.acknowledgements(name),
-                ));
+                let own = self.with_metadata_of(&session.name, Notice::default());
+                let sources = hash((common, own, row(&EdgeRow::key(&session.name))));
                 if session.sources.swap(sources, Ordering::Relaxed) != sources {
                     session.changed.notify_one();
                 }
