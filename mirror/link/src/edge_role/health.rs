@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use tidemark_client::wire::health::Loss;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::Edge;
 use crate::{
@@ -14,6 +14,9 @@ use crate::{
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// A large or busy site without problems pauses this many times as long as its check has taken, up to [`PAUSE_MAX`].
+const TIME_SHARE: u32 = 50;
+const PAUSE_MAX: Duration = Duration::from_secs(10);
 const LOSSES_INTERVAL: Duration = Duration::from_secs(1);
 /// So many losses fit into the header of a stream.
 const CHUNK: usize = 16;
@@ -39,9 +42,11 @@ impl Edge {
     /// Repeats the site's check while this broker holds the link. `of_own_edges` are the problems of a regional site's edges.
     pub(super) async fn keep_checking(&self, of_own_edges: &(dyn Fn() -> Vec<String> + Sync)) {
         loop {
+            let began = Instant::now();
             let found = [self.site.host.check().await, of_own_edges()].concat();
+            let pause = if found.is_empty() { began.elapsed() * TIME_SHARE } else { Duration::ZERO };
             self.site_health.lock().problems = found;
-            sleep(CHECK_INTERVAL).await;
+            sleep(pause.clamp(CHECK_INTERVAL, PAUSE_MAX)).await;
         }
     }
 
