@@ -1,7 +1,6 @@
 //! 10,000 registered devices of one tenant.
 
 use std::{
-    process::Command,
     thread,
     time::{Duration, Instant},
 };
@@ -32,20 +31,16 @@ type Logins = [(String, String)];
 pub fn run(options: &Options) -> Result<(), Failure> {
     let all = ["posts", "reconnects", "commands", "logins"].into_iter().zip([posts, reconnects, commands, logins]);
     for (_, measure) in all.filter(|(name, _)| options.wants(name)) {
-        let ((_data, broker), file) = (broker(options)?, tempfile::NamedTempFile::new()?);
+        let (_data, broker) = broker(options)?;
         let rows = (0..DEVICES)
             .map(|number| format!("d{number},\n"))
             .chain((0..CHOSEN).map(|number| format!("c{number},chosen\n")));
-        std::fs::write(&file, "id,password\n".to_owned() + &rows.collect::<String>())?;
-        let run = |words: &[&str]| {
-            Command::new(&options.program).args(words).env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).output()
-        };
-        run(&["tenant", "add", "t"])?;
-        let imported = run(&["device", "import", "t", &file.path().to_string_lossy()])?;
+        let imported =
+            options.import_devices(&broker, "t", &("id,password\n".to_owned() + &rows.collect::<String>()))?;
         let login = |line: &str| Some((format!("{}@t", line.split_once(',')?.0), line.rsplit_once(',')?.1.to_owned()));
-        let logins: Vec<_> = String::from_utf8_lossy(&imported.stdout).lines().skip(1).filter_map(login).collect();
+        let logins: Vec<_> = imported.lines().skip(1).filter_map(login).collect();
         if logins.len() != DEVICES as usize {
-            return Err(String::from_utf8_lossy(&imported.stderr).into());
+            return Err("the import has not printed a password for each device".into());
         }
         measure(&broker, &logins, options)?;
     }

@@ -1,6 +1,6 @@
 //! A core of three processes with a million registered devices, each with a password.
 
-use std::{process::Command, time::Instant};
+use std::time::Instant;
 
 use harness::http::Http;
 
@@ -12,19 +12,13 @@ use crate::{
 const TENANTS: usize = 10;
 
 pub fn run(options: &Options) -> Result<(), Failure> {
-    let (mut core, file) = (Core::start(options)?, tempfile::NamedTempFile::new()?);
+    let mut core = Core::start(options)?;
     let each = options.count.unwrap_or(1_000_000).div_ceil(TENANTS);
-    std::fs::write(&file, (0..each).fold("id\n".to_owned(), |rows, number| rows + &format!("device-{number}\n")))?;
+    let csv = (0..each).fold("id\n".to_owned(), |rows, number| rows + &format!("device-{number}\n"));
     let mut seconds = Vec::new();
     for tenant in (0..TENANTS).map(|number| format!("t{number}")) {
         let begun = Instant::now();
-        for words in [&["tenant", "add", &tenant][..], &["device", "import", &tenant, &file.path().to_string_lossy()]] {
-            let address = core.brokers[0].kafka().to_string();
-            let output = Command::new(&options.program).args(words).env("TIDEMARK_BOOTSTRAP", address).output()?;
-            if !output.status.success() {
-                return Err(String::from_utf8_lossy(&output.stderr).into());
-            }
-        }
+        options.import_devices(&core.brokers[0], &tenant, &csv)?;
         seconds.push(begun.elapsed().as_secs_f64());
     }
     let (all, ratio) = (seconds.iter().sum::<f64>(), seconds[TENANTS - 1] / seconds[0]);

@@ -1,7 +1,5 @@
 //! Jobs of one device beside the records, sessions and registrations of many others.
 
-use std::process::Command;
-
 use harness::mqtt::{Connect, Message, Mqtt, QOS1, RETAIN};
 use tidemark_client::{Producer, ProducerConfig, ProducerRecord};
 
@@ -78,15 +76,8 @@ pub fn retain(site: &Site, count: usize) -> Result<f64, Failure> {
 }
 
 pub fn add_device(site: &Site, count: usize) -> Result<f64, Failure> {
-    let file = tempfile::NamedTempFile::new()?;
-    std::fs::write(&file, (0..count).fold("id\n".to_owned(), |rows, number| rows + &format!("d{number}\n")))?;
-    site.call("POST", "/v1/tenants/t")?;
-    let mut import = Command::new(&site.options.program);
-    import.args(["device", "import", "t"]).arg(file.path()).env("TIDEMARK_BOOTSTRAP", site.broker.kafka().to_string());
-    let imported = import.output()?;
-    if !imported.status.success() {
-        return Err(String::from_utf8_lossy(&imported.stderr).into());
-    }
+    let csv = (0..count).fold("id\n".to_owned(), |rows, number| rows + &format!("d{number}\n"));
+    site.options.import_devices(&site.broker, "t", &csv)?;
     site.measure(1, |number| {
         site.call("GET", "/v1/devices/t")?;
         ["POST", "GET"].iter().try_for_each(|method| site.call(method, &format!("/v1/devices/t/new{number}")).map(drop))

@@ -1,6 +1,11 @@
 //! The command line and entry point of a benchmark.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{
+    path::PathBuf,
+    process::{Command, ExitCode},
+};
+
+use harness::Broker;
 
 use super::{Failure, machine};
 use crate::floor;
@@ -30,6 +35,24 @@ impl Options {
     /// Whether a row is wanted.
     pub fn wants(&self, row: &str) -> bool {
         self.only.as_ref().is_none_or(|only| row.contains(only.as_str()))
+    }
+
+    /// Adds a tenant with the devices of a CSV text, and returns the table of their generated passwords.
+    pub fn import_devices(&self, broker: &Broker, tenant: &str, csv: &str) -> Result<String, Failure> {
+        let file = tempfile::NamedTempFile::new()?;
+        std::fs::write(&file, csv)?;
+        let run = |words: &[&str]| -> Result<String, Failure> {
+            let output = Command::new(&self.program)
+                .args(words)
+                .env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string())
+                .output()?;
+            if !output.status.success() {
+                return Err(String::from_utf8_lossy(&output.stderr).into());
+            }
+            Ok(String::from_utf8(output.stdout)?)
+        };
+        run(&["tenant", "add", tenant])?;
+        run(&["device", "import", tenant, &file.path().to_string_lossy()])
     }
 
     fn parse(mut args: impl Iterator<Item = String>) -> Result<Self, Failure> {
