@@ -95,6 +95,18 @@ async fn an_interrupted_upload_resumes_and_a_new_file_needs_a_new_epoch() {
 }
 
 #[test]
+fn a_long_upload_keeps_its_order_and_its_line_numbers_while_its_chunks_grow() {
+    let broker = broker().start();
+    let line = |number| if number % 100 == 99 { "?".to_owned() } else { format!("\"{number:020000}\"") };
+    let lines = Vec::from_iter((0..600).map(line));
+    let expected = Vec::from_iter(lines.iter().map(|line| if line == "?" { 400 } else { 201 }));
+    let response = upload(&broker, &[NDJSON], lines.join("\n"));
+    assert_eq!(statuses(&response), expected);
+    assert_eq!(response.lines[598], json!({"line": 599, "status": 201, "partition": 0, "offset": 593}));
+    assert!(values(&broker).iter().eq(lines.iter().filter(|line| *line != "?")));
+}
+
+#[test]
 fn compressed_bodies_are_streamed_and_must_be_complete() {
     let broker = broker().start();
     let file: String = (0..1500).map(|number| format!("\"{number:01000}\"\n")).collect();

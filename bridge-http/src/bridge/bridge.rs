@@ -1,8 +1,8 @@
 //! The state that a handler works with: the client and producer of its principal, and the state of the whole bridge.
 
-use axum::http::HeaderValue;
 use std::sync::Arc;
 
+use axum::http::HeaderValue;
 use tidemark_client::{Client, ProducerConfig, ReadError, TopicReaderConfig};
 use tidemark_gateway::{Host, MemoryBudget, PartitionCounts, Reading, Session, Sessions};
 use tidemark_server_gateway::{LocalBroker, LocalCluster};

@@ -50,7 +50,6 @@ pub(crate) fn table() -> Vec<Route> {
 /// Builds the router. The server validates each path before it calls the router.
 pub(crate) fn router(bridge: Bridge) -> Router {
     let mut router = Router::new();
-
     for Route { method, path, handler, is_public, render_problem, .. } in
         if is_for_devices(&bridge) { devices::adapter::routes() } else { table() }
     {

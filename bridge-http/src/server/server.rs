@@ -235,7 +235,8 @@ async fn connection(
     );
     // The set polls its future only when that is woken, which saves a lock that all connections share.
     let mut stopped = FuturesUnordered::from_iter([bridge.stopped()]);
-    let ended = tokio::select! { ended = serving.as_mut() => ended,
+    let ended = tokio::select! {
+        ended = serving.as_mut() => ended,
         _ = stopped.next() => {
             serving.as_mut().graceful_shutdown();
             serving.await

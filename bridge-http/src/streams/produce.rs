@@ -281,7 +281,6 @@ pub(crate) fn written(
         return (StatusCode::NO_CONTENT, headers).into_response();
     }
     // A topic's name needs no escaping.
-
     let warning = expired.map(|expired| format!(r#","warning":"{expired}""#)).unwrap_or_default();
     let body = [
         [r#"{"topic":""#, topic],

@@ -167,7 +167,7 @@ pub fn write_record<'h>(
     // The length precedes the headers, which can be read only once. If this guess has another width, the record is moved.
     let guess = 6 + len_bytes(key) + len_bytes(value) + 24 * headers.len();
     let prefix = out.len()..out.len() + varint::len_i64(guess as i64);
-    out.reserve(guess + 32);
+    out.reserve(guess);
     out.resize(prefix.end + 1, 0);
     varint::write_i64(out, timestamp_delta);
     varint::write_i32(out, offset_delta);

@@ -1,6 +1,5 @@
 //! The handle through which request handlers use a partition. `raft` stores its records and elects its leader.
 
-use super::leadership::RoleChanges;
 use std::sync::{
     Arc, OnceLock,
     atomic::{AtomicBool, AtomicUsize},
@@ -19,7 +18,7 @@ use super::{
     expired_arrivals::ExpiredArrivals,
     expiry_clock::ExpiryClock,
     intake::Intake,
-    leadership::LeadershipCache,
+    leadership::{LeadershipCache, RoleChanges},
     partitions::PartitionsConfig,
     presence::ExpectedReplica,
     reassignment::ReassignmentTarget,

@@ -1,7 +1,8 @@
 //! Writes the chunks of an upload, and tells the failure of one record from a failure that ends the upload.
 
-use bytes::Bytes;
 use std::time::Duration;
+
+use bytes::Bytes;
 use tidemark_client::{KafkaError, ProduceError, ProducerRecord, RecordPosition};
 use tokio::time::Instant;
 

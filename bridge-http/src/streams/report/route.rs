@@ -1,6 +1,6 @@
 //! Checks the secret of a GET request, has the caller admitted like any other, and writes its record.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use axum::{
     extract::{Path, Request, State},
@@ -19,10 +19,7 @@ use tokio::time::Instant;
 
 use super::values;
 use crate::{
-    bridge::{
-        Bridge, admission,
-        route::{BoxedHandler, Route},
-    },
+    bridge::{Bridge, admission, route::Route},
     http::{
         credential::Source,
         error::{Kind, Problem},
@@ -87,12 +84,11 @@ async fn admit(bridge: &Bridge, parameters: Parameters, mut request: Request) ->
     if let Some(authorization) = &reports.authorization {
         request.headers_mut().insert(AUTHORIZATION, authorization.clone());
     }
-    let parameters = Arc::new(parameters);
-    let handler: BoxedHandler = Arc::new(move |request, session| {
-        let (input, parameters) = (decode(&parameters, &request), Arc::clone(&parameters));
-        async move { write(&session, &parameters.topic, input?).await }.map(IntoResponse::into_response).boxed()
-    });
-    admission::admit(bridge, request, PATH, &*handler).await
+    let handler = |request, session| {
+        let input = decode(&parameters, &request);
+        async move { write(&session, &parameters.topic, input?).await }.map(IntoResponse::into_response)
+    };
+    admission::admit(bridge, request, PATH, handler).await
 }
 
 fn decode(parameters: &Parameters, request: &Request) -> Result<Input, Problem> {
