@@ -1,7 +1,7 @@
 //! `tidemark device import`.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     io::{self, IsTerminal, Read},
     path::PathBuf,
 };
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tidemark_devices::{check_device_id, generate_password};
 use tidemark_table::{CsvInput, CsvOptions};
 
-use super::registry::{Access, Registry, cell, id};
+use super::registry::{Access, Registry, id};
 use crate::{
     failure::Failure,
     output,
@@ -171,8 +171,8 @@ impl Import {
 
     pub(super) fn run(self) -> Result<(), Failure> {
         let mut rows = self.read().map_err(|cause| Failure::new(format!("{}: {cause}", self.file.display())))?;
-        let (registry, mut existing) = (self.access.connect()?, BTreeSet::new());
-        existing.extend(registry.list(Some(&self.tenant))?.iter().map(|device| cell(&device["id"])));
+        let registry = self.access.connect()?;
+        let existing = registry.existing(&self.tenant, rows.iter().map(|row| row.id.clone()).collect())?;
         let skipped: Vec<_> = rows.extract_if(.., |row| existing.contains(&row.id)).collect();
         if let Some(first) = skipped.first().filter(|_| !self.skip_existing) {
             return Err(Failure::new(format!(

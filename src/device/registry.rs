@@ -1,6 +1,6 @@
 //! Calls the management API over a Kafka connection. The calls block, because the commands do one thing at a time.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use clap::Args;
 use serde_json::Value;
@@ -14,6 +14,8 @@ use crate::{connect::Bootstrap, failure::Failure, output};
 
 pub(super) const RESPONSE_WAIT: Duration = Duration::from_secs(90);
 const PAGE_SIZE: usize = 5000;
+/// The request for one device costs about as much as this many rows of a list.
+const ROWS_PER_LOOKUP: u64 = 50;
 
 /// The options of every command.
 #[derive(Debug, Args)]
@@ -132,6 +134,19 @@ impl Registry {
                 return Ok(all);
             }
         }
+    }
+
+    /// Returns those of the ids that a tenant has. A few are looked up, so that a large fleet is not listed for them.
+    pub fn existing(&self, tenant: &str, mut ids: BTreeSet<String>) -> Result<BTreeSet<String>, Failure> {
+        let get = |device: &str| {
+            let response = self.exchange("GET", ["devices", tenant, device], &[], Vec::new(), RESPONSE_WAIT)?;
+            (response.status != 404).then(|| accepted(response)).transpose()
+        };
+        let total = get("")?.and_then(|page| body_of(&page)["total"].as_u64()).unwrap_or(0);
+        if total <= ids.len() as u64 * ROWS_PER_LOOKUP {
+            return Ok(self.list(Some(tenant))?.iter().filter_map(|device| ids.take(&cell(&device["id"]))).collect());
+        }
+        ids.into_iter().filter_map(|id| get(&id).map(|found| found.map(|_| id)).transpose()).collect()
     }
 
     /// Prints that something was added, changed or deleted.

@@ -44,4 +44,8 @@ fn a_file_with_an_error_adds_nothing() {
     assert_eq!(get(&broker, "devices/acme").json()["total"], 1);
     assert_eq!(import("id,auth-id", "pump,", &["--skip-existing", "--json"]).success().lines().count(), 120);
     assert_eq!(cli(&broker, "device list acme --json").success().lines().count(), 121);
+    // The ids of a file that is much smaller than the tenant are looked up.
+    let small = ["device", "import", "acme", "-", "--json", "--skip-existing"];
+    tidemark_with(&broker, &small[..5], "id\nd7\nlast\n").fails_with("1 of the devices, such as d7");
+    assert_eq!(tidemark_with(&broker, &small, "id\nd7\nlast\n").success().lines().count(), 1);
 }
