@@ -20,7 +20,7 @@ use tidemark_server_gateway::{StateTable, digest, rows_under};
 use tidemark_system::Mutex;
 use tokio::{
     sync::{self, Notify, OwnedMutexGuard},
-    time::{sleep, timeout},
+    time::{Instant, sleep, sleep_until, timeout_at},
 };
 
 use super::{Lifetime, Session, fenced::FencedWrites, rule_changes, state::VERSION, wills::RetainedWills};
@@ -38,6 +38,8 @@ const STATE: &str = "s/";
 const WANTED: &str = "w/";
 /// The owner gets this time to write the messages that it has received, and to store the last positions.
 const HANDOVER_WAIT: Duration = Duration::from_millis(2500);
+/// It gets this much longer if its broker responds, because its disk may be slow.
+const HANDOVER_EXTENSION: Duration = Duration::from_secs(5);
 const CLAIM_ATTEMPTS: u32 = 50;
 
 pub(super) const TAKEN_OVER_ELSEWHERE: Refusal = Reason::TakenOver.because("another broker has taken over the session");
@@ -228,6 +230,26 @@ impl SessionStore {
         }
     }
 
+    /// Asks another broker to give a session up, and waits for a limited time until it has.
+    async fn request_handover(&self, key: &str, epoch: i64, owner: i32) -> Result {
+        let (mut rows, admin) = (self.table.subscribe(), self.services.cluster.client.admin());
+        self.table.put(format!("{WANTED}{epoch}/{key}"), None).await?.await?;
+        let released = async { while self.owner_epoch(key) == Some(epoch) && rows.changed().await.is_ok() {} };
+        let deadline = Instant::now() + HANDOVER_WAIT;
+        let responsive = async {
+            // Most handovers are over before the request is sent.
+            sleep(HANDOVER_WAIT / 5).await;
+            let responds = matches!(timeout_at(deadline, admin.describe_broker(owner)).await, Ok(Ok(_)));
+            sleep_until(if responds { deadline + HANDOVER_EXTENSION } else { deadline }).await;
+        };
+        tokio::select! {
+            biased;
+            () = released => {}
+            () = responsive => {}
+        }
+        Ok(())
+    }
+
     /// Returns when a session without a connection on this broker needs attention.
     fn due_ms(&self, rows: &Rows, key: &str, now_ms: i64, failed: Option<i32>) -> i64 {
         let broker = &self.services.cluster.broker;
@@ -352,13 +374,10 @@ impl Claim {
         store.table.refresh().await?;
         if broker.is_alone() && self.last_epoch().is_none() {
             return Ok(());
-        } else if let Some((epoch, _)) = self.owner().filter(|(_, owner)| *owner != broker.id() && broker.is_up(*owner))
+        } else if let Some((epoch, owner)) =
+            self.owner().filter(|(_, owner)| *owner != broker.id() && broker.is_up(*owner))
         {
-            let mut rows = store.table.subscribe();
-            store.table.put(format!("{WANTED}{epoch}/{}", self.key), None).await?.await?;
-            let released =
-                async { while store.owner_epoch(&self.key) == Some(epoch) && rows.changed().await.is_ok() {} };
-            let _ = timeout(HANDOVER_WAIT, released).await;
+            Box::pin(store.request_handover(&self.key, epoch, owner)).await?;
         }
         self.raise_epoch().await.map(drop)
     }
