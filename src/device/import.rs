@@ -82,6 +82,11 @@ pub(super) fn password_credential(auth_id: &str, secret: Value) -> Value {
     credential
 }
 
+/// `device` also names that column, but is a likely id.
+fn is_id_column(text: &str) -> bool {
+    ["id", "device-id", "device_id"].iter().any(|name| name.eq_ignore_ascii_case(text))
+}
+
 impl Row {
     fn read(cells: &[u8]) -> Result<Self, String> {
         let (cells, mut device): (Value, _) = (serde_json::from_slice(cells).unwrap_or_default(), json!({}));
@@ -154,6 +159,12 @@ impl Import {
         input.finish();
         while let Some((line, row)) = input.next_row().map_err(|cause| cause.0)? {
             let row = row.and_then(|row| Row::read(&row.value)).map_err(|cause| format!("line {line}: {cause}"))?;
+            if self.later_headers.as_deref() != Some("data") && is_id_column(&row.id) {
+                return Err(format!(
+                    "line {line} looks like a second header; split the file there, or add --later-headers data if {} is a device",
+                    row.id
+                ));
+            }
             for name in [format!("id {}", row.id), format!("auth-id {}", row.auth_id)] {
                 if let Some(first) = lines.insert(name.clone(), line) {
                     return Err(format!("line {line}: the {name} is also on line {first}"));

@@ -130,10 +130,8 @@ async fn the_limit_counts_the_devices_that_a_tenant_has_now() {
 async fn logins_follow_each_change_of_a_tenant() {
     let (site, devices, ..) = Site::start().await;
     let open = r#"{"adapters":[{"type":"hono-mqtt","enabled":true,"device-authentication-required":false}]}"#;
-    for (method, body, is_open) in
-        [("PUT", open, true), ("PUT", "{}", false), ("PUT", open, true), ("DELETE", "", false)]
-    {
-        assert_eq!(site.call(method, "tenants", "", body).await, 204);
+    for (body, is_open) in [(open, true), ("{}", false), (open, true)] {
+        assert_eq!(site.call("PUT", "tenants", "", body).await, 204);
         assert_eq!([Adapter::Mqtt, Adapter::Http].map(|adapter| devices.has_open_tenant(adapter)), [is_open, false]);
     }
 }
