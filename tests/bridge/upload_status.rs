@@ -125,3 +125,26 @@ fn a_broker_that_stops_or_a_quota_ends_an_upload_with_an_error() {
     assert!(response.lines.len() < 5000 && stored(&broker) > response.lines.len() as u64);
     assert!(response.head.contains("retry-after"), "{}", response.head);
 }
+
+#[test]
+fn an_upload_does_not_exceed_its_quota_by_so_much_that_a_record_times_out() {
+    let broker = broker().start();
+    run(&broker, "quota set --client-id tidemark-http --produce 1kB/s");
+    let response = upload(&broker, &[NDJSON], format!("\"{}\"\n", "x".repeat(20_000)).repeat(100));
+    assert_aborted(&response, 429, response.lines.len());
+    assert!(stored(&broker) <= 4);
+}
+
+#[test]
+fn posts_and_uploads_use_the_partitions_that_a_topic_has_now() {
+    let broker = broker().start();
+    for path in ["records", "records:bulk"] {
+        for count in [3, 1, 3] {
+            run(&broker, &format!("topic create t --partitions {count}"));
+            let target = format!("POST /v1/streams/t/{path}?key=k0");
+            let request = Upload::begin(broker.http().unwrap(), &target, &[("Content-Type", "text/plain")], 1).unwrap();
+            assert_eq!(request.finish(b"1").unwrap().lines[0]["partition"], count - 1, "{path}");
+            run(&broker, "topic delete t");
+        }
+    }
+}

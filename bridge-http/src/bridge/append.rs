@@ -21,7 +21,15 @@ impl Bridge {
         {
             return cluster.append(permit.admit(record)).await?.await;
         }
+        self.follow_partitions(&record.topic);
         self.session.producer.send(record).await
+    }
+
+    /// Inside a broker, lets the caller's next write use the partitions that a topic has now.
+    pub(crate) fn follow_partitions(&self, topic: &str) {
+        if let Some(view) = self.broker.as_ref().and_then(|broker| broker.topic(topic)) {
+            self.session.producer.note_partition_count(topic, view.partitions);
+        }
     }
 
     /// The caller's own client handles a denial, a new topic and a quota, so that its responses are the same on all

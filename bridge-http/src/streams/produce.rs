@@ -204,6 +204,7 @@ async fn write_once(
     name: Name<'_>,
     sequence: Option<Sequence>,
 ) -> Result<StoredRecord, Problem> {
+    bridge.follow_partitions(topic);
     let writer = &bridge.session.idempotent;
     let mut partition_count = writer.partition_count(topic, false).await?;
     if check_partition(&input.record, partition_count).is_err() {

@@ -175,6 +175,14 @@ impl Accumulator {
         });
     }
 
+    /// Changes the number of a known topic's partitions. Returns whether it had that number already.
+    pub(super) fn set_partitions(&mut self, name: &str, count: i32) -> bool {
+        self.names.get(name).and_then(|at| self.topics.get_mut(*at)).is_some_and(|topic| {
+            topic.sticky %= count;
+            std::mem::replace(&mut topic.partitions, count) == count
+        })
+    }
+
     /// Queues a record that uses `bytes` of the buffer. Returns true if the sender must be woken.
     pub(super) fn append(
         &mut self,

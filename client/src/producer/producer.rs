@@ -161,6 +161,18 @@ impl Producer {
         }
     }
 
+    /// Tells the producer and its client how many partitions a topic has now. Otherwise they notice a change only when
+    /// their metadata has expired or a write has failed.
+    pub fn note_partition_count(&self, topic: &str, count: i32) {
+        let shared = self.shared();
+        let is_news = count > 0 && !shared.accumulator().set_partitions(topic, count);
+        if is_news
+            && shared.cluster.cached(topic).is_some_and(|known| Ok(known.partitions.len()) != usize::try_from(count))
+        {
+            shared.cluster.invalidate(topic);
+        }
+    }
+
     /// Sends all queued records without lingering and waits for their results, which each record's delivery reports.
     pub async fn flush(&self) {
         let shared = &self.0.0;

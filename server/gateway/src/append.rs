@@ -102,7 +102,7 @@ impl LocalCluster {
     /// # Errors
     /// Nothing was queued.
     pub async fn append(&self, record: Admitted) -> Result<PendingWrite, ProduceError> {
-        self.queue_placed(record.0).await
+        self.enqueue(record.0).await
     }
 
     /// Commits a record unless its partition has one with the same `id`, which may have come through any broker.

@@ -14,7 +14,6 @@ use tidemark_client::{
     ProducerRecord, RecordPosition, StampedRecord,
     admin::NewTopic,
     error::Subject,
-    partition_by_key,
     wire::own_topics::{CLAIMS, OwnTopic, REPLICAS},
 };
 use tidemark_record::dedup::{Gaps, Verdict};
@@ -121,17 +120,11 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Nothing was queued.
-    pub fn queue(&self, mut record: ProducerRecord) -> BoxFuture<'_, Result<PendingWrite, ProduceError>> {
-        Box::pin(async move {
-            // The producer learns late that a topic has grown, or was created again with fewer partitions.
-            if let Some((key, topic)) = record.key.as_ref().zip(self.broker.topic(&record.topic)) {
-                record.partition.get_or_insert_with(|| partition_by_key(key, topic.partitions));
-            }
-            self.queue_placed(record).await
-        })
+    pub fn queue(&self, record: ProducerRecord) -> BoxFuture<'_, Result<PendingWrite, ProduceError>> {
+        Box::pin(self.enqueue(record))
     }
 
-    pub(crate) async fn queue_placed(&self, record: ProducerRecord) -> Result<PendingWrite, ProduceError> {
+    pub(crate) async fn enqueue(&self, record: ProducerRecord) -> Result<PendingWrite, ProduceError> {
         let parts = record.headers.iter().map(|header| &header.value).chain([&record.key, &record.value]);
         let bytes: usize = parts.map(|part| 16 + part.as_ref().map_or(0, |part| part.len())).sum();
         let bytes = bytes.min(TOPIC_BYTES_MAX) as u32;
@@ -139,6 +132,11 @@ impl LocalCluster {
         if share.is_none() {
             let waited = timeout(self.patience, self.share_of(&record.topic).acquire_many_owned(bytes)).await;
             share = waited.map_err(|_| timed_out(&record.topic))?.ok();
+        }
+        if record.partition.is_none()
+            && let Some(topic) = self.broker.topic(&record.topic)
+        {
+            self.producer.note_partition_count(&record.topic, topic.partitions);
         }
         Ok(PendingWrite { _share: share, delivery: self.producer.queue(record).await? })
     }

@@ -33,6 +33,8 @@ use crate::{
 
 /// The size at which a chunk is full. It fits a topic's default `max.message.bytes`.
 const CHUNK_BYTES: usize = 896 * 1024;
+/// The size of the first chunk. A chunk that exceeds a quota by far would time out halfway, and hold its memory for long.
+const SMALL_CHUNK_BYTES: usize = 64 * 1024;
 /// The size up to which the chunks of a fast upload grow, if they need not fit into one batch.
 const GROWN_CHUNK_BYTES_MAX: usize = 4 * CHUNK_BYTES;
 /// Counted for each record in addition to its content. It also keeps [`CHUNK_BYTES`] below 4,000 records.
@@ -102,7 +104,7 @@ impl Reader {
             template,
             chunk: Vec::new(),
             chunk_bytes: 0,
-            chunk_bytes_max: CHUNK_BYTES,
+            chunk_bytes_max: SMALL_CHUNK_BYTES,
             writing_bytes: 0,
             memory: Reservation::default(),
             end: None,
@@ -152,14 +154,17 @@ impl Reader {
         self.items.buffered_bytes() > 0
     }
 
-    /// Lets the next chunks grow, so that several batches share the wait for the disk, or returns to their first size.
-    pub(super) fn adapt(&mut self, may_grow: bool) {
+    /// Lets the next chunks grow, or shrink under a quota. If `takes_more`, several batches share the wait for the disk.
+    pub(super) fn adapt(&mut self, takes_more: bool, is_throttled: bool) {
+        let wanted =
+            if is_throttled { self.chunk_bytes_max / 2 } else { self.chunk_bytes_max.max(self.writing_bytes * 3 / 2) };
         self.chunk_bytes_max =
-            if may_grow { GROWN_CHUNK_BYTES_MAX.min(self.chunk_bytes_max + CHUNK_BYTES) } else { CHUNK_BYTES };
+            wanted.clamp(SMALL_CHUNK_BYTES, if takes_more { GROWN_CHUNK_BYTES_MAX } else { CHUNK_BYTES });
     }
 
     fn has_room(&self) -> bool {
-        self.chunk_bytes < if self.bridge.bodies.budget.is_scarce() { CHUNK_BYTES } else { self.chunk_bytes_max }
+        self.chunk_bytes < self.chunk_bytes_max
+            && (self.chunk_bytes < CHUNK_BYTES || !self.bridge.bodies.budget.is_scarce())
     }
 
     /// Fills the next chunk as far as the budget allows.

@@ -7,6 +7,7 @@ use axum::{
     http::{HeaderValue, Method, header::TRANSFER_ENCODING, request::Parts},
     response::{IntoResponse, Response},
 };
+use tidemark_client::Traffic;
 use tidemark_gateway::Expired;
 use tidemark_table::CsvOptions;
 
@@ -16,7 +17,11 @@ use super::{
     writer::{Outcome, Writer},
 };
 use crate::{
-    bridge::{Bridge, admission::Denials, route::Route},
+    bridge::{
+        Bridge,
+        admission::{Denials, throttled},
+        route::Route,
+    },
     http::{
         body::must_have_length,
         error::{Kind, Problem},
@@ -126,9 +131,14 @@ impl Source for Upload {
             }
             self.line = line;
         }
-        self.reader.adapt(self.writer.takes_more);
+        let throttle = self.bridge.session.client.throttled_for(Traffic::Produce);
+        self.reader.adapt(self.writer.takes_more, throttle.is_some());
         results.push(&text);
-        ending
+        ending.map_err(|problem| match throttle {
+            // The record has timed out while it waited for the quota.
+            Some(wait) if problem.status() == 503 => throttled(&self.bridge, wait).member("maybe_written", true),
+            _ => problem,
+        })
     }
 
     fn body(&mut self) -> &mut UploadBody {

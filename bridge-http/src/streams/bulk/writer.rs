@@ -59,6 +59,7 @@ impl Writer {
         format: ItemFormat,
     ) -> Result<Self, Problem> {
         let partition_count = bridge.session.idempotent.partition_count(&topic, true).await?;
+        bridge.session.producer.note_partition_count(&topic, partition_count);
         let numbering = identity.map(|identity| match identity {
             Identity::Key(key) => (Name::Upload(key), 0, 0),
             Identity::Producer { name, epoch, number } => (Name::Producer(name), epoch, number.unwrap_or(0)),
@@ -109,6 +110,7 @@ impl Writer {
 
     /// Writes records without an identity through the shared producer.
     async fn produce(&self, inputs: Vec<(usize, Input)>) -> Outcomes {
+        self.to.bridge.follow_partitions(&self.to.topic);
         let (mut deliveries, mut outcomes) = (Vec::with_capacity(inputs.len()), Outcomes::with_capacity(inputs.len()));
         for (index, Input { record, .. }) in inputs {
             let queued =
