@@ -30,6 +30,7 @@ With --json:
   {\"tenant\":\"acme\",\"device\":\"pump-1\",\"user\":\"pump-1@acme\",\"password\":\"3f9c…\"}";
 const FILE_BYTES_MAX: u64 = 64 << 20;
 const ROW_BYTES_MAX: usize = 8 << 10;
+const ID_COLUMNS: [&str; 3] = ["id", "device", "device-id"];
 /// The devices in one request. The broker needs about 50 ms for each password in the file.
 const BATCH: usize = 50;
 
@@ -82,21 +83,30 @@ pub(super) fn password_credential(auth_id: &str, secret: Value) -> Value {
     credential
 }
 
-/// `device` also names that column, but is a likely id.
-fn is_id_column(text: &str) -> bool {
-    ["id", "device-id", "device_id"].iter().any(|name| name.eq_ignore_ascii_case(text))
+fn column_name(text: &str) -> String {
+    text.to_lowercase().replace([' ', '_'], "-")
+}
+
+/// Whether a row has only names of columns, including that of the id. `device` is too likely a real id.
+fn is_header(cells: &Value) -> bool {
+    let texts = cells.as_object().into_iter().flatten().filter_map(|(_, cell)| cell.as_str()).map(str::trim);
+    let (ids, others): (Vec<_>, Vec<_>) =
+        texts.filter(|text| !text.is_empty()).map(column_name).partition(|name| ID_COLUMNS.contains(&name.as_str()));
+    let is_known =
+        |name: &String| ["auth-id", "password", "via", "enabled"].contains(&name.as_str()) || name.starts_with("ext.");
+    ids.len() == 1 && ids[0] != "device" && others.iter().all(is_known)
 }
 
 impl Row {
-    fn read(cells: &[u8]) -> Result<Self, String> {
-        let (cells, mut device): (Value, _) = (serde_json::from_slice(cells).unwrap_or_default(), json!({}));
+    fn read(cells: &Value) -> Result<Self, String> {
+        let mut device = json!({});
         let (mut id, mut login, mut password) = (None, "", "");
         for (column, exact) in
             cells.as_object().into_iter().flatten().map(|(column, cell)| (column, cell.as_str().unwrap_or_default()))
         {
             let text = exact.trim();
-            match &*column.to_lowercase().replace([' ', '_'], "-") {
-                "id" | "device" | "device-id" if id.is_none() => id = Some(text),
+            match &*column_name(column) {
+                name if ID_COLUMNS.contains(&name) && id.is_none() => id = Some(text),
                 "auth-id" => login = text,
                 "password" if text.is_empty() || text == exact => password = text,
                 "password" => return Err("the password begins or ends with a space; remove that".to_owned()),
@@ -158,13 +168,14 @@ impl Import {
         input.push(&bytes);
         input.finish();
         while let Some((line, row)) = input.next_row().map_err(|cause| cause.0)? {
-            let row = row.and_then(|row| Row::read(&row.value)).map_err(|cause| format!("line {line}: {cause}"))?;
-            if self.later_headers.as_deref() != Some("data") && is_id_column(&row.id) {
+            let on_line = |cause| format!("line {line}: {cause}");
+            let cells = serde_json::from_slice(&row.map_err(on_line)?.value).unwrap_or_default();
+            if is_header(&cells) && !self.later_headers.as_ref().is_some_and(|mode| mode.eq_ignore_ascii_case("data")) {
                 return Err(format!(
-                    "line {line} looks like a second header; split the file there, or add --later-headers data if {} is a device",
-                    row.id
+                    "line {line} looks like a second header; split the file there, or add --later-headers data"
                 ));
             }
+            let row = Row::read(&cells).map_err(on_line)?;
             for name in [format!("id {}", row.id), format!("auth-id {}", row.auth_id)] {
                 if let Some(first) = lines.insert(name.clone(), line) {
                     return Err(format!("line {line}: the {name} is also on line {first}"));

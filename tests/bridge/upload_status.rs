@@ -132,7 +132,8 @@ fn an_upload_does_not_exceed_its_quota_by_so_much_that_a_record_times_out() {
     run(&broker, "quota set --client-id tidemark-http --produce 1kB/s");
     let response = upload(&broker, &[NDJSON], format!("\"{}\"\n", "x".repeat(20_000)).repeat(100));
     assert_aborted(&response, 429, response.lines.len());
-    assert!(stored(&broker) <= 4);
+    // The first chunk may have one line, and the next one up to seven.
+    assert!(stored(&broker) <= 10);
 }
 
 #[test]

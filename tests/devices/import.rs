@@ -35,7 +35,9 @@ fn a_file_with_an_error_adds_nothing() {
         )
     };
     import("id,password", "x,secret ", &[]).fails_with("ends with a space");
-    import("id,ext.site", "id,password\nc,secret\n", &[]).fails_with("line 122 looks like a second header");
+    for second in ["id,password\nc,secret\n", "Password,ID\nsecret,c\n"] {
+        import("id,ext.site", second, &[]).fails_with("line 122 looks like a second header");
+    }
     import("id,pasword", "", &[]).fails_with("\"pasword\" is unknown");
     for (last, words) in
         [("a b,", "line 122"), ("d7,", "also on line 9"), ("new,pump", "another device"), ("pump,", "--skip-existing")]
