@@ -59,6 +59,7 @@ mod tests;
 pub use append::AppendedFrame;
 pub use by_index::{FrameBytes, IndexedFrame};
 pub use check::{Finding, FindingKind, SegmentCheck, check_locked_segment, check_segment, rebuild_index, segments_in};
+pub(crate) use compact::PlannedRange;
 pub use compact::{
     CleanedSegment, CompactionConfig, CompactionError, CompactionPlan, CompactionState, CompactionStats, Pass,
     SettledMark,

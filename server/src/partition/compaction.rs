@@ -89,11 +89,15 @@ impl Partitions {
             due.extend(ratio.ok().flatten().map(|ratio| (ratio, partition)));
         }
         due.sort_by(|(one, _), (other, _)| other.total_cmp(one));
+        due.retain(|(_, partition)| !failed.contains_key(&partition.key()));
+        let mut expected = Vec::new();
+        for (_, partition) in due.iter().skip(1) {
+            let order = self.compaction_order(partition, now_ms).await;
+            expected.extend(order.map(|order| (Arc::downgrade(&partition.replica), order)));
+        }
+        self.storage.expect_compactions(expected);
         for (_, partition) in due {
             let key = partition.key();
-            if failed.contains_key(&key) {
-                continue;
-            }
             match self.compact(&partition, now_ms).await {
                 Ok(()) | Err(CompactionError::Abandoned) => {}
                 Err(error) => {
@@ -105,17 +109,15 @@ impl Partitions {
         }
     }
 
+    async fn compaction_order(&self, partition: &Partition, now_ms: i64) -> Option<CompactionOrder> {
+        let config = partition.settings.load().compaction?;
+        let first_kept = when_cached(|| partition.first_kept_index()).await?;
+        let CleanerConfig { map_bytes, bytes_per_second, .. } = *self.cleaner.borrow();
+        Some(CompactionOrder { config, needed_from: Some(first_kept), now_ms, map_bytes, bytes_per_second })
+    }
+
     async fn compact(&self, partition: &Partition, now_ms: i64) -> Result<(), CompactionError> {
-        let Some(config) = partition.settings.load().compaction else { return Ok(()) };
-        let Some(first_kept) = when_cached(|| partition.first_kept_index()).await else { return Ok(()) };
-        let cleaner = *self.cleaner.borrow();
-        let order = CompactionOrder {
-            config,
-            needed_from: Some(first_kept),
-            now_ms,
-            map_bytes: cleaner.map_bytes,
-            bytes_per_second: cleaner.bytes_per_second,
-        };
+        let Some(order) = self.compaction_order(partition, now_ms).await else { return Ok(()) };
         // If no thread is available or the broker is stopping, the log is compacted later.
         let Ok(done) = self.storage.begin_compaction(&partition.replica, order) else { return Ok(()) };
         done.await.map_or(Ok(()), |done| done.map(drop))

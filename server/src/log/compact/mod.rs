@@ -44,5 +44,6 @@ pub use cleaner::{CompactionStats, Pass};
 pub use config::{CompactionConfig, SettledMark};
 pub use error::CompactionError;
 pub use plan::CompactionPlan;
+pub(crate) use plan::PlannedRange;
 pub use state::CompactionState;
 pub use swap::CleanedSegment;

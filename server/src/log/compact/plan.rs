@@ -31,7 +31,24 @@ pub struct CompactionPlan {
     pub(super) delete_retention_ms: i64,
 }
 
+/// How far a plan reaches into its log.
+#[derive(Debug)]
+pub(crate) struct PlannedRange {
+    history: Arc<()>,
+    last_segment: Option<i64>,
+}
+
+impl PlannedRange {
+    /// Whether a later plan has no segment after this range, and the log was not truncated in between.
+    pub fn covers(&self, plan: &CompactionPlan) -> bool {
+        Arc::ptr_eq(&self.history, &plan.history) && plan.range().last_segment <= self.last_segment
+    }
+}
+
 impl CompactionPlan {
+    pub(crate) fn range(&self) -> PlannedRange {
+        PlannedRange { history: self.history.clone(), last_segment: self.sources.last().map(|last| last.base_offset) }
+    }
     /// The Raft index that follows the last frame to be compacted.
     pub fn next_index(&self) -> u64 {
         self.sources.last().map_or(0, |last| last.next_index)

@@ -1,15 +1,17 @@
 //! Runs the compaction of one log on a separate thread, and ensures that its segments can be replaced safely.
 //!
 //! 1. Plan: select the segments below the settled mark, under the log's lock.
-//! 2. Write two checkpoints, so that neither checkpoint that recovery could use ends in a segment to be replaced.
+//! 2. Write two checkpoints, so that neither checkpoint that recovery could use ends in a segment to be replaced. A
+//!    checkpoint visits every log, so the logs that are due together share these two.
 //! 3. For a Raft member, make openraft purge the frames, because they lose their Raft indexes.
 //! 4. Write, sync and rename each group of segments. Only the final renames hold the log's lock.
 //!
 //! `partition::compaction` chooses the log, and `log::compact` does the cleaning.
 
 use std::{
+    collections::BTreeMap,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     thread::JoinHandle,
@@ -21,9 +23,10 @@ use tokio::{sync::oneshot, time::Instant};
 
 use super::directory::Storage;
 use crate::{
+    journal::ReplicaId,
     log::{
         CleanedSegment, CompactionConfig, CompactionError, CompactionPlan, CompactionState, CompactionStats, LogError,
-        Pass, SettledMark,
+        Pass, PlannedRange, SettledMark,
     },
     os::thread,
     raft::{
@@ -68,6 +71,10 @@ pub(in crate::raft) struct CompactionThread {
     stopped: Mutex<bool>,
     stop: Condvar,
     thread: Mutex<Option<JoinHandle<()>>>,
+    /// The logs that will be compacted next.
+    expected: Mutex<Vec<(Weak<Replica>, CompactionOrder)>>,
+    /// What was planned for them before two checkpoints.
+    checkpointed: Mutex<BTreeMap<ReplicaId, PlannedRange>>,
     bytes_read: AtomicU64,
     bytes_written: AtomicU64,
     micros: AtomicU64,
@@ -205,6 +212,11 @@ impl Replica {
 }
 
 impl Storage {
+    /// Names the logs that will be compacted next, so that they share their checkpoints.
+    pub(crate) fn expect_compactions(&self, logs: Vec<(Weak<Replica>, CompactionOrder)>) {
+        *self.compacting.expected.lock() = logs;
+        self.compacting.checkpointed.lock().clear();
+    }
     /// Compacts a log on a separate thread if compaction is due. The receiver gets whether anything was done. The
     /// caller must run only one compaction at a time.
     ///
@@ -262,7 +274,9 @@ impl Storage {
         // Several passes are needed if the map cannot hold all keys.
         while let Some(plan) = replica.plan_compaction(order)? {
             replica.check_free_space(plan.space_needed_bytes() as usize).map_err(|_| CompactionError::Abandoned)?;
-            self.checkpoint_twice()?;
+            if !self.compacting.checkpointed.lock().remove(&replica.id).is_some_and(|range| range.covers(&plan)) {
+                self.checkpoint_twice()?;
+            }
             if replica.read().member.is_some() {
                 give_up(replica, plan.next_index())?;
             }
@@ -281,14 +295,19 @@ impl Storage {
     }
 
     /// Writes two checkpoints, so that both checkpoints that recovery could use lie after the planned segments.
-    fn checkpoint_twice(&self) -> Result<(), CompactionError> {
+    pub(super) fn checkpoint_twice(&self) -> Result<(), CompactionError> {
+        let plan = |(replica, order): (Weak<Replica>, CompactionOrder)| {
+            let replica = replica.upgrade()?;
+            // The log's own compaction reports an error.
+            Some((replica.id, replica.plan_compaction(&order).ok()??.range()))
+        };
+        let expected = std::mem::take(&mut *self.compacting.expected.lock());
+        let planned: Vec<_> = expected.into_iter().filter_map(plan).collect();
         for _ in 0..2 {
-            match self.checkpoint() {
-                Ok(()) => {}
-                // The broker stops unless the checkpoint was only postponed.
-                Err(_) => return Err(CompactionError::Abandoned),
-            }
+            // The broker stops unless the checkpoint was only postponed.
+            self.checkpoint().map_err(|_| CompactionError::Abandoned)?;
         }
+        self.compacting.checkpointed.lock().extend(planned);
         Ok(())
     }
 

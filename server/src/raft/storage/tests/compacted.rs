@@ -72,6 +72,18 @@ struct Story {
 struct PowerCut;
 
 impl Story {
+    fn new(seed: u64) -> Self {
+        Self {
+            random: Random::seeded(seed),
+            model: Content::new(),
+            synced: 0,
+            written: 0,
+            starts: (0, 0),
+            sequence: 0,
+            now_ms: 1_000_000,
+            compactions: 0,
+        }
+    }
     fn step(&mut self, storage: &Storage, replica: &Arc<Replica>) -> Result<(), PowerCut> {
         self.now_ms += 10;
         match self.random.below(30) {
@@ -95,6 +107,12 @@ impl Story {
                 storage.sync().map_err(|_| PowerCut)?;
                 (self.synced, self.starts.0) = (self.written, self.starts.1);
                 replica.delete_old_segments().map_err(|_| PowerCut)?;
+            }
+            // Another log is compacted, and this one is due after it.
+            6 => {
+                storage.expect_compactions(vec![(Arc::downgrade(replica), order(self.now_ms, 0))]);
+                storage.checkpoint_twice().map_err(|_| PowerCut)?;
+                self.synced = self.written;
             }
             _ => self.append(replica)?,
         }
@@ -153,16 +171,7 @@ fn compaction_changes_nothing_for_a_reader_after_a_crash_at_any_call() {
         storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
         storage.sync().unwrap();
         drop(storage);
-        let mut story = Story {
-            random: Random::seeded(seed),
-            model: Content::new(),
-            synced: 0,
-            written: 0,
-            starts: (0, 0),
-            sequence: 0,
-            now_ms: 1_000_000,
-            compactions: 0,
-        };
+        let mut story = Story::new(seed);
         for generation in 0..GENERATIONS {
             if story.random.below(6) > 0 {
                 disk.crash_at(disk.steps() + 1 + story.random.below(600));
@@ -237,4 +246,26 @@ fn a_pass_is_throttled_and_stops_with_the_storage() {
     storage.close().unwrap();
     let ended = compact(&storage, &replica, &order(0, 1 << 20));
     assert!(matches!(ended, Err(CompactionError::Abandoned)), "{ended:?}");
+}
+
+#[test]
+fn logs_that_are_due_together_share_their_checkpoints_unless_they_have_grown() {
+    let (storage, order) = (open(&fresh()).unwrap(), order(2_000_000, 1 << 20));
+    let fill = |(replica, story): &mut (Arc<Replica>, Story)| {
+        assert!((0..100).all(|_| story.append(replica).is_ok()));
+        storage.sync().unwrap();
+    };
+    let mut logs = [0, 1, 2].map(|index| {
+        let replica = storage.create_replica((KEY.0, index), &format!("t-{index}"), log_config(), ReplicaKind::Solo);
+        (replica.unwrap(), Story::new(1))
+    });
+    logs.iter_mut().for_each(fill);
+    storage.expect_compactions(logs.iter().map(|(replica, _)| (Arc::downgrade(replica), order)).collect());
+    let writes_checkpoint = [0, 1, 2].map(|index| {
+        fill(&mut logs[2]);
+        let before = storage.shared.journal.checkpointed();
+        assert!(compact(&storage, &logs[index].0, &order).unwrap());
+        storage.shared.journal.checkpointed() > before
+    });
+    assert_eq!(writes_checkpoint, [true, false, true]);
 }
