@@ -27,9 +27,18 @@ impl<T> Mutex<T> {
         recovered(self.0.lock())
     }
 
+    /// Takes the value unless another thread has it.
+    pub fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
+        match self.0.try_lock() {
+            Ok(guard) => Some(guard),
+            Err(sync::TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
+            Err(sync::TryLockError::WouldBlock) => None,
+        }
+    }
+
     /// Returns whether a thread has the value at this moment.
     pub fn is_locked(&self) -> bool {
-        matches!(self.0.try_lock(), Err(sync::TryLockError::WouldBlock))
+        self.try_lock().is_none()
     }
 
     /// Returns the value.

@@ -276,7 +276,9 @@ impl Partitions {
 
     /// Returns the topic of each partition that could not be created for lack of disk space or file descriptors.
     pub(super) fn missing(&self) -> Vec<Arc<Topic>> {
-        let missing = off_runtime(|| self.missing.lock().clone());
+        // The lock is held while files are created.
+        let missing = self.missing.try_lock().map(|missing| missing.clone());
+        let missing = missing.unwrap_or_else(|| off_runtime(|| self.missing.lock().clone()));
         let failed = missing.iter().filter(|((_, index), own)| !self.is_deleting(&dir_name(&own.topic, *index)));
         failed.map(|(_, own)| own.topic.clone()).collect()
     }
