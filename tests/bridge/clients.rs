@@ -214,3 +214,14 @@ fn the_limits_of_bodies_can_be_set() {
         assert!(output.contains(key) && output.contains(value), "{key}={value}: {output}");
     }
 }
+
+#[test]
+fn a_response_before_the_end_of_its_request_says_that_the_connection_closes() {
+    let broker = broker().start();
+    let mut http = Http::open(&broker);
+    for (sent, connection) in [("hi", "keep-alive"), ("h", "close")] {
+        http.send_part("/v1/unknown", 2, sent.as_bytes());
+        let response = http.receive();
+        assert_eq!((response.status, response.header("connection")), (404, Some(connection)));
+    }
+}

@@ -30,6 +30,11 @@ pub(crate) fn announce(headers: &mut HeaderMap, announcement: &HeaderValue) {
     }
 }
 
+/// Lets a response end the connection.
+pub(crate) fn refuse(headers: &mut HeaderMap) {
+    headers.insert(CONNECTION, const { HeaderValue::from_static("close") });
+}
+
 fn has(headers: &HeaderMap, word: &str) -> bool {
     let lines = headers.get_all(CONNECTION).iter().filter_map(|line| line.to_str().ok());
     lines.flat_map(|line| line.split(',')).any(|option| option.trim().eq_ignore_ascii_case(word))

@@ -260,7 +260,9 @@ async fn response(
         Some(refusal) => Problem::from(refusal).into_response(),
         None => route(bridge, routes, exchange, source, request).await,
     };
-    if let Some(announcement) = bridge.keep_alive.as_ref().filter(|_| kept && !*bridge.stopping.borrow()) {
+    if exchange.abandons_body() {
+        keep_alive::refuse(response.headers_mut());
+    } else if let Some(announcement) = bridge.keep_alive.as_ref().filter(|_| kept && !*bridge.stopping.borrow()) {
         keep_alive::announce(response.headers_mut(), announcement);
     }
     let method = if exchange.refusal().is_some() { "other" } else { method.as_str() };

@@ -20,6 +20,7 @@ use super::Refusal;
 pub(crate) struct Exchange {
     busy: AtomicBool,
     long_body: AtomicBool,
+    body_outstanding: AtomicBool,
     /// Wakes the guard if it was polled during a response.
     waits: AtomicWaker,
     refusal: OnceLock<Refusal>,
@@ -53,6 +54,15 @@ impl Exchange {
 
     pub(super) fn has_long_body(&self) -> bool {
         self.long_body.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_body_outstanding(&self, is_outstanding: bool) {
+        self.body_outstanding.store(is_outstanding, Ordering::Relaxed);
+    }
+
+    /// Whether a response that begins now leaves a part of the request unread. hyper then closes the connection.
+    pub(crate) fn abandons_body(&self) -> bool {
+        self.body_outstanding.load(Ordering::Relaxed) && !self.has_long_body()
     }
 
     /// Whether a response is in progress.

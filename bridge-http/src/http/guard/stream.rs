@@ -137,6 +137,11 @@ impl<S> GuardedStream<S> {
                 self.phase = next_phase(framing);
                 self.length_unspecified = framing == Framing::Unspecified;
                 self.served = true;
+                self.exchange.set_body_outstanding(match framing {
+                    Framing::Unspecified => false,
+                    Framing::Length(bytes) => bytes > (self.buffer.len() - end) as u64,
+                    Framing::Chunked(_) => true,
+                });
                 self.exchange.begin();
             }
             Err(refusal) => self.refuse(refusal),
@@ -168,6 +173,7 @@ impl<S> GuardedStream<S> {
         self.phase = next_phase(framing);
         if matches!(self.phase, Phase::Head { .. }) {
             self.wait = Wait::Nothing;
+            self.exchange.set_body_outstanding(false);
         }
         if taken > 0 {
             self.note_body_progress();
