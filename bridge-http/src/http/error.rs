@@ -155,12 +155,13 @@ struct Parts {
     kafka_error: Option<i16>,
     members: Vec<(&'static str, Value)>,
     headers: HeaderMap,
+    is_timeout: bool,
 }
 
 impl Problem {
     pub(crate) fn new(kind: Kind, detail: impl Into<String>) -> Self {
         let (members, headers) = (Vec::new(), HeaderMap::new());
-        Self(Box::new(Parts { kind, detail: detail.into(), kafka_error: None, members, headers }))
+        Self(Box::new(Parts { kind, detail: detail.into(), kafka_error: None, members, headers, is_timeout: false }))
     }
 
     pub(crate) fn kind(&self) -> Kind {
@@ -169,6 +170,16 @@ impl Problem {
 
     pub(crate) fn status(&self) -> u16 {
         self.0.kind.row().1
+    }
+
+    /// Whether a broker has not responded in time, as opposed to having failed.
+    pub(crate) fn is_timeout(&self) -> bool {
+        self.0.is_timeout || self.0.kafka_error == Some(KafkaError::REQUEST_TIMED_OUT)
+    }
+
+    fn timeout(mut self, is_timeout: bool) -> Self {
+        self.0.is_timeout = is_timeout;
+        self
     }
 
     /// Closes the connection after the response.
@@ -233,6 +244,7 @@ impl From<&ClientError> for Problem {
             ClientError::Connect { .. } | ClientError::Disconnected { .. } | ClientError::Timeout { .. } => {
                 tracing::warn!(%error, "no broker answered");
                 Self::new(Kind::BrokerUnavailable, "no broker answered")
+                    .timeout(matches!(error, ClientError::Timeout { .. }))
             }
             ClientError::Malformed { .. } | ClientError::UnsupportedVersion { .. } | ClientError::Invalid(_) => {
                 tracing::error!(%error, "a request to a broker failed");
@@ -255,6 +267,7 @@ impl From<ProduceError> for Problem {
             ProduceError::Timeout { after, .. } => {
                 tracing::warn!(%error, "a record was not acknowledged");
                 Self::new(Kind::BrokerUnavailable, format!("the record was not acknowledged in {after:?}"))
+                    .timeout(true)
             }
             ProduceError::RecordTooLarge { bytes, bytes_max, .. } => {
                 Self::new(Kind::TooLarge, format!("the record has {bytes} bytes, at most {bytes_max} are allowed"))

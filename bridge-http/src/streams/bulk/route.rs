@@ -136,7 +136,7 @@ impl Source for Upload {
         results.push(&text);
         ending.map_err(|problem| match throttle {
             // The record has timed out while it waited for the quota.
-            Some(wait) if problem.status() == 503 => throttled(&self.bridge, wait).member("maybe_written", true),
+            Some(wait) if problem.is_timeout() => throttled(&self.bridge, wait).member("maybe_written", true),
             _ => problem,
         })
     }
