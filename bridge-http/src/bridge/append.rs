@@ -21,15 +21,13 @@ impl Bridge {
         {
             return cluster.append(permit.admit(record)).await?.await;
         }
-        self.follow_partitions(&record.topic);
-        self.session.producer.send(record).await
+        let partitions = self.partitions_of(&record.topic);
+        self.session.producer.queue_among(record, partitions).await?.await
     }
 
-    /// Inside a broker, lets the caller's next write use the partitions that a topic has now.
-    pub(crate) fn follow_partitions(&self, topic: &str) {
-        if let Some(view) = self.broker.as_ref().and_then(|broker| broker.topic(topic)) {
-            self.session.producer.note_partition_count(topic, view.partitions);
-        }
+    /// Inside a broker, returns the number of partitions that a topic has now. A client's metadata can be minutes old.
+    pub(crate) fn partitions_of(&self, topic: &str) -> Option<i32> {
+        Some(self.broker.as_ref()?.topic(topic)?.partitions)
     }
 
     /// The caller's own client handles a denial, a new topic and a quota, so that its responses are the same on all

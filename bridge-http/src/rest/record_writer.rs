@@ -62,8 +62,8 @@ impl RecordWriter {
             return Err(error.clone());
         }
         let value_bytes = record.value.as_ref().map_or(0, Bytes::len);
-        self.bridge.follow_partitions(&record.topic);
-        match self.bridge.session.producer.queue(record).await {
+        let partitions = self.bridge.partitions_of(&record.topic);
+        match self.bridge.session.producer.queue_among(record, partitions).await {
             Ok(delivery) => Ok((delivery, value_bytes)),
             Err(ProduceError::Client(error)) => Err(topic_error.insert(self.failed(error)).clone()),
             Err(error) => Err(self.failed(error)),

@@ -204,10 +204,10 @@ async fn write_once(
     name: Name<'_>,
     sequence: Option<Sequence>,
 ) -> Result<StoredRecord, Problem> {
-    bridge.follow_partitions(topic);
     let writer = &bridge.session.idempotent;
     let mut partition_count = writer.partition_count(topic, false).await?;
-    if check_partition(&input.record, partition_count).is_err() {
+    let has_changed = bridge.partitions_of(topic).is_some_and(|count| count != partition_count);
+    if has_changed || check_partition(&input.record, partition_count).is_err() {
         partition_count = writer.partition_count(topic, true).await?;
         check_partition(&input.record, partition_count)?;
     }

@@ -175,18 +175,11 @@ impl Accumulator {
         });
     }
 
-    /// Changes the number of a known topic's partitions. Returns whether it had that number already.
-    pub(super) fn set_partitions(&mut self, name: &str, count: i32) -> bool {
-        self.names.get(name).and_then(|at| self.topics.get_mut(*at)).is_some_and(|topic| {
-            topic.sticky %= count;
-            std::mem::replace(&mut topic.partitions, count) == count
-        })
-    }
-
     /// Queues a record that uses `bytes` of the buffer. Returns true if the sender must be woken.
     pub(super) fn append(
         &mut self,
         record: &ProducerRecord,
+        partitions: Option<i32>,
         timestamp_ms: i64,
         bytes: usize,
     ) -> Result<(Delivery, bool), EnqueueError> {
@@ -199,6 +192,9 @@ impl Accumulator {
         }
         let at = *self.names.get(&record.topic).ok_or(EnqueueError::UnknownTopic)?;
         let topic = self.topics.get_mut(at).ok_or(EnqueueError::UnknownTopic)?;
+        if let Some(count) = partitions.filter(|count| *count > 0 && record.partition.is_none()) {
+            (topic.partitions, topic.sticky) = (count, topic.sticky.min(count - 1));
+        }
         let (partition, mut wake) = topic.choose(record, bytes, self.config.batch_bytes)?;
         let queue = topic.queue(partition);
         if queue.open.as_ref().is_some_and(|open| open.size_in_bytes + bytes > self.config.batch_bytes) {

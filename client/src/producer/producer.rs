@@ -115,6 +115,15 @@ impl Producer {
     /// Nothing was queued because the record is too large, its topic or partition does not exist, or the producer is
     /// closed.
     pub async fn queue(&self, record: ProducerRecord) -> Result<Delivery, ProduceError> {
+        self.queue_among(record, None).await
+    }
+
+    /// Like [`Self::queue`], for a caller that may know how many partitions the topic has now. The producer itself
+    /// notices a change only when its metadata has expired or a write has failed.
+    ///
+    /// # Errors
+    /// As [`Self::queue`].
+    pub async fn queue_among(&self, record: ProducerRecord, partitions: Option<i32>) -> Result<Delivery, ProduceError> {
         let shared = &self.0.0;
         let bytes = batch::size_max(&record);
         let bytes_max = shared.config.request_bytes_max.min(shared.buffer_bytes);
@@ -128,7 +137,7 @@ impl Producer {
         let timestamp_ms = record.timestamp_ms.unwrap_or_else(|| self.now_ms());
         let mut requested = false;
         loop {
-            let queued = shared.accumulator().append(&record, timestamp_ms, bytes);
+            let queued = shared.accumulator().append(&record, partitions, timestamp_ms, bytes);
             let error = match queued {
                 Ok((delivery, work)) => {
                     // The batch owns the buffer space now.
@@ -158,18 +167,6 @@ impl Producer {
                 }
             };
             return Err(error);
-        }
-    }
-
-    /// Tells the producer and its client how many partitions a topic has now. Otherwise they notice a change only when
-    /// their metadata has expired or a write has failed.
-    pub fn note_partition_count(&self, topic: &str, count: i32) {
-        let shared = self.shared();
-        let is_news = count > 0 && !shared.accumulator().set_partitions(topic, count);
-        if is_news
-            && shared.cluster.cached(topic).is_some_and(|known| Ok(known.partitions.len()) != usize::try_from(count))
-        {
-            shared.cluster.invalidate(topic);
         }
     }
 

@@ -343,7 +343,7 @@ async fn records_without_keys_change_the_partition_when_a_batch_is_full() {
         let mut written = [0; 4];
         let record = record("x".repeat(64));
         for _ in 0..3000 {
-            let (delivery, _) = accumulator.append(&record, 0, size_max(&record)).unwrap();
+            let (delivery, _) = accumulator.append(&record, None, 0, size_max(&record)).unwrap();
             written[delivery.partition as usize] += 1;
         }
         assert!([0, 1, 3].iter().all(|at| (800..=1200).contains(&written[*at])), "{written:?}");

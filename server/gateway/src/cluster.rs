@@ -133,12 +133,9 @@ impl LocalCluster {
             let waited = timeout(self.patience, self.share_of(&record.topic).acquire_many_owned(bytes)).await;
             share = waited.map_err(|_| timed_out(&record.topic))?.ok();
         }
-        if record.partition.is_none()
-            && let Some(topic) = self.broker.topic(&record.topic)
-        {
-            self.producer.note_partition_count(&record.topic, topic.partitions);
-        }
-        Ok(PendingWrite { _share: share, delivery: self.producer.queue(record).await? })
+        let topic = record.partition.is_none().then(|| self.broker.topic(&record.topic)).flatten();
+        let delivery = self.producer.queue_among(record, topic.map(|topic| topic.partitions)).await?;
+        Ok(PendingWrite { _share: share, delivery })
     }
 
     /// Commits those of the broker's own records that the partition does not have, as one batch.

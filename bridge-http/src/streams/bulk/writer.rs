@@ -46,6 +46,8 @@ enum Mode {
 pub(super) struct Writer {
     to: Destination,
     mode: Mode,
+    /// Whether no chunk was written yet, so that the destination's number of partitions is recent.
+    is_new: bool,
     /// Whether the last chunk was written quickly, and the next may have several batches for a partition.
     pub(super) takes_more: bool,
 }
@@ -59,7 +61,7 @@ impl Writer {
         format: ItemFormat,
     ) -> Result<Self, Problem> {
         let partition_count = bridge.session.idempotent.partition_count(&topic, true).await?;
-        bridge.session.producer.note_partition_count(&topic, partition_count);
+
         let numbering = identity.map(|identity| match identity {
             Identity::Key(key) => (Name::Upload(key), 0, 0),
             Identity::Producer { name, epoch, number } => (Name::Producer(name), epoch, number.unwrap_or(0)),
@@ -72,7 +74,7 @@ impl Writer {
             None if format == ItemFormat::CloudEvent => Mode::Events,
             None => Mode::Plain,
         };
-        Ok(Self { to, mode, takes_more: false })
+        Ok(Self { to, mode, is_new: true, takes_more: false })
     }
 
     pub(super) fn partition_count(&self) -> i32 {
@@ -103,6 +105,7 @@ impl Writer {
         let new =
             outcomes.iter().filter(|(_, outcome)| matches!(outcome, Outcome::Done(Ok(stored)) if !stored.is_repeat));
         let elapsed = started.elapsed();
+        self.is_new = false;
         self.takes_more = matches!(self.mode, Mode::Plain) && elapsed < QUICK_WRITE;
         new.for_each(|(index, _)| self.to.bridge.counters.written(lines[*index].1, elapsed));
         outcomes.into_iter().map(|(index, outcome)| (lines[index].0, outcome)).collect()
@@ -110,11 +113,15 @@ impl Writer {
 
     /// Writes records without an identity through the shared producer.
     async fn produce(&self, inputs: Vec<(usize, Input)>) -> Outcomes {
-        self.to.bridge.follow_partitions(&self.to.topic);
+        let Destination { bridge, topic, partition_count } = &self.to;
+        let partitions = bridge.partitions_of(topic).or(self.is_new.then_some(*partition_count));
         let (mut deliveries, mut outcomes) = (Vec::with_capacity(inputs.len()), Outcomes::with_capacity(inputs.len()));
         for (index, Input { record, .. }) in inputs {
-            let queued =
-                self.to.bridge.session.producer.queue(ProducerRecord { topic: self.to.topic.clone(), ..record }).await;
+            let queued = bridge
+                .session
+                .producer
+                .queue_among(ProducerRecord { topic: topic.clone(), ..record }, partitions)
+                .await;
             let is_fatal = queued.as_ref().is_err_and(|error| !matches!(error, ProduceError::RecordTooLarge { .. }));
             deliveries.push((index, queued));
             if is_fatal {
