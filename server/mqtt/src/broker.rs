@@ -10,7 +10,7 @@ use futures_util::{FutureExt, future::join_all};
 use tidemark_client::KafkaError;
 use tidemark_server_gateway::Actor;
 use tidemark_system::Mutex;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     delivery::{Hub, SharedSubscriptions, Subscription},
@@ -147,10 +147,7 @@ impl Broker {
         if self.responded.lock().get(&broker).is_some_and(|at| at.elapsed() < RESPONSE_LASTS) {
             return true;
         }
-        let responds = matches!(
-            timeout(RESPONSE_WAIT, self.services.cluster.client.admin().describe_broker(broker)).await,
-            Ok(Ok(_))
-        );
+        let responds = self.services.responds(broker, RESPONSE_WAIT).await;
         self.responded.lock().extend(responds.then(|| (broker, Instant::now())));
         responds
     }

@@ -86,6 +86,11 @@ impl Services {
         drops
     }
 
+    /// Returns whether another broker responds to a request within this time.
+    pub async fn responds(&self, broker: i32, within: Duration) -> bool {
+        matches!(tokio::time::timeout(within, self.cluster.client.admin().describe_broker(broker)).await, Ok(Ok(_)))
+    }
+
     pub fn warn(&self, message: fmt::Arguments<'_>) {
         self.protocol.warn(message);
     }

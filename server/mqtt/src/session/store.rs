@@ -20,7 +20,7 @@ use tidemark_server_gateway::{StateTable, digest, rows_under};
 use tidemark_system::Mutex;
 use tokio::{
     sync::{self, Notify, OwnedMutexGuard},
-    time::{Instant, sleep, sleep_until, timeout_at},
+    time::{Instant, sleep, sleep_until},
 };
 
 use super::{Lifetime, Session, fenced::FencedWrites, rule_changes, state::VERSION, wills::RetainedWills};
@@ -232,14 +232,14 @@ impl SessionStore {
 
     /// Asks another broker to give a session up, and waits for a limited time until it has.
     async fn request_handover(&self, key: &str, epoch: i64, owner: i32) -> Result {
-        let (mut rows, admin) = (self.table.subscribe(), self.services.cluster.client.admin());
+        let mut rows = self.table.subscribe();
         self.table.put(format!("{WANTED}{epoch}/{key}"), None).await?.await?;
         let released = async { while self.owner_epoch(key) == Some(epoch) && rows.changed().await.is_ok() {} };
         let deadline = Instant::now() + HANDOVER_WAIT;
         let responsive = async {
             // Most handovers are over before the request is sent.
             sleep(HANDOVER_WAIT / 5).await;
-            let responds = matches!(timeout_at(deadline, admin.describe_broker(owner)).await, Ok(Ok(_)));
+            let responds = self.services.responds(owner, deadline - Instant::now()).await;
             sleep_until(if responds { deadline + HANDOVER_EXTENSION } else { deadline }).await;
         };
         tokio::select! {
