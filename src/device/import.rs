@@ -30,7 +30,7 @@ With --json:
   {\"tenant\":\"acme\",\"device\":\"pump-1\",\"user\":\"pump-1@acme\",\"password\":\"3f9c…\"}";
 const FILE_BYTES_MAX: u64 = 64 << 20;
 const ROW_BYTES_MAX: usize = 8 << 10;
-const ID_COLUMNS: [&str; 3] = ["id", "device", "device-id"];
+
 /// The devices in one request. The broker needs about 50 ms for each password in the file.
 const BATCH: usize = 50;
 
@@ -83,18 +83,35 @@ pub(super) fn password_credential(auth_id: &str, secret: Value) -> Value {
     credential
 }
 
-fn column_name(text: &str) -> String {
-    text.to_lowercase().replace([' ', '_'], "-")
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Column {
+    Id,
+    AuthId,
+    Password,
+    Via,
+    Enabled,
+    Extension,
+}
+
+impl Column {
+    fn named(name: &str) -> Option<Self> {
+        match &*name.to_lowercase().replace([' ', '_'], "-") {
+            "id" | "device" | "device-id" => Some(Self::Id),
+            "auth-id" => Some(Self::AuthId),
+            "password" => Some(Self::Password),
+            "via" => Some(Self::Via),
+            "enabled" => Some(Self::Enabled),
+            other => other.starts_with("ext.").then_some(Self::Extension),
+        }
+    }
 }
 
 /// Whether a row has only names of columns, including that of the id. `device` is too likely a real id.
 fn is_header(cells: &Value) -> bool {
     let texts = cells.as_object().into_iter().flatten().filter_map(|(_, cell)| cell.as_str()).map(str::trim);
-    let (ids, others): (Vec<_>, Vec<_>) =
-        texts.filter(|text| !text.is_empty()).map(column_name).partition(|name| ID_COLUMNS.contains(&name.as_str()));
-    let is_known =
-        |name: &String| ["auth-id", "password", "via", "enabled"].contains(&name.as_str()) || name.starts_with("ext.");
-    ids.len() == 1 && ids[0] != "device" && others.iter().all(is_known)
+    let column = |text: &str| Column::named(text).filter(|_| !text.eq_ignore_ascii_case("device"));
+    let columns: Option<Vec<_>> = texts.filter(|text| !text.is_empty()).map(column).collect();
+    columns.is_some_and(|columns| columns.contains(&Column::Id))
 }
 
 impl Row {
@@ -105,22 +122,23 @@ impl Row {
             cells.as_object().into_iter().flatten().map(|(column, cell)| (column, cell.as_str().unwrap_or_default()))
         {
             let text = exact.trim();
-            match &*column_name(column) {
-                name if ID_COLUMNS.contains(&name) && id.is_none() => id = Some(text),
-                "auth-id" => login = text,
-                "password" if text.is_empty() || text == exact => password = text,
-                "password" => return Err("the password begins or ends with a space; remove that".to_owned()),
-                "via" | "enabled" if text.is_empty() => {}
-                "via" => device["via"] = text.split([' ', ',', ';']).filter(|id| !id.is_empty()).collect(),
-                "enabled" => {
+            match Column::named(column) {
+                Some(Column::Id) if id.is_none() => id = Some(text),
+                Some(Column::AuthId) => login = text,
+                Some(Column::Password) if text.is_empty() || text == exact => password = text,
+                Some(Column::Password) => {
+                    return Err("the password begins or ends with a space; remove that".to_owned());
+                }
+                Some(Column::Via | Column::Enabled | Column::Extension) if text.is_empty() => {}
+                Some(Column::Via) => device["via"] = text.split([' ', ',', ';']).filter(|id| !id.is_empty()).collect(),
+                Some(Column::Enabled) => {
                     device["enabled"] = match &*text.to_lowercase() {
                         "true" | "yes" | "1" => true.into(),
                         "false" | "no" | "0" => false.into(),
                         _ => return Err("enabled must be true or false".to_owned()),
                     }
                 }
-                other if other.starts_with("ext.") && text.is_empty() => {}
-                other if other.starts_with("ext.") => device["ext"][&column["ext.".len()..]] = text.into(),
+                Some(Column::Extension) => device["ext"][&column["ext.".len()..]] = text.into(),
                 _ => {
                     return Err(format!(
                         "the column {column:.40?} is unknown; the first line names id, and any of password, auth-id, via, enabled and ext.NAME"
