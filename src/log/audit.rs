@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use tidemark_server::{
     journal::{self, JournalConfig, Recovery},
-    log::{Finding, FindingKind, Log, LogEnd, SegmentCheck, check_locked_segment, segments_in},
+    log::{Finding, FindingKind, Log, LogEnd, SegmentCheck, check_locked_segment, check_swaps, segments_in},
     os::disk::Disk,
 };
 
@@ -24,6 +24,8 @@ pub(super) enum Remedy {
     Cut { base_offset: i64, position: u64 },
     /// The next start restores the data from the journal.
     Start,
+    /// The next start puts a compacted segment and its index in place.
+    Swap,
     /// The index is rebuilt.
     Index { base_offset: i64, active: bool },
     /// No repair is possible.
@@ -40,7 +42,7 @@ pub(super) struct Problem {
 impl Problem {
     /// Returns whether this is damage rather than a normal result of `kill -9`.
     pub(super) fn is_bad(&self) -> bool {
-        self.remedy != Remedy::Start
+        !matches!(self.remedy, Remedy::Start | Remedy::Swap)
     }
 }
 
@@ -82,15 +84,26 @@ pub(super) fn coverage(journal: Option<&Result<Recovery, String>>, dir: &Path) -
 /// Checks every byte of a partition.
 pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage) -> Result<Audit, Failure> {
     let disk = &*directory.disk;
-    let bases = segments_in(disk, dir).map_err(Failure::new)?;
+    let mut bases = segments_in(disk, dir).map_err(Failure::new)?;
+    let mut swaps = check_swaps(disk, dir).map_err(Failure::new)?;
+    for staged in swaps.values().flatten() {
+        bases.retain(|base| *base <= staged.base_offset || *base >= staged.next_offset);
+    }
     let mut audit = Audit { dir: dir.to_path_buf(), segments: Vec::new(), remarks: Vec::new() };
     for (at, base_offset) in bases.iter().enumerate() {
         let active = at + 1 == bases.len();
-        let check =
-            check_locked_segment(disk, dir, *base_offset, active, directory.lock.as_ref()).map_err(Failure::new)?;
-        for finding in &check.findings {
-            let remedy = remedy(&check, finding, active, coverage);
-            let text = format!("{base_offset:020}.log at {}: {}", finding.position, finding.what);
+        let is_swapped = swaps.contains_key(base_offset);
+        let staged = swaps.remove(base_offset).flatten();
+        let (is_staged, lock) = (staged.is_some(), directory.lock.as_ref());
+        let file = format!("{base_offset:020}.log{}", if is_staged { ".swap" } else { "" });
+        let check = staged.map_or_else(|| check_locked_segment(disk, dir, *base_offset, active, lock), Ok);
+        let check = check.map_err(Failure::new)?;
+        if is_swapped {
+            audit.remark(format!("{file}: a compaction was interrupted, and the next start finishes it"), Remedy::Swap);
+        }
+        for finding in check.findings.iter().filter(|finding| !is_swapped || finding.kind != FindingKind::Index) {
+            let remedy = if is_staged { Remedy::None } else { remedy(&check, finding, active, coverage) };
+            let text = format!("{file} at {}: {}", finding.position, finding.what);
             audit.remarks.push(Problem { text, remedy });
         }
         audit.check_continuity(&check);

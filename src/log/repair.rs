@@ -121,6 +121,7 @@ impl Repair {
         match remedy {
             Remedy::Index { .. } => "its index is rebuilt from the segment".into(),
             Remedy::Start => "restored from the journal, as at every start".into(),
+            Remedy::Swap => "the compaction is finished, as at every start".into(),
             Remedy::Cut { .. } => "the torn tail is cut".into(),
             Remedy::Drop { offset, .. } if self.drop_damaged => {
                 format!("everything from offset {offset} on is DROPPED, and those offsets are reused")
@@ -136,7 +137,7 @@ impl Repair {
         match remedy {
             Remedy::None => true,
             Remedy::Drop { .. } => !self.drop_damaged,
-            Remedy::Index { .. } | Remedy::Start | Remedy::Cut { .. } => false,
+            Remedy::Index { .. } | Remedy::Start | Remedy::Swap | Remedy::Cut { .. } => false,
         }
     }
 

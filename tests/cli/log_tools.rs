@@ -2,7 +2,12 @@
 
 use std::{fs::OpenOptions, path::Path};
 
-use harness::{Broker, flip};
+use harness::{
+    Broker,
+    files::{copy_dir, files},
+    flip,
+    wait::until,
+};
 use serde_json::Value;
 
 use super::{broker, tidemark, tidemark_with, without_broker};
@@ -102,8 +107,8 @@ fn a_copy_with_a_torn_tail_is_cut() {
     filled(&data).terminate();
     let copy = dir.path().join("copy-0");
     std::fs::create_dir(&copy).unwrap();
-    harness::copy_dir(&data.join("t-0"), &copy);
-    let segments = harness::files::files(&copy, ".log");
+    copy_dir(&data.join("t-0"), &copy);
+    let segments = files(&copy, ".log");
     let last = OpenOptions::new().write(true).open(segments.iter().max().unwrap()).unwrap();
     last.set_len(last.metadata().unwrap().len() - 5).unwrap();
     let copy = copy.to_str().unwrap();
@@ -150,4 +155,43 @@ fn damage_in_a_large_batch_is_reported_after_a_kill() {
         without_broker(&["log", "verify", data]).success();
         assert_eq!(tidemark(&broker().data(data).start(), &["consume", "t"]).success().lines().count(), 3);
     }
+}
+
+#[test]
+fn an_interrupted_compaction_is_no_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    let (data, sources) = (dir.path().join("data"), dir.path().join("sources"));
+    let mut writing = broker().data(&data).set("log.cleaner.enable", "false").start();
+    tidemark(&writing, &["topic", "create", "t", "-c", "cleanup.policy=compact", "-c", "segment.ms=1"]).success();
+    let segments = || files(&data.join("t-0"), ".log");
+    until("the log has four segments", || {
+        tidemark_with(&writing, &["produce", "t", "-k", ":"], "k:v").success();
+        segments().len() == 4
+    });
+    writing.terminate();
+    copy_dir(&data.join("t-0"), &sources);
+    let mut compacting = broker().data(&data).set("log.cleaner.backoff.ms", "50").start();
+    until("the sealed segments are merged", || segments().len() == 2);
+    compacting.terminate();
+
+    let (first, sources, path) = (&segments()[0], files(&sources, ".log"), data.to_str().unwrap());
+    let verify = || without_broker(&["log", "verify", path]);
+    let interrupt = |staged: &[&str], remaining: &[usize]| {
+        for suffix in staged {
+            std::fs::rename(first.with_extension(suffix), first.with_extension(format!("{suffix}.swap"))).unwrap();
+        }
+        for source in remaining.iter().map(|at| &sources[*at]) {
+            std::fs::copy(source, first.with_file_name(source.file_name().unwrap())).unwrap();
+        }
+    };
+    for (staged, remaining) in [(&["log", "index"][..], &[0, 2][..]), (&["log", "index"], &[0]), (&["index"], &[])] {
+        interrupt(staged, remaining);
+        assert!(verify().success().contains("a compaction was interrupted"));
+        without_broker(&["log", "repair", path, "--yes"]).success();
+        assert!(!verify().success().contains("interrupted"));
+        assert_eq!(segments().len(), 2);
+    }
+    interrupt(&["log", "index"], &[0]);
+    flip(&first.with_extension("log.swap"), 150);
+    assert!(verify().out.contains("BAD 00000000000000000000.log.swap at "));
 }

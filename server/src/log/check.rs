@@ -108,7 +108,17 @@ pub fn check_locked_segment(
     lock: Option<&DiskLock>,
 ) -> Result<SegmentCheck, LogError> {
     let scan = FrameScan::open(disk, &dir.join(file_name(base_offset, "log")))?;
-    let mut scan = if lock.is_some() { scan.with_mapping() } else { scan };
+    check_frames(if lock.is_some() { scan.with_mapping() } else { scan }, disk, dir, base_offset, active)
+}
+
+/// Checks the frames of a scan against the index of the segment with this base offset.
+pub(super) fn check_frames(
+    mut scan: FrameScan,
+    disk: &dyn Disk,
+    dir: &Path,
+    base_offset: i64,
+    active: bool,
+) -> Result<SegmentCheck, LogError> {
     let check = SegmentCheck {
         base_offset,
         bytes: scan.size(),

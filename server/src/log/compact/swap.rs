@@ -8,15 +8,18 @@
 //! ```
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use super::{
     super::{
+        check::{SegmentCheck, check_frames},
         error::{LogError, at},
         frame::CompactionTrailer,
         log::Log,
+        scan::FrameScan,
         segment::{Segment, file_name},
         txn_index,
     },
@@ -44,6 +47,29 @@ fn path_of(dir: &Path, base_offset: i64, suffix: &str, state: &str) -> PathBuf {
 
 fn remove_if_exists(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     if disk.exists(path) { at(path, disk.remove_file(path)) } else { Ok(()) }
+}
+
+fn base(name: &str, suffix: &str) -> Option<i64> {
+    name.strip_suffix(suffix)?.parse().ok()
+}
+
+/// Returns the base offsets of the swaps that the next start will finish, each with the check of its staged segment
+/// if that has yet to replace its sources. The indexes with these base offsets may be missing or outdated.
+///
+/// # Errors
+/// Fails on an I/O error.
+pub fn check_swaps(disk: &dyn Disk, dir: &Path) -> Result<BTreeMap<i64, Option<SegmentCheck>>, LogError> {
+    let mut swaps = BTreeMap::new();
+    for entry in at(dir, disk.read_dir(dir))? {
+        let Some(name) = entry.name.strip_suffix(SWAP) else { continue };
+        if let Some(first) = base(name, ".log") {
+            let scan = FrameScan::open(disk, &dir.join(&entry.name))?;
+            swaps.insert(first, Some(check_frames(scan, disk, dir, first, false)?));
+        } else if let Some(first) = base(name, ".index") {
+            swaps.entry(first).or_default();
+        }
+    }
+    Ok(swaps)
 }
 
 impl CleanedSegment {
@@ -152,7 +178,7 @@ impl Log {
             let path = dir.join(name.to_owned() + CLEANED);
             at(&path, disk.remove_file(&path))?;
         }
-        let base = |name: &str, suffix: &str| name.strip_suffix(suffix)?.parse::<i64>().ok();
+
         for first in with(SWAP).filter_map(|name| base(name, ".log")) {
             let path = path_of(&dir, first, "log", SWAP);
             let len = entries.iter().find(|entry| dir.join(&entry.name) == path).map_or(0, |entry| entry.len);
