@@ -224,4 +224,9 @@ fn a_response_before_the_end_of_its_request_says_that_the_connection_closes() {
         let response = http.receive();
         assert_eq!((response.status, response.header("connection")), (404, Some(connection)));
     }
+    for (path, connection) in [("streams/t/records", "keep-alive"), ("unknown", "close")] {
+        let chunked = "Host: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n1\r\nx\r\n0\r\n\r\n";
+        let response = send_and_close(&broker, &format!("POST /v1/{path} HTTP/1.1\r\n{chunked}"));
+        assert!(response.contains(&format!("Connection: {connection}\r\n")), "{response}");
+    }
 }

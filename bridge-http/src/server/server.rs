@@ -299,8 +299,9 @@ async fn route(
         request.extensions_mut().insert(Arc::clone(exchange));
         request.extensions_mut().insert(Arc::new(base_url));
         request.extensions_mut().insert(Arc::clone(source));
+        let request = request.map(|body| exchange.watch_end(Body::new(body)));
         match router::plain_post(bridge, &request).map(str::to_owned) {
-            Some(topic) => router::serve_plain_post(bridge, topic, request.map(Body::new)).await,
+            Some(topic) => router::serve_plain_post(bridge, topic, request).await,
             None => routes.clone().call(request).await.unwrap_or_else(|never| match never {}),
         }
     };

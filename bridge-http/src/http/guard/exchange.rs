@@ -3,13 +3,14 @@
 use std::{
     future::poll_fn,
     sync::{
-        OnceLock,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll},
 };
 
-use futures_util::task::AtomicWaker;
+use axum::body::{Body, HttpBody};
+use futures_util::{StreamExt, stream, task::AtomicWaker};
 use tidemark_system::Mutex;
 use tokio::time::Instant;
 
@@ -58,6 +59,18 @@ impl Exchange {
 
     pub(super) fn set_body_outstanding(&self, is_outstanding: bool) {
         self.body_outstanding.store(is_outstanding, Ordering::Relaxed);
+    }
+
+    /// Notes when the handler reaches the end of a chunked body. hyper does not skip unread chunks that have arrived.
+    pub(crate) fn watch_end(self: &Arc<Self>, body: Body) -> Body {
+        if body.size_hint().exact().is_some() {
+            return body;
+        }
+        let exchange = self.clone();
+        Body::from_stream(body.into_data_stream().chain(stream::poll_fn(move |_| {
+            exchange.set_body_outstanding(false);
+            Poll::Ready(None)
+        })))
     }
 
     /// Whether a response that begins now leaves a part of the request unread. hyper then closes the connection.

@@ -173,6 +173,8 @@ impl<S> GuardedStream<S> {
         self.phase = next_phase(framing);
         if matches!(self.phase, Phase::Head { .. }) {
             self.wait = Wait::Nothing;
+        }
+        if framing == Framing::Length(0) {
             self.exchange.set_body_outstanding(false);
         }
         if taken > 0 {
