@@ -106,12 +106,18 @@ impl Column {
     }
 }
 
-/// Whether a row has only names of columns, including that of the id. `device` is too likely a real id.
+/// Whether a row has the name of the id's column. `device` is too likely a real id, and `ID` can be a country in a
+/// column of the user's own, so that counts only beside other names.
 fn is_header(cells: &Value) -> bool {
-    let texts = cells.as_object().into_iter().flatten().filter_map(|(_, cell)| cell.as_str()).map(str::trim);
-    let column = |text: &str| Column::named(text).filter(|_| !text.eq_ignore_ascii_case("device"));
-    let columns: Option<Vec<_>> = texts.filter(|text| !text.is_empty()).map(column).collect();
-    columns.is_some_and(|columns| columns.contains(&Column::Id))
+    let named = |text: &str| Column::named(text).filter(|_| !text.eq_ignore_ascii_case("device"));
+    let cells = cells.as_object().into_iter().flatten();
+    let texts = cells.filter_map(|(column, cell)| Some((column, cell.as_str()?.trim())));
+    let names: Vec<_> =
+        texts.filter(|(_, text)| !text.is_empty()).map(|(column, text)| (column, named(text))).collect();
+    let has_only_names = names.iter().all(|(_, name)| name.is_some());
+    names.iter().any(|(column, name)| {
+        *name == Some(Column::Id) && (has_only_names || Column::named(column) != Some(Column::Extension))
+    })
 }
 
 impl Row {

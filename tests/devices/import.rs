@@ -35,7 +35,7 @@ fn a_file_with_an_error_adds_nothing() {
         )
     };
     import("id,password", "x,secret ", &[]).fails_with("ends with a space");
-    for second in ["id,password\nc,secret\n", "Password,ID\nsecret,c\n"] {
+    for second in ["id,password\nc,secret\n", "Password,ID\nsecret,c\n", "id,serial-number\nc,123\n"] {
         import("id,ext.site", second, &[]).fails_with("line 122 looks like a second header");
     }
     import("id,pasword", "", &[]).fails_with("\"pasword\" is unknown");
