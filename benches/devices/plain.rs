@@ -29,10 +29,11 @@ use crate::{
 /// Gets the broker's address, its process and the duration.
 type Load = fn(SocketAddr, u32, Duration) -> Result<f64, Failure>;
 
-const LOADS: [(&str, Load); 6] = [
+const LOADS: [(&str, Load); 7] = [
     ("one client's bursts of 500 at QoS 1, messages/s", |address, _, time| Ok(bursts(address, time, QOS1))),
     ("the same bursts retained, messages/s", |address, _, time| Ok(bursts(address, time, QOS1 | RETAIN))),
-    ("1,000 publishers at QoS 1, messages/s", publishers),
+    ("1,000 publishers at QoS 1, messages/s", |address, pid, time| Ok(publishers(address, pid, time)?.per_second)),
+    ("1,000 publishers at QoS 1, CPU µs/message", |address, pid, time| Ok(publishers(address, pid, time)?.cpu_micros)),
     ("1,000 subscribers at QoS 0, CPU ms/message", |address, pid, time| subscribers(address, pid, time, 0)),
     ("1,000 subscribers at QoS 1, CPU ms/message", |address, pid, time| subscribers(address, pid, time, 1)),
     ("10,000 idle connections with a subscription, KiB each", idle),
@@ -103,7 +104,7 @@ fn idle_with_tls(options: &Options) -> Result<(), Failure> {
 /// A new leader reads the stamps of the partition's last day before it accepts such a message.
 fn first_at_qos_2(options: &Options) -> Result<(), Failure> {
     let ((_home, mut tidemark), time) = (broker(options)?, Duration::from_secs(20));
-    let count = publishers(tidemark.port("mqtt"), 0, time)? * time.as_secs_f64();
+    let count = publishers(tidemark.port("mqtt"), tidemark.id(), time)?.per_second * time.as_secs_f64();
     tidemark.kill();
     let tidemark = tidemark.restart();
     let mut publisher = Connect::persistent("p").to(tidemark.port("mqtt"));
@@ -116,9 +117,16 @@ fn first_at_qos_2(options: &Options) -> Result<(), Failure> {
     Ok(())
 }
 
+struct Published {
+    per_second: f64,
+    /// The broker's time for one message.
+    cpu_micros: f64,
+}
+
 /// Each publisher has one message of 100 bytes in flight.
-fn publishers(address: SocketAddr, _: u32, time: Duration) -> Result<f64, Failure> {
-    let (clients, began): (Vec<_>, _) = ((0..1000).map(|_| client(address)).collect(), Instant::now());
+fn publishers(address: SocketAddr, pid: u32, time: Duration) -> Result<Published, Failure> {
+    let clients: Vec<_> = (0..1000).map(|_| client(address)).collect();
+    let (before, began) = (cpu_s(&[pid])?, Instant::now());
     let publish = async move |number: u32, client| {
         let (mut stream, mut count) = (asynchronous(client)?, 0.0);
         let message = Message::new(QOS1, &format!("plant/{number}/temp"), &"x".repeat(100)).encode(true);
@@ -130,7 +138,11 @@ fn publishers(address: SocketAddr, _: u32, time: Duration) -> Result<f64, Failur
     };
     let all: FuturesUnordered<_> = (0..).zip(clients).map(|(number, client)| publish(number, client)).collect();
     let counts: Vec<_> = block_on(tokio::task::unconstrained(all.try_collect()))?;
-    Ok(counts.iter().sum::<f64>() / began.elapsed().as_secs_f64())
+    let count: f64 = counts.iter().sum();
+    Ok(Published {
+        per_second: count / began.elapsed().as_secs_f64(),
+        cpu_micros: (cpu_s(&[pid])? - before) * 1e6 / count,
+    })
 }
 
 /// Each burst has 500 names, and follows the last acknowledgement of the one before.

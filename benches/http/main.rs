@@ -19,10 +19,11 @@ mod rig;
 use std::{
     net::SocketAddr,
     process::{Command, ExitCode},
+    time::Instant,
 };
 
 use harness::{Broker, BrokerOptions, http::Http, process::Process, wait::TIMEOUT};
-use rig::{Failure, Options, median};
+use rig::{Failure, Options, cpu_s, median};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tempfile::TempDir;
 
@@ -76,7 +77,7 @@ fn compare(
     name: &str,
     goal: &str,
     rounds: usize,
-    round: impl Fn() -> Result<(f64, f64), Failure>,
+    mut round: impl FnMut() -> Result<(f64, f64), Failure>,
 ) -> Result<(), Failure> {
     let (bridge, baseline): (Vec<_>, Vec<_>) = (0..rounds).map(|_| round()).collect::<Result<_, _>>()?;
     let (bridge, baseline) = (median(&bridge), median(&baseline));
@@ -90,10 +91,15 @@ fn posts(options: &Options) -> Result<(), Failure> {
         [("synced", false, false), ("page cache", true, false), ("synced, Idempotency-Key", false, true)]
     {
         let goal = if keyed { "50 %" } else { "60 %" };
+        let mut micros = Vec::new();
         compare(&format!("posts, {name}: 1,000 requests/s against hyper"), goal, options.rounds, || {
-            let (_data, _broker, http) = broker(options, caching)?;
-            Ok((load::post(http, options.seconds, keyed)? / 1e3, load::post(bare, options.seconds, keyed)? / 1e3))
+            let (_data, broker, http) = broker(options, caching)?;
+            let (before, began) = (cpu_s(&[broker.id()])?, Instant::now());
+            let rate = load::post(http, options.seconds, keyed)?;
+            micros.push((cpu_s(&[broker.id()])? - before) * 1e6 / (rate * began.elapsed().as_secs_f64()));
+            Ok((rate / 1e3, load::post(bare, options.seconds, keyed)? / 1e3))
         })?;
+        println!("| — CPU µs for a post | {:.1} | | | |", median(&micros));
     }
     Ok(())
 }
