@@ -137,6 +137,17 @@ fn an_upload_does_not_exceed_its_quota_by_so_much_that_a_record_times_out() {
 }
 
 #[test]
+fn a_partition_that_only_a_deleted_topic_had_is_refused() {
+    let broker = broker().start();
+    for (count, status) in [(3, 201), (1, 404), (3, 201)] {
+        run(&broker, &format!("topic create t --partitions {count}"));
+        let request = Upload::begin(broker.http().unwrap(), "POST /v1/streams/t/records?partition=2", &[], 1).unwrap();
+        assert_eq!(request.finish(b"1").unwrap().status, status);
+        run(&broker, "topic delete t");
+    }
+}
+
+#[test]
 fn posts_and_uploads_use_the_partitions_that_a_topic_has_now() {
     let broker = broker().start();
     for path in ["records", "records:bulk"] {

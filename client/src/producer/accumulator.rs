@@ -192,7 +192,7 @@ impl Accumulator {
         }
         let at = *self.names.get(&record.topic).ok_or(EnqueueError::UnknownTopic)?;
         let topic = self.topics.get_mut(at).ok_or(EnqueueError::UnknownTopic)?;
-        if let Some(count) = partitions.filter(|count| *count > 0 && record.partition.is_none()) {
+        if let Some(count) = partitions.filter(|count| *count > 0) {
             (topic.partitions, topic.sticky) = (count, topic.sticky.min(count - 1));
         }
         let (partition, mut wake) = topic.choose(record, bytes, self.config.batch_bytes)?;

@@ -137,6 +137,8 @@ impl Producer {
         let timestamp_ms = record.timestamp_ms.unwrap_or_else(|| self.now_ms());
         let mut requested = false;
         loop {
+            // Fresh metadata has the last word on a partition that the record names.
+            let partitions = partitions.filter(|_| !requested || record.partition.is_none());
             let queued = shared.accumulator().append(&record, partitions, timestamp_ms, bytes);
             let error = match queued {
                 Ok((delivery, work)) => {

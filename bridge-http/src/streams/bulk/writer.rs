@@ -61,7 +61,6 @@ impl Writer {
         format: ItemFormat,
     ) -> Result<Self, Problem> {
         let partition_count = bridge.session.idempotent.partition_count(&topic, true).await?;
-
         let numbering = identity.map(|identity| match identity {
             Identity::Key(key) => (Name::Upload(key), 0, 0),
             Identity::Producer { name, epoch, number } => (Name::Producer(name), epoch, number.unwrap_or(0)),
@@ -105,7 +104,7 @@ impl Writer {
         let new =
             outcomes.iter().filter(|(_, outcome)| matches!(outcome, Outcome::Done(Ok(stored)) if !stored.is_repeat));
         let elapsed = started.elapsed();
-        self.is_new = false;
+        self.is_new &= outcomes.is_empty();
         self.takes_more = matches!(self.mode, Mode::Plain) && elapsed < QUICK_WRITE;
         new.for_each(|(index, _)| self.to.bridge.counters.written(lines[*index].1, elapsed));
         outcomes.into_iter().map(|(index, outcome)| (lines[index].0, outcome)).collect()
