@@ -88,6 +88,9 @@ pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage) -> Re
     let mut swaps = check_swaps(disk, dir).map_err(Failure::new)?;
     for staged in swaps.values().flatten() {
         bases.retain(|base| *base <= staged.base_offset || *base >= staged.next_offset);
+        if let Err(at) = bases.binary_search(&staged.base_offset) {
+            bases.insert(at, staged.base_offset);
+        }
     }
     let mut audit = Audit { dir: dir.to_path_buf(), segments: Vec::new(), remarks: Vec::new() };
     for (at, base_offset) in bases.iter().enumerate() {
@@ -98,7 +101,7 @@ pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage) -> Re
         let file = format!("{base_offset:020}.log{}", if is_staged { ".swap" } else { "" });
         let check = staged.map_or_else(|| check_locked_segment(disk, dir, *base_offset, active, lock), Ok);
         let check = check.map_err(Failure::new)?;
-        if is_swapped {
+        if is_swapped && check.findings.iter().all(|finding| finding.kind == FindingKind::Index) {
             audit.remark(format!("{file}: a compaction was interrupted, and the next start finishes it"), Remedy::Swap);
         }
         for finding in check.findings.iter().filter(|finding| !is_swapped || finding.kind != FindingKind::Index) {

@@ -184,7 +184,8 @@ fn an_interrupted_compaction_is_no_damage() {
             std::fs::copy(source, first.with_file_name(source.file_name().unwrap())).unwrap();
         }
     };
-    for (staged, remaining) in [(&["log", "index"][..], &[0, 2][..]), (&["log", "index"], &[0]), (&["index"], &[])] {
+    let both = &["log", "index"][..];
+    for (staged, remaining) in [(both, &[0, 2][..]), (both, &[0]), (both, &[]), (&["index"], &[])] {
         interrupt(staged, remaining);
         assert!(verify().success().contains("a compaction was interrupted"));
         without_broker(&["log", "repair", path, "--yes"]).success();
@@ -193,5 +194,6 @@ fn an_interrupted_compaction_is_no_damage() {
     }
     interrupt(&["log", "index"], &[0]);
     flip(&first.with_extension("log.swap"), 150);
-    assert!(verify().out.contains("BAD 00000000000000000000.log.swap at "));
+    let out = verify().out;
+    assert!(out.contains("BAD 00000000000000000000.log.swap at ") && !out.contains("next start finishes"), "{out}");
 }
