@@ -84,19 +84,15 @@ impl Partitions {
         // Tombstones need a trusted clock: one that is years ahead would expire all of them.
         let Some(now_ms) = self.expiry_ms() else { return };
         let mut due = Vec::new();
-        for partition in partitions {
-            let ratio = when_cached(|| partition.dirty_ratio_if_due(now_ms)).await;
-            due.extend(ratio.ok().flatten().map(|ratio| (ratio, partition)));
+        for partition in partitions.into_iter().filter(|partition| !failed.contains_key(&partition.key())) {
+            let Some(order) = self.compaction_order(&partition, now_ms).await else { continue };
+            let ratio = when_cached(|| partition.dirty_ratio_if_due(&order)).await;
+            due.extend(ratio.ok().flatten().map(|ratio| (ratio, partition, order)));
         }
-        due.sort_by(|(one, _), (other, _)| other.total_cmp(one));
-        due.retain(|(_, partition)| !failed.contains_key(&partition.key()));
-        let mut expected = Vec::new();
-        for (_, partition) in due.iter().skip(1) {
-            let order = self.compaction_order(partition, now_ms).await;
-            expected.extend(order.map(|order| (Arc::downgrade(&partition.replica), order)));
-        }
-        self.storage.expect_compactions(expected);
-        for (_, partition) in due {
+        due.sort_by(|(one, ..), (other, ..)| other.total_cmp(one));
+        let expected = due.iter().skip(1).map(|(_, partition, order)| (Arc::downgrade(&partition.replica), *order));
+        self.storage.expect_compactions(expected.collect());
+        for (_, partition, _) in due {
             let key = partition.key();
             match self.compact(&partition, now_ms).await {
                 Ok(()) | Err(CompactionError::Abandoned) => {}
@@ -126,10 +122,8 @@ impl Partitions {
 
 impl Partition {
     /// Returns the log's dirty ratio if a compaction is due.
-    fn dirty_ratio_if_due(&self, now_ms: i64) -> Result<Option<f64>, ReplicaError> {
-        let Some(config) = self.settings.load().compaction else { return Ok(None) };
-        let Some(first_kept) = self.first_kept_index() else { return Ok(None) };
-        let state = self.replica.compaction_state(&config, Some(first_kept), now_ms)?;
+    fn dirty_ratio_if_due(&self, order: &CompactionOrder) -> Result<Option<f64>, ReplicaError> {
+        let state = self.replica.compaction_state(&order.config, order.needed_from, order.now_ms)?;
         Ok(state.due.then(|| if state.overdue { 1.0 } else { state.dirty_ratio() }))
     }
 

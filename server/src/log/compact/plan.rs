@@ -49,6 +49,7 @@ impl CompactionPlan {
     pub(crate) fn range(&self) -> PlannedRange {
         PlannedRange { history: self.history.clone(), last_segment: self.sources.last().map(|last| last.base_offset) }
     }
+
     /// The Raft index that follows the last frame to be compacted.
     pub fn next_index(&self) -> u64 {
         self.sources.last().map_or(0, |last| last.next_index)

@@ -217,6 +217,7 @@ impl Storage {
         *self.compacting.expected.lock() = logs;
         self.compacting.checkpointed.lock().clear();
     }
+
     /// Compacts a log on a separate thread if compaction is due. The receiver gets whether anything was done. The
     /// caller must run only one compaction at a time.
     ///
