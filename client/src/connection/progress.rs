@@ -35,6 +35,8 @@ struct Activity {
     written: Instant,
     /// The requests whose write has begun and that wait for a response, the oldest first.
     unanswered: VecDeque<Request>,
+    /// The longest timeout of a caller since one found all requests answered.
+    longest_wait: Duration,
     hidden_bytes: Option<Arc<HiddenBytes>>,
     /// The broker sends an empty frame while a request arrives slowly.
     has_notices: bool,
@@ -50,7 +52,14 @@ struct Request {
 impl Progress {
     pub fn new(hidden_bytes: Option<Arc<HiddenBytes>>) -> Self {
         let (now, unanswered) = (Instant::now(), VecDeque::new());
-        Self(Mutex::new(Activity { read: now, written: now, unanswered, hidden_bytes, has_notices: false }))
+        Self(Mutex::new(Activity {
+            read: now,
+            written: now,
+            unanswered,
+            longest_wait: Duration::ZERO,
+            hidden_bytes,
+            has_notices: false,
+        }))
     }
 
     /// Relies on the broker's notices from here on. They show the progress exactly, whatever the link buffers.
@@ -103,7 +112,7 @@ impl Progress {
         throttle: &Throttle,
         reply: impl Future<Output = T>,
     ) -> Option<T> {
-        let (mut reply, begun) = (pin!(reply), Instant::now());
+        let (mut reply, begun) = (pin!(reply), self.begin_wait(wait_max));
         let mut check = later(begun, wait_max);
         loop {
             if let Ok(reply) = timeout_at(check, &mut reply).await {
@@ -118,6 +127,15 @@ impl Progress {
             // The allowance ends with its request, so the deadline can also move closer.
             check = deadline.min(later(now, wait_max.max(CHECK_INTERVAL_MIN)));
         }
+    }
+
+    /// Returns the time from which a wait counts. It ends no later than the timeout of the oldest request, whose caller may
+    /// have gone away. Callers that all give up early would otherwise keep a dead connection for ever.
+    fn begin_wait(&self, wait_max: Duration) -> Instant {
+        let (mut activity, now) = (self.0.lock(), Instant::now());
+        let oldest = activity.unanswered.front().map(|request| request.begun);
+        activity.longest_wait = oldest.map_or(wait_max, |_| activity.longest_wait.max(wait_max));
+        oldest.map_or(now, |begun| later(begun, activity.longest_wait - wait_max).min(now))
     }
 
     /// Returns the time of the last progress, and how long the oldest request may need to leave the link's buffers.

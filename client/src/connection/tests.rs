@@ -270,3 +270,15 @@ async fn a_timeout_on_a_slow_link_makes_the_connections_unfit_that_were_silent_a
     let (_, (alive, _third)) = tokio::join!(ask(&dead), meanwhile);
     assert_eq!([idle.is_unfit(), idle.is_closed(), alive.is_unfit()], [true, false, false]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_broker_is_given_up_though_every_caller_leaves_early() {
+    // The first request may be one that the broker holds back for longer than the usual five seconds.
+    for first_wait in [5, 9].map(Duration::from_secs) {
+        let ((connection, _peer), begun) = (opened().await, Instant::now());
+        let patience = Duration::from_secs(2);
+        timeout(patience, connection.call_within(first_wait, |_| InitProducerIdRequest::default())).await.unwrap_err();
+        while timeout(patience, ask(&connection)).await.is_err() && begun.elapsed() < 2 * first_wait {}
+        assert_eq!((connection.is_closed(), begun.elapsed().as_secs()), (true, first_wait.as_secs()));
+    }
+}
