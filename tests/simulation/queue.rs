@@ -132,7 +132,9 @@ impl Client {
             .unwrap_or_else(|| self.any_broker(queue.key));
         let response = self.ask(broker, &request, 0).await?;
         let (offsets, received) = (queue.delivered(asked, response.error_code, &response.topics)?, queue.now());
-        self.apps.pause(one_of(&self.apps.random, &[5, 5, 5, 50, 1500])).await;
+        // At the end, a lock on the whole backlog must not expire, because a last attempt is delivered alone.
+        let pause_ms = one_of(&self.apps.random, &[5, 5, 5, 50, 1500]);
+        self.apps.pause(if self.apps.ends.get() { pause_ms.min(50) } else { pause_ms }).await;
         let is_overlapped: Vec<_> = offsets.iter().map(|offset| queue.requested.borrow()[offset] > received).collect();
         offsets.iter().filter(|_| action == ACCEPT).for_each(|offset| queue.accept(*offset, false));
         let locks = offsets.iter().map(|offset| HeldLock { offset: *offset, token }).collect();
