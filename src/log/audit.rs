@@ -102,7 +102,10 @@ pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage) -> Re
         let check = staged.map_or_else(|| check_locked_segment(disk, dir, *base_offset, active, lock), Ok);
         let check = check.map_err(Failure::new)?;
         if is_swapped && check.findings.iter().all(|finding| finding.kind == FindingKind::Index) {
-            audit.remark(format!("{file}: a compaction was interrupted, and the next start finishes it"), Remedy::Swap);
+            audit.remark(
+                format!("{file}: a compaction was interrupted, and the next start finishes or discards it"),
+                Remedy::Swap,
+            );
         }
         for finding in check.findings.iter().filter(|finding| !is_swapped || finding.kind != FindingKind::Index) {
             let remedy = if is_staged { Remedy::None } else { remedy(&check, finding, active, coverage) };

@@ -121,7 +121,7 @@ impl Repair {
         match remedy {
             Remedy::Index { .. } => "its index is rebuilt from the segment".into(),
             Remedy::Start => "restored from the journal, as at every start".into(),
-            Remedy::Swap => "the compaction is finished, as at every start".into(),
+            Remedy::Swap => "the compaction is finished or discarded, as at every start".into(),
             Remedy::Cut { .. } => "the torn tail is cut".into(),
             Remedy::Drop { offset, .. } if self.drop_damaged => {
                 format!("everything from offset {offset} on is DROPPED, and those offsets are reused")

@@ -192,8 +192,18 @@ fn an_interrupted_compaction_is_no_damage() {
         assert!(!verify().success().contains("interrupted"));
         assert_eq!(segments().len(), 2);
     }
+    // A damaged copy must not replace an intact source.
+    let (intact, staged) = (std::fs::read(first).unwrap(), first.with_extension("log.swap"));
+    for len in [intact.len(), intact.len() - 5] {
+        std::fs::write(&staged, &intact[..len]).unwrap();
+        flip(&staged, 150);
+        without_broker(&["log", "repair", path, "--yes"]).success();
+        assert!(!staged.exists() && std::fs::read(first).unwrap() == intact);
+    }
     interrupt(&["log", "index"], &[0]);
     flip(&first.with_extension("log.swap"), 150);
     let out = verify().out;
     assert!(out.contains("BAD 00000000000000000000.log.swap at ") && !out.contains("next start finishes"), "{out}");
+    std::fs::write(&staged, "").unwrap();
+    assert!(verify().out.contains(".log.swap at 0: the file is empty"));
 }

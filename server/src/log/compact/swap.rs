@@ -15,11 +15,11 @@ use std::{
 
 use super::{
     super::{
-        check::{SegmentCheck, check_frames},
+        check::{Finding, FindingKind, SegmentCheck, check_frames, check_segment, segments_in},
         error::{LogError, at},
         frame::CompactionTrailer,
         log::Log,
-        scan::FrameScan,
+        scan::{FrameScan, ScanItem},
         segment::{Segment, file_name},
         txn_index,
     },
@@ -53,8 +53,36 @@ fn base(name: &str, suffix: &str) -> Option<i64> {
     name.strip_suffix(suffix)?.parse().ok()
 }
 
-/// Returns the base offsets of the swaps that the next start will finish, each with the check of its staged segment
-/// if that has yet to replace its sources. The indexes with these base offsets may be missing or outdated.
+/// Whether a staged segment is damaged, while the segments that it would replace are all there and intact.
+fn is_worse_than_sources(disk: &dyn Disk, dir: &Path, first: i64) -> Result<bool, LogError> {
+    // The swap removes this file first.
+    if !disk.exists(&path_of(dir, first, "index", "")) {
+        return Ok(false);
+    }
+    let (mut scan, mut trailer) = (FrameScan::open(disk, &path_of(dir, first, "log", SWAP))?, None);
+    let mut has_bad_frame = false;
+    while let Some(item) = scan.next_scanned()? {
+        match item {
+            ScanItem::Frame { bytes, .. } => trailer = CompactionTrailer::parse(&bytes),
+            ScanItem::Bad { .. } => has_bad_frame = true,
+        }
+    }
+    let bases = segments_in(disk, dir)?;
+    if trailer.is_some() && !has_bad_frame || !bases.contains(&first) {
+        return Ok(false);
+    }
+    let replaced = first..trailer.map_or(i64::MAX, |trailer| trailer.next_offset);
+    for pair in bases.windows(2).filter(|pair| replaced.contains(&pair[0])) {
+        let source = check_segment(disk, dir, pair[0], false)?;
+        if source.next_offset != pair[1] || source.findings.iter().any(|finding| finding.kind != FindingKind::Index) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Returns the base offsets of the swaps that the next start will finish or discard, each with the check of its staged
+/// segment if that is going to replace its sources. The indexes with these base offsets may be missing or outdated.
 ///
 /// # Errors
 /// Fails on an I/O error.
@@ -63,8 +91,18 @@ pub fn check_swaps(disk: &dyn Disk, dir: &Path) -> Result<BTreeMap<i64, Option<S
     for entry in at(dir, disk.read_dir(dir))? {
         let Some(name) = entry.name.strip_suffix(SWAP) else { continue };
         if let Some(first) = base(name, ".log") {
-            let scan = FrameScan::open(disk, &dir.join(&entry.name))?;
-            swaps.insert(first, Some(check_frames(scan, disk, dir, first, false)?));
+            let mut staged = check_frames(FrameScan::open(disk, &dir.join(&entry.name))?, disk, dir, first, false)?;
+            if staged.bytes == 0 {
+                let what = "the file is empty".to_owned();
+                staged.findings.push(Finding {
+                    kind: FindingKind::Header,
+                    position: 0,
+                    index: None,
+                    offset: first,
+                    what,
+                });
+            }
+            swaps.insert(first, (!is_worse_than_sources(disk, dir, first)?).then_some(staged));
         } else if let Some(first) = base(name, ".index") {
             swaps.entry(first).or_default();
         }
@@ -178,15 +216,20 @@ impl Log {
             let path = dir.join(name.to_owned() + CLEANED);
             at(&path, disk.remove_file(&path))?;
         }
-
         for first in with(SWAP).filter_map(|name| base(name, ".log")) {
             let path = path_of(&dir, first, "log", SWAP);
+            if is_worse_than_sources(&*disk, &dir, first)? {
+                tracing::warn!(path = %path.display(), "a damaged compacted segment is discarded, and its sources stay");
+                at(&path, disk.remove_file(&path))?;
+                self.dirty_dir = true;
+                continue;
+            }
             let len = entries.iter().find(|entry| dir.join(&entry.name) == path).map_or(0, |entry| entry.len);
             let file = at(&path, disk.open(&path, OpenMode::Read))?;
             let compacted = CompactionTrailer::read(&file, &path, len)?;
             self.remove_derived(first)?;
             // The rename replaces the first segment's file.
-            for base_offset in super::super::segments_in(&*disk, &dir)? {
+            for base_offset in segments_in(&*disk, &dir)? {
                 if first < base_offset && base_offset < compacted.next_offset {
                     self.remove_files(base_offset)?;
                 }
