@@ -233,6 +233,8 @@ impl Replica {
     pub(super) async fn drop_purged(&self) -> io::Result<()> {
         let Some(purged) = self.purged_in_files().map_err(io::Error::other)? else { return Ok(()) };
         self.journal_synced().await?;
+        // The log start offset may have advanced during the sync.
+        self.load_expired_headers().await;
         let mut held = self.write();
         let deleted = held.state.log_mut().map_err(io::Error::other)?.delete_purged_segments(purged.index);
         deleted.map_err(|error| self.failed_unchanged(&mut held, &error))
