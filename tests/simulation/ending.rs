@@ -58,6 +58,12 @@ impl Client {
             let response = self.ask_leader(key, &lookup_request(key.topic, timestamp), 5).await?;
             bounds.push(Some(&response.topics[0].partitions[0]).filter(|found| found.error_code == 0)?.offset);
         }
+        // As in Kafka, a leader that does not know its successor yet reports an earlier end. A lost end fails by the timeout.
+        if let Some(((_, offset), _)) = self.apps.acknowledged.borrow().range((key, bounds[1])..(key, i64::MAX)).next()
+        {
+            tracing::info!(%key, offset, "ENDING: the leader lacks an acknowledged record");
+            return None;
+        }
         let mut contents = Vec::new();
         for broker in replicas {
             let (mut offset, mut content) = (bounds[0], Content::new());
