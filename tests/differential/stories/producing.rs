@@ -13,7 +13,12 @@ pub const T0: i64 = 1_700_000_000_000;
 
 /// Creates a topic and waits until it serves.
 pub fn create(peer: &mut Peer, name: &str, partitions: i32, configs: &[(&str, &str)]) -> Uuid {
-    let request = create_request(&peer.topic(name), partitions, 1, configs);
+    // `T0` is long ago, so the default retention could delete the records in the middle of a story.
+    let mut configs = configs.to_vec();
+    if !configs.iter().any(|(key, _)| *key == "retention.ms") {
+        configs.push(("retention.ms", "-1"));
+    }
+    let request = create_request(&peer.topic(name), partitions, 1, &configs);
     let created = peer.prepare(&request, 7);
     assert_eq!(created.topics[0].error_code, 0, "{name}: {:?}", created.topics[0].error_message);
     peer.await_topic(name, usize::try_from(partitions).expect("a count"))
