@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use tidemark_server::{
     journal::{self, JournalConfig, Recovery},
-    log::{Finding, FindingKind, Log, LogEnd, SegmentCheck, check_locked_segment, check_swaps, segments_in},
+    log::{
+        Finding, FindingKind, Log, LogEnd, PendingSwap, SegmentCheck, check_locked_segment, check_swaps, segments_in,
+    },
     os::disk::Disk,
 };
 
@@ -86,7 +88,8 @@ pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage) -> Re
     let disk = &*directory.disk;
     let mut bases = segments_in(disk, dir).map_err(Failure::new)?;
     let mut swaps = check_swaps(disk, dir).map_err(Failure::new)?;
-    for staged in swaps.values().flatten() {
+    for swap in swaps.values() {
+        let PendingSwap::Staged(staged) = swap else { continue };
         bases.retain(|base| *base <= staged.base_offset || *base >= staged.next_offset);
         if let Err(at) = bases.binary_search(&staged.base_offset) {
             bases.insert(at, staged.base_offset);
@@ -96,16 +99,19 @@ pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage) -> Re
     for (at, base_offset) in bases.iter().enumerate() {
         let active = at + 1 == bases.len();
         let is_swapped = swaps.contains_key(base_offset);
-        let staged = swaps.remove(base_offset).flatten();
+        let (staged, outcome) = match swaps.remove(base_offset) {
+            Some(PendingSwap::Staged(staged)) => (Some(staged), "the next start finishes it"),
+            Some(PendingSwap::Damaged) => {
+                (None, "the next start discards its result, which is damaged; check the disk")
+            }
+            Some(PendingSwap::Index) | None => (None, "the next start finishes or discards it"),
+        };
         let (is_staged, lock) = (staged.is_some(), directory.lock.as_ref());
         let file = format!("{base_offset:020}.log{}", if is_staged { ".swap" } else { "" });
         let check = staged.map_or_else(|| check_locked_segment(disk, dir, *base_offset, active, lock), Ok);
         let check = check.map_err(Failure::new)?;
-        if is_swapped && check.findings.iter().all(|finding| finding.kind == FindingKind::Index) {
-            audit.remark(
-                format!("{file}: a compaction was interrupted, and the next start finishes or discards it"),
-                Remedy::Swap,
-            );
+        if is_swapped && check.has_intact_frames() {
+            audit.remark(format!("{file}: a compaction was interrupted, and {outcome}"), Remedy::Swap);
         }
         for finding in check.findings.iter().filter(|finding| !is_swapped || finding.kind != FindingKind::Index) {
             let remedy = if is_staged { Remedy::None } else { remedy(&check, finding, active, coverage) };

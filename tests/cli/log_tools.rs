@@ -197,6 +197,7 @@ fn an_interrupted_compaction_is_no_damage() {
     for len in [intact.len(), intact.len() - 5] {
         std::fs::write(&staged, &intact[..len]).unwrap();
         flip(&staged, 150);
+        assert!(verify().success().contains("discards its result, which is damaged"));
         without_broker(&["log", "repair", path, "--yes"]).success();
         assert!(!staged.exists() && std::fs::read(first).unwrap() == intact);
     }

@@ -76,6 +76,13 @@ pub struct SegmentCheck {
     pub findings: Vec<Finding>,
 }
 
+impl SegmentCheck {
+    /// Whether the segment itself is intact, whatever the state of its index.
+    pub fn has_intact_frames(&self) -> bool {
+        self.findings.iter().all(|finding| finding.kind == FindingKind::Index)
+    }
+}
+
 /// Base offsets of the segments in a partition's directory, rising.
 ///
 /// # Errors
@@ -108,17 +115,19 @@ pub fn check_locked_segment(
     lock: Option<&DiskLock>,
 ) -> Result<SegmentCheck, LogError> {
     let scan = FrameScan::open(disk, &dir.join(file_name(base_offset, "log")))?;
-    check_frames(if lock.is_some() { scan.with_mapping() } else { scan }, disk, dir, base_offset, active)
+    let rows = Rows::open(disk, dir, base_offset)?;
+    check_frames(if lock.is_some() { scan.with_mapping() } else { scan }, rows, active)
 }
 
-/// Checks the frames of a scan against the index of the segment with this base offset.
-pub(super) fn check_frames(
-    mut scan: FrameScan,
-    disk: &dyn Disk,
-    dir: &Path,
-    base_offset: i64,
-    active: bool,
-) -> Result<SegmentCheck, LogError> {
+/// Verifies a sealed segment that is not in place yet, without an index.
+pub(super) fn check_staged(disk: &dyn Disk, path: &Path, base_offset: i64) -> Result<SegmentCheck, LogError> {
+    let rows = Rows { base_offset, is_unverifiable: true, ..Rows::default() };
+    check_frames(FrameScan::open(disk, path)?, rows, false)
+}
+
+/// Checks the frames of a scan against the rows of an index.
+fn check_frames(mut scan: FrameScan, rows: Rows, active: bool) -> Result<SegmentCheck, LogError> {
+    let base_offset = rows.base_offset;
     let check = SegmentCheck {
         base_offset,
         bytes: scan.size(),
@@ -133,7 +142,7 @@ pub(super) fn check_frames(
         last_leader_epoch: -1,
         findings: Vec::new(),
     };
-    let mut checker = Checker { check, rows: Rows::open(disk, dir, base_offset)?, running_crc: 0, max_timestamp: -1 };
+    let mut checker = Checker { check, rows, running_crc: 0, max_timestamp: -1 };
     while let Some(scanned) = scan.next_scanned()? {
         match scanned {
             ScanItem::Frame { position, header, bytes } => checker.frame(position, &header, &bytes),
@@ -313,6 +322,8 @@ impl Checker {
         } else if is_compacted && check.good_end == check.bytes {
             let position = check.good_end;
             self.find(FindingKind::Tail, position, "the end of a compacted segment is missing".into());
+        } else if check.bytes == 0 && !active {
+            self.find(FindingKind::Header, 0, "the file is empty".into());
         }
         let check = &self.check;
         let end = Row {
@@ -329,6 +340,7 @@ impl Checker {
 }
 
 /// Compares the rows of the index file with the frames during the scan.
+#[derive(Default)]
 struct Rows {
     rows: Vec<Option<Row>>,
     base_offset: i64,

@@ -62,7 +62,7 @@ pub use check::{Finding, FindingKind, SegmentCheck, check_locked_segment, check_
 pub(crate) use compact::PlannedRange;
 pub use compact::{
     CleanedSegment, CompactionConfig, CompactionError, CompactionPlan, CompactionState, CompactionStats, Pass,
-    SettledMark, check_swaps,
+    PendingSwap, SettledMark, check_swaps,
 };
 pub use config::{LogConfig, LogIdentity};
 pub use copy::PinnedFile;

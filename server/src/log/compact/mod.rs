@@ -46,4 +46,4 @@ pub use error::CompactionError;
 pub use plan::CompactionPlan;
 pub(crate) use plan::PlannedRange;
 pub use state::CompactionState;
-pub use swap::{CleanedSegment, check_swaps};
+pub use swap::{CleanedSegment, PendingSwap, check_swaps};

@@ -15,11 +15,10 @@ use std::{
 
 use super::{
     super::{
-        check::{Finding, FindingKind, SegmentCheck, check_frames, check_segment, segments_in},
+        check::{FindingKind, SegmentCheck, check_segment, check_staged, segments_in},
         error::{LogError, at},
         frame::CompactionTrailer,
         log::Log,
-        scan::{FrameScan, ScanItem},
         segment::{Segment, file_name},
         txn_index,
     },
@@ -53,58 +52,48 @@ fn base(name: &str, suffix: &str) -> Option<i64> {
     name.strip_suffix(suffix)?.parse().ok()
 }
 
-/// Whether a staged segment is damaged, while the segments that it would replace are all there and intact.
-fn is_worse_than_sources(disk: &dyn Disk, dir: &Path, first: i64) -> Result<bool, LogError> {
-    // The swap removes this file first.
-    if !disk.exists(&path_of(dir, first, "index", "")) {
-        return Ok(false);
-    }
-    let (mut scan, mut trailer) = (FrameScan::open(disk, &path_of(dir, first, "log", SWAP))?, None);
-    let mut has_bad_frame = false;
-    while let Some(item) = scan.next_scanned()? {
-        match item {
-            ScanItem::Frame { bytes, .. } => trailer = CompactionTrailer::parse(&bytes),
-            ScanItem::Bad { .. } => has_bad_frame = true,
-        }
-    }
-    let bases = segments_in(disk, dir)?;
-    if trailer.is_some() && !has_bad_frame || !bases.contains(&first) {
-        return Ok(false);
-    }
-    let replaced = first..trailer.map_or(i64::MAX, |trailer| trailer.next_offset);
-    for pair in bases.windows(2).filter(|pair| replaced.contains(&pair[0])) {
-        let source = check_segment(disk, dir, pair[0], false)?;
-        if source.next_offset != pair[1] || source.findings.iter().any(|finding| finding.kind != FindingKind::Index) {
-            return Ok(false);
-        }
-    }
-    Ok(true)
+/// What the next start does with an interrupted swap.
+#[derive(Debug)]
+pub enum PendingSwap {
+    /// This staged segment replaces its sources.
+    Staged(SegmentCheck),
+    /// The staged segment is damaged and its sources are intact, so it is deleted.
+    Damaged,
+    /// Only the staged index is left, which is deleted.
+    Index,
 }
 
-/// Returns the base offsets of the swaps that the next start will finish or discard, each with the check of its staged
-/// segment if that is going to replace its sources. The indexes with these base offsets may be missing or outdated.
+fn check_swap(disk: &dyn Disk, dir: &Path, first: i64) -> Result<PendingSwap, LogError> {
+    let staged = check_staged(disk, &path_of(dir, first, "log", SWAP), first)?;
+    // A malformed batch is no damage, because the compaction has copied it from a source.
+    let is_whole = staged.compacted.is_some() && staged.findings.iter().all(|found| found.kind == FindingKind::Order);
+    let bases = segments_in(disk, dir)?;
+    // The swap removes the index first.
+    if is_whole || !bases.contains(&first) || !disk.exists(&path_of(dir, first, "index", "")) {
+        return Ok(PendingSwap::Staged(staged));
+    }
+    let replaced = first..staged.compacted.map_or(i64::MAX, |trailer| trailer.next_offset);
+    for pair in bases.windows(2).filter(|pair| replaced.contains(&pair[0])) {
+        let source = check_segment(disk, dir, pair[0], false)?;
+        if source.next_offset != pair[1] || !source.has_intact_frames() {
+            return Ok(PendingSwap::Staged(staged));
+        }
+    }
+    Ok(PendingSwap::Damaged)
+}
+
+/// Returns the interrupted swaps by base offset. The indexes with these base offsets may be missing or outdated.
 ///
 /// # Errors
 /// Fails on an I/O error.
-pub fn check_swaps(disk: &dyn Disk, dir: &Path) -> Result<BTreeMap<i64, Option<SegmentCheck>>, LogError> {
+pub fn check_swaps(disk: &dyn Disk, dir: &Path) -> Result<BTreeMap<i64, PendingSwap>, LogError> {
     let mut swaps = BTreeMap::new();
     for entry in at(dir, disk.read_dir(dir))? {
         let Some(name) = entry.name.strip_suffix(SWAP) else { continue };
         if let Some(first) = base(name, ".log") {
-            let mut staged = check_frames(FrameScan::open(disk, &dir.join(&entry.name))?, disk, dir, first, false)?;
-            if staged.bytes == 0 {
-                let what = "the file is empty".to_owned();
-                staged.findings.push(Finding {
-                    kind: FindingKind::Header,
-                    position: 0,
-                    index: None,
-                    offset: first,
-                    what,
-                });
-            }
-            swaps.insert(first, (!is_worse_than_sources(disk, dir, first)?).then_some(staged));
+            swaps.insert(first, check_swap(disk, dir, first)?);
         } else if let Some(first) = base(name, ".index") {
-            swaps.entry(first).or_default();
+            swaps.entry(first).or_insert(PendingSwap::Index);
         }
     }
     Ok(swaps)
@@ -218,7 +207,7 @@ impl Log {
         }
         for first in with(SWAP).filter_map(|name| base(name, ".log")) {
             let path = path_of(&dir, first, "log", SWAP);
-            if is_worse_than_sources(&*disk, &dir, first)? {
+            if matches!(check_swap(&*disk, &dir, first)?, PendingSwap::Damaged) {
                 tracing::warn!(path = %path.display(), "a damaged compacted segment is discarded, and its sources stay");
                 at(&path, disk.remove_file(&path))?;
                 self.dirty_dir = true;
