@@ -133,19 +133,20 @@ async fn requests_are_limited_in_size_but_fit_any_batch() {
     }
 }
 
+pub(super) fn batch_entry(index: u64, batch: Bytes) -> Entry {
+    let (header, condition) = (batch::verify(&batch).unwrap(), AppendCondition::default());
+    let (appended, unappended) = (Some(oneshot::channel().0), UnappendedGuard::new(&Arc::default()));
+    let order = BatchCommand { batch, header, condition, now_ms: 0, appended, unappended };
+    Entry::new(log_id(1, index), Payload::RaftCommand(RaftCommand::Batch(Box::new(order))))
+}
+
 /// Followers get the same bytes from the leader's cache as from its log.
 #[tokio::test]
 async fn unapplied_batches_are_sent_from_memory() {
     let storage = open_storage(Arc::new(fresh()), 1);
     let replica = make(&storage, ReplicaKind::Voter { node: node(1), voters: &[node(1), node(2)] });
     let first = replica.with_log(Log::next_index).unwrap();
-    let orders = (0..3).map(|round| {
-        let batch = bytes_of(round);
-        let (header, condition) = (batch::verify(&batch).unwrap(), AppendCondition::default());
-        let (appended, unappended) = (Some(oneshot::channel().0), UnappendedGuard::new(&Arc::default()));
-        let order = BatchCommand { batch, header, condition, now_ms: 0, appended, unappended };
-        Entry::new(log_id(1, first + round as u64), Payload::RaftCommand(RaftCommand::Batch(Box::new(order))))
-    });
+    let orders = (0..3).map(|round| batch_entry(first + round as u64, bytes_of(round)));
     replica.append_entries(orders, Box::new(|_| ())).unwrap();
     let read = replica.with_log(|log| log.frames(first, first + 3, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
     let sent = LogStore(replica.clone()).limited_get_log_entries(first, first + 3).await.unwrap();

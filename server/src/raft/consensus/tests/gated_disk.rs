@@ -97,6 +97,9 @@ impl Disk for GatedDisk {
 }
 
 impl File for GatedFile {
+    fn read_cached_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        self.0.read_cached_at(buf, offset)
+    }
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.0.read_at(buf, offset)
     }

@@ -12,6 +12,7 @@ use super::{
 use crate::{
     journal::Record,
     log::Log,
+    os::disk::sim::Delays,
     raft::consensus::{
         config::Vote,
         entry::{Entry, Payload},
@@ -85,5 +86,31 @@ async fn a_checkpoint_may_come_while_a_truncation_waits() {
         assert!(!found.has_failed());
         assert_eq!(found.with_log(Log::next_index).unwrap(), 4);
     }
+    storage.close().unwrap();
+}
+
+#[tokio::test]
+async fn a_purge_reads_no_header_on_its_task_after_the_sync() {
+    let (disk, gate) = (fresh(), Gate::new(Duration::ZERO));
+    let storage = open_storage(Arc::new(GatedDisk { disk: disk.clone(), gate: gate.clone() }), 1);
+    let replica = make(&storage, ReplicaKind::Voter { node: node(1), voters: &[node(1), node(2)] });
+    let first = replica.with_log(Log::next_index).unwrap();
+    let entries = (0..200).map(|round| backpressure::batch_entry(first + round as u64, crate::tests::bytes_of(round)));
+    replica.append_entries(entries, Box::new(|_| ())).unwrap();
+    replica.purge_frames(&log_id(1, first + 199)).await.unwrap();
+    let (end, size) = replica.with_log(|log| (log.next_offset(), log.size_bytes())).unwrap();
+    replica.write().state.log_mut().unwrap().set_log_start(end);
+    storage.checkpoint().unwrap();
+    gate.close();
+    replica.shared.journal.append(&Record::BootEpoch { epoch: 0, torn: None, nonce: 0 }, None).unwrap();
+    let purging = replica.clone();
+    let mut purge = Box::pin(async move { purging.drop_purged().await });
+    assert!((&mut purge).now_or_never().is_none());
+    disk.evict();
+    disk.set_delays(Delays { read: Duration::from_millis(1), ..Delays::default() });
+    gate.open();
+    tokio::task::JoinSet::from_iter([purge]).join_next().await.unwrap().unwrap().unwrap();
+    assert!(replica.with_log(Log::size_bytes).unwrap() < size);
+    assert_eq!(disk.stalls(), [""; 0]);
     storage.close().unwrap();
 }
