@@ -33,9 +33,10 @@ impl Client {
     }
 
     async fn agreed_content(&mut self, key: Key) -> Content {
+        let mut deposed = -1;
         loop {
             tracing::info!(%key, "ENDING: reading all replicas");
-            if let Some(contents) = self.read_replicas(key).await {
+            if let Some(contents) = self.read_replicas(key, &mut deposed).await {
                 // A late request may have deleted records between two reads.
                 let start = contents.iter().filter_map(|content| content.keys().next().copied()).max().unwrap_or(0);
                 let start = if key == SHORT { start } else { 0 };
@@ -47,23 +48,28 @@ impl Client {
         }
     }
 
-    async fn read_replicas(&mut self, key: Key) -> Option<Vec<Content>> {
+    /// `deposed` is the newest epoch whose leader has reported an end below an acknowledged record.
+    async fn read_replicas(&mut self, key: Key, deposed: &mut i32) -> Option<Vec<Content>> {
         let wanted = if key == SOURCE { 1 } else { 3 };
         let (replicas, _) = self
             .look_up(key)
             .await
             .filter(|(replicas, in_sync)| replicas.len() == *in_sync && (replicas.len() == wanted || key == COPY))?;
-        let mut bounds = Vec::new();
+        let (mut bounds, mut epoch) = (Vec::new(), -1);
         for timestamp in [-2, -1] {
             let response = self.ask_leader(key, &lookup_request(key.topic, timestamp), 5).await?;
-            bounds.push(Some(&response.topics[0].partitions[0]).filter(|found| found.error_code == 0)?.offset);
+            let found = Some(&response.topics[0].partitions[0]).filter(|found| found.error_code == 0)?;
+            bounds.push(found.offset);
+            epoch = found.leader_epoch;
         }
         // As in Kafka, a leader that does not know its successor yet reports an earlier end. A lost end fails by the timeout.
         if let Some(((_, offset), _)) = self.apps.acknowledged.borrow().range((key, bounds[1])..(key, i64::MAX)).next()
         {
             tracing::info!(%key, offset, "ENDING: the leader lacks an acknowledged record");
+            *deposed = epoch.max(*deposed);
             return None;
         }
+        assert!(epoch > *deposed, "the current leader of {key} has reported an end below an acknowledged record");
         let mut contents = Vec::new();
         for broker in replicas {
             let (mut offset, mut content) = (bounds[0], Content::new());
