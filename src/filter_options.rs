@@ -1,11 +1,14 @@
 //! The options with which commands select records by their content.
 
-use std::sync::Arc;
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use clap::Args;
 use tidemark_client::{Client, HttpEndpoint};
 use tidemark_mirror::{CopyFilter, Mode};
-use tidemark_query::{Query, SchemaLocation, SchemaSource};
+use tidemark_query::{Clauses, Query, QueryError, SchemaLocation, SchemaSource, bundle_proto};
 
 use crate::failure::Failure;
 
@@ -17,23 +20,82 @@ pub(crate) struct QueryOptions {
     /// Only these columns, such as "timestamp, value.t, value.loc.hall AS hall"
     #[arg(long, value_name = "COLUMNS", allow_hyphen_values = true)]
     pub select: Option<String>,
-    /// Decode Avro with the schemas in this topic of a registry, such as _schemas
+    /// Decode Avro and Protobuf with the schemas in this topic of a registry, such as _schemas
     #[arg(long, value_name = "TOPIC")]
     pub schemas_topic: Option<String>,
+    /// Decode the values as cbor, senml or sparkplug
+    #[arg(long, value_name = "FORMAT")]
+    payload: Option<String>,
+    /// Decode the values as Protobuf with this .proto file
+    #[arg(long, value_name = "FILE")]
+    proto: Option<PathBuf>,
+    /// The message in that file [default: the only one that no other contains]
+    #[arg(long, value_name = "NAME")]
+    proto_message: Option<String>,
+}
+
+/// The memory for the rows of a command's summary.
+pub(crate) const SUMMARY_BYTES_MAX: usize = 256 << 20;
+
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct SummaryOptions {
+    /// One row for each window of this length, such as 1m; --select then takes COUNT, SUM, MIN, MAX, AVG, FIRST and LAST
+    #[arg(long, value_name = "SPAN")]
+    window: Option<String>,
+    /// One row for each value of these columns, such as "key" or "value.hall, value.line"
+    #[arg(long, value_name = "COLUMNS", allow_hyphen_values = true)]
+    group_by: Option<String>,
+    /// The time that decides the window, such as value.at [default: timestamp]
+    #[arg(long, value_name = "COLUMN")]
+    time: Option<String>,
+    /// How long a window of a route or of `consume --follow` waits for further records [default: 10s]
+    #[arg(long, value_name = "SPAN")]
+    grace: Option<String>,
 }
 
 impl QueryOptions {
-    pub(crate) fn query(&self) -> Result<Query, Failure> {
-        Query::parse(self.condition.as_deref(), self.select.as_deref())
-            .map_err(|error| Failure::new(format!("--{error}")))
+    pub(crate) fn query(&self, summary: &SummaryOptions) -> Result<Query, Failure> {
+        let proto = self.proto.as_deref().map(read_proto).transpose().map_err(Failure::new)?;
+        let clauses = Clauses::from_fn(|name| match name {
+            "where" => self.condition.as_ref(),
+            "select" => self.select.as_ref(),
+            "window" => summary.window.as_ref(),
+            "group-by" => summary.group_by.as_ref(),
+            "time" => summary.time.as_ref(),
+            "grace" => summary.grace.as_ref(),
+            "payload" => self.payload.as_ref(),
+            "proto" => proto.as_ref(),
+            "proto-message" => self.proto_message.as_ref(),
+            _ => None,
+        });
+        Ok(Query::from_clauses(clauses)?)
     }
+}
+
+impl From<QueryError> for Failure {
+    fn from(error: QueryError) -> Self {
+        Self::new(format!("--{error}"))
+    }
+}
+
+/// Reads a `.proto` file with its imports, which are looked for in its folder and then in those above it.
+pub(crate) fn read_proto(path: &Path) -> Result<String, String> {
+    #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
+    let read = |path: &Path| std::fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let named = |cause: &dyn std::fmt::Display| format!("cannot read {}: {cause}", path.display());
+    let (text, absolute) = (read(path).map_err(|cause| named(&cause))?, std::path::absolute(path).unwrap_or_default());
+    if text.contains('\0') {
+        return Err(named(&"it is binary or UTF-16; name the .proto file itself, saved as UTF-8"));
+    }
+    bundle_proto(&text, |name| absolute.ancestors().skip(1).find_map(|folder| read(&folder.join(name)).ok()))
+        .map_err(|cause| named(&cause))
 }
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct FilterOptions {
     #[command(flatten)]
     pub query: QueryOptions,
-    /// Decode Avro with the schemas of this registry, such as http://localhost:8081 or https://USER:PASSWORD@HOST
+    /// Decode Avro and Protobuf with the schemas of this registry, such as http://localhost:8081 or https://USER:PASSWORD@HOST
     #[arg(long, value_name = "URL", env = "TIDEMARK_SCHEMA_REGISTRY", hide_env_values = true)]
     schema_registry: Option<String>,
     /// A PEM file with the CA of the registry, if the operating system does not trust it
@@ -66,6 +128,14 @@ pub(crate) fn copy_filter(
     mode: Mode,
 ) -> Result<Option<CopyFilter>, Failure> {
     match (query.is_empty(), &schemas) {
+        _ if query.changes_rows() => {
+            Err(Failure::new("a mirror copies single records, so its columns cannot have summaries or UNNEST")
+                .next("add a route with `tidemark route add`, and mirror its target"))
+        }
+        (true, _) if query.clauses().iter().next().is_some() => {
+            Err(Failure::new("a mirror decodes payloads only for a condition or for columns")
+                .next("--select '*' turns them into JSON"))
+        }
         (true, Some(SchemaLocation::Topic(_))) => {
             Err(Failure::new("a mirror uses schemas only for a condition or for columns")
                 .next("add one, or leave the schemas out"))

@@ -4,7 +4,7 @@ use std::{net::Ipv4Addr, sync::Arc};
 
 use futures_util::{FutureExt, future::join_all};
 use tidemark_mirror::{CopyFilter, RouteConfig, RouteProgress, run_route};
-use tidemark_query::{Query, SchemaLocation};
+use tidemark_query::{Clauses, Query, SchemaLocation};
 use tidemark_server::{
     api::{RouteReport, RouteReporter},
     auth::Principal,
@@ -77,6 +77,8 @@ fn start(routes: &LocalRoutes, clients: &LocalClients, due: DueRoute) -> Running
             problem: status.problem,
             note: Some(status.notes.join("; ")).filter(|notes| !notes.is_empty()),
             missed_offsets: status.missed_offsets,
+            late_records: status.late_records,
+            records_without_room: status.records_without_room,
         }
     });
     routes.set_reporter(&due.route, Some(reporter));
@@ -86,7 +88,9 @@ fn start(routes: &LocalRoutes, clients: &LocalClients, due: DueRoute) -> Running
 /// The route reads as its creator. It writes as the broker, because each transaction also has its positions, and the
 /// broker stops it when the creator may no longer write.
 fn config(clients: &LocalClients, DueRoute { name, route, .. }: &DueRoute) -> Result<RouteConfig, String> {
-    let query = Query::parse(route.condition.as_deref(), route.columns.as_deref()).map_err(|error| error.summary())?;
+    let mut clauses = Clauses::of(route.condition.as_deref(), route.columns.as_deref());
+    route.options.iter().try_for_each(|(name, text)| clauses.set(name, text))?;
+    let query = Query::from_clauses(clauses).and_then(Query::endless).map_err(|error| error.summary())?;
     let creator = Principal::parse(&route.principal).ok_or("its creator is not a principal")?;
     let address = route.address.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
     Ok(RouteConfig {

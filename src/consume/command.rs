@@ -2,18 +2,20 @@
 
 use clap::Args;
 use tidemark_client::{Bound, Client, Event, Isolation, Next, Order, TopicReader, TopicReaderConfig};
-use tidemark_query::{Decoder, RecordFilter};
+use tidemark_query::{Decoder, Query, RecordFilter};
+use tidemark_table::ExportConfig;
 
 use super::{
     bounds::{self, LogStarts},
     group::{Membership, share},
     print::{Format, Printer},
+    summary,
     template::Template,
 };
 use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
-    filter_options::FilterOptions,
+    filter_options::{FilterOptions, SUMMARY_BYTES_MAX, SummaryOptions},
     logging, output,
     position::Position,
     progress::{self, Unit},
@@ -33,6 +35,8 @@ Examples:
   tidemark consume sensors --format '{partition} {offset} {time} {key}={value} {header:source}'
   tidemark consume sensors --where \"value.t > 30 AND key LIKE 'oven-%'\" --select \"timestamp, value.t\" --follow
   tidemark consume orders --schema-registry http://localhost:8081   Avro as JSON
+  tidemark consume sensors --window 1m --group-by key --select \"AVG(value.t) AS t, COUNT(*) AS n\"
+  tidemark consume mqtt --payload sparkplug --select \"value.node, UNNEST(value.metrics).name, UNNEST(value.metrics).value\"
   tidemark consume orders payments --group billing   shares the partitions with the group's other members
   tidemark consume jobs --queue workers              shares single records with the queue's other workers
 
@@ -110,6 +114,8 @@ pub(crate) struct Consume {
     #[command(flatten)]
     filter: FilterOptions,
     #[command(flatten)]
+    summary: SummaryOptions,
+    #[command(flatten)]
     membership: Membership,
     #[command(flatten)]
     bootstrap: Bootstrap,
@@ -126,10 +132,14 @@ impl Consume {
     }
 
     async fn consume(self) -> Result<(), Failure> {
-        let (query, membership) = (self.filter.query.query()?, self.membership.config(self.from, self.isolation())?);
+        let (query, membership) =
+            (self.filter.query.query(&self.summary)?, self.membership.config(self.from, self.isolation())?);
         let client = self.bootstrap.client().await?;
-        let (decoder, is_filtered) =
-            (self.filter.schemas(&client, self.topic())?.map(Decoder::new), query.texts()[0].is_some());
+        if query.is_summary() {
+            return self.summarize(client, query, membership.is_some()).await;
+        }
+        let decoder = Decoder::for_query(&query, &client, self.filter.schemas(&client, self.topic())?);
+        let is_filtered = query.texts()[0].is_some();
         let decoder = decoder.map(|decoder| {
             if self.follow || membership.is_some() || self.queue.is_some() { decoder.following() } else { decoder }
         });
@@ -175,6 +185,27 @@ impl Consume {
         Ok(())
     }
 
+    async fn summarize(&self, client: Client, query: Query, is_member: bool) -> Result<(), Failure> {
+        if is_member || self.queue.is_some() || self.topics.len() > 1 {
+            return Err(Failure::new("a summary needs all records of one topic, so it cannot use --group or --queue")
+                .next("`tidemark route add` writes a summary into a topic of its own"));
+        } else if self.last.is_some() || self.reverse {
+            return Err(Failure::new("a summary cannot use --last or --reverse")
+                .next("choose its range with --from, such as -1h"));
+        }
+        let (query, schemas) =
+            (if self.follow { query.endless()? } else { query }.into(), self.filter.schemas(&client, self.topic())?);
+        let config = ExportConfig { query, schemas, summary_bytes_max: SUMMARY_BYTES_MAX, ..ExportConfig::default() };
+        config.conflict().filter(|_| !self.follow).map_or(Ok(()), |conflict| Err(Failure::new(conflict)))?;
+        let mut printer =
+            Printer::new(self.output_format(), self.null.clone(), self.max, indicatif::ProgressBar::hidden());
+        let result = match self.follow {
+            true => summary::follow(client, self.topic(), (self.reader_config(), config), &mut printer).await,
+            false => summary::of_range(client, self.topic(), (self.reader_config(), config), &mut printer).await,
+        };
+        printer.finish(result, self.allow_missed)
+    }
+
     /// Returns the range that begins with the last `count` records that match.
     async fn before_last_matches(
         &self,
@@ -190,10 +221,9 @@ impl Consume {
                 .end()
                 .map_or(Bound::Latest, Bound::Cursor);
         }
-        let decoder = self.filter.schemas(client, self.topic())?.map(Decoder::new);
-        let Some(mut filter) = RecordFilter::for_reading(self.filter.query.query()?.into(), decoder) else {
-            return Ok(config);
-        };
+        let query = self.filter.query.query(&self.summary)?;
+        let decoder = Decoder::for_query(&query, client, self.filter.schemas(client, self.topic())?);
+        let mut filter = RecordFilter::new(query.into(), decoder);
         let backward = TopicReaderConfig { order: Order::NewestFirst, ..config.clone() };
         let mut reader = TopicReader::open(client.clone(), self.topic(), backward).await?;
         while count > 0 {
@@ -227,7 +257,7 @@ impl Consume {
             match reader.next().await? {
                 Some(Event::Record(partition, record)) => {
                     let selected = printer.select(self.topic(), partition, record).await?;
-                    selected.map_or(Ok(()), |record| printer.print(self.topic(), partition, &record))?;
+                    selected.iter().try_for_each(|row| printer.print(self.topic(), partition, row))?;
                 }
                 Some(Event::Missed(missed)) if starts.has_explained(&missed) => {}
                 Some(Event::Missed(missed)) => printer.report(&missed)?,

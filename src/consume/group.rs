@@ -127,7 +127,7 @@ async fn print(fetched: &Fetched, printer: &mut Printer) -> io::Result<(i64, Res
         };
         match selected.await {
             Ok((offset, selected)) => {
-                selected.map_or(Ok(()), |record| printer.print(&fetched.topic, fetched.partition, &record))?;
+                printer.print_whole(&fetched.topic, fetched.partition, &selected)?;
                 next_offset = offset + 1;
             }
             Err(failure) => read = Err(failure),

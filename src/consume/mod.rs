@@ -8,6 +8,7 @@ mod command;
 mod group;
 mod print;
 mod queue;
+mod summary;
 mod template;
 
 pub(crate) use command::Consume;

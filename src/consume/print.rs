@@ -57,15 +57,10 @@ impl Printer {
         Self { filter, ..self }
     }
 
-    /// Returns the record as it must be printed, if it passes the filter.
-    pub(super) async fn select(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        record: Record,
-    ) -> Result<Option<Record>, Failure> {
-        let Some(filter) = &mut self.filter else { return Ok(Some(record)) };
-        Ok(filter.apply(topic, partition, record).await?)
+    /// Returns what must be printed for a record.
+    pub(super) async fn select(&mut self, topic: &str, partition: i32, record: Record) -> Result<Vec<Record>, Failure> {
+        let Some(filter) = &mut self.filter else { return Ok(vec![record]) };
+        Ok(filter.rows(topic, partition, record).await?)
     }
 
     /// Says once what the filter could not read, for a command that may never end.
@@ -83,6 +78,12 @@ impl Printer {
 
     pub(super) fn printed(&self) -> u64 {
         self.printed
+    }
+
+    /// Prints all rows of one record, also beyond `--max`, because a group or a queue cannot continue within it.
+    pub(super) fn print_whole(&mut self, topic: &str, partition: i32, rows: &[Record]) -> io::Result<()> {
+        self.left = self.left.max(rows.len() as u64);
+        rows.iter().try_for_each(|row| self.print(topic, partition, row))
     }
 
     /// Prints one record unless `--max` is reached.

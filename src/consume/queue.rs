@@ -46,14 +46,14 @@ pub(super) async fn work(
                 polled = consumer.poll(Duration::MAX) => polled?,
             };
             let began = Instant::now();
-            let (printed, unreadable) = print(records, printer).await?;
+            let (printed, surplus) = print(records, printer).await?;
             count = if began.elapsed() < PRINT_TIME { RECORDS_MAX.min(count * 2) } else { count.div_ceil(4) };
             if let Err(error) = consumer.acknowledge(&printed, Acknowledgement::Accept).await {
                 output::note(&format!("{error}; up to {} printed records will be delivered again", printed.len()));
                 is_confirmed = false;
             }
             // If this fails, the locks expire.
-            let _ = consumer.acknowledge(&unreadable, Acknowledgement::Release).await;
+            let _ = consumer.acknowledge(&surplus, Acknowledgement::Release).await;
         }
         if is_confirmed { Ok(()) } else { Err(Failure::already_reported()) }
     };
@@ -65,22 +65,22 @@ pub(super) async fn work(
     }
 }
 
-/// Returns the records that were printed, and those that `--select` or the schemas could not read.
+/// Returns the records that were printed, and those beyond `--max`.
 async fn print(
     records: Vec<QueueRecord>,
     printer: &mut Printer,
 ) -> Result<(Vec<QueueRecord>, Vec<QueueRecord>), Failure> {
-    let (mut printed, mut unreadable) = (Vec::new(), Vec::new());
+    let (mut printed, mut surplus) = (Vec::new(), Vec::new());
     for one in records {
         match printer.select(&one.topic, one.partition, one.record.clone()).await? {
-            Some(record) if !printer.is_full() => {
-                printer.print(&one.topic, one.partition, &record)?;
+            rows if !printer.is_full() => {
+                printer.print_whole(&one.topic, one.partition, &rows)?;
                 printed.push(one);
             }
-            _ => unreadable.push(one),
+            _ => surplus.push(one),
         }
     }
     printer.flush()?;
     printer.note_first_failures();
-    Ok((printed, unreadable))
+    Ok((printed, surplus))
 }

@@ -24,7 +24,7 @@ use super::{
 use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
-    filter_options::FilterOptions,
+    filter_options::{FilterOptions, SUMMARY_BYTES_MAX, SummaryOptions},
     logging, output,
     position::{Position, looks_like_time},
     signals, time,
@@ -37,6 +37,7 @@ Examples:
   tidemark export '*.sensors' --from 2026-11-01 --to 2026-12-01 --output november.parquet           all sites in one table
   tidemark export '*.sensors' --output lake/ --follow        incremental; each record is in exactly one file
   tidemark export state --latest --output state.csv          the latest value of each key
+  tidemark export sensors --window 1h --group-by key --select \"AVG(value.t) AS t, COUNT(*) AS n\"
 
 The table has the committed records up to the end of each partition at the start. Its columns are _topic, _partition, \
 _offset, _timestamp, _key, the fields of the values, and _raw. A record that does not fit them has its whole value in _raw, \
@@ -72,6 +73,8 @@ pub(crate) struct ExportCommand {
     partition: Vec<i32>,
     #[command(flatten)]
     filter: FilterOptions,
+    #[command(flatten)]
+    summary: SummaryOptions,
     /// Only the latest value of each key, and no deleted keys
     #[arg(long)]
     latest: bool,
@@ -115,7 +118,7 @@ impl ExportCommand {
         let destination = path.map_or(Ok(Destination::Stdout), |path| Destination::of(path).map_err(failed(path)))?;
         let path = path.filter(|_| !matches!(destination, Destination::Stdout));
         let directory = path.filter(|path| path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/"));
-        let (format, query) = (self.format(path, directory.is_some())?, self.filter.query.query()?.into());
+        let (format, query) = (self.format(path, directory.is_some())?, self.filter.query.query(&self.summary)?.into());
         let client = self.bootstrap.client().await?;
         let config = ExportConfig {
             query,
@@ -128,7 +131,9 @@ impl ExportCommand {
             has_exact_text: self.exact_text,
             is_incremental: directory.is_some(),
             bytes_max: if directory.is_some() { FILE_BYTES } else { u64::MAX },
+            summary_bytes_max: SUMMARY_BYTES_MAX,
         };
+        config.conflict().map_or(Ok(()), |conflict| Err(Failure::new(conflict)))?;
         let work = async {
             match directory {
                 Some(directory) => self.export_incrementally(client, config, directory).await,
@@ -238,8 +243,16 @@ impl ExportCommand {
         let [condition, columns] = config.query.texts();
         let schemas = config.schemas.as_ref().map(|_| "");
         let uncommitted = self.read_uncommitted.then_some("");
-        let options =
-            [("--where", condition), ("--select", columns), ("schemas", schemas), ("--read-uncommitted", uncommitted)];
+        // A schema may gain fields between two runs.
+        let (payload, proto) = (config.query.clauses().get("payload"), config.query.clauses().get("proto").map(|_| ""));
+        let options = [
+            ("--payload", payload),
+            ("--proto", proto),
+            ("--where", condition),
+            ("--select", columns),
+            ("schemas", schemas),
+            ("--read-uncommitted", uncommitted),
+        ];
         let options: BTreeMap<_, _> =
             options.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned()))).collect();
         let (pattern, range, files) = (self.topic.clone(), self.range(), Files::open(path)?);

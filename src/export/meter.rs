@@ -16,7 +16,7 @@ use crate::{
 
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) struct Meter {
+pub(crate) struct Meter {
     bar: ProgressBar,
     offsets: u64,
     /// When the next line is due, unless stderr is a terminal.

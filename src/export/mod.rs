@@ -13,3 +13,4 @@ mod meter;
 mod output;
 
 pub(crate) use command::ExportCommand;
+pub(crate) use meter::Meter;

@@ -100,7 +100,7 @@ pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage) -> Re
         let active = at + 1 == bases.len();
         let is_swapped = swaps.contains_key(base_offset);
         let (staged, outcome) = match swaps.remove(base_offset) {
-            Some(PendingSwap::Staged(staged)) => (Some(staged), "the next start finishes it"),
+            Some(PendingSwap::Staged(staged)) => (Some(*staged), "the next start finishes it"),
             Some(PendingSwap::Damaged) => {
                 (None, "the next start discards its result, which is damaged; check the disk")
             }

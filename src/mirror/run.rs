@@ -115,7 +115,7 @@ impl Run {
             ModeName::Exact => Mode::Exact,
             ModeName::Relay => Mode::Relay,
         };
-        let filter = copy_filter(self.filter.query.query()?, self.filter.location()?, mode)?;
+        let filter = copy_filter(self.filter.query.query(&Default::default())?, self.filter.location()?, mode)?;
         if self.own_state {
             check_own_state(&self.prefix, mode == Mode::Relay || filter.is_some())?;
             tokio::select! {

@@ -20,7 +20,7 @@ The records that the route has copied stay. With --json:
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RouteCommand {
-    Add(Add),
+    Add(Box<Add>),
     List(List),
     Remove(Remove),
 }

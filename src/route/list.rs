@@ -19,7 +19,8 @@ after an error, or stopped until somebody acts. The reasons follow the table.
 
 With --json, a line per route:
   {\"route\":\"hot\",\"from\":\"sensors\",\"to\":\"alarms\",\"where\":\"value.t>90\",\"select\":null,\"schemas_topic\":null,\
-\"creator\":\"User:alice\",\"broker\":1,\"state\":\"running\",\"lag\":0,\"reason\":null,\"missed_offsets\":0,\"note\":null}";
+\"creator\":\"User:alice\",\"broker\":1,\"state\":\"running\",\"lag\":0,\"reason\":null,\"missed_offsets\":0,\"note\":null,\
+\"options\":{},\"late_records\":0,\"records_without_room\":0}";
 
 /// Lists the routes with their lag, or the reason why they have stopped
 #[derive(Debug, Args)]
@@ -43,16 +44,26 @@ impl List {
                 _ => (if route.positions.is_empty() { "starting" } else { "running" }, None),
             };
             let (lag, broker) = (lag(&admin, route).await, Some(route.broker_id).filter(|id| *id >= 0));
+            let options: serde_json::Map<_, _> =
+                route.options.iter().map(|one| (one.name.clone(), one.text.clone().into())).collect();
             let object = json!({
                 "route": route.name, "from": route.source, "to": route.target, "where": route.condition,
                 "select": route.columns, "schemas_topic": route.schemas_topic, "creator": route.principal, "broker": broker,
-                "state": state, "lag": lag, "reason": reason, "missed_offsets": route.missed_offsets, "note": route.note,
+                "state": state, "lag": lag, "reason": reason, "missed_offsets": route.missed_offsets, "note": route.note, "options": options, "late_records": route.late_records,
+                "records_without_room": route.records_without_room,
             });
             let text = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
             let (name, source, target) = (route.name.clone(), route.source.clone(), route.target.clone());
             let (lag, condition, columns) =
                 (lag.map(|lag| lag.to_string()), route.condition.clone(), route.columns.clone());
             items.push((object, [name, source, target, state.to_owned(), text(lag), text(condition), text(columns)]));
+            let shown = route
+                .options
+                .iter()
+                .map(|one| format!("--{} {}", one.name, if one.name == "proto" { "FILE" } else { &one.text }));
+            remarks.extend(
+                shown.reduce(|all, next| format!("{all} {next}")).map(|all| format!("{}: it has {all}", route.name)),
+            );
             let missed = (route.missed_offsets > 0)
                 .then(|| format!("{} offsets were deleted before the route read them", route.missed_offsets));
             remarks.extend(

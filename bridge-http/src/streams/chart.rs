@@ -78,7 +78,7 @@ async fn plot(
 ) -> Result<Json<Value>, Problem> {
     path::topic(&topic)?;
     let (head, body) = request.into_parts();
-    let query = Query::parse(head.uri.query(), &[PARAMETERS, selection::PARAMETERS].concat())?;
+    let query = Query::parse(head.uri.query(), &[&PARAMETERS[..], &selection::PARAMETERS].concat())?;
     let selection = Selection::parse(&query)?.filter(|own| own.query.columns().is_some_and(|all| all.len() <= 2));
     let filter = selection.map_or(Ok(None), |own| own.filter(&bridge, &topic, false))?;
     let (([Some(from), Some(to)], count), Some(mut filter)) = (range(&bridge, &query)?, filter) else {

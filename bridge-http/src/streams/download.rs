@@ -69,6 +69,9 @@ pub(crate) fn routes() -> Vec<Route> {
             .query("isolation", one_of(&["read_committed", "read_uncommitted"]), "The isolation level.")
             .query("missed", one_of(&["fail", "continue"]), "Whether records that cannot be read end the download.")
             .query("latest", boolean(), "Returns only the latest value of each key.")
+            .query("window", string(), "Returns one row for each window of this length, such as `1m`.")
+            .query("group_by", string(), "Returns one row for each value of these columns, such as `key`.")
+            .query("time", string(), "The time that decides the window. The default is `timestamp`.")
             .query("sample", string(), "The number of records at each end that decide the columns, or `all`.")
             .query("strict", boolean(), "Fails at a record that does not fit the columns.")
             .query("exact_text", boolean(), "Leaves text in CSV as it is, also if a spreadsheet would run it.");
@@ -111,7 +114,7 @@ fn parse(
         has_exact_text: flag("exact_text")?,
         ..usual
     };
-    Ok((range, config))
+    config.conflict().map_or(Ok((range, config)), |conflict| Err(invalid(conflict.to_owned())))
 }
 
 async fn download(
@@ -129,6 +132,10 @@ async fn download(
         return Err(Problem::new(Kind::HttpVersion, detail));
     }
     let mut headers = headers_of(&range, &topic, (path, media_type));
+    if config.query.is_summary() {
+        // A later download could not continue the last windows.
+        headers.remove(NEXT_CURSOR);
+    }
     if head.method == Method::HEAD {
         // The length is unknown without reading everything, and an empty body would announce a length of 0.
         return Ok((headers, Body::from_stream(stream::empty::<io::Result<Bytes>>())).into_response());

@@ -148,17 +148,22 @@ impl Stream {
             if self.params.key.as_ref().is_some_and(|key| record.key.as_deref() != Some(key.as_bytes())) {
                 continue;
             }
-            let record = match &mut self.filter {
-                Some(filter) => filter.apply(&self.params.topic, partition, record).await?,
-                None => Some(record),
+            let rows = match &mut self.filter {
+                Some(filter) => filter.rows(&self.params.topic, partition, record).await?,
+                None => vec![record],
             };
-            let Some(record) = record else { continue };
-            piece.extend_from_slice(format!("id: {}\ndata: ", self.next_id()?).as_bytes());
-            format::write_record(&mut piece, Some(partition), &record, self.params.encoding, true);
-            piece.extend_from_slice(b"\n\n");
-            records += 1;
+            for (index, row) in rows.iter().enumerate() {
+                // A reader that loses its connection within a record gets all its rows again.
+                if index + 1 == rows.len() {
+                    piece.extend_from_slice(format!("id: {}\n", self.next_id()?).as_bytes());
+                }
+                piece.extend_from_slice(b"data: ");
+                format::write_record(&mut piece, Some(partition), row, self.params.encoding, true);
+                piece.extend_from_slice(b"\n\n");
+            }
+            records += rows.len();
         }
-        self.left -= records;
+        self.left = self.left.saturating_sub(records);
         add(&self.bridge.counters.records_read, records as u64);
         add(&self.bridge.counters.bytes_read, piece.len() as u64);
         Ok(piece.into())

@@ -128,7 +128,14 @@ impl ReadParams {
             wait,
             preferred_wait_s: preferred.map(|_| wait.as_secs()),
             isolation: if is_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted },
-            selection: Selection::parse(&query)?,
+            selection: match Selection::parse(&query)? {
+                Some(own) if format == Format::Raw && own.query.changes_rows() => {
+                    return Err(invalid(
+                        "a raw response has one record, so it cannot have a summary or UNNEST".to_owned(),
+                    ));
+                }
+                selection => selection,
+            },
             encoding: encoding.ok_or_else(|| invalid("format must be json, text or base64".to_owned()))?,
             format,
             key: query.text("key").map(str::to_owned),

@@ -184,18 +184,21 @@ async fn fill<'a>(
             _ => break,
         }
         let Some(Event::Record(partition, record)) = reading.reader.take() else { continue };
-        let record = match &mut filtering.filter {
+        match &mut filtering.filter {
             Some(filter) => {
                 let bytes = [&record.key, &record.value].into_iter().flatten().map(|bytes| bytes.len());
                 filtering.scanned_bytes += RECORD_BYTES + bytes.sum::<usize>();
                 if skips_until.is_some_and(|until| until <= Instant::now()) {
                     filtering.scanned_bytes = SCANNED_BYTES_MAX;
                 }
-                filter.apply(&params.topic, partition, record).await?
+                filter
+                    .rows(&params.topic, partition, record)
+                    .await?
+                    .iter()
+                    .try_for_each(|row| page.add(partition, row))?;
             }
-            None => Some(record),
-        };
-        record.map_or(Ok(()), |record| page.add(partition, &record))?;
+            None => page.add(partition, &record)?,
+        }
     }
     Ok(page)
 }

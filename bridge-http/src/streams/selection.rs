@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemark_query::{Decoder, RecordFilter, SchemaSource};
+use tidemark_query::{Clauses, Decoder, RecordFilter, SchemaSource};
 
 use crate::{
     bridge::{Bridge, route::Route},
@@ -10,17 +10,21 @@ use crate::{
         error::Problem,
         path,
         query::{Query, invalid},
-        schema::string,
+        schema::{one_of, string},
     },
 };
 
-pub(super) const PARAMETERS: [&str; 3] = ["where", "select", "schemas_topic"];
+pub(super) const PARAMETERS: [&str; 9] =
+    ["where", "select", "schemas_topic", "payload", "proto", "proto_message", "window", "group_by", "time"];
 
 pub(super) fn describe(route: Route) -> Route {
     route
         .query("where", string(), "Only the records that match a condition, such as `value.t > 30`.")
         .query("select", string(), "Only these columns, such as `timestamp, value.t`.")
-        .query("schemas_topic", string(), "Decodes Avro with the schemas in this topic of a registry.")
+        .query("schemas_topic", string(), "Decodes Avro and Protobuf with the schemas in this topic of a registry.")
+        .query("payload", one_of(&["cbor", "senml", "sparkplug"]), "Decodes the values in this format.")
+        .query("proto", string(), "Decodes the values as Protobuf. This is the text of a `.proto` file.")
+        .query("proto_message", string(), "The message in that text.")
 }
 
 #[derive(Debug)]
@@ -32,12 +36,13 @@ pub(super) struct Selection {
 impl Selection {
     /// Returns `None` if the request has none of the parameters.
     pub fn parse(query: &Query) -> Result<Option<Self>, Problem> {
-        let [condition, columns, schemas_topic] = PARAMETERS.map(|name| query.text(name));
-        if condition.or(columns).or(schemas_topic).is_none() {
+        let (clauses, schemas_topic) =
+            (Clauses::from_fn(|name| query.text(&name.replace('-', "_"))), query.text("schemas_topic"));
+        if clauses == Clauses::default() && schemas_topic.is_none() {
             return Ok(None);
         }
         schemas_topic.map(|name| path::topic(&name.replace(['*', ':'], "_"))).transpose()?;
-        let query = Arc::new(tidemark_query::Query::parse(condition, columns)?);
+        let query = Arc::new(tidemark_query::Query::from_clauses(clauses)?);
         Ok(Some(Self { query, schemas_topic: schemas_topic.map(str::to_owned) }))
     }
 
@@ -56,7 +61,13 @@ impl Selection {
         topic: &str,
         is_following: bool,
     ) -> Result<Option<Box<RecordFilter>>, Problem> {
-        let decoder = Self::schemas(Some(self), bridge, topic)?.map(Decoder::new);
+        if self.query.is_summary() {
+            return Err(invalid(
+                "a summary needs its whole range; ask for records.ndjson, records.csv or records.parquet".to_owned(),
+            ));
+        }
+        let decoder =
+            Decoder::for_query(&self.query, &bridge.session.client, Self::schemas(Some(self), bridge, topic)?);
         let decoder = decoder.map(|decoder| if is_following { decoder.following() } else { decoder });
         Ok(RecordFilter::for_reading(self.query.clone(), decoder).map(Box::new))
     }

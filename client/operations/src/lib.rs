@@ -6,6 +6,7 @@
 //! | [`balance`] | plans where replicas and leaders should be |
 //! | [`health`] | the state of a cluster, and what needs attention in it |
 //! | [`group`] | the lag of groups, the counts of queues, and resets of offsets |
+//! | [`route`] | checks and adds routes |
 //! | [`topic`] | topics with their sizes and settings |
 
 pub mod backup;
@@ -13,6 +14,7 @@ pub mod balance;
 mod error;
 pub mod group;
 pub mod health;
+pub mod route;
 pub mod topic;
 
 pub use error::{OperationError, only};

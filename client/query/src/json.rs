@@ -5,7 +5,7 @@ use std::{borrow::Cow, fmt};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{
     Deserialize, Deserializer,
-    de::{MapAccess, Visitor},
+    de::{MapAccess, SeqAccess, Visitor},
 };
 use serde_json::value::RawValue;
 
@@ -45,9 +45,31 @@ pub fn members(text: &str) -> Option<Vec<Member<'_>>> {
     Some(members)
 }
 
-/// Returns one element of an array.
-pub(crate) fn element(text: &str, index: usize) -> Option<&str> {
-    Some(serde_json::from_str::<Vec<&RawValue>>(text).ok()?.get(index)?.get())
+struct Elements<'a, 'o>(&'o mut Vec<&'a str>, usize);
+
+impl<'a> Visitor<'a> for Elements<'a, '_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an array")
+    }
+
+    fn visit_seq<A: SeqAccess<'a>>(self, mut array: A) -> Result<(), A::Error> {
+        while self.0.len() < self.1
+            && let Some(element) = array.next_element::<&RawValue>()?
+        {
+            self.0.push(element.get());
+        }
+        Ok(())
+    }
+}
+
+/// Returns the first elements of an array, or none if the valid JSON is something else.
+pub(crate) fn elements(text: &str, count_max: usize) -> Vec<&str> {
+    let mut elements = Vec::new();
+    // The reader also fails if elements are left.
+    let _ = serde_json::Deserializer::from_str(text).deserialize_seq(Elements(&mut elements, count_max));
+    elements
 }
 
 /// Returns the content of a JSON string, or `None` if it has half of a surrogate pair.
@@ -61,6 +83,16 @@ pub(crate) fn text(json: &str) -> Option<Cow<'_, str>> {
 /// Whether the text is one JSON value.
 pub(crate) fn is_valid(text: &str) -> bool {
     serde_json::from_str::<&RawValue>(text).is_ok()
+}
+
+/// Returns the text without a byte-order mark and white space around it.
+pub(crate) fn trimmed(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}').trim_matches([' ', '\t', '\r', '\n'])
+}
+
+/// Returns the bytes as trimmed text if they are one JSON value.
+pub(crate) fn of(bytes: &[u8]) -> Option<&str> {
+    str::from_utf8(bytes).ok().map(trimmed).filter(|text| is_valid(text))
 }
 
 /// Writes a JSON string.

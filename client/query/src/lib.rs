@@ -1,24 +1,33 @@
 //! Selects records by position, time and content. `docs/replay.md` is the reference for the language.
 //!
 //! A [`Query`] is a condition and a list of columns, and evaluates them on a [`Row`]. A [`RecordFilter`] applies one to
-//! records, after it has turned Avro into JSON with the help of a [`SchemaSource`]. [`position`] and [`time`] parse the ends of a
-//! range.
+//! records, after a [`Decoder`] has turned binary payloads into JSON. A summary collects them in [`Groups`], and a
+//! [`Follower`] does all of this for a topic that still grows. [`position`] and [`time`] parse the ends of a range.
 
 mod avro;
+mod clauses;
 mod filter;
+mod follower;
 pub mod json;
 mod language;
+mod payload;
 pub mod position;
 mod query;
 mod row;
+mod summary;
 mod tally;
 pub mod time;
+mod unnest;
 mod value;
 
-pub use avro::{AvroSchema, Decoder, SchemaError, SchemaLocation, SchemaSource};
+pub use avro::{AvroSchema, SchemaError, SchemaLocation, SchemaSource};
+pub use clauses::Clauses;
 pub use filter::RecordFilter;
+pub use follower::{FollowError, Follower, WINDOW_BYTES_MAX};
 pub use language::{COLUMNS_MAX, NESTING_MAX, QueryError, TEXT_BYTES_MAX, Type};
+pub use payload::{Decoder, bundle_proto};
 pub use query::{Query, Selected};
 pub use row::Row;
+pub use summary::{GroupKey, Groups, Reading};
 pub use tally::{Count, Tally};
 pub use value::Value;

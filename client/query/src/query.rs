@@ -1,12 +1,14 @@
-//! A condition and a list of columns, both optional.
+//! A condition, a list of columns, a summary and a format of payloads, all optional.
 
 use std::sync::Arc;
 
 use tidemark_client::wire::wanted_keys::WantedKeys;
 
 use crate::{
-    QueryError, Row, Type, Value, json,
-    language::{Expression, Parser},
+    Clauses, QueryError, Row, Type, Value, json,
+    language::{Expression, Names, Parser},
+    payload::Payload,
+    summary::Plan,
 };
 
 /// The size by which the selected columns may exceed twice their record. Further ones are null.
@@ -15,10 +17,14 @@ const GROWTH_BYTES_MAX: usize = 1 << 20;
 /// A parsed query. The default selects all records as they are.
 #[derive(Debug, Clone, Default)]
 pub struct Query {
-    texts: [Option<String>; 2],
+    pub(crate) clauses: Clauses,
     condition: Option<Expression>,
     columns: Option<Vec<Selected>>,
-    pub(crate) paths: Vec<String>,
+    pub(crate) names: Names,
+    /// Whether `UNNEST` is used outside the condition.
+    pub(crate) has_many_rows: bool,
+    pub(crate) summary: Option<Plan>,
+    pub(crate) payload: Option<Payload>,
 }
 
 /// One item of a list of columns.
@@ -53,15 +59,77 @@ impl Selected {
 }
 
 impl Query {
-    /// Parses the texts of `where` and `select`.
+    /// Parses the texts of `where` and `select` into a query that gives at most one row for each record.
     ///
     /// # Errors
     /// The first mistake in them.
     pub fn parse(condition: Option<&str>, columns: Option<&str>) -> Result<Self, QueryError> {
-        let (texts, mut paths) = ([condition, columns].map(|text| text.map(|text| text.trim().to_owned())), Vec::new());
-        let condition = condition.map(|text| Parser::condition(text, &mut paths)).transpose()?;
-        let columns = columns.map(|text| Parser::columns(text, &mut paths)).transpose()?;
-        Ok(Self { texts, condition, columns, paths })
+        let query = Self::from_clauses(Clauses::of(condition, columns))?;
+        if query.changes_rows() {
+            return Err(query.clauses.mistake("select", "summaries and UNNEST are not possible here; use a route"));
+        }
+        Ok(query)
+    }
+
+    /// Parses any query.
+    ///
+    /// # Errors
+    /// The first mistake in the clauses.
+    pub fn from_clauses(clauses: Clauses) -> Result<Self, QueryError> {
+        let mut names = Names::default();
+        let mut columns = clauses.get("select").map(|text| Parser::columns("select", text, &mut names)).transpose()?;
+        let summary = Plan::parse(&clauses, &mut columns, &mut names)?;
+        let has_many_rows = !names.arrays.is_empty();
+        if has_many_rows && columns.iter().flatten().any(|column| column.expression.is_none()) {
+            return Err(clauses
+                .mistake("select", "with UNNEST, a * would repeat the whole array in each row; name the columns"));
+        }
+        let condition = clauses.get("where").map(|text| Parser::condition(text, &mut names)).transpose()?;
+        Ok(Self { payload: Payload::parse(&clauses)?, clauses, condition, columns, names, has_many_rows, summary })
+    }
+
+    /// Checks that the query gives rows before its source ends, as a route needs it.
+    ///
+    /// # Errors
+    /// It is a summary without a window.
+    pub fn endless(self) -> Result<Self, QueryError> {
+        match self.is_summary() && self.window().is_none() {
+            true => Err(self
+                .clauses
+                .mistake("window", "the summary of a topic that still grows needs a window, such as 1m")),
+            false => Ok(self),
+        }
+    }
+
+    /// Returns the texts from which the query was parsed.
+    pub fn clauses(&self) -> &Clauses {
+        &self.clauses
+    }
+
+    /// Whether a row stands for many records.
+    pub fn is_summary(&self) -> bool {
+        self.summary.is_some()
+    }
+
+    /// Returns the length of a summary's windows.
+    pub fn window(&self) -> Option<std::time::Duration> {
+        self.summary.as_ref()?.window
+    }
+
+    /// Whether the rows are something other than single records: summaries, or the elements of arrays.
+    pub fn changes_rows(&self) -> bool {
+        self.has_many_rows || self.is_summary()
+    }
+
+    /// Whether a record's rows depend on other records, so that a reader has a state besides its position.
+    pub fn has_state(&self) -> bool {
+        self.is_summary() || matches!(self.payload, Some(Payload::Sparkplug))
+    }
+
+    /// Returns the query that reads the columns back, with their types, from the rows that this one gives.
+    #[must_use]
+    pub fn of_rows(&self) -> Self {
+        Self { columns: self.columns().map(|all| all.iter().map(Selected::read_back).collect()), ..Self::default() }
     }
 
     /// Whether the query has neither a condition nor columns.
@@ -71,7 +139,7 @@ impl Query {
 
     /// Returns the texts of the condition and of the columns.
     pub fn texts(&self) -> [Option<&str>; 2] {
-        self.texts.each_ref().map(Option::as_deref)
+        ["where", "select"].map(|name| self.clauses.get(name).map(str::trim))
     }
 
     /// Returns the list of columns, if there is one.
@@ -91,6 +159,10 @@ impl Query {
     }
 
     pub(crate) fn test<'a>(&'a self, row: &Row<'a>) -> Option<bool> {
+        if self.names.arrays.is_empty() { self.test_element(row) } else { self.test_any_element(row) }
+    }
+
+    pub(crate) fn test_element<'a>(&'a self, row: &Row<'a>) -> Option<bool> {
         let truth = self.condition.as_ref().map_or(Some(true), |condition| condition.test(row));
         if truth.is_some() {
             // What could not be read has not decided the result.

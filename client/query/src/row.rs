@@ -1,6 +1,6 @@
 //! A record as a query sees it. Its value is parsed at most once, and only if the query looks into it.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::{Cell, OnceCell, RefCell};
 
 use tidemark_client::{Header, Record};
 use tidemark_record::dedup::STAMP_HEADER;
@@ -26,6 +26,15 @@ pub struct Row<'a> {
     pub(crate) is_unreadable: Cell<bool>,
     /// A bit for each of the first paths of the query: whether it was looked up, and whether it was found.
     pub(crate) paths: Cell<(u64, u64)>,
+    /// The current element of each array in `UNNEST`.
+    pub(crate) elements: RefCell<Vec<Option<&'a str>>>,
+    /// What each path has found, if the record is evaluated many times.
+    remembered: RefCell<Vec<Option<Value<'a>>>>,
+    /// The bytes that expressions have read, and whether elements were left out for that.
+    work: Cell<usize>,
+    pub(crate) is_cut: Cell<bool>,
+    /// The window, the groups and the aggregates, if this is a row of a summary.
+    pub(crate) results: Vec<Value<'a>>,
 }
 
 /// A key or a value.
@@ -41,7 +50,7 @@ impl<'a> Document<'a> {
     fn new(bytes: Option<&'a [u8]>) -> Self {
         let Some(bytes) = bytes else { return Self::Null };
         let Ok(text) = str::from_utf8(bytes) else { return Self::NotJson(bytes) };
-        let text = text.trim_start_matches('\u{feff}').trim_matches([' ', '\t', '\r', '\n']);
+        let text = json::trimmed(text);
         match json::members(text) {
             Some(members) => Self::Object(text, members),
             None if json::is_valid(text) => Self::OtherJson(text),
@@ -54,12 +63,12 @@ impl<'a> Document<'a> {
         let member = |members: &[Member<'a>], name: &str| Some(members.iter().rfind(|(own, _)| own == name)?.1);
         let (text, steps) = match (self, steps) {
             (Self::Object(_, members), [Step::Member(name), rest @ ..]) => (member(members, name)?, rest),
-            (Self::OtherJson(text), _) => (*text, steps),
+            (Self::OtherJson(text), _) | (Self::Object(text, _), []) => (*text, steps),
             _ => return None,
         };
         steps.iter().try_fold(text, |text, step| match step {
             Step::Member(name) => member(&json::members(text)?, name),
-            Step::Element(index) => json::element(text, *index),
+            Step::Element(index) => json::elements(text, index.saturating_add(1)).get(*index).copied(),
         })
     }
 }
@@ -68,7 +77,21 @@ impl<'a> Row<'a> {
     /// Wraps a record.
     pub fn new(topic: &'a str, partition: i32, record: &'a Record) -> Self {
         let (has_unknown_value, value, is_unreadable, paths) = Default::default();
-        Self { topic, partition, record, has_unknown_value, value, is_unreadable, paths }
+        let (elements, remembered, work, is_cut, results) = Default::default();
+        Self {
+            topic,
+            partition,
+            record,
+            has_unknown_value,
+            value,
+            is_unreadable,
+            paths,
+            elements,
+            remembered,
+            work,
+            is_cut,
+            results,
+        }
     }
 
     /// Returns the members of the value if it is a JSON object.
@@ -103,8 +126,28 @@ impl<'a> Row<'a> {
         Value::Null
     }
 
+    /// Returns the work so far.
+    pub(crate) fn add_work(&self, bytes: usize) -> usize {
+        self.work.update(|work| work.saturating_add(bytes));
+        self.work.get()
+    }
+
+    fn charged(&self, value: Value<'a>) -> Value<'a> {
+        self.add_work(if let Value::Digits(digits) = value {
+            digits.len()
+        } else {
+            value.bytes().map_or(0, <[u8]>::len)
+        });
+        value
+    }
+
+    /// Makes each of the query's paths search the record only once.
+    pub(crate) fn remember_paths(&self, count: usize) {
+        self.remembered.replace(vec![None; count]);
+    }
+
     pub(crate) fn field(&self, field: Field) -> Value<'a> {
-        match field {
+        self.charged(match field {
             Field::Topic => Value::Text(self.topic.into()),
             Field::Partition => Value::Integer(self.partition.into()),
             Field::Offset => Value::Integer(self.record.offset),
@@ -112,10 +155,23 @@ impl<'a> Row<'a> {
             Field::Key => Value::from_bytes(self.record.key.as_deref()),
             Field::Value => self.value(),
             Field::Headers => Value::Json(self.all_headers().into()),
-        }
+        })
+    }
+
+    pub(crate) fn element(&self, array: usize, steps: &[Step], number: usize) -> Value<'a> {
+        let Some(text) = self.elements.borrow().get(array).copied().flatten() else { return Value::Null };
+        self.charged(self.noted(number, Document::OtherJson(text).find(steps).map(Value::from_json)))
     }
 
     pub(crate) fn path(&self, field: Field, steps: &[Step], number: usize) -> Value<'a> {
+        let search = || self.search(field, steps, number);
+        self.charged(match self.remembered.borrow_mut().get_mut(number) {
+            Some(known) => known.get_or_insert_with(search).clone(),
+            None => search(),
+        })
+    }
+
+    fn search(&self, field: Field, steps: &[Step], number: usize) -> Value<'a> {
         let within = |document: &Document<'a>| match document {
             Document::NotJson(_) => {
                 self.unreadable();
@@ -130,6 +186,10 @@ impl<'a> Row<'a> {
             (Field::Key, _) => within(&Document::new(self.record.key.as_deref())),
             _ => within(self.document()),
         };
+        self.noted(number, found)
+    }
+
+    fn noted(&self, number: usize, found: Option<Value<'a>>) -> Value<'a> {
         let (bit, (asked, present)) = (1_u64.unbounded_shl(number as u32), self.paths.get());
         self.paths.set((asked | bit, if found.is_some() { present | bit } else { present }));
         found.unwrap_or(Value::Null)

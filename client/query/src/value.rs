@@ -175,7 +175,7 @@ impl<'a> Value<'a> {
         })
     }
 
-    fn bytes(&self) -> Option<&[u8]> {
+    pub(crate) fn bytes(&self) -> Option<&[u8]> {
         match self {
             Self::Text(text) | Self::Json(text) => Some(text.as_bytes()),
             Self::Bytes(bytes) => Some(bytes),

@@ -10,7 +10,8 @@ pub use crate::wire::route::DescribedRoute;
 use crate::{
     ClientError,
     error::Subject,
-    wire::route::{ADD, AlterRouteRequest, DescribeRoutesRequest, REMOVE, RouteOffset},
+    mirror_link::version_served,
+    wire::route::{ADD, AlterRouteRequest, DescribeRoutesRequest, REMOVE, RouteOffset, RouteOption},
 };
 
 /// How long a broker may take to report on its routes.
@@ -33,6 +34,8 @@ pub struct NewRoute {
     pub schemas_topic: Option<String>,
     /// The first offset of each partition of the source. Other partitions begin at 0.
     pub starts: Vec<i64>,
+    /// The further clauses of the query by their names, such as `window`. They need feature level 2.
+    pub options: Vec<(String, String)>,
 }
 
 impl Admin {
@@ -41,11 +44,12 @@ impl Admin {
     /// # Errors
     /// The name is taken, a topic is missing or forbidden, the route would close a cycle, or the request failed.
     pub async fn add_route(&self, route: NewRoute) -> Result<(), ClientError> {
-        let NewRoute { name, source, target, condition, columns, schemas_topic, starts } = route;
+        let NewRoute { name, source, target, condition, columns, schemas_topic, starts, options } = route;
         let (starts, timeout_ms) =
             (starts.into_iter().map(|offset| RouteOffset { offset }).collect(), self.timeout_ms());
         self.alter_route(AlterRouteRequest {
             action: ADD,
+            options: options.into_iter().map(|(name, text)| RouteOption { name, text }).collect(),
             name,
             source,
             target,
@@ -92,7 +96,14 @@ impl Admin {
     }
 
     async fn alter_route(&self, request: AlterRouteRequest) -> Result<(), ClientError> {
-        let response = call(&self.controller_connection().await?, &request).await?;
+        let connection = self.controller_connection().await?;
+        if !request.options.is_empty() && version_served::<AlterRouteRequest>(&connection).await? == 0 {
+            let address = connection.address();
+            return Err(ClientError::Invalid(format!(
+                "the broker {address} has no routes with windows or payloads; upgrade it to Tidemark 0.2.0"
+            )));
+        }
+        let response = call(&connection, &request).await?;
         outcome(response.error_code, response.error_message.map(Into::into), ())
             .map_err(|error| ClientError::kafka(Subject::Named(format!("route {}", request.name)), error))
     }

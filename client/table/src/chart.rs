@@ -181,10 +181,10 @@ impl Plot {
                 None => break Value::Null,
                 Some(Event::Missed(gone)) => missed += gone.offsets.end - gone.offsets.start,
                 Some(Event::Record(partition, record)) => {
-                    if let Some(place) = buckets.place(record.timestamp_ms)
-                        && let Some(record) = filter.apply(topic, partition, record).await?
-                    {
-                        plot.add(place, record.key.as_deref(), record.value.as_deref().unwrap_or_default());
+                    if let Some(place) = buckets.place(record.timestamp_ms) {
+                        for row in filter.rows(topic, partition, record).await? {
+                            plot.add(place, row.key.as_deref(), row.value.as_deref().unwrap_or_default());
+                        }
                     }
                 }
             }

@@ -78,7 +78,7 @@ pub(crate) struct Columns {
     untyped: Vec<usize>,
     /// The columns of the fields, if the table has those.
     fields: Option<Tree>,
-    query: Arc<Query>,
+    pub query: Arc<Query>,
     keeps_digits: bool,
 }
 

@@ -2,7 +2,7 @@
 
 use std::{str::FromStr, sync::Arc};
 
-use tidemark_client::wire::wanted_keys::WantedKeys;
+use tidemark_client::{Client, wire::wanted_keys::WantedKeys};
 use tidemark_query::{Decoder, Query, SchemaSource};
 
 /// The format of a table.
@@ -55,6 +55,8 @@ pub struct ExportConfig {
     pub is_incremental: bool,
     /// Ends the table early once it has about this size. Default never.
     pub bytes_max: u64,
+    /// The memory for the rows of a summary. One that needs more takes several passes. Default 16 MiB.
+    pub summary_bytes_max: usize,
 }
 
 impl Default for ExportConfig {
@@ -70,6 +72,7 @@ impl Default for ExportConfig {
             has_exact_text: false,
             is_incremental: false,
             bytes_max: u64::MAX,
+            summary_bytes_max: 16 << 20,
         }
     }
 }
@@ -78,11 +81,31 @@ impl ExportConfig {
     /// Whether a record that cannot be decoded ends the export. Its schema may still arrive, and a later run would not
     /// return to it.
     pub(crate) fn waits_for_schemas(&self) -> bool {
-        self.is_incremental && !self.allows_missed
+        self.is_incremental && !self.allows_missed && self.schemas.is_some()
     }
 
-    pub(crate) fn decoder(&self) -> Option<Decoder> {
-        let decoder = Decoder::new(self.schemas.clone()?);
+    /// Returns why the settings do not fit together, if that is so.
+    pub fn conflict(&self) -> Option<&'static str> {
+        if self.query.clauses().get("grace").is_some() {
+            Some(
+                "a grace period is only for routes and for `consume --follow`; the summary of a range has its late records too",
+            )
+        } else if self.query.is_summary() && self.latest_keys_max.is_some() {
+            Some("a summary cannot be limited to latest values; group by key and use LAST")
+        } else if self.query.is_summary() && self.is_incremental {
+            Some("a summary cannot be continued in a directory; add a route with this window, and export its target")
+        } else {
+            None
+        }
+    }
+
+    /// Returns the query that gives the cells. If the rows are not single records, it reads them as JSON objects.
+    pub(crate) fn query_of_cells(&self) -> Arc<Query> {
+        if self.query.changes_rows() { Arc::new(self.query.of_rows()) } else { self.query.clone() }
+    }
+
+    pub(crate) fn decoder(&self, client: &Client) -> Option<Decoder> {
+        let decoder = Decoder::for_query(&self.query, client, self.schemas.clone())?;
         Some(if self.is_incremental { decoder.following() } else { decoder })
     }
 

@@ -3,10 +3,10 @@
 use futures_util::future::BoxFuture;
 use serde_json::{Map, Value};
 use tidemark_client::{Client, Cursor, Record};
-use tidemark_query::{Decoder, Row};
+use tidemark_query::{Decoder, RecordFilter, Row};
 
 use crate::{
-    ExportConfig, ExportError, Format, Report, Shape, TableRange,
+    ExportConfig, ExportError, Format, Report, Shape, Summaries, SummaryStep, TableRange,
     columns::Columns,
     parquet::ParquetWriter,
     scan::{Found, Scan},
@@ -25,7 +25,8 @@ enum Writer {
     Ndjson(Vec<Vec<u8>>),
 }
 
-/// An export in progress. Its rows are sorted by topic, partition and offset. Latest values come newest first.
+/// An export in progress. Its rows are sorted by topic, partition and offset. Latest values come newest first, and
+/// summaries by window and group.
 pub struct Export {
     client: Client,
     config: ExportConfig,
@@ -33,6 +34,9 @@ pub struct Export {
     range: TableRange,
     columns: Columns,
     decoder: Option<Decoder>,
+    /// Gives the rows of a decoded record, if the query has `UNNEST`.
+    unnesting: Option<RecordFilter>,
+    summaries: Option<Box<Summaries>>,
     /// The part that is being read, and the offsets of those before it.
     part: usize,
     offsets_read: u64,
@@ -58,7 +62,7 @@ impl Export {
     ) -> Result<Self, ExportError> {
         let (mut report, mut text) = (Report::default(), Vec::new());
         range.missed.drain(..).try_for_each(|missed| report.miss(missed, config.allows_missed))?;
-        let columns = Columns::new(config.query.clone(), shape, config.format != Format::Parquet);
+        let columns = Columns::new(config.query_of_cells(), shape, config.format != Format::Parquet);
         let writer = match config.format {
             Format::Parquet => Writer::Parquet(Box::new(ParquetWriter::new(&columns.list)?)),
             Format::Ndjson => Writer::Ndjson(text::json_names(&columns.list)),
@@ -67,8 +71,15 @@ impl Export {
                 Writer::Csv
             }
         };
-        let (decoder, (part, offsets_read, scan, bytes, has_ended)) = (config.decoder(), Default::default());
+        let summaries =
+            config.query.is_summary().then(|| Box::new(Summaries::new(client.clone(), config.clone(), range.clone())));
+        let decoder = config.decoder(&client).filter(|_| summaries.is_none());
+        let unnesting =
+            (config.query.changes_rows() && summaries.is_none()).then(|| RecordFilter::new(config.query.clone(), None));
+        let (part, offsets_read, scan, bytes, has_ended) = Default::default();
         Ok(Self {
+            unnesting,
+            summaries,
             client,
             config,
             range,
@@ -99,6 +110,10 @@ impl Export {
                 if self.bytes >= self.config.bytes_max || !self.step().await? {
                     return self.finish().await.map(Some);
                 }
+                if self.config.is_strict {
+                    self.update_report();
+                    self.report.require_fit()?;
+                }
                 let piece = match &mut self.writer {
                     Writer::Parquet(writer) if writer.is_full() => writer.flush().await?,
                     _ if self.text.len() >= PIECE_BYTES => std::mem::take(&mut self.text),
@@ -118,17 +133,28 @@ impl Export {
 
     /// Returns how many offsets of the range have been read.
     pub fn offsets_read(&self) -> u64 {
+        if let Some(summaries) = &self.summaries {
+            return summaries.offsets_read();
+        }
         let current = self.scan.as_ref().zip(self.range.parts.get(self.part));
         self.offsets_read + current.map_or(0, |(scan, part)| part.offsets().saturating_sub(scan.reader.offsets_left()))
     }
 
     /// Returns where a later export continues this one after its end, if the range has one topic.
     pub fn cursor(&self) -> Option<Cursor> {
-        self.range.cursor(|part| part.start)
+        self.range.cursor(|part| part.start).filter(|_| self.summaries.is_none())
     }
 
     /// Handles one record. Returns false at the end of the range.
     async fn step(&mut self) -> Result<bool, ExportError> {
+        if let Some(summaries) = &mut self.summaries {
+            match summaries.step(&mut self.report).await? {
+                SummaryStep::Read => {}
+                SummaryStep::Row(row) => self.write(&row),
+                SummaryStep::End => return Ok(false),
+            }
+            return Ok(true);
+        }
         let Some(part) = self.range.parts.get(self.part) else { return Ok(false) };
         let found = match &mut self.scan {
             Some(scan) => scan.next(&self.client, part).await?,
@@ -147,7 +173,12 @@ impl Export {
                         return Err(ExportError::Undecoded(decoder.undecoded.first.clone()));
                     }
                 }
-                self.write(&record)?;
+                match &mut self.unnesting {
+                    Some(filter) => {
+                        filter.rows(&part.topic, part.partition, record).await?.iter().for_each(|row| self.write(row))
+                    }
+                    None => self.write(&record),
+                }
             }
             Some(Found::Missed(missed)) => self.report.miss(missed, self.config.allows_missed)?,
             Some(Found::Keyless(offset)) => self.report.keyless.add((&part.topic, part.partition, offset), ""),
@@ -167,10 +198,10 @@ impl Export {
         }
     }
 
-    fn write(&mut self, record: &Record) -> Result<(), ExportError> {
-        let (part, report, query) = (&self.range.parts[self.part], &mut self.report, &self.config.query);
-        let (row, place) =
-            (Row::new(&part.topic, part.partition, record), (&*part.topic, part.partition, record.offset));
+    fn write(&mut self, record: &Record) {
+        let (topic, partition) = self.range.parts.get(self.part).map_or(("", 0), |part| (&part.topic, part.partition));
+        let (report, query) = (&mut self.report, &self.columns.query);
+        let (row, place) = (Row::new(topic, partition, record), (topic, partition, record.offset));
         if query.matches(&row) {
             let cells = self.columns.cells(&row);
             if let Some(name) = &cells.misfit {
@@ -189,21 +220,17 @@ impl Export {
             report.rows += 1;
         }
         report.tally.add(&row);
-        if !self.config.is_strict {
-            return Ok(());
-        }
-        let undecoded = self.decoder.as_ref().map(|decoder| &decoder.undecoded);
-        let counts = undecoded.into_iter().chain([&report.misfits, &report.tally.unreadable]);
-        counts
-            .into_iter()
-            .find(|count| count.records > 0)
-            .map_or(Ok(()), |count| Err(ExportError::Misfit(count.first.clone())))
+    }
+
+    fn update_report(&mut self) {
+        self.unnesting.iter().for_each(|filter| self.report.take_counts(filter));
+        self.decoder.iter().for_each(|decoder| self.report.take_decoding(decoder));
     }
 
     async fn finish(&mut self) -> Result<Vec<u8>, ExportError> {
         self.end_part();
         self.has_ended = true;
-        self.report.undecoded = self.decoder.take().map(|decoder| decoder.undecoded).unwrap_or_default();
+        self.update_report();
         let mut footer: Map<_, _> =
             self.report.counts().into_iter().map(|(name, count)| (name.into(), count.into())).collect();
         footer.insert("notes".into(), self.report.notes(&self.config.query).into());

@@ -5,6 +5,7 @@
 //!      └──────► scan ─► rows ───────────────┴─► cells ─► text or parquet ─► the pieces of an Export
 //! ```
 //!
+//! [`Summaries`] take the place of the scan if a row stands for many records.
 //! [`CsvInput`] goes the other way: it finds the dialect of a file, and turns each row into a JSON object.
 //! [`timeline`] and [`Plot`] sum a topic up for a chart.
 
@@ -20,6 +21,7 @@ mod report;
 mod sample;
 mod scan;
 mod shape;
+mod summaries;
 mod text;
 
 pub use chart::{Buckets, Plot, timeline};
@@ -31,3 +33,4 @@ pub use range::{Part, TableRange, is_pattern, topics_matching};
 pub use report::{ExportError, Report};
 pub use sample::sample;
 pub use shape::Shape;
+pub use summaries::{Summaries, SummaryStep};

@@ -1,7 +1,7 @@
 //! What an export has to say besides its table, and why one fails.
 
 use tidemark_client::{ClientError, Missed, ReadError};
-use tidemark_query::{Count, Query, SchemaError, Tally};
+use tidemark_query::{Count, Decoder, Query, RecordFilter, SchemaError, Tally};
 
 /// The most reports of missed records that are kept.
 const MISSED_MAX: usize = 100;
@@ -28,7 +28,7 @@ pub enum ExportError {
     #[error("a record does not fit the columns: {0}")]
     Misfit(String),
     /// An incremental export has met a record that cannot be decoded. The text has its place and the cause.
-    #[error("a record cannot be decoded as Avro: {0}")]
+    #[error("a record cannot be decoded: {0}")]
     Undecoded(String),
     /// The latest values of a partition need too much memory.
     #[error("partition {0} has more than {1} keys, which is the limit for latest values")]
@@ -53,8 +53,10 @@ pub struct Report {
     pub misfits: Count,
     /// What the condition has met.
     pub tally: Tally,
-    /// The records that look like Avro, but could not be decoded.
+    /// The records that could not be decoded.
     pub undecoded: Count,
+    /// The records that could be decoded only in part.
+    pub partly_decoded: Count,
     /// The records that an export of latest values has left out for lack of a key.
     pub keyless: Count,
     /// The rows of CSV in which text got an apostrophe.
@@ -74,13 +76,29 @@ impl Report {
         failure.map_or(Ok(()), Err)
     }
 
+    pub(crate) fn take_counts(&mut self, filter: &RecordFilter) {
+        self.tally.clone_from(&filter.tally);
+        filter.decoder().into_iter().for_each(|decoder| self.take_decoding(decoder));
+    }
+
+    pub(crate) fn take_decoding(&mut self, decoder: &Decoder) {
+        (self.undecoded, self.partly_decoded) = (decoder.undecoded.clone(), decoder.partly_decoded.clone());
+    }
+
+    /// Returns the error of a strict export.
+    pub(crate) fn require_fit(&self) -> Result<(), ExportError> {
+        let mut counts =
+            [&self.undecoded, &self.partly_decoded, &self.misfits].into_iter().chain(self.tally.failures());
+        counts.find(|count| count.records > 0).map_or(Ok(()), |count| Err(ExportError::Misfit(count.first.clone())))
+    }
+
     /// Returns the counts by their stable names.
     pub fn counts(&self) -> [(&'static str, u64); 7] {
         [
             ("rows", self.rows),
             ("misfits", self.misfits.records),
-            ("unreadable", self.tally.unreadable.records),
-            ("undecoded", self.undecoded.records),
+            ("unreadable", self.tally.failures().iter().map(|count| count.records).sum()),
+            ("undecoded", self.undecoded.records + self.partly_decoded.records),
             ("keyless", self.keyless.records),
             ("formulas", self.formulas.records),
             ("missed_offsets", self.missed_offsets),
@@ -90,7 +108,7 @@ impl Report {
     /// Returns a sentence for everything that is not simply in the table.
     pub fn notes(&self, query: &Query) -> Vec<String> {
         let counted = [
-            self.undecoded.note("could not be decoded as Avro"),
+            Decoder::note_about(&self.undecoded, &self.partly_decoded),
             self.misfits.note("did not fit the columns; the column _raw has the whole value of each"),
             self.keyless.note("had no key, and therefore no row"),
             self.formulas.note("had text that a spreadsheet would run as a formula, which got an apostrophe"),

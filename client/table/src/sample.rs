@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use tidemark_client::{Client, Event, Order, Position, TopicReader, TopicReaderConfig};
-use tidemark_query::{AvroSchema, Decoder, Query, Row, Type, Value, json};
+use tidemark_client::{Client, Event, Order, Position, Record, TopicReader, TopicReaderConfig};
+use tidemark_query::{AvroSchema, Decoder, Groups, Query, RecordFilter, Row, Type, Value, json};
 
 use crate::{
     ExportConfig, ExportError, Part, Shape, TableRange,
@@ -37,14 +37,24 @@ pub fn sample<'a>(
     Box::pin(async move {
         let parts: Vec<_> = range.parts.iter().filter(|part| part.offsets() > 0).collect();
         let wanted = config.sample.div_ceil(parts.len().max(1) as u64).max(RECORDS_MIN.min(config.sample));
-        let samples = [(); 2].map(|()| Sample::new(&config.query));
-        let mut sampler = Sampler { client, config, range, decoder: config.decoder(), samples, read: 0, progress };
+        let query = config.query_of_cells();
+        let samples = [(); 2].map(|()| Sample::new(&query));
+        let mut sampler = Sampler {
+            client,
+            config,
+            range,
+            query: &query,
+            decoder: config.decoder(client),
+            samples,
+            read: 0,
+            progress,
+        };
         for &part in &parts {
             if let Some(start) = sampler.read(part, Order::Arrival, Some(wanted)).await? {
                 sampler.read(&Part { start, ..part.clone() }, Order::NewestFirst, Some(wanted)).await?;
             }
         }
-        if sampler.samples[0].records == 0 && config.wanted_keys().is_some() {
+        if sampler.samples[0].records == 0 && config.wanted_keys().is_some() && !config.query.changes_rows() {
             // The broker has left out the records with other keys.
             sampler.samples[1] = Sample::new(&config.query);
             for part in parts {
@@ -67,7 +77,7 @@ pub fn sample<'a>(
             if matching.records > 0 || known.is_some() || config.is_incremental { matching } else { others };
         let mut shape = sample.shape(known, config.is_incremental);
         if config.is_incremental {
-            sample.widen(&mut shape, &config.query);
+            sample.widen(&mut shape, &query);
         }
         Ok(shape)
     })
@@ -77,6 +87,8 @@ struct Sampler<'a> {
     client: &'a Client,
     config: &'a ExportConfig,
     range: &'a TableRange,
+    /// The query of the cells.
+    query: &'a Query,
     decoder: Option<Decoder>,
     /// The records that match, and some of the others.
     samples: [Sample; 2],
@@ -95,8 +107,7 @@ impl Sampler<'_> {
     ) -> Result<Option<Position>, ExportError> {
         let usual = scan::reading(self.config, self.range, part, order);
         let config = TopicReaderConfig { fetch_bytes: FETCH_BYTES, keys: wanted.and(usual.keys), ..usual };
-        let (mut reader, query) =
-            (TopicReader::open(self.client.clone(), &part.topic, config).await?, &*self.config.query);
+        let (mut reader, query) = (TopicReader::open(self.client.clone(), &part.topic, config).await?, self.query);
         while wanted.map_or(self.samples[1].records < OTHERS_MAX, |wanted| wanted > 0) {
             let Some(event) = reader.next().await? else { return Ok(None) };
             // The export reports what is missed.
@@ -111,8 +122,14 @@ impl Sampler<'_> {
                     return Ok(None);
                 }
             }
-            let row = Row::new(&part.topic, partition, &record);
             let is_in_time = self.range.timestamps.as_ref().is_none_or(|wanted| wanted.contains(&record.timestamp_ms));
+            if self.config.query.changes_rows() {
+                let rows = if is_in_time { rows_of(&self.config.query, part, record).await? } else { Vec::new() };
+                wanted = wanted.map(|wanted| wanted - u64::from(!rows.is_empty()));
+                rows.iter().for_each(|row| self.samples[0].add(query, &Row::new(&part.topic, partition, row), None));
+                continue;
+            }
+            let row = Row::new(&part.topic, partition, &record);
             if is_in_time && query.matches(&row) {
                 wanted = wanted.map(|wanted| wanted - u64::from(record.value.is_some()));
                 self.samples[0].add(query, &row, schema);
@@ -122,6 +139,21 @@ impl Sampler<'_> {
         }
         Ok(reader.cursor().position(part.partition).filter(|position| position.offset < part.end))
     }
+}
+
+/// Returns the rows that a decoded record would give alone.
+async fn rows_of(query: &Arc<Query>, part: &Part, record: Record) -> Result<Vec<Record>, ExportError> {
+    let (mut filter, mut groups) = (RecordFilter::new(query.clone(), None), Groups::default());
+    if !query.is_summary() {
+        return Ok(filter.rows(&part.topic, part.partition, record).await?);
+    }
+    let summarized = filter.summarize(&part.topic, part.partition, record, |reading| {
+        if groups.bytes() < FETCH_BYTES {
+            groups.add(reading);
+        }
+    });
+    summarized.await?;
+    Ok(std::iter::from_fn(|| groups.take_first(query)).collect())
 }
 
 #[derive(Default)]

@@ -35,6 +35,16 @@ fields! {
         starts: Vec<RouteOffset>,
         /// How long the controller may take.
         timeout_ms: i32,
+        /// The further clauses of the query.
+        options: Vec<RouteOption> [since 1],
+    }
+
+    /// A clause of a route's query besides `where` and `select`.
+    RouteOption {
+        /// The name of its option in `tidemark route add`, such as `window`.
+        name: String,
+        /// Its text.
+        text: String,
     }
 
     /// The next offset in a partition of the source, which is identified by its place in the list.
@@ -88,13 +98,19 @@ fields! {
         missed_offsets: i64,
         /// The committed position in each partition. The list is empty until the route has started on its broker.
         positions: Vec<RouteOffset>,
+        /// The further clauses of the query.
+        options: Vec<RouteOption> [since 1],
+        /// The records that came after their window had closed.
+        late_records: i64 [since 1],
+        /// The records that were left out, because the memory for open windows was full.
+        records_without_room: i64 [since 1],
     }
 }
 
 exchanges! {
-    30050 "AlterRoute": AlterRouteRequest => AlterRouteResponse;
-    30051 "DescribeRoutes": DescribeRoutesRequest => DescribeRoutesResponse;
+    30050 "AlterRoute" up to 1: AlterRouteRequest => AlterRouteResponse;
+    30051 "DescribeRoutes" up to 1: DescribeRoutesRequest => DescribeRoutesResponse;
 }
 
 /// Key, first and last version of each request.
-pub const VERSIONS: [(i16, i16, i16); 2] = [(AlterRouteRequest::KEY, 0, 0), (DescribeRoutesRequest::KEY, 0, 0)];
+pub const VERSIONS: [(i16, i16, i16); 2] = [(AlterRouteRequest::KEY, 0, 1), (DescribeRoutesRequest::KEY, 0, 1)];

@@ -87,6 +87,24 @@ fn is_producible(header: &BatchHeader) -> bool {
         && !header.attributes.has_delete_horizon()
 }
 
+/// Returns the size before compression for a target with this limit. Compression enlarges random data slightly.
+pub(crate) fn rebuilt_bytes_max(bytes_max: usize) -> usize {
+    (bytes_max - bytes_max / 8).min(REBUILT_BYTES)
+}
+
+/// Returns an upper bound for the size of a record in a batch.
+pub(crate) fn record_bytes<'a>(
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+    headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+) -> usize {
+    let len = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+    RECORD_OVERHEAD
+        + len(key)
+        + len(value)
+        + headers.map(|(name, value)| HEADER_OVERHEAD + name.len() + len(value)).sum::<usize>()
+}
+
 /// The key, the value and the headers of a record.
 type Content<'a> = (Option<&'a [u8]>, Option<&'a [u8]>, Vec<(&'a [u8], Option<&'a [u8]>)>);
 
@@ -103,8 +121,7 @@ pub(super) struct Output {
 
 impl Output {
     pub fn new(bytes_max: usize) -> Self {
-        // Compression enlarges random data slightly.
-        Self { bytes_max: (bytes_max - bytes_max / 8).min(REBUILT_BYTES), ..Self::default() }
+        Self { bytes_max: rebuilt_bytes_max(bytes_max), ..Self::default() }
     }
 
     /// Adds a record of the source's batch with this header, and returns about its size.
@@ -114,9 +131,7 @@ impl Output {
         (offset, timestamp_ms): (i64, i64),
         (key, value, headers): Content<'_>,
     ) -> Result<usize, Box<dyn Error>> {
-        let len = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
-        let header_bytes: usize = headers.iter().map(|(name, value)| HEADER_OVERHEAD + name.len() + len(*value)).sum();
-        let bytes = RECORD_OVERHEAD + len(key) + len(value) + header_bytes;
+        let bytes = record_bytes(key, value, headers.iter().copied());
         if self.codec != header.compression() || self.builder.size_in_bytes() + bytes > self.bytes_max {
             self.flush()?;
         }

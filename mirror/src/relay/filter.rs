@@ -17,7 +17,7 @@ const TAKEN_BYTES_MAX: usize = 8 << 20;
 /// Which records are copied, and with which values.
 #[derive(Debug, Clone, Default)]
 pub struct CopyFilter {
-    /// The condition and the columns.
+    /// The condition and the columns. Only a route takes a summary, or `UNNEST` in the columns.
     pub query: Arc<Query>,
     /// Where the schemas of Avro records are. A topic is read at the source.
     pub schemas: Option<SchemaLocation>,
@@ -25,9 +25,12 @@ pub struct CopyFilter {
 
 impl CopyFilter {
     /// `source` reads the schemas. A `*` in the name of their topic stands for the topic of the record.
-    pub(super) fn open(&self, source: &Client) -> RecordFilter {
+    pub(crate) fn open(&self, source: &Client) -> RecordFilter {
         let schemas = self.schemas.as_ref().and_then(|schemas| schemas.open(source, "*").ok());
-        RecordFilter::for_copying(self.query.clone(), schemas.map(|schemas| Decoder::new(schemas).following()))
+        RecordFilter::for_copying(
+            self.query.clone(),
+            Decoder::for_query(&self.query, source, schemas).map(Decoder::following),
+        )
     }
 }
 

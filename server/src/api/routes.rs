@@ -27,6 +27,10 @@ pub struct RouteReport {
     pub note: Option<String>,
     /// The offsets that the source deleted before they were read.
     pub missed_offsets: i64,
+    /// The records that came after their window had closed.
+    pub late_records: u64,
+    /// The records that were left out, because the memory for open windows was full.
+    pub records_without_room: u64,
 }
 
 /// Returns the current report of a route.
@@ -63,15 +67,27 @@ impl HealthSource for RouteHealth<'_> {
 
     fn losses(&self) -> Vec<Loss> {
         let image = self.0.controller.image();
-        let losing = image.routes().iter().filter_map(|(name, route)| {
-            let missed = Some(self.0.report_of_route(&image, route).1.missed_offsets).filter(|missed| *missed > 0)?;
-            let message = format!(
-                "the route {name} has missed {missed} offsets, which {} deleted before they were read",
-                route.source.0
-            );
-            Some(Loss::counted(format!("route/{}", route.state.1), missed, message))
-        });
-        losing.collect()
+        let mut losses = Vec::new();
+        for (name, route) in image.routes() {
+            let (report, source, id) = (self.0.report_of_route(&image, route).1, &route.source.0, route.state.1);
+            if let missed @ 1.. = report.missed_offsets {
+                let message = format!(
+                    "the route {name} has missed {missed} offsets, which {source} deleted before they were read"
+                );
+                losses.push(Loss::counted(format!("route/{id}"), missed, message));
+            }
+            // One wrong clock causes such records all the time, so only each tenfold of them is news.
+            if let Some(digits) = (report.late_records + report.records_without_room).checked_ilog10() {
+                let count = 10_i64.saturating_pow(digits);
+                let cause =
+                    if report.records_without_room > 0 { "found no room in its memory" } else { "came too late" };
+                let message = format!(
+                    "the summaries of the route {name} lack at least {count} of the records in {source}, which {cause}"
+                );
+                losses.push(Loss::counted(format!("summary/{id}"), count, message));
+            }
+        }
+        losses
     }
 }
 

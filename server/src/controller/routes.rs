@@ -16,6 +16,8 @@ use crate::metadata::{Image, MetadataRecord, MirrorState, ROUTE_STATE_PREFIX, Ro
 const ROUTES_MAX: usize = 256;
 const NAME_BYTES_MAX: usize = 100;
 const TEXT_BYTES_MAX: usize = 4096;
+/// The size of all further clauses together, among which is a `.proto` file.
+const OPTIONS_BYTES_MAX: usize = 32_000;
 
 impl Controller {
     /// Adds a route. The controller fills in the ids of its topics and its state topic.
@@ -27,7 +29,10 @@ impl Controller {
         let image = self.image.load();
         check(&image, name, &route)?;
         // The topics are looked up last, because a client creates a missing target and asks again.
-        features::check_level(&image, &[MetadataRecord::Route { name: name.to_owned(), route: None }])?;
+        features::check_level(
+            &image,
+            &[MetadataRecord::Route { name: name.to_owned(), route: Some(Arc::new(route.clone())) }],
+        )?;
         let topic = |name: &str| image.topic(name).ok_or_else(|| ControllerError::NoSuchTopic(name.to_owned()));
         route.topic_with_schemas().into_iter().try_for_each(|name| topic(name).map(drop))?;
         let (source, target) = (topic(&route.source.0)?, topic(&route.target.0)?);
@@ -77,6 +82,8 @@ fn check(image: &Image, name: &str, route: &Route) -> Result<(), ControllerError
         "A route with this name exists. To change it, remove it and add it again.".to_owned()
     } else if [&route.condition, &route.columns].into_iter().flatten().any(|text| text.len() > TEXT_BYTES_MAX) {
         format!("The condition and the columns have at most {TEXT_BYTES_MAX} bytes each.")
+    } else if route.options.iter().map(|(name, text)| 4 + name.len() + text.len()).sum::<usize>() > OPTIONS_BYTES_MAX {
+        format!("The options of a route have at most {OPTIONS_BYTES_MAX} bytes together.")
     } else if is_reserved(source) || is_reserved(target) {
         "A route cannot read or write a topic whose name begins with two underscores.".to_owned()
     } else if let Some(back) = path(image, target, source) {

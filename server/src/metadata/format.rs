@@ -43,8 +43,14 @@ pub enum Format {
 }
 
 /// The kinds, their versions, and the first level.
-static METADATA_RECORDS: &[(RangeInclusive<u8>, RangeInclusive<u8>, i16)] =
-    &[(1..=23, 0..=0, 0), (2..=2, 1..=2, 0), (4..=4, 1..=1, 0), (24..=28, 0..=0, 1), (29..=32, 0..=0, 2)];
+static METADATA_RECORDS: &[(RangeInclusive<u8>, RangeInclusive<u8>, i16)] = &[
+    (1..=23, 0..=0, 0),
+    (2..=2, 1..=2, 0),
+    (4..=4, 1..=1, 0),
+    (24..=28, 0..=0, 1),
+    (25..=25, 1..=1, 2),
+    (29..=32, 0..=0, 2),
+];
 
 /// The family, its numbers, and the first level.
 static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[

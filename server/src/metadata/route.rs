@@ -34,6 +34,8 @@ pub struct Route {
     pub address: String,
     /// Whether the creator had a SCRAM credential. The route then ends with it.
     pub has_password: bool,
+    /// The further clauses of the query by their names.
+    pub options: Vec<(String, String)>,
 }
 
 impl Route {
@@ -53,15 +55,20 @@ impl Route {
         out.text(&self.principal);
         out.text(&self.address);
         out.flag(self.has_password);
+        if !self.options.is_empty() {
+            out.list(&self.options, |out, (name, text)| [name, text].into_iter().for_each(|text| out.text(text)));
+        }
     }
 
-    pub(super) fn read(body: &mut FieldReader) -> Option<Self> {
+    pub(super) fn read(body: &mut FieldReader, version: u8) -> Option<Self> {
         let mut topic = || Some((body.text()?, body.uuid()?));
         let (source, target, state) = (topic()?, topic()?, topic()?);
         let (condition, columns, schemas_topic) = (body.optional_text()?, body.optional_text()?, body.optional_text()?);
         let starts = body.list(size_of::<i64>(), FieldReader::long)?;
         let (principal, address, has_password) = (body.text()?, body.text()?, body.flag()?);
+        let options = if version == 0 { Vec::new() } else { body.list(4, |body| Some((body.text()?, body.text()?)))? };
         Some(Self {
+            options,
             source,
             target,
             state,

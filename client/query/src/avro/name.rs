@@ -16,12 +16,21 @@ impl Side {
     }
 
     /// Returns the subject under which serializers register the schemas of a topic.
-    pub(super) fn subject(self, topic: &str) -> String {
+    pub(crate) fn subject(self, topic: &str) -> String {
         format!("{topic}-{}", if self == Self::Key { "key" } else { "value" })
     }
 
+    /// Returns what follows the name of the schema, if that is in a header. Protobuf names its message there.
+    pub fn rest_of_header(self, record: &Record) -> Option<&[u8]> {
+        match record.headers.iter().rfind(|header| header.name == self.header())?.value.as_deref()? {
+            [0, rest @ ..] => rest.get(4..),
+            [1, rest @ ..] => rest.get(16..),
+            _ => None,
+        }
+    }
+
     /// Returns the name of the schema and the data, if this side looks like Avro.
-    pub(super) fn split(self, record: &Record) -> Option<(Wanted, &[u8])> {
+    pub(crate) fn split(self, record: &Record) -> Option<(Wanted, &[u8])> {
         let bytes = if self == Self::Key { &record.key } else { &record.value }.as_deref()?;
         let header = record.headers.iter().rfind(|header| header.name == self.header());
         let id = |bytes: &[u8; 4]| Wanted::Id(u32::from_be_bytes(*bytes).into());
@@ -36,7 +45,7 @@ impl Side {
 
 /// A way to name a schema.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) enum Wanted {
+pub(crate) enum Wanted {
     /// Each of Confluent's contexts gives out its own ids.
     Id(u64),
     Guid(u128),

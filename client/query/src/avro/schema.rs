@@ -10,17 +10,27 @@ use crate::Type;
 const DEPTH_MAX: usize = 8;
 const FIELDS_MAX: usize = 1000;
 
-/// A schema from a registry.
+/// A schema from a registry, or the types of a payload in another format than Avro.
 #[derive(Debug)]
 pub struct AvroSchema {
     /// `None` for a JSON Schema, whose data is JSON already.
     root: Option<usize>,
     nodes: Vec<Node>,
+    /// The messages of a Protobuf schema, among which each record chooses.
+    pub(crate) proto_file: Option<prost_reflect::FileDescriptor>,
+    /// The fields of one such message.
+    pub(crate) stated: Vec<(Vec<String>, Type)>,
 }
 
 impl AvroSchema {
-    pub(super) fn of_json() -> Self {
-        Self { root: None, nodes: Vec::new() }
+    pub(crate) fn of_json() -> Self {
+        Self { root: None, nodes: Vec::new(), proto_file: None, stated: Vec::new() }
+    }
+
+    /// `read` returns an import. The error is as for [`Self::parse`].
+    pub(super) fn of_protobuf(text: &str, read: &mut dyn FnMut(&str) -> Option<String>) -> Result<Self, String> {
+        let file = crate::payload::compile(text, read).map_err(|cause| format!("is not valid Protobuf: {cause}"))?;
+        Ok(Self { proto_file: Some(file), ..Self::of_json() })
     }
 
     /// Parses a schema. The `references` define further names.
@@ -30,7 +40,11 @@ impl AvroSchema {
     pub fn parse(text: &str, references: &[&str]) -> Result<Self, String> {
         let (mut parser, invalid) = (Parser::default(), |cause: String| format!("is not valid Avro: {cause:.200}"));
         references.iter().rev().try_for_each(|text| parser.add(text).map(drop)).map_err(invalid)?;
-        Ok(Self { root: Some(parser.add(text).map_err(invalid)?), nodes: parser.finish().map_err(invalid)? })
+        Ok(Self {
+            root: Some(parser.add(text).map_err(invalid)?),
+            nodes: parser.finish().map_err(invalid)?,
+            ..Self::of_json()
+        })
     }
 
     /// Converts a datum.
@@ -44,7 +58,7 @@ impl AvroSchema {
     /// Returns the path and the type of each field that is not a record, in their order. [`Type::Any`] stands for an array
     /// or a map, and [`Type::Number`] for a type that only the data can tell.
     pub fn fields(&self) -> Vec<(Vec<String>, Type)> {
-        let mut fields = Vec::new();
+        let mut fields = self.stated.clone();
         self.root.iter().for_each(|root| self.collect(*root, &mut Vec::new(), &mut fields));
         fields
     }

@@ -25,7 +25,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Why data cannot be decoded.
 #[derive(Debug, Clone)]
-pub(super) enum Undecoded {
+pub(crate) enum Undecoded {
     /// Its schema is not known, but may be later.
     Pending(String),
     Final(String),
@@ -35,7 +35,7 @@ type Found = Result<Arc<AvroSchema>, Undecoded>;
 
 /// The schemas of a registry or of its topic.
 #[derive(Debug)]
-pub(super) struct Schemas {
+pub(crate) struct Schemas {
     /// Only one task looks up at a time.
     origin: tokio::sync::Mutex<Origin>,
     subjects: Mutex<HashMap<String, Subject>>,
@@ -59,7 +59,7 @@ impl Schemas {
         Self { origin: origin.into(), subjects: Mutex::default(), has_given_up: Mutex::default() }
     }
 
-    pub(super) async fn get(&self, subject: &str, id: Wanted, patience: Duration) -> Result<Found, SchemaError> {
+    pub(crate) async fn get(&self, subject: &str, id: Wanted, patience: Duration) -> Result<Found, SchemaError> {
         match self.cached(subject, &id) {
             Some(found) => Ok(found),
             None => self.look_up(subject, id, patience).await,
@@ -121,9 +121,11 @@ async fn load(origin: &mut Origin, subject: &str, id: &Wanted) -> Result<Found, 
     match &entries[..] {
         [] => return pending(format!("{origin} has no schema with the id {id}")),
         [root] => match root["schemaType"].as_str() {
-            None | Some("AVRO") => {}
+            None | Some("AVRO" | "PROTOBUF") => {}
             Some("JSON") => return Ok(Ok(Arc::new(AvroSchema::of_json()))),
-            Some(other) => return Ok(Err(unusable(format!("is {other:.20}, and only Avro and JSON can be decoded")))),
+            Some(other) => {
+                return Ok(Err(unusable(format!("is {other:.20}, and only Avro, Protobuf and JSON can be decoded"))));
+            }
         },
         [one, other, ..] => {
             let [one, other] = [one, other].map(context_of);
@@ -150,5 +152,15 @@ async fn load(origin: &mut Origin, subject: &str, id: &Wanted) -> Result<Found, 
         }
     }
     let texts: Vec<&str> = entries.iter().map(|entry| entry["schema"].as_str().unwrap_or_default()).collect();
+    if entries[0]["schemaType"] == "PROTOBUF" {
+        let mut read = |name: &str| {
+            let wanted = entries.iter().find_map(|entry| {
+                let reference = entry["references"].as_array()?.iter().find(|reference| reference["name"] == name)?;
+                Wanted::version_of(reference, context_of(entry))
+            })?;
+            Some(texts[1 + seen.iter().position(|known| *known == wanted)?].to_owned())
+        };
+        return Ok(AvroSchema::of_protobuf(texts[0], &mut read).map(Arc::new).map_err(unusable));
+    }
     Ok(AvroSchema::parse(texts[0], &texts[1..]).map(Arc::new).map_err(unusable))
 }

@@ -75,7 +75,7 @@ impl SchemaSource {
         Ok(Self(Arc::new(Kind::Topic(client, name.to_owned(), pattern.to_owned(), Mutex::default()))))
     }
 
-    pub(super) fn for_topic(&self, topic: &str) -> Arc<Schemas> {
+    pub(crate) fn for_topic(&self, topic: &str) -> Arc<Schemas> {
         let (client, name, pattern, last) = match &*self.0 {
             Kind::Registry(schemas) => return schemas.clone(),
             Kind::Topic(client, name, pattern, last) => (client, name, pattern, last),

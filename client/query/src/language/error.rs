@@ -16,9 +16,9 @@ pub(super) fn mistake<T>(at: &Range<usize>, message: impl Into<String>) -> Resul
 /// A mistake in a query. It is displayed as three lines, of which the last points at the mistake.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueryError {
-    /// `where` or `select`.
+    /// One of [`Clauses::NAMES`](crate::Clauses::NAMES).
     pub clause: &'static str,
-    /// The number of the first wrong character, from 1.
+    /// The number of the first wrong character, from 1. It is 0 if the mistake concerns the whole clause.
     pub position: usize,
     /// What is wrong, and how to write it.
     pub message: String,
@@ -36,14 +36,24 @@ impl QueryError {
         Self { clause, position: start + 1, message, excerpt: [shown, " ".repeat(start - first) + &"^".repeat(width)] }
     }
 
+    pub(crate) fn whole(clause: &'static str, text: &str, message: String) -> Self {
+        Self { position: 0, ..Self::new(clause, text, Mistake(0..text.len(), message)) }
+    }
+
     /// Returns the place and the message on one line.
     pub fn summary(&self) -> String {
+        if self.position == 0 {
+            return format!("{}: {}", self.clause, self.message);
+        }
         format!("{}, character {}: {}", self.clause, self.position, self.message)
     }
 }
 
 impl fmt::Display for QueryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.position == 0 {
+            return f.write_str(&self.summary());
+        }
         write!(f, "{}\n  {}\n  {}", self.summary(), self.excerpt[0], self.excerpt[1])
     }
 }

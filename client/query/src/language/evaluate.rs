@@ -15,6 +15,8 @@ impl Expression {
             Operator::Literal(value) => value.clone(),
             Operator::Field(field) => row.field(*field),
             Operator::Path(field, steps, number) => row.path(*field, steps, *number),
+            Operator::Element(array, steps, number) => row.element(*array, steps, *number),
+            Operator::Result(number) => row.results.get(*number).cloned().unwrap_or(Value::Null),
             Operator::And => truth(all(self.operands.iter().map(|operand| operand.test(row)))),
             Operator::Or => truth(any(self.operands.iter().map(|operand| operand.test(row)))),
             Operator::Not => truth(self.operands[0].test(row).map(|truth| !truth)),
@@ -22,7 +24,20 @@ impl Expression {
                 Value::Boolean(operand(0) == Value::Null)
             }
             // The value that a tombstone deletes may have had the field.
-            Operator::IsNull | Operator::Coalesce if self.uses_value && row.has_unknown_value => Value::Null,
+            Operator::IsNull | Operator::Coalesce | Operator::Case | Operator::CaseOf
+                if self.uses_value && row.has_unknown_value =>
+            {
+                Value::Null
+            }
+            Operator::Case | Operator::CaseOf => {
+                let (subject, last) =
+                    (matches!(self.operator, Operator::CaseOf).then(|| operand(0)), self.operands.len() - 1);
+                let holds = |index: &usize| match &subject {
+                    Some(subject) => compare(row, subject, &operand(*index)) == Some(Ordering::Equal),
+                    None => self.operands[*index].test(row) == Some(true),
+                };
+                operand((usize::from(subject.is_some())..last).step_by(2).find(holds).map_or(last, |index| index + 1))
+            }
             Operator::IsNull => Value::Boolean(operand(0) == Value::Null),
             Operator::Coalesce => {
                 (0..self.operands.len()).map(operand).find(|value| *value != Value::Null).unwrap_or(Value::Null)

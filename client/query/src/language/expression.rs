@@ -5,7 +5,7 @@ use std::{cmp::Ordering, ops::Range};
 use regex::Regex;
 
 use super::error::{Mistake, mistake};
-use crate::{Value, time};
+use crate::{Value, summary::Function, time};
 
 /// The deepest nesting of parentheses and operators. A chain of `AND` or `OR`, and the list of `IN`, count as one level.
 pub const NESTING_MAX: usize = 64;
@@ -89,6 +89,16 @@ pub(super) enum Operator {
     Field(Field),
     /// A place within a field, and its number among the paths of the query.
     Path(Field, Vec<Step>, usize),
+    /// A place within the current element of the array with the first number.
+    Element(usize, Vec<Step>, usize),
+    /// A function of many records. `grouping` replaces it by its `Result`.
+    Aggregate(Function),
+    /// One of the results of a summary's row.
+    Result(usize),
+    /// Each condition precedes its value, and the value of `ELSE` is last.
+    Case,
+    /// The same with a first operand, which is compared with each `WHEN`.
+    CaseOf,
     Arithmetic(Arithmetic),
     Compare(fn(Ordering) -> bool),
     And,
@@ -130,9 +140,20 @@ impl Expression {
             return Err(too_deep(&at));
         }
         let result = check(&operator, &mut operands)?;
-        let uses_value = matches!(operator, Operator::Field(Field::Value) | Operator::Path(Field::Value, ..))
-            || operands.iter().any(|operand| operand.uses_value);
+        let uses_value = matches!(
+            operator,
+            Operator::Field(Field::Value) | Operator::Path(Field::Value, ..) | Operator::Element(..)
+        ) || operands.iter().any(|operand| operand.uses_value);
         Ok(Self { operator, operands, result, at, uses_value, height })
+    }
+
+    /// Creates an expression that has no text.
+    pub(super) fn leaf(operator: Operator, result: Type) -> Self {
+        Self { operator, operands: Vec::new(), result, at: 0..0, uses_value: false, height: 0 }
+    }
+
+    pub(crate) fn is_literal(&self) -> bool {
+        matches!(self.operator, Operator::Literal(_))
     }
 
     pub(crate) fn uses_key_or_headers(&self) -> bool {
@@ -183,6 +204,31 @@ pub(super) fn too_deep(at: &Range<usize>) -> Mistake {
     Mistake(at.clone(), format!("the expression is nested more than {NESTING_MAX} levels deep"))
 }
 
+/// Checks that the operands can have the same type, and returns it if all that are not NULL do.
+fn common<'a>(operands: impl IntoIterator<Item = &'a mut Expression>) -> Result<Type, Mistake> {
+    let mut operands: Vec<_> = operands.into_iter().collect();
+    if operands.iter().any(|operand| operand.result == Type::Time) {
+        operands.iter_mut().try_for_each(|operand| operand.read_as_time())?;
+    }
+    let known = operands.iter().map(|operand| operand.result).find(|result| *result != Type::Any).unwrap_or(Type::Any);
+    operands.iter().try_for_each(|operand| operand.require(known))?;
+    operands.retain(|operand| !matches!(operand.operator, Operator::Literal(Value::Null)));
+    Ok(if operands.iter().all(|operand| operand.result == known) { known } else { Type::Any })
+}
+
+fn check_case(has_subject: bool, operands: &mut [Expression]) -> Result<Type, Mistake> {
+    let (first, last, mut tests, mut values) = (usize::from(has_subject), operands.len() - 1, Vec::new(), Vec::new());
+    for (index, operand) in operands.iter_mut().enumerate() {
+        let is_test = index == 0 || index < last && index % 2 == first;
+        if is_test { &mut tests } else { &mut values }.push(operand);
+    }
+    match has_subject {
+        true => common(tests).map(drop)?,
+        false => tests.iter().try_for_each(|test| test.require(Type::Boolean))?,
+    }
+    common(values)
+}
+
 /// Checks the operands, and returns the type of the result.
 fn check(operator: &Operator, operands: &mut [Expression]) -> Result<Type, Mistake> {
     let all = |operands: &[Expression], wanted| operands.iter().try_for_each(|operand| operand.require(wanted));
@@ -194,7 +240,17 @@ fn check(operator: &Operator, operands: &mut [Expression]) -> Result<Type, Mista
         | Operator::Field(Field::Topic | Field::Key)
         | Operator::Path(Field::Headers, ..) => Type::Text,
         Operator::Field(Field::Timestamp) => Type::Time,
-        Operator::Literal(_) | Operator::Field(_) | Operator::Path(..) => Type::Any,
+        Operator::Literal(_)
+        | Operator::Field(_)
+        | Operator::Path(..)
+        | Operator::Element(..)
+        | Operator::Result(_) => Type::Any,
+        Operator::Aggregate(Function::Count) => Type::Integer,
+        Operator::Aggregate(Function::Sum) if operands[0].result == Type::Integer => Type::Integer,
+        Operator::Aggregate(Function::Sum) => all(operands, Type::Number).map(|()| Type::Number)?,
+        Operator::Aggregate(Function::Avg) => all(operands, Type::Number).map(|()| Type::Double)?,
+        Operator::Aggregate(_) => operands[0].result,
+        Operator::Case | Operator::CaseOf => check_case(matches!(operator, Operator::CaseOf), operands)?,
         Operator::Cast(to) => *to,
         Operator::ToTimestamp => match operands.get(1).map(|spelling| (&spelling.operator, &spelling.at)) {
             Some((Operator::Literal(Value::Text(text)), _))
@@ -214,19 +270,8 @@ fn check(operator: &Operator, operands: &mut [Expression]) -> Result<Type, Mista
         Operator::Like(..) => all(operands, Type::Text).map(|()| Type::Boolean)?,
         Operator::Lower | Operator::Upper => all(operands, Type::Text).map(|()| Type::Text)?,
         Operator::Abs | Operator::Round | Operator::Floor => all(operands, Type::Number).map(|()| Type::Number)?,
-        Operator::Compare(_) | Operator::In | Operator::Between | Operator::Coalesce => {
-            if operands.iter().any(|operand| operand.result == Type::Time) {
-                operands.iter_mut().try_for_each(Expression::read_as_time)?;
-            }
-            let known = operands.iter().map(|operand| operand.result).find(|result| *result != Type::Any);
-            let known = known.unwrap_or(Type::Any);
-            all(operands, known)?;
-            match operator {
-                Operator::Coalesce if operands.iter().all(|operand| operand.result == known) => known,
-                Operator::Coalesce => Type::Any,
-                _ => Type::Boolean,
-            }
-        }
+        Operator::Compare(_) | Operator::In | Operator::Between => common(operands).map(|_| Type::Boolean)?,
+        Operator::Coalesce => common(operands)?,
         Operator::Arithmetic(operator) => {
             all(operands, Type::Number)?;
             match [operands[0].result, operands[1].result] {

@@ -1,9 +1,10 @@
 //! The language of `where` and `select`: `lexer` and `parser` turn text into an `expression`, which checks the types of its
-//! operands, and `evaluate` computes it for a record.
+//! operands, and `evaluate` computes it for a record. `grouping` prepares the columns of a summary.
 
 mod error;
 mod evaluate;
 mod expression;
+mod grouping;
 mod keys;
 mod lexer;
 mod parser;
@@ -13,5 +14,6 @@ mod tests;
 pub use error::QueryError;
 pub(crate) use expression::{Arithmetic, Expression, Field, Step};
 pub use expression::{NESTING_MAX, Type};
-pub(crate) use parser::Parser;
+pub(crate) use grouping::Grouping;
 pub use parser::{COLUMNS_MAX, TEXT_BYTES_MAX};
+pub(crate) use parser::{Names, Parser};

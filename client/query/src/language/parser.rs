@@ -7,6 +7,8 @@
 //! predicate  sum [comparison sum | IS [NOT] NULL | [NOT] (IN list | BETWEEN sum AND sum | LIKE text [ESCAPE text])]
 //! ```
 
+mod calls;
+
 use std::{cmp::Ordering, ops::Range};
 
 use regex::RegexBuilder;
@@ -35,47 +37,64 @@ const FIELDS: [(&str, Field); 7] = [
     ("value", Field::Value),
     ("headers", Field::Headers),
 ];
-const TYPES: [(&[&str], Type); 5] = [
-    (&["BIGINT", "INTEGER", "INT"], Type::Integer),
-    (&["DOUBLE", "FLOAT", "REAL"], Type::Double),
-    (&["TEXT", "VARCHAR", "STRING"], Type::Text),
-    (&["BOOLEAN", "BOOL"], Type::Boolean),
-    (&["TIMESTAMP"], Type::Time),
-];
 
 type Parsed<T = Expression> = Result<T, Mistake>;
+
+/// What the clauses of a query refer to.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Names {
+    /// The text of each path.
+    pub paths: Vec<String>,
+    /// The path of each array in `UNNEST`.
+    pub arrays: Vec<(Field, Vec<Step>, usize)>,
+    pub has_aggregate: bool,
+}
 
 pub(crate) struct Parser<'a> {
     text: &'a str,
     tokens: Vec<(Token<'a>, Range<usize>)>,
     next: usize,
     depth: usize,
-    /// The text of each path of the query.
-    paths: &'a mut Vec<String>,
+    names: &'a mut Names,
+    allows_aggregate: bool,
 }
 
 impl<'a> Parser<'a> {
-    pub(crate) fn condition(text: &'a str, paths: &'a mut Vec<String>) -> Result<Expression, QueryError> {
+    pub(crate) fn condition(text: &'a str, names: &'a mut Names) -> Result<Expression, QueryError> {
         let parse = |mut parser: Self| {
             let condition = parser.or()?;
             parser.end("an operator, such as AND, is needed here")?;
             condition.require(Type::Boolean).map(|()| condition)
         };
-        Self::new(text, paths).and_then(parse).map_err(|mistake| QueryError::new("where", text, mistake))
+        Self::new(text, names).and_then(parse).map_err(|mistake| QueryError::new("where", text, mistake))
     }
 
-    pub(crate) fn columns(text: &'a str, paths: &'a mut Vec<String>) -> Result<Vec<Selected>, QueryError> {
+    pub(crate) fn time(text: &'a str, names: &'a mut Names) -> Result<Expression, QueryError> {
         let parse = |mut parser: Self| {
+            let time = parser.or()?;
+            parser.end("an operator is needed here")?;
+            if time.result == Type::Time { Ok(time) } else { parser.build(0, Operator::Cast(Type::Time), vec![time]) }
+        };
+        Self::new(text, names).and_then(parse).map_err(|mistake| QueryError::new("time", text, mistake))
+    }
+
+    pub(crate) fn columns(
+        clause: &'static str,
+        text: &'a str,
+        names: &'a mut Names,
+    ) -> Result<Vec<Selected>, QueryError> {
+        let parse = |mut parser: Self| {
+            parser.allows_aggregate = clause == "select";
             let mut columns = Vec::new();
             while columns.is_empty() || parser.take(",") {
                 columns.push(parser.column(&columns)?);
             }
             parser.end("a comma, an operator or AS is needed here").map(|()| columns)
         };
-        Self::new(text, paths).and_then(parse).map_err(|mistake| QueryError::new("select", text, mistake))
+        Self::new(text, names).and_then(parse).map_err(|mistake| QueryError::new(clause, text, mistake))
     }
 
-    fn new(text: &'a str, paths: &'a mut Vec<String>) -> Parsed<Self> {
+    fn new(text: &'a str, names: &'a mut Names) -> Parsed<Self> {
         if text.len() > TEXT_BYTES_MAX {
             let at = TEXT_BYTES_MAX..text.len();
             return mistake(
@@ -83,7 +102,7 @@ impl<'a> Parser<'a> {
                 format!("the text has {} bytes, and at most {TEXT_BYTES_MAX} are allowed", text.len()),
             );
         }
-        Ok(Self { text, tokens: tokens(text)?, next: 0, depth: 0, paths })
+        Ok(Self { text, tokens: tokens(text)?, next: 0, depth: 0, names, allows_aggregate: false })
     }
 
     fn column(&mut self, earlier: &[Selected]) -> Parsed<Selected> {
@@ -99,6 +118,11 @@ impl<'a> Parser<'a> {
                     _ if self.take("AS") => self.name("the name of the column is needed here")?,
                     Operator::Field(field) => name_of(*field).to_owned(),
                     Operator::Path(field, steps, _) => column_name(*field, steps),
+                    Operator::Element(array, steps, _) if steps.is_empty() => {
+                        let (field, steps, _) = &self.names.arrays[*array];
+                        column_name(*field, steps)
+                    }
+                    Operator::Element(_, steps, _) => column_name(Field::Value, steps),
                     _ => self.text[self.since(start)].to_owned(),
                 };
                 Selected { name, expression: Some(expression) }
@@ -255,6 +279,7 @@ impl<'a> Parser<'a> {
                 return self.require(")").map(|()| inner);
             }
             Token::Text(text) => Value::Text(text.into()),
+            _ if self.is_next("CASE") => return self.case(),
             _ if self.is_next("NULL") => Value::Null,
             _ if self.is_next("TRUE") || self.is_next("FALSE") => Value::Boolean(self.is_next("TRUE")),
             Token::Word(name) if self.tokens[self.next + 1].0 == Token::Symbol("(") => return self.call(name),
@@ -264,43 +289,6 @@ impl<'a> Parser<'a> {
         };
         self.next += 1;
         self.build(start, Operator::Literal(literal), Vec::new())
-    }
-
-    fn call(&mut self, name: &str) -> Parsed {
-        let at = self.here();
-        self.next += 1;
-        let (operator, count_max) = match name.to_ascii_uppercase().as_str() {
-            "CAST" => return self.cast(at.start),
-            "COALESCE" => (Operator::Coalesce, usize::MAX),
-            "LOWER" => (Operator::Lower, 1),
-            "UPPER" => (Operator::Upper, 1),
-            "ABS" => (Operator::Abs, 1),
-            "FLOOR" => (Operator::Floor, 1),
-            "ROUND" => (Operator::Round, 2),
-            "TO_TIMESTAMP" => (Operator::ToTimestamp, 2),
-            _ => {
-                return mistake(
-                    &at,
-                    "the functions are CAST, COALESCE, LOWER, UPPER, ABS, FLOOR, ROUND and TO_TIMESTAMP",
-                );
-            }
-        };
-        let operands = self.list()?;
-        match operands.get(count_max) {
-            Some(surplus) => mistake(&surplus.at, format!("{name} has too many arguments")),
-            None => self.build(at.start, operator, operands),
-        }
-    }
-
-    fn cast(&mut self, start: usize) -> Parsed {
-        self.require("(")?;
-        let operand = self.or()?;
-        self.require("AS")?;
-        let Some((_, to)) = TYPES.into_iter().find(|(names, _)| names.iter().any(|name| self.take(name))) else {
-            return self.expected("the types are BIGINT, DOUBLE, TEXT, BOOLEAN and TIMESTAMP");
-        };
-        self.require(")")?;
-        self.build(start, Operator::Cast(to), vec![operand])
     }
 
     fn list(&mut self) -> Parsed<Vec<Expression>> {
@@ -318,6 +306,16 @@ impl<'a> Parser<'a> {
             return self.expected(self.unknown(name));
         };
         self.next += 1;
+        let steps = self.steps(start, field)?;
+        let operator = if steps.is_empty() {
+            Operator::Field(field)
+        } else {
+            Operator::Path(field, steps, self.path_number(start))
+        };
+        self.build(start, operator, Vec::new())
+    }
+
+    fn steps(&mut self, start: usize, field: Field) -> Parsed<Vec<Step>> {
         let mut steps = Vec::new();
         while let Some(step) = self.step()? {
             let may_step = match field {
@@ -331,15 +329,16 @@ impl<'a> Parser<'a> {
             }
             steps.push(step);
         }
-        if steps.is_empty() {
-            return self.build(start, Operator::Field(field), Vec::new());
-        }
-        let text = &self.text[self.since(start)];
-        let number = self.paths.iter().position(|path| path == text).unwrap_or_else(|| {
-            self.paths.push(text.to_owned());
-            self.paths.len() - 1
-        });
-        self.build(start, Operator::Path(field, steps, number), Vec::new())
+        Ok(steps)
+    }
+
+    /// Returns the number of the path that has just been read.
+    fn path_number(&mut self, start: usize) -> usize {
+        let (text, paths) = (&self.text[self.since(start)], &mut self.names.paths);
+        paths.iter().position(|path| path == text).unwrap_or_else(|| {
+            paths.push(text.to_owned());
+            paths.len() - 1
+        })
     }
 
     fn step(&mut self) -> Parsed<Option<Step>> {
@@ -364,6 +363,8 @@ impl<'a> Parser<'a> {
         let (before, written) = (&self.text[..self.here().start], &self.text[self.here()]);
         if before.strip_suffix('-').is_some_and(|before| before.ends_with(char::is_alphanumeric)) {
             return r#"a name with a hyphen needs double quotes, as in headers."content-type""#.to_owned();
+        } else if name.eq_ignore_ascii_case(super::grouping::WINDOW_START) {
+            return "a summary with a window has this column by itself; leave it out".to_owned();
         }
         let names = FIELDS.map(|(name, _)| name).join(", ");
         let as_text = name.replace('\'', "''");

@@ -64,6 +64,8 @@ pub(super) struct Lane {
     pub must_check: bool,
     /// The batch reader must move to the position of the scan.
     pub must_seek: bool,
+    /// The time by which the caller wants the lane to be merged.
+    pub merge_time: Option<i64>,
 }
 
 impl Lane {
@@ -81,11 +83,14 @@ impl Lane {
             was_evicted: false,
             must_check: false,
             must_seek: true,
+            merge_time: None,
         }
     }
 
     pub fn state(&self) -> State {
-        let rank = |timestamp_ms: i64| if self.backward.is_some() { !timestamp_ms } else { timestamp_ms };
+        let rank = |timestamp_ms: i64| {
+            if self.backward.is_some() { !timestamp_ms } else { self.merge_time.unwrap_or(timestamp_ms) }
+        };
         match (self.items.front().map(|item| &item.event), self.head) {
             (Some(Event::Record(_, record)), _) => State::Ranked(rank(record.timestamp_ms).max(i64::MIN + 1)),
             (Some(Event::Missed(_)), _) => State::Ranked(i64::MIN),

@@ -172,6 +172,13 @@ impl TopicReader {
         self.change(at, Lane::take)
     }
 
+    /// Makes [`Order::OldestFirst`] merge a partition by this time, instead of that of its next record.
+    pub fn set_merge_time(&mut self, partition: i32, timestamp_ms: i64) {
+        if let Some(at) = self.merge.index_of(partition) {
+            self.change(at, |lane| lane.merge_time = Some(timestamp_ms));
+        }
+    }
+
     /// Returns the lane that decides what comes next.
     pub(super) fn first(&self) -> Option<(State, usize)> {
         let arrived = if self.config.order == Order::Arrival { self.merge.ranked().next() } else { None };

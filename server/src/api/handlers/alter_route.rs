@@ -35,7 +35,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterRouteReques
 }
 
 async fn add(context: &RequestContext, request: AlterRouteRequest) -> Result<(), ResourceError> {
-    let AlterRouteRequest { name, source, target, condition, columns, schemas_topic, starts, .. } = request;
+    let AlterRouteRequest { name, source, target, condition, columns, schemas_topic, starts, options, .. } = request;
     let (controller, connection) = (&context.broker.controller, &context.connection);
     let description = format!("{name}: {source} -> {target}");
     let route = Route {
@@ -48,6 +48,7 @@ async fn add(context: &RequestContext, request: AlterRouteRequest) -> Result<(),
         principal: connection.principal.as_str().to_owned(),
         address: connection.peer.to_string(),
         has_password: controller.image().user_entries().contains_key(connection.principal.name()),
+        options: options.into_iter().map(|option| (option.name, option.text)).collect(),
         ..Route::default()
     };
     for (operation, topic) in permissions_of(&route) {

@@ -1,7 +1,7 @@
 //! DescribeRoutes, an API of Tidemark's own: lists the routes in this broker's metadata.
 
 use tidemark_wire::{
-    route::{DescribeRoutesRequest, DescribeRoutesResponse, DescribedRoute, RouteOffset},
+    route::{DescribeRoutesRequest, DescribeRoutesResponse, DescribedRoute, RouteOffset, RouteOption},
     shape::Shape,
 };
 
@@ -34,6 +34,9 @@ pub(in crate::api) fn handle(context: &RequestContext, _: DescribeRoutesRequest)
             stopped: report.stopped,
             note: report.note,
             missed_offsets: report.missed_offsets,
+            late_records: report.late_records as i64,
+            records_without_room: report.records_without_room as i64,
+            options: route.options.iter().cloned().map(|(name, text)| RouteOption { name, text }).collect(),
             positions: report.positions.into_iter().map(|offset| RouteOffset { offset }).collect(),
         }
     });

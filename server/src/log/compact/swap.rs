@@ -56,7 +56,7 @@ fn base(name: &str, suffix: &str) -> Option<i64> {
 #[derive(Debug)]
 pub enum PendingSwap {
     /// This staged segment replaces its sources.
-    Staged(SegmentCheck),
+    Staged(Box<SegmentCheck>),
     /// The staged segment is damaged and its sources are intact, so it is deleted.
     Damaged,
     /// Only the staged index is left, which is deleted.
@@ -70,13 +70,13 @@ fn check_swap(disk: &dyn Disk, dir: &Path, first: i64) -> Result<PendingSwap, Lo
     let bases = segments_in(disk, dir)?;
     // The swap removes the index first.
     if is_whole || !bases.contains(&first) || !disk.exists(&path_of(dir, first, "index", "")) {
-        return Ok(PendingSwap::Staged(staged));
+        return Ok(PendingSwap::Staged(staged.into()));
     }
     let replaced = first..staged.compacted.map_or(i64::MAX, |trailer| trailer.next_offset);
     for pair in bases.windows(2).filter(|pair| replaced.contains(&pair[0])) {
         let source = check_segment(disk, dir, pair[0], false)?;
         if source.next_offset != pair[1] || !source.has_intact_frames() {
-            return Ok(PendingSwap::Staged(staged));
+            return Ok(PendingSwap::Staged(staged.into()));
         }
     }
     Ok(PendingSwap::Damaged)

@@ -62,6 +62,8 @@ const fn version_of(kind: u8) -> u8 {
         CREATE_PARTITION => 1,
         // Version 1 added the Raft port and fencing, and version 2 the listeners.
         REGISTER_BROKER => 2,
+        // Version 1 added the options.
+        ROUTE => 1,
         _ => 0,
     }
 }
@@ -109,10 +111,11 @@ impl MetadataRecord {
         }
     }
 
-    /// A registration without listeners keeps version 1, so older brokers can read it during a rolling upgrade.
+    /// A record without the newer fields keeps its older version, so older brokers can read it during a rolling upgrade.
     fn version(&self) -> u8 {
         match self {
             Self::RegisterBroker { listeners, .. } if listeners.is_empty() => 1,
+            Self::Route { route, .. } if route.as_ref().is_none_or(|route| route.options.is_empty()) => 0,
             _ => version_of(self.kind()),
         }
     }
@@ -355,7 +358,7 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
         NAMESPACE => MetadataRecord::Namespace { name: body.text()?, namespace: Namespace::read(body)? },
         ROUTE => MetadataRecord::Route {
             name: body.text()?,
-            route: if body.flag()? { Some(Route::read(body)?.into()) } else { None },
+            route: if body.flag()? { Some(Route::read(body, version)?.into()) } else { None },
         },
         ACL..=LOGIN_SECRET => MetadataRecord::Security(SecurityRecord::read(body, kind)?),
         10 => MetadataRecord::UnfenceBroker { broker_id: body.int()?, incarnation: body.uuid()? },

@@ -1,4 +1,4 @@
-//! Runs a route: a filtered flow of one topic into another topic of the same cluster, on the data path of `relay`.
+//! Runs a route: a filtered flow of one topic into another topic of the same cluster.
 //!
 //! The cluster's metadata decides which broker runs a route, so it needs no lease. The broker starts it again when one of
 //! its topics gets more partitions, so it needs no discovery either.
@@ -13,6 +13,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
+use super::computed::Computed;
 use crate::{
     Selection, TopicRule, backoff,
     flow::run::until_shutdown,
@@ -31,7 +32,7 @@ use crate::{
 };
 
 /// The size of a fetch. It is small, because a route shares its memory with a broker.
-const FETCH_BYTES: i32 = 1 << 20;
+pub(super) const FETCH_BYTES: i32 = 1 << 20;
 /// The pauses after failures stop growing at this number of them, which is 4 s.
 const FAILURES_MAX: u32 = 5;
 /// How long the abort of an open transaction may take. Otherwise its timeout ends it.
@@ -75,7 +76,7 @@ impl TopicRule for Topics {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RouteStatus {
-    /// The committed position in each partition of the source. It is empty until the route has started.
+    /// The position in each partition of the source. It is empty until the route has started.
     pub positions: Vec<i64>,
     /// Why a partition has stopped for good.
     pub stopped: Option<String>,
@@ -85,17 +86,26 @@ pub struct RouteStatus {
     pub notes: Vec<String>,
     /// The offsets that the source deleted before they were read.
     pub missed_offsets: i64,
+    /// The records that came after their window had closed.
+    pub late_records: u64,
+    /// The records that were left out, because the memory for open windows was full.
+    pub records_without_room: u64,
 }
 
 /// A view of a running route. Clones share it.
 #[derive(Clone, Default)]
-pub struct RouteProgress(Arc<Mutex<(Arc<Table>, Option<String>)>>);
+pub struct RouteProgress(Arc<Mutex<(Arc<Table>, RouteStatus)>>);
 
 impl RouteProgress {
+    /// Sets the status of a computed route, which has no table.
+    pub(super) fn show(&self, status: RouteStatus) {
+        self.0.lock().1 = status;
+    }
+
     /// Returns the current status.
     pub fn status(&self) -> RouteStatus {
-        let (table, problem) = self.0.lock().clone();
-        let mut status = RouteStatus { problem, notes: table.filter_notes.lock().0.clone(), ..RouteStatus::default() };
+        let (table, mut status) = self.0.lock().clone();
+        status.notes.extend_from_slice(&table.filter_notes.lock().0);
         for ((_, index), partition) in table.lock().iter() {
             let named = |text: &Option<String>| text.as_ref().map(|text| format!("partition {index}: {text}"));
             status.positions.push(partition.committed_offset);
@@ -139,6 +149,11 @@ fn flow_of(route: &RouteConfig) -> FlowConfig {
     flow
 }
 
+enum Opened<'a> {
+    Copying(Box<Session<'a>>),
+    Computing(Box<Computed<'a>>),
+}
+
 struct Runner {
     route: RouteConfig,
     flow: FlowConfig,
@@ -157,8 +172,13 @@ impl Runner {
                 () = stopped(&self.stop) => return Ok(()),
             };
             let copied = async {
-                let (session, producer) = opened?;
-                *self.progress.0.lock() = (session.table.clone(), None);
+                let (session, producer) = match opened? {
+                    (Opened::Copying(session), producer) => (session, producer),
+                    (Opened::Computing(mut route), producer) => {
+                        return route.run(producer, &self.progress, &self.stop).await;
+                    }
+                };
+                *self.progress.0.lock() = (session.table.clone(), RouteStatus::default());
                 tokio::select! {
                     result = writer::run(&session, producer, &self.stop) => result.map_err(FlowError::from),
                     never = fetcher::run(&session) => match never {},
@@ -169,7 +189,7 @@ impl Runner {
                 return Ok(());
             };
             failures = if begun.elapsed() > Duration::from_secs(30) { 1 } else { FAILURES_MAX.min(failures + 1) };
-            self.progress.0.lock().1 = Some(error.to_string());
+            self.progress.0.lock().1.problem = Some(error.to_string());
             // The first failure is usual when the route has moved or was removed.
             if failures > 1 && std::mem::replace(&mut logged, error.to_string()) != logged {
                 tracing::warn!(route = self.route.name, %error, "the route has failed; retrying");
@@ -186,13 +206,16 @@ impl Runner {
         &self,
         memory: &Arc<Memory>,
         producer: &'p mut Option<BatchProducer>,
-    ) -> Result<(Session<'_>, &'p mut BatchProducer), FlowError> {
+    ) -> Result<(Opened<'_>, &'p mut BatchProducer), FlowError> {
         let RouteConfig { source, target, starts, state_topic, .. } = &self.route;
         let (reader, writer) =
             (connect("local", &self.route.reader).await?, connect("local", &self.route.writer).await?);
         let (transactional_id, transaction_timeout) = (Some(state_topic.clone()), self.flow.transaction_timeout);
         let config = ProducerConfig { transactional_id, transaction_timeout, ..ProducerConfig::default() };
         let producer = producer.insert(BatchProducer::open(&writer, &config).await?);
+        if self.route.filter.query.changes_rows() || self.route.filter.query.has_state() {
+            return Ok((Opened::Computing(Box::new(Computed::open(&self.route, reader, &writer).await?)), producer));
+        }
         memory.pacing.lock().reset_timeout();
         let (topic, copy) = (reader.topic(source).await?, writer.topic(target).await?);
         let bytes_max = TopicSettings::describe(&writer.admin(), target).await?.batch_bytes_max();
@@ -207,7 +230,7 @@ impl Runner {
             (partition.is_stored, partition.batch_bytes_max) = (true, bytes_max.unwrap_or(usize::MAX));
             session.table.lock().insert(key, partition);
         }
-        Ok((session, producer))
+        Ok((Opened::Copying(Box::new(session)), producer))
     }
 }
 

@@ -1,0 +1,211 @@
+//! Decides when a window closes while records still arrive. A record's time alone never closes one: the clock must have
+//! passed the window, and the window must have been without records for a while.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+    sync::Arc,
+    time::Duration,
+};
+
+use serde::{Deserialize, Serialize};
+use tidemark_client::Record;
+use tokio::time::Instant;
+
+use super::{Groups, Reading};
+use crate::{Count, Query};
+
+/// The memory of an open window besides its rows.
+const WINDOW_BYTES: usize = 160;
+/// Beyond this many ranges of closed windows, the two nearest are joined.
+const CLOSED_RANGES_MAX: usize = 256;
+/// The pause, in grace periods, after which a backlog counts as complete.
+const BACKLOG_PAUSE: u32 = 6;
+/// The most grace periods for which a window waits for other partitions, or for a sender whose clock is slow.
+const PATIENCE: u32 = 60;
+
+/// A moment by the wall clock, which can be wrong, and by the monotonic one.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Clocks {
+    pub wall_ms: i64,
+    pub instant: Instant,
+}
+
+/// After a restart, the waiting times begin again.
+#[derive(Debug, Serialize, Deserialize)]
+struct Open {
+    newest_ms: i64,
+    /// Whether its last record arrived after the grace period.
+    is_backlog: bool,
+    #[serde(skip, default = "Instant::now")]
+    opened: Instant,
+    #[serde(skip, default = "Instant::now")]
+    touched: Instant,
+}
+
+/// What must survive a restart. Routes store it, so its names must stay.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Stored {
+    groups: Groups,
+    open: BTreeMap<i64, Open>,
+    /// The sorted times of the closed windows.
+    closed: Vec<Range<i64>>,
+    /// The newest time in each partition that was not in the future.
+    reached: BTreeMap<i32, i64>,
+    pub late: Count,
+    pub without_room: Count,
+}
+
+#[derive(Debug)]
+pub(crate) struct Windows {
+    query: Arc<Query>,
+    length_ms: i64,
+    grace: Duration,
+    bytes_max: usize,
+    pub stored: Stored,
+    /// When a record last arrived for an open window after its grace period.
+    backlog_seen: Instant,
+    /// The rows of closed windows.
+    pub finished: VecDeque<Record>,
+}
+
+impl Windows {
+    /// Returns `None` if the query has no window.
+    pub fn new(query: Arc<Query>, mut stored: Stored, bytes_max: usize) -> Option<Self> {
+        let plan = query.summary.as_ref().filter(|plan| plan.window.is_some())?;
+        let (length_ms, grace) = (plan.window_ms(), plan.grace);
+        stored.groups.measure();
+        Some(Self {
+            query,
+            length_ms,
+            grace,
+            bytes_max,
+            stored,
+            backlog_seen: Instant::now(),
+            finished: VecDeque::new(),
+        })
+    }
+
+    pub fn add(&mut self, reading: Reading<'_, '_>, now: Clocks) {
+        let (start, time_ms, row) = (reading.key.start_ms, reading.time_ms, reading.row);
+        let place = (row.topic, row.partition, row.record.offset);
+        if time_ms <= now.wall_ms {
+            let reached = self.stored.reached.entry(row.partition).or_insert(time_ms);
+            *reached = time_ms.max(*reached);
+        }
+        if !self.stored.open.contains_key(&start) && self.stored.closed.iter().any(|range| range.contains(&start)) {
+            return self.stored.late.add(place, "");
+        } else if !self.make_room(&reading, now) {
+            return self.stored.without_room.add(place, "");
+        }
+        let (is_backlog, touched) = (start <= self.last_ended(now), now.instant);
+        let open =
+            self.stored.open.entry(start).or_insert(Open { newest_ms: time_ms, is_backlog, opened: touched, touched });
+        (open.newest_ms, open.is_backlog, open.touched) = (open.newest_ms.max(time_ms), is_backlog, touched);
+        if is_backlog {
+            self.backlog_seen = touched;
+        }
+        self.stored.groups.add(reading);
+    }
+
+    /// Returns the windows that may close once all records have been added that existed at this moment.
+    pub fn due(&self, now: Clocks) -> impl Iterator<Item = i64> {
+        let slowest = self.stored.reached.values().copied().min().unwrap_or(i64::MIN);
+        let fastest = self.stored.reached.values().copied().max().unwrap_or(i64::MIN);
+        let (patience, span) = (self.grace * PATIENCE, |ms: i64| Duration::from_millis(ms.unsigned_abs()));
+        let is_backlog_arriving = now.instant < self.backlog_seen + self.grace * BACKLOG_PAUSE;
+        let is_due = move |(start, open): &(&i64, &Open)| {
+            let end = start.saturating_add(self.length_ms);
+            let wait = match () {
+                () if slowest >= end => Duration::ZERO,
+                () if open.is_backlog && is_backlog_arriving => patience,
+                // The sender's own clock needs this long to reach the end.
+                () => span(end.saturating_sub(open.newest_ms)).min(patience),
+            };
+            // A sender that repeats one old time must not keep its window open.
+            let is_overdue = fastest >= end && now.instant >= open.opened + span(self.length_ms) + 2 * patience;
+            is_overdue || now.instant >= open.touched + wait + self.grace
+        };
+        self.stored.open.range(..=self.last_ended(now)).filter(is_due).map(|(start, _)| *start)
+    }
+
+    pub fn close_due(&mut self, now: Clocks) {
+        self.due(now).collect::<Vec<_>>().into_iter().for_each(|start| self.close(start));
+    }
+
+    pub fn close_all(&mut self) {
+        while let Some((start, _)) = self.stored.open.first_key_value() {
+            self.close(*start);
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.stored.open.is_empty()
+    }
+
+    pub fn notes(&self, now: Clocks) -> impl Iterator<Item = String> {
+        let last = self.stored.open.last_key_value().filter(|(start, _)| self.is_future(**start, now));
+        let limit = self.bytes_max >> 20;
+        [
+            self.stored
+                .late
+                .note("came too late for a window that had closed; a longer grace period waits for such records"),
+            self.stored.without_room.note(&format!(
+                "found no room in the {limit} MiB for open windows; use fewer groups, and check the senders' clocks"
+            )),
+            last.map(|(start, _)| {
+                format!(
+                    "the window of {} lies in the future and stays open until then; check the clocks",
+                    crate::time::format(*start)
+                )
+            }),
+        ]
+        .into_iter()
+        .flatten()
+    }
+
+    /// Returns the latest start of a window whose grace period is over.
+    fn last_ended(&self, now: Clocks) -> i64 {
+        now.wall_ms - self.length_ms - self.grace.as_millis() as i64
+    }
+
+    fn is_future(&self, start: i64, now: Clocks) -> bool {
+        start > now.wall_ms + (self.grace * BACKLOG_PAUSE).as_millis() as i64
+    }
+
+    fn bytes(&self) -> usize {
+        self.stored.groups.bytes() + self.stored.open.len() * WINDOW_BYTES
+    }
+
+    /// Closes the oldest windows early if the memory is full. Returns whether the reading may be added.
+    fn make_room(&mut self, reading: &Reading<'_, '_>, now: Clocks) -> bool {
+        // The rest is for existing rows whose values grow.
+        let (own, for_new_rows) = (reading.key.start_ms, self.bytes_max / 8 * 7);
+        let limit = match () {
+            () if self.bytes() < for_new_rows / 2 => return true,
+            () if self.stored.groups.contains(&reading.key) => self.bytes_max,
+            // Such rows stay for long, so they must leave room for the others.
+            () if self.is_future(own, now) => return false,
+            () => for_new_rows,
+        };
+        while self.bytes() >= limit {
+            let mut ended = self.stored.open.range(..=now.wall_ms - self.length_ms).map(|(start, _)| *start);
+            let Some(oldest) = ended.find(|start| *start != own) else { return false };
+            self.close(oldest);
+        }
+        true
+    }
+
+    fn close(&mut self, start: i64) {
+        let Stored { groups, open, closed, .. } = &mut self.stored;
+        open.remove(&start);
+        self.finished.extend(std::iter::from_fn(|| groups.take_from(start, &self.query)));
+        closed.insert(closed.partition_point(|range| range.start < start), start..start.saturating_add(self.length_ms));
+        while let Some((gap, at)) = closed.windows(2).zip(0..).map(|(pair, at)| (pair[1].start - pair[0].end, at)).min()
+            && (gap <= 0 || closed.len() > CLOSED_RANGES_MAX)
+        {
+            let next = closed.remove(at + 1);
+            closed[at].end = closed[at].end.max(next.end);
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! Routes. `runner` runs one and tries again after failures. A route that copies single records uses the data path of
+//! `relay`. Any other is `computed`, and stores a `checkpoint` with its rows.
+
+mod checkpoint;
+mod computed;
+mod runner;
+
+pub use runner::{RouteConfig, RouteProgress, RouteStatus, run_route};
