@@ -57,6 +57,12 @@ impl Failure {
         self.is_temporary
     }
 
+    /// Returns the cause and the next step, for a report to another site.
+    pub(crate) fn in_one_line(&self) -> String {
+        let message = self.message.lines().next().unwrap_or_default();
+        self.next.as_ref().map_or(message.to_owned(), |next| format!("{}; {next}", message.trim_end_matches('.')))
+    }
+
     /// Prints the failure to stderr and returns its exit code.
     pub(crate) fn report(&self) -> ExitCode {
         if !self.quiet {
@@ -78,6 +84,7 @@ impl std::error::Error for Failure {}
 /// Returns the next step for an error code of the broker.
 fn advice(error: &KafkaError) -> Option<&'static str> {
     Some(match error.code {
+        _ if error.message.contains(tidemark_client::wire::edge::DENIED_OVER_LINK) => return None,
         KafkaError::UNKNOWN_TOPIC_OR_PARTITION => "`tidemark topic list` shows the topics",
         KafkaError::MESSAGE_TOO_LARGE => {
             "raise the topic's limit: `tidemark topic config set TOPIC max.message.bytes=N`"

@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::Args;
-use tidemark_client::{Client, HttpEndpoint};
+use tidemark_client::HttpEndpoint;
 use tidemark_mirror::{CopyFilter, Mode};
 use tidemark_query::{Clauses, Query, QueryError, SchemaLocation, SchemaSource, bundle_proto};
 
@@ -33,9 +33,6 @@ pub(crate) struct QueryOptions {
     #[arg(long, value_name = "NAME")]
     proto_message: Option<String>,
 }
-
-/// The memory for the rows of a command's summary.
-pub(crate) const SUMMARY_BYTES_MAX: usize = 256 << 20;
 
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct SummaryOptions {
@@ -113,11 +110,6 @@ impl FilterOptions {
         let endpoint = HttpEndpoint::new(url, self.schema_registry_ca.as_deref());
         let endpoint = endpoint.map_err(|cause| Failure::new(format!("--schema-registry: {cause}")))?;
         Ok(Some(SchemaLocation::Registry(SchemaSource::registry(endpoint))))
-    }
-
-    /// Returns the schemas for the topics of a pattern.
-    pub(crate) fn schemas(&self, client: &Client, pattern: &str) -> Result<Option<SchemaSource>, Failure> {
-        self.location()?.map(|location| location.open(client, pattern).map_err(Failure::new)).transpose()
     }
 }
 

@@ -24,7 +24,8 @@ struct State {
     /// Bytes that were sent ahead of the limit, as of `updated`.
     excess_bytes: f64,
     updated: Option<Instant>,
-    was_used: bool,
+    /// The bytes since the last activity was taken.
+    used_bytes: usize,
     /// When records were last sent, or else when that was first asked.
     used_at: Option<Instant>,
 }
@@ -59,7 +60,7 @@ impl Bandwidth {
     pub(crate) fn consume(&self, bytes: usize) {
         let mut state = self.current();
         state.excess_bytes += bytes as f64;
-        (state.was_used, state.used_at) = (true, state.updated);
+        (state.used_bytes, state.used_at) = (state.used_bytes.saturating_add(bytes), state.updated);
     }
 
     /// Returns whether no record was sent for a minute.
@@ -67,10 +68,12 @@ impl Bandwidth {
         self.current().used_at.get_or_insert_with(Instant::now).elapsed() > IDLE_AFTER
     }
 
-    /// Returns whether anything was sent since the last call, or the limit is delaying the sender.
-    pub(crate) fn take_activity(&self) -> bool {
+    /// Returns whether this many bytes were sent since it last returned true, or the limit is delaying the sender.
+    pub(crate) fn take_activity(&self, bytes_min: usize) -> bool {
         let mut state = self.current();
-        std::mem::take(&mut state.was_used) || state.excess_bytes >= 1.0
+        let is_active = state.used_bytes >= bytes_min || state.excess_bytes >= 1.0;
+        state.used_bytes *= usize::from(!is_active);
+        is_active
     }
 
     /// Locks the state and accounts for the time that has passed.

@@ -14,6 +14,14 @@ pub trait TopicRule: Debug + Send + Sync {
     fn contains(&self, topic: &str) -> bool;
     /// Returns the name of the topic's copy.
     fn copy_of(&self, topic: &str) -> String;
+    /// Returns whether the topic has high priority, whatever its own setting says.
+    fn has_priority(&self, _topic: &str) -> bool {
+        false
+    }
+    /// Returns the bytes that a budget has left for the users' topics without high priority. Only exact mode asks.
+    fn bytes_left(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// A shared [`TopicRule`].
@@ -80,6 +88,14 @@ impl Selection {
     /// Returns the name of the topic's copy.
     pub fn copy_of(&self, topic: &str) -> String {
         self.0.copy_of(topic)
+    }
+
+    pub(crate) fn has_priority(&self, topic: &str) -> bool {
+        self.0.has_priority(topic)
+    }
+
+    pub(crate) fn bytes_left(&self) -> Option<u64> {
+        self.0.bytes_left()
     }
 }
 

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, str::FromStr};
 use tidemark_client::{
     Admin, Client, ClientError,
     admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource},
+    wire::edge::{INHERITED_PRIORITY, PRIORITY},
 };
 
 use crate::permission::{PermissionContext, Side, is_denied};
@@ -68,6 +69,10 @@ impl TopicSettings {
         self.value(name)?.parse().ok()
     }
 
+    pub fn has_priority(&self) -> bool {
+        self.value(PRIORITY).is_some_and(|priority| priority != "normal")
+    }
+
     pub fn is_compacted(&self) -> bool {
         self.value(CLEANUP_POLICY).is_some_and(|policy| policy.contains("compact"))
     }
@@ -113,9 +118,16 @@ impl TopicSettings {
         let set = mirrored.iter().filter(|(key, value)| overrides.get(*key) != Some(*value));
         let set = set.map(|(key, value)| (key, ConfigOp::Set(value.clone())));
         let removed = overrides.keys().filter(|key| !is_target_setting(key) && !mirrored.contains_key(*key));
+        // A priority passes through a regional site, unless somebody has chosen one for the copy.
+        let priority = match (self.has_priority(), overrides.get(PRIORITY).map(String::as_str)) {
+            (true, None) => Some(ConfigOp::Set(INHERITED_PRIORITY.to_owned())),
+            (false, Some(INHERITED_PRIORITY)) => Some(ConfigOp::Delete),
+            _ => None,
+        };
         set.chain(removed.map(|key| (key, ConfigOp::Delete)))
             .filter(|(key, _)| *key != MAX_MESSAGE_BYTES || self.batch_bytes_max() > copy.batch_bytes_max())
             .map(|(key, op)| ConfigChange { name: key.clone(), op })
+            .chain(priority.map(|op| ConfigChange { name: PRIORITY.to_owned(), op }))
             .collect()
     }
 

@@ -32,7 +32,10 @@ use super::{
     probe::Probe,
     routes,
 };
-use crate::failure::{EXIT_DISK, Failure};
+use crate::{
+    failure::{EXIT_DISK, Failure},
+    managed::SiteApplier,
+};
 
 /// A broker that is ready, with a bridge and a mirror that begin with [`Self::run`].
 pub struct Assembly {
@@ -66,6 +69,7 @@ pub async fn assemble(
 ) -> Result<Option<Assembly>, Failure> {
     let Some(mut config) = settings.resolve_patiently(&stopped).await? else { return Ok(None) };
     (config.api.loggers, config.when_recovered) = (settings.loggers.clone(), settings.when_recovered.unwrap_or(|| ()));
+    config.controller.check_setting = super::mqtt::check_setting;
     let (mut bridge, login_required) = settings.bridge(config.net.request_bytes_max)?;
     // The temporary directory may be in memory, or missing in a container.
     bridge.spool_directory = Some(config.storage.dir.clone());
@@ -73,6 +77,7 @@ pub async fn assemble(
     let mirror = EmbeddedMirror::resolve(config.mirror.as_ref(), &machine)?;
     let BoundPorts { kafka, http, raft, mut optional } = bound::bind(&config, &*machine.network)?;
     let optional_ports = optional.iter().map(|(port, _)| (port.kind.name(), port.address)).collect();
+    let has_mqtt = optional.iter().any(|(port, _)| port.kind == PortKind::Mqtt);
     let device_http: Vec<_> = optional.extract_if(.., |(port, _)| port.kind == PortKind::DeviceHttp).collect();
     let link = EmbeddedLink::resolve(&settings, &config, &machine)?;
     let (mqtt, of_devices) = (EmbeddedMqtt::resolve(&settings, optional)?, settings.interpret(devices::config)?);
@@ -92,16 +97,8 @@ pub async fn assemble(
     let devices = (DeviceService::new(Arc::new(this), of_devices), node.device_requests());
     let probe = Arc::new(Probe::new(node.local_state(), clients.clone(), config.metrics_names_max));
     probe.state.add_health_source(Arc::downgrade(&devices.0) as _);
-    let mut host = LinkHost {
-        broker: node.local_link(),
-        clients: clients.clone(),
-        machine,
-        probe: probe.clone(),
-        devices: Arc::downgrade(&devices.0),
-        continues_copies: config.link.continues_copies,
-        start_wait: Default::default(),
-        forwarding: Default::default(),
-    };
+    let mut host = LinkHost::new(&node, &config, (clients.clone(), machine), probe.clone(), Arc::downgrade(&devices.0));
+    host.applier = config.link.is_managed.then(|| Arc::new(SiteApplier { broker: node.local_link(), has_mqtt }) as _);
     // The link ends this wait. In a cluster, it runs on one broker only.
     if host.has_joined()
         && !config.link.start_wait.is_zero()

@@ -114,6 +114,11 @@ impl EmbeddedLink {
             return Err(settings.refused(key, &why));
         }
         let mut idle = vec!["tidemark.join.proxy", "tidemark.join.timeout.ms"];
+        idle.extend(
+            ["tidemark.join.managed"]
+                .into_iter()
+                .filter(|key| settings.get(key).is_some_and(|on| on.trim().eq_ignore_ascii_case("true"))),
+        );
         if self.port.is_none() {
             idle.extend(["tidemark.expose", "tidemark.import"]);
         }

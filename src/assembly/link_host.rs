@@ -13,22 +13,26 @@ use tidemark_client::{
     wire::{Secret, broker::kind, health::Loss, stored_queue::StoredQueue},
 };
 use tidemark_devices::DeviceService;
-use tidemark_link::{BrokerView, Caller, ClusterView, Host, Limits, TopicView, Wire};
+use tidemark_link::{BrokerView, Caller, ClusterView, Host, Limits, TopicView, Wire, settings::Applier};
 use tidemark_mirror::CommandLedger;
 use tidemark_operations::health::ClusterState;
 use tidemark_server::{
     api::ForwardedPort,
     auth::{Principal, audit},
+    config::Config,
     metadata::Broker,
-    node::{LOCAL_BOOTSTRAP, LocalLink},
+    node::{LOCAL_BOOTSTRAP, LocalLink, Node},
+    tasks::{self, TaskKind},
 };
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use uuid::Uuid;
 
 use super::{Machine, connector::LocalClients, probe::Probe};
-use crate::address;
+use crate::{address, reading::remote};
 
 const CLIENT_ID: &str = "tidemark-link";
+/// The queries that the core's users may run here at once.
+const QUERIES_MAX: usize = 4;
 
 pub(super) struct LinkHost {
     pub broker: LocalLink,
@@ -41,6 +45,43 @@ pub(super) struct LinkHost {
     pub start_wait: std::time::Duration,
     /// The second client that the check needs.
     pub forwarding: OnceLock<Admin>,
+    pub applier: Option<Arc<dyn Applier>>,
+    compresses: bool,
+    /// The id of the broker, and the link's settings in its file.
+    own_settings: (i32, std::collections::BTreeMap<String, String>),
+    queries: Arc<Semaphore>,
+}
+
+impl LinkHost {
+    pub fn new(
+        node: &Node,
+        config: &Config,
+        (clients, machine): (LocalClients, Machine),
+        probe: Arc<Probe>,
+        devices: Weak<DeviceService>,
+    ) -> Self {
+        let own = config
+            .controller
+            .broker_defaults
+            .fixed
+            .clone()
+            .into_iter()
+            .filter(|(key, _)| key.starts_with("tidemark.link."));
+        Self {
+            broker: node.local_link(),
+            clients,
+            machine,
+            probe,
+            devices,
+            continues_copies: config.link.continues_copies,
+            start_wait: Default::default(),
+            forwarding: Default::default(),
+            applier: None,
+            compresses: config.link.compresses,
+            own_settings: (config.storage.node_id, own.collect()),
+            queries: Arc::new(Semaphore::new(QUERIES_MAX)),
+        }
+    }
 }
 
 struct Commands(Arc<DeviceService>);
@@ -211,6 +252,37 @@ impl Host for LinkHost {
 
     fn continues_copies(&self) -> bool {
         self.continues_copies
+    }
+
+    fn compresses(&self) -> bool {
+        self.compresses
+    }
+
+    fn setting(&self, topic: Option<&str>, key: &str) -> Option<String> {
+        let (image, (id, in_file)) = (self.broker.image(), &self.own_settings);
+        let of_topic = topic.and_then(|name| image.topic(name)?.configs.get(key)).map(String::as_str);
+        of_topic
+            .or(image.broker_config(*id, key))
+            .or(in_file.get(key).map(String::as_str))
+            .map(|value| value.trim().to_ascii_lowercase())
+    }
+
+    fn applier(&self) -> Option<Arc<dyn Applier>> {
+        self.applier.clone()
+    }
+
+    fn open_query(&self, caller: &Caller) -> io::Result<Wire> {
+        let principal = Principal::parse(&caller.principal).filter(|principal| principal.link_role().is_some());
+        let client =
+            self.clients.config("tidemark-query", principal.ok_or(io::ErrorKind::PermissionDenied)?, caller.address);
+        let busy = |_| io::Error::other(format!("it runs {QUERIES_MAX} queries, which is the limit"));
+        let (turn, (own, other)) =
+            (self.queries.clone().try_acquire_owned().map_err(busy)?, tokio::io::duplex(16 << 10));
+        tasks::spawn(TaskKind::Connection, async move {
+            Box::pin(remote::serve(Box::new(own), client)).await;
+            drop(turn);
+        });
+        Ok(Box::new(other))
     }
 
     fn commands(&self) -> Option<Arc<dyn CommandLedger>> {

@@ -20,7 +20,7 @@ mod link_host;
 mod local_broker;
 mod machine;
 mod mirror;
-mod mqtt;
+pub(crate) mod mqtt;
 mod named_metrics;
 mod probe;
 mod routes;

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use super::{Settings, bound, bridge, connector::LocalClients, devices, http_host};
 use crate::{failure::Failure, socket};
 
-const MAP: &str = "tidemark.mqtt.map";
+pub(crate) const MAP: &str = "tidemark.mqtt.map";
 const REFUSED: &str = "tidemark.mqtt.refused";
 
 /// The MQTT broker before its start. Its ports refuse connections until then.
@@ -28,11 +28,36 @@ pub(super) struct EmbeddedMqtt {
     ports: Vec<(OptionalPort, Listener)>,
 }
 
+fn parse_rules(text: &str) -> Result<Rules, String> {
+    Rules::parse(&text.split(',').map(str::trim).filter(|rule| !rule.is_empty()).map(str::to_owned).collect::<Vec<_>>())
+}
+
+/// Refuses invalid rules at run time.
+pub(crate) fn check_setting(key: &str, value: &str) -> Result<(), String> {
+    if key == MAP { parse_rules(value).map(drop) } else { Ok(()) }
+}
+
+/// Returns the current rules, and the work that keeps them so. A value in the metadata replaces that of the start.
+fn follow_rules(node: &Node, id: i32, own: Rules) -> (watch::Receiver<Rules>, impl Future<Output = ()> + use<>) {
+    let (broker, mut changes) = (node.local_link(), node.local_link().changes());
+    let stored = move || broker.image().broker_config(id, MAP).map(str::to_owned);
+    let rules = move |text: Option<&str>| text.and_then(|text| parse_rules(text).ok()).unwrap_or_else(|| own.clone());
+    let mut known = stored();
+    let (sender, receiver) = watch::channel(rules(known.as_deref()));
+    (receiver, async move {
+        while changes.changed().await.is_ok() {
+            if std::mem::replace(&mut known, stored()) != known {
+                sender.send_replace(rules(known.as_deref()));
+            }
+        }
+        std::future::pending().await
+    })
+}
+
 fn read(settings: &config::Settings<'_>) -> Result<MqttConfig, ConfigError> {
-    let rules: Vec<_> = bridge::items(settings, MAP).map(str::to_owned).collect();
     let short = |key| settings.value(key).map(|value: u32| value as u16);
     Ok(MqttConfig {
-        rules: Rules::parse(&rules)
+        rules: parse_rules(settings.text(MAP))
             .map_err(|cause| ConfigError::Value { key: MAP.to_owned(), why: format!("--mqtt-map: {cause}") })?,
         connections_max: mqtt_connections_max(settings)?,
         keep_alive_max_s: short("tidemark.mqtt.keep.alive.max.seconds")?,
@@ -55,7 +80,10 @@ impl EmbeddedMqtt {
             _ => settings.interpret(|settings| {
                 Ok(Some(Self {
                     config: read(settings)?,
-                    options: MqttOptions { drops_refused: settings.text(REFUSED).eq_ignore_ascii_case("drop") },
+                    options: MqttOptions {
+                        drops_refused: settings.text(REFUSED).eq_ignore_ascii_case("drop"),
+                        ..Default::default()
+                    },
                     login_required: bridge::login_required(settings, "tidemark.mqtt.login.required")?,
                     ports,
                 }))
@@ -91,12 +119,18 @@ impl EmbeddedMqtt {
         }
         let cluster = devices.cluster().await.map_err(Failure::new)?;
         let all = all.take_until(async move { drop(stopped.wait_for(|stopped| *stopped).await) }).boxed();
-        Ok(tasks::spawn(
-            TaskKind::Listener,
-            tidemark_mqtt::serve_with(cluster, devices, self.config, self.options, all),
-        )
-        .map(drop)
-        .boxed())
+        let (rules, following) = follow_rules(node, broker.storage.node_id, self.config.rules.clone());
+        let config = MqttConfig { rules: rules.borrow().clone(), ..self.config };
+        let serving = tidemark_mqtt::serve_with(
+            cluster,
+            devices,
+            config,
+            MqttOptions { rule_changes: Some(rules), ..self.options },
+            all,
+        );
+        Ok(tasks::spawn(TaskKind::Listener, futures_util::future::select(serving, following.boxed()).map(drop))
+            .map(drop)
+            .boxed())
     }
 }
 

@@ -1,24 +1,21 @@
-//! The arguments of `tidemark consume`, and the read without a group.
+//! The arguments of `tidemark consume`.
 
 use clap::Args;
-use tidemark_client::{Bound, Client, Event, Isolation, Next, Order, TopicReader, TopicReaderConfig};
-use tidemark_query::{Decoder, Query, RecordFilter};
-use tidemark_table::ExportConfig;
+use tidemark_client::{Bound, Isolation};
+use tidemark_query::Query;
 
 use super::{
-    bounds::{self, LogStarts},
     group::{Membership, share},
-    print::{Format, Printer},
-    summary,
+    print::{Format, Printer, TopicPrinter},
     template::Template,
 };
 use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
-    filter_options::{FilterOptions, SUMMARY_BYTES_MAX, SummaryOptions},
-    logging, output,
+    filter_options::{FilterOptions, SummaryOptions},
+    logging,
     position::Position,
-    progress::{self, Unit},
+    reading::{Limits, Range, Read, Request, remote},
     separator::Separator,
     time,
 };
@@ -111,6 +108,9 @@ pub(crate) struct Consume {
     /// Work in this share group, until Ctrl-C or --max
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "to", "partition", "last", "reverse"])]
     queue: Option<String>,
+    /// Read the topic at this edge, which needs --expose kafka; only the result crosses its link
+    #[arg(long, value_name = "EDGE", conflicts_with_all = ["group", "queue"])]
+    edge: Option<String>,
     #[command(flatten)]
     filter: FilterOptions,
     #[command(flatten)]
@@ -134,182 +134,82 @@ impl Consume {
     async fn consume(self) -> Result<(), Failure> {
         let (query, membership) =
             (self.filter.query.query(&self.summary)?, self.membership.config(self.from, self.isolation())?);
-        let client = self.bootstrap.client().await?;
-        if query.is_summary() {
-            return self.summarize(client, query, membership.is_some()).await;
-        }
-        let decoder = Decoder::for_query(&query, &client, self.filter.schemas(&client, self.topic())?);
-        let is_filtered = query.texts()[0].is_some();
-        let decoder = decoder.map(|decoder| {
-            if self.follow || membership.is_some() || self.queue.is_some() { decoder.following() } else { decoder }
-        });
-        let filter = RecordFilter::for_reading(query.into(), decoder);
-        if let Some(group) = &self.queue {
-            if self.read_committed {
-                return Err(Failure::new("the isolation level of a queue is the same for all its workers")
-                    .next(format!("run `tidemark queue set {group} --isolation read_committed`")));
-            } else if is_filtered {
-                return Err(Failure::new(
-                    "--where cannot be used with --queue, because the other records would be lost to all workers",
-                )
-                .next("`tidemark route add` copies the matching records into a topic of their own"));
-            }
-            let mut printer = self.printer(self.max).with_filter(filter);
-            let result = super::queue::work(client, group, &self.topics, (self.from, self.max), &mut printer).await;
+        let (is_shared, schemas) = (membership.is_some() || self.queue.is_some(), self.filter.location()?);
+        self.check(&query, is_shared)?;
+        let (client, topic) = (self.bootstrap.client().await?, self.topics.first().map_or("", String::as_str));
+        let (mut request, mut printer) = (
+            Request::new(topic, self.range(), &query),
+            Printer::new(self.output_format(), self.null.clone(), self.max),
+        );
+        request.max = self.max;
+        if !is_shared {
+            let result = remote::read(
+                client,
+                self.edge.as_deref(),
+                request,
+                schemas,
+                &mut TopicPrinter { topic, printer: &mut printer, meter: None },
+            )
+            .await;
             return printer.finish(result, self.allow_missed);
         }
-        if let Some(config) = membership {
-            let mut printer = self.printer(self.max).with_filter(filter);
-            let result = share(client, &self.topics, config, &mut printer).await;
-            return printer.finish(result, self.allow_missed);
-        }
-        if self.topics.len() > 1 {
-            return Err(Failure::new("reading several topics requires a consumer group")
-                .next("add --group NAME, or name one topic"));
-        }
-        let (partitions, mut config) = (self.partitions(&client).await?, self.reader_config());
-        config.keys = filter.as_ref().and_then(RecordFilter::wanted_keys);
-        let starts = bounds::check_start(&client, self.topic(), &partitions, &config).await?;
-        if let Some(count) = self.last.filter(|_| is_filtered) {
-            config = self.before_last_matches(&client, config, count).await?;
-        }
-        let mut reader = TopicReader::open(client.clone(), self.topic(), config.clone()).await?;
-        let offsets = Some(reader.offsets_left()).filter(|_| !self.follow && !is_filtered);
-        let mut printer = self.printer(offsets.into_iter().chain(self.max).min()).with_filter(filter);
-        let result = self.print_all(&mut reader, &starts, &mut printer).await;
-        let is_empty = printer.printed() == 0 && !printer.is_full() && self.last != Some(0) && !is_filtered;
-        printer.finish(result, self.allow_missed)?;
-        if is_empty {
-            bounds::explain_empty(&client, self.topic(), &partitions, &config).await;
-        }
-        Ok(())
-    }
-
-    async fn summarize(&self, client: Client, query: Query, is_member: bool) -> Result<(), Failure> {
-        if is_member || self.queue.is_some() || self.topics.len() > 1 {
-            return Err(Failure::new("a summary needs all records of one topic, so it cannot use --group or --queue")
-                .next("`tidemark route add` writes a summary into a topic of its own"));
-        } else if self.last.is_some() || self.reverse {
-            return Err(Failure::new("a summary cannot use --last or --reverse")
-                .next("choose its range with --from, such as -1h"));
-        }
-        let (query, schemas) =
-            (if self.follow { query.endless()? } else { query }.into(), self.filter.schemas(&client, self.topic())?);
-        let config = ExportConfig { query, schemas, summary_bytes_max: SUMMARY_BYTES_MAX, ..ExportConfig::default() };
-        config.conflict().filter(|_| !self.follow).map_or(Ok(()), |conflict| Err(Failure::new(conflict)))?;
         let mut printer =
-            Printer::new(self.output_format(), self.null.clone(), self.max, indicatif::ProgressBar::hidden());
-        let result = match self.follow {
-            true => summary::follow(client, self.topic(), (self.reader_config(), config), &mut printer).await,
-            false => summary::of_range(client, self.topic(), (self.reader_config(), config), &mut printer).await,
+            printer.with_filter(Read::new(client.clone(), request, schemas, Limits::OF_COMMAND)?.filter(true));
+        let result = match membership {
+            Some(config) => share(client, &self.topics, config, &mut printer).await,
+            None => {
+                super::queue::work(
+                    client,
+                    self.queue.as_deref().unwrap_or_default(),
+                    &self.topics,
+                    (self.from, self.max),
+                    &mut printer,
+                )
+                .await
+            }
         };
         printer.finish(result, self.allow_missed)
     }
 
-    /// Returns the range that begins with the last `count` records that match.
-    async fn before_last_matches(
-        &self,
-        client: &Client,
-        config: TopicReaderConfig,
-        mut count: u64,
-    ) -> Result<TopicReaderConfig, Failure> {
-        let mut config = TopicReaderConfig { last: None, ..config };
-        if !config.follows && config.to == Bound::Latest {
-            // Records that arrive meanwhile would be more than `count`.
-            config.to = TopicReader::open(client.clone(), self.topic(), config.clone())
-                .await?
-                .end()
-                .map_or(Bound::Latest, Bound::Cursor);
-        }
-        let query = self.filter.query.query(&self.summary)?;
-        let decoder = Decoder::for_query(&query, client, self.filter.schemas(client, self.topic())?);
-        let mut filter = RecordFilter::new(query.into(), decoder);
-        let backward = TopicReaderConfig { order: Order::NewestFirst, ..config.clone() };
-        let mut reader = TopicReader::open(client.clone(), self.topic(), backward).await?;
-        while count > 0 {
-            match reader.next().await? {
-                Some(Event::Record(partition, record)) => {
-                    count -= u64::from(filter.apply(self.topic(), partition, record).await?.is_some())
-                }
-                Some(Event::Missed(_)) => {}
-                None => return Ok(config),
+    /// Refuses options that do not fit together. `is_shared` says that there is a group or a queue.
+    fn check(&self, query: &Query, is_shared: bool) -> Result<(), Failure> {
+        Err(match &self.queue {
+            Some(group) if self.read_committed => {
+                Failure::new("the isolation level of a queue is the same for all its workers")
+                    .next(format!("run `tidemark queue set {group} --isolation read_committed`"))
             }
-        }
-        if let (Bound::Timestamp(_), Bound::Timestamp(_)) = (&config.from, &config.to) {
-            return Err(Failure::new("--last with --where cannot be combined with a range of times")
-                .next("compare timestamp in --where"));
-        }
-        Ok(TopicReaderConfig { from: Bound::Cursor(reader.cursor()), ..config })
+            Some(_) if query.texts()[0].is_some() => Failure::new(
+                "--where cannot be used with --queue, because the other records would be lost to all workers",
+            )
+            .next("`tidemark route add` copies the matching records into a topic of their own"),
+            _ if query.is_summary() && is_shared => {
+                Failure::new("a summary needs all records, so it cannot use --group or --queue")
+                    .next("`tidemark route add` writes a summary into a topic of its own")
+            }
+            _ if query.is_summary() && (self.last.is_some() || self.reverse) => {
+                Failure::new("a summary cannot use --last or --reverse")
+                    .next("choose its range with --from, such as -1h")
+            }
+            _ if self.topics.len() > 1 && !is_shared => {
+                Failure::new("reading several topics requires a consumer group")
+                    .next("add --group NAME, or name one topic")
+            }
+            _ => return Ok(()),
+        })
     }
 
-    /// Prints records until the range ends or `--max` is reached.
-    async fn print_all(
-        &self,
-        reader: &mut TopicReader,
-        starts: &LogStarts,
-        printer: &mut Printer,
-    ) -> Result<(), Failure> {
-        while !printer.is_full() {
-            if self.follow && reader.peek() != Next::Record {
-                printer.flush()?;
-                printer.note_first_failures();
-            }
-            match reader.next().await? {
-                Some(Event::Record(partition, record)) => {
-                    let selected = printer.select(self.topic(), partition, record).await?;
-                    selected.iter().try_for_each(|row| printer.print(self.topic(), partition, row))?;
-                }
-                Some(Event::Missed(missed)) if starts.has_explained(&missed) => {}
-                Some(Event::Missed(missed)) => printer.report(&missed)?,
-                None => break,
-            }
-        }
-        Ok(())
-    }
-
-    fn reader_config(&self) -> TopicReaderConfig {
+    fn range(&self) -> Range {
         let now_ms = time::now_ms();
         let default_from = if self.follow && self.last.is_none() { Bound::Latest } else { Bound::Earliest };
-        TopicReaderConfig {
-            partitions: Some(self.partition.clone()).filter(|chosen| !chosen.is_empty()),
-            from: self.from.map_or(default_from, |from| from.bound(now_ms)),
-            to: self.to.map_or(Bound::Latest, |to| to.bound(now_ms)),
+        Range {
+            partitions: self.partition.clone(),
+            from: self.from.map_or(default_from, |from| from.bound(now_ms)).into(),
+            to: self.to.map_or(Bound::Latest, |to| to.bound(now_ms)).into(),
             follows: self.follow,
             last: self.last,
-            order: match (self.follow, self.reverse) {
-                (true, _) => Order::Arrival,
-                (_, true) => Order::NewestFirst,
-                _ => Order::OldestFirst,
-            },
-            isolation: self.isolation(),
-            ..TopicReaderConfig::default()
+            is_reversed: self.reverse,
+            is_committed: self.read_committed,
         }
-    }
-
-    /// Returns the topic. There is only one without `--group`.
-    fn topic(&self) -> &str {
-        self.topics.first().map_or("", String::as_str)
-    }
-
-    async fn partitions(&self, client: &Client) -> Result<Vec<i32>, Failure> {
-        let described = client.admin().describe_topics(&[self.topic()]).await?;
-        let Some((_, topic)) = described.into_iter().next() else { return Ok(Vec::new()) };
-        let topic = topic?;
-        let all: Vec<_> = topic.partitions.iter().map(|partition| partition.partition).collect();
-        if let Some(missing) = self.partition.iter().find(|partition| !all.contains(partition)) {
-            return Err(Failure::new(format!(
-                "topic {} has no partition {missing}: it has {}",
-                self.topic(),
-                all.len()
-            )));
-        }
-        let wanted = |partition: &i32| self.partition.is_empty() || self.partition.contains(partition);
-        Ok(all.into_iter().filter(wanted).collect())
-    }
-
-    fn printer(&self, total: Option<u64>) -> Printer {
-        let bar = progress::bar(output::progress_is_seen(), total, Unit::Records);
-        Printer::new(self.output_format(), self.null.clone(), self.max, bar)
     }
 
     fn output_format(&self) -> Format {

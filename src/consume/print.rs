@@ -7,7 +7,12 @@ use tidemark_client::{Missed, Record};
 use tidemark_query::RecordFilter;
 
 use super::template::Template;
-use crate::{failure::Failure, json, output};
+use crate::{
+    export::Meter,
+    failure::Failure,
+    json, output,
+    reading::{Item, Sink},
+};
 
 /// The number of records between two updates of the progress bar.
 const BAR_EVERY: u64 = 512;
@@ -35,10 +40,43 @@ pub(super) struct Printer {
     has_noted: bool,
 }
 
+/// Prints the items of a read of one topic.
+pub(super) struct TopicPrinter<'a> {
+    pub topic: &'a str,
+    pub printer: &'a mut Printer,
+    /// Shows how far a summary is, before its first row.
+    pub meter: Option<Meter>,
+}
+
+impl Sink for TopicPrinter<'_> {
+    async fn put(&mut self, item: Item) -> Result<(), Failure> {
+        match item {
+            Item::Record(partition, record) => {
+                self.meter = None;
+                self.printer.print(self.topic, partition, &record)?;
+            }
+            Item::Note(note) => self.printer.note(&note, false)?,
+            Item::Missed(note, is_loss) => self.printer.note(&note, is_loss)?,
+            Item::Total(total) => std::mem::replace(&mut self.printer.bar, bar(Some(total))).finish_and_clear(),
+            Item::Progress(done, all) => {
+                self.printer.bar.finish_and_clear();
+                self.meter.get_or_insert_with(|| Meter::new(all, true)).exported(done);
+            }
+            Item::Pause => self.printer.flush()?,
+            Item::Piece(_) | Item::Sampled(_) | Item::Counts(_) | Item::End(_) => {}
+        }
+        Ok(())
+    }
+}
+
+fn bar(total: Option<u64>) -> ProgressBar {
+    crate::progress::bar(output::progress_is_seen(), total, crate::progress::Unit::Records)
+}
+
 impl Printer {
     /// Prints at most `records_max`.
-    pub(super) fn new(output_format: Format, null: String, records_max: Option<u64>, bar: ProgressBar) -> Self {
-        let out = output::stdout();
+    pub(super) fn new(output_format: Format, null: String, records_max: Option<u64>) -> Self {
+        let (out, bar) = (output::stdout(), bar(records_max));
         Self {
             out,
             output_format,
@@ -116,9 +154,13 @@ impl Printer {
 
     /// Names missed records on stderr, after the records before them.
     pub(super) fn report(&mut self, missed: &Missed) -> io::Result<()> {
+        self.note(&missed.to_string(), !missed.precedes_first_record())
+    }
+
+    fn note(&mut self, note: &str, is_loss: bool) -> io::Result<()> {
         self.out.flush()?;
-        self.has_missed |= !missed.precedes_first_record();
-        self.bar.suspend(|| output::note(&missed.to_string()));
+        self.has_missed |= is_loss;
+        self.bar.suspend(|| output::note(note));
         Ok(())
     }
 

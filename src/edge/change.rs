@@ -11,15 +11,15 @@ use std::{
 use clap::{ArgGroup, Args};
 use indicatif::DecimalBytes;
 use serde_json::json;
-use tidemark_link::{Change, Invitation, Limits, Overview};
+use tidemark_link::{Change, Invitation, Limits, Overview, settings::Labels};
 
 use super::command::{AnyEdge, OneEdge};
-use crate::{failure::Failure, output, quota, time};
+use crate::{failure::Failure, key_value::key_value, output, quota, time};
 
 const INVITE_EXAMPLES: &str = "\
 Examples:
   tidemark edge invite plant-7                       then, at the edge: tidemark server --join TOKEN
-  tidemark edge invite plant-8 --valid 7d --disk 1TB
+  tidemark edge invite plant-8 --valid 7d --disk 1TB --label kind=bakery
   tidemark edge invite plant-7 --replace             for new hardware
   tidemark edge invite plant-9 --adopt               for a site that has used --mirror-to with --mirror-prefix plant-9.
 
@@ -29,9 +29,10 @@ The token is the only text on stdout. It works once, and a newer invitation ends
 const SET_EXAMPLES: &str = "\
 Examples:
   tidemark edge set plant-7 --disk 500GB --partitions 200
+  tidemark edge set plant-7 --label kind=bakery --label trial=    sets one label, and removes another
 
 A lower limit deletes nothing. With --json:
-  {\"edge\":\"plant-7\",\"limits\":{\"partitions\":200,\"disk_bytes\":500000000000}}";
+  {\"edge\":\"plant-7\",\"limits\":{\"partitions\":200,\"disk_bytes\":500000000000},\"labels\":{}}";
 
 pub(super) const ROTATE_EXAMPLES: &str = "\
 Examples:
@@ -56,16 +57,34 @@ With --json:
   {\"edge\":\"plant-7\",\"removed\":true}";
 
 #[derive(Debug, Args)]
-struct LimitOptions {
+struct SiteOptions {
     /// The most partitions that the edge may have in the core; a new edge gets 100
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
     /// The most that its topics may take on one broker of the core; a new edge gets 100GB
     #[arg(long, value_name = "SIZE", value_parser = quota::parse_size)]
     disk: Option<i64>,
+    /// A label by which `edge apply` selects the edge; may be repeated, and an empty value removes it
+    #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = key_value)]
+    label: Vec<(String, String)>,
 }
 
-impl LimitOptions {
+pub(super) fn shown_labels(labels: &Labels) -> Option<String> {
+    labels.iter().map(|(name, value)| format!("{name}={value}")).reduce(|all, next| format!("{all},{next}"))
+}
+
+impl SiteOptions {
+    fn labels(&self) -> Labels {
+        self.label.iter().cloned().collect()
+    }
+
+    /// A core of release 0.1.1 ignores labels.
+    fn check_labels(&self, overview: &Overview) -> Result<(), Failure> {
+        let too_old =
+            Failure::new("the core is too old for labels").next("upgrade it, or repeat the command without --label");
+        if overview.sites.is_empty() && !self.label.is_empty() { Err(too_old) } else { Ok(()) }
+    }
+
     fn limits(&self) -> Limits {
         Limits { partitions: self.partitions.unwrap_or(0), disk_bytes: self.disk.unwrap_or(0) }
     }
@@ -94,7 +113,7 @@ pub(crate) struct Admit {
     #[arg(allow_hyphen_values = true)]
     fingerprint: String,
     #[command(flatten)]
-    limits: LimitOptions,
+    site: SiteOptions,
     /// Let the key replace the one that the core knows for this edge
     #[arg(long)]
     replace: bool,
@@ -109,11 +128,12 @@ impl Admit {
         let invitation = Invitation {
             name: name.clone(),
             valid_ms: 0,
-            limits: self.limits.limits(),
+            limits: self.site.limits(),
             replaces: self.replace,
             adopts: self.adopt,
+            labels: self.site.labels(),
         };
-        shared.operator().await?.admit(invitation, self.fingerprint).await?;
+        self.site.check_labels(&shared.operator().await?.admit(invitation, self.fingerprint).await?)?;
         let text = format!("the edge {name} is admitted, and connects with its next attempt, within 10 minutes");
         Ok(output::result(shared.json, &json!({ "edge": name, "admitted": true }), &text)?)
     }
@@ -127,7 +147,7 @@ pub(crate) struct Invite {
     #[arg(long, value_name = "SPAN", default_value = "24h", value_parser = time::span)]
     valid: Duration,
     #[command(flatten)]
-    limits: LimitOptions,
+    site: SiteOptions,
     /// Let the token replace an edge that has joined; its key works until the token is used
     #[arg(long)]
     replace: bool,
@@ -151,11 +171,13 @@ impl Invite {
         let invitation = Invitation {
             name: name.clone(),
             valid_ms,
-            limits: self.limits.limits(),
+            limits: self.site.limits(),
             replaces: self.replace,
             adopts: self.adopt,
+            labels: self.site.labels(),
         };
-        let Overview { token, mut edges, .. } = shared.change(Change::Invite(invitation)).await?;
+        let overview = shared.change(Change::Invite(invitation)).await?;
+        let Overview { token, mut edges, .. } = self.site.check_labels(&overview).map(|()| overview)?;
         let (token, edge) = token.zip(edges.pop()).ok_or_else(|| Failure::new("the edge was removed meanwhile"))?;
         if let Some(file) = &mut file {
             writeln!(file, "{token}")?;
@@ -187,12 +209,12 @@ fn open_token_file(path: &Path) -> Result<File, Failure> {
         .map_err(|cause| Failure::new(format!("{}: {cause}", path.display())))
 }
 
-/// Changes what an edge may store in the core
+/// Changes the labels of an edge, and what it may store in the core
 #[derive(Debug, Args)]
-#[command(after_help = SET_EXAMPLES, group = ArgGroup::new("limit").args(["partitions", "disk"]).required(true).multiple(true))]
+#[command(after_help = SET_EXAMPLES, group = ArgGroup::new("limit").args(["partitions", "disk", "label"]).required(true).multiple(true))]
 pub(crate) struct Set {
     #[command(flatten)]
-    limits: LimitOptions,
+    site: SiteOptions,
     #[command(flatten)]
     edge: OneEdge,
 }
@@ -200,12 +222,20 @@ pub(crate) struct Set {
 impl Set {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let OneEdge { name, shared } = self.edge;
-        let edges = shared.change(Change::Limit(name.clone(), self.limits.limits())).await?.edges;
+        if !self.site.label.is_empty() {
+            shared.operator().await?.label(name.clone(), self.site.labels()).await?;
+        }
+        let Overview { edges, mut sites, .. } = match self.site.limits() {
+            limits if limits == Limits::default() => shared.operator().await?.describe(Some(name.clone())).await?,
+            limits => shared.change(Change::Limit(name.clone(), limits)).await?,
+        };
+        let labels = sites.remove(&name).unwrap_or_default().labels;
+        let labelled = shown_labels(&labels).map(|all| format!("; its labels are {all}")).unwrap_or_default();
         let limits = edges.first().map(|edge| edge.limits).unwrap_or_default();
         Ok(output::result(
             shared.json,
-            &json!({ "edge": name, "limits": limits }),
-            &format!("{name} may have {}", shown_limits(limits)),
+            &json!({ "edge": name, "limits": limits, "labels": labels }),
+            &format!("{name} may have {}{labelled}", shown_limits(limits)),
         )?)
     }
 }

@@ -4,10 +4,12 @@ use clap::{Args, Subcommand};
 use tidemark_link::{Change, Operator, Overview};
 
 use super::{
+    apply::Apply,
     change::{self, Admit, Invite, Set},
     forward::Forward,
     list,
     service::ServiceCommand,
+    settings::SettingsCommand,
 };
 use crate::{
     connect::{self, Bootstrap},
@@ -18,13 +20,17 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(crate) enum EdgeCommand {
     Invite(Invite),
-    /// Lists the edges with their state, version, lag, free disk and clock skew
+    /// Lists the edges with their state, version, lag, free disk, clock skew, settings and labels
     #[command(after_help = list::LIST_EXAMPLES)]
     List(list::List),
     Admit(Admit),
     /// Shows everything about one edge; at an edge, its own link
     #[command(after_help = list::STATUS_EXAMPLES, alias = "describe")]
     Status(AnyEdge),
+    Apply(Apply),
+    /// Lists, takes back and removes the settings that `apply` has stored
+    #[command(subcommand)]
+    Settings(SettingsCommand),
     Forward(Forward),
     /// Decides which edges may use which services
     #[command(subcommand)]
@@ -75,6 +81,8 @@ impl EdgeCommand {
             Self::Status(edge) => connect::run(list::status(edge)),
             Self::Forward(forward) => connect::run(forward.run()),
             Self::Service(service) => connect::run(service.run()),
+            Self::Apply(apply) => connect::run(apply.run()),
+            Self::Settings(settings) => connect::run(settings.run()),
             Self::Set(set) => connect::run(set.run()),
             Self::Rotate(edge) => connect::run(change::rotate(edge)),
             Self::Revoke(edge) => connect::run(change::revoke(edge)),

@@ -5,27 +5,35 @@ use std::io::Write;
 use clap::Args;
 use indicatif::DecimalBytes;
 use serde_json::json;
-use tidemark_link::{EdgeDescription, EdgeState, Health, Knock, Overview, Uplink};
+use tidemark_link::{
+    EdgeDescription, EdgeState, Health, Knock, Overview, Uplink,
+    settings::{SettingsState, SiteSettings},
+};
 
 use super::{
-    change::shown_limits,
+    change::{shown_labels, shown_limits},
     command::{AnyEdge, Shared},
 };
-use crate::{failure::Failure, output, time};
+use crate::{failure::Failure, key_value::key_value, output, time};
 
 pub(super) const LIST_EXAMPLES: &str = "\
 Examples:
   tidemark edge list
+  tidemark edge list --label kind=bakery --state failed
   tidemark edge list --refused
 
 An edge is invited, expired, online, offline or revoked. The lag counts the records that wait to go up or down. The \
-figures of an edge that is not online are those of its last report, in brackets. Problems follow the table.
+figures of an edge that is not online are those of its last report, in brackets. Its settings are applied, pending, \
+failed or unmanaged. The edges of a managed regional site appear as REGION/NAME, with only their labels and settings. \
+Problems follow the table.
 
 With --json, a line per edge; values are null before its first report:
   {\"name\":\"plant-7\",\"state\":\"online\",\"last_seen_ms\":1790000000000,\"version\":\"0.1.1\",\"address\":\"192.0.2.7\",\
 \"broker\":1,\"clock_skew_ms\":-3,\"services\":[\"hmi\"],\"limits\":{\"partitions\":100,\"disk_bytes\":100000000000},\
 \"key_since_ms\":1789000000000,\"renewal_pending\":false,\"token_expires_ms\":null,\"health\":{\"brokers\":1,\"brokers_up\":1,\
-\"free_bytes\":9000000000,\"topics_up\":5,\"topics_down\":2,\"lag_up\":0,\"lag_down\":0,\"problems\":[]},\"warnings\":[]}
+\"free_bytes\":9000000000,\"topics_up\":5,\"topics_down\":2,\"lag_up\":0,\"lag_down\":0,\"bytes_today\":9000,\"bytes_this_month\":90000,\
+\"problems\":[]},\"warnings\":[],\
+\"settings\":{\"labels\":{},\"is_online\":true,\"is_managed\":true,\"state\":\"applied\",\"documents\":[],\"failures\":[],\"notes\":[]}}
 
 With --refused and --json, a line per key:
   {\"name\":\"plant-8\",\"fingerprint\":\"…\",\"address\":\"192.0.2.8\",\"at_ms\":1790000000000,\"reason\":\"…\"}";
@@ -36,8 +44,9 @@ Examples:
   tidemark edge status             at an edge
 
 With --json, one object as in `tidemark edge list`, with the `fingerprint` of the key. At an edge, it is:
-  {\"name\":\"plant-7\",\"connected_to\":\"core.example:7443\",\"error\":null,\"fingerprint\":\"…\",\"health\":{\"brokers\":1,\"brokers_up\":1,\
-\"free_bytes\":9000000000,\"topics_up\":5,\"topics_down\":2,\"lag_up\":0,\"lag_down\":0,\"problems\":[]}}";
+  {\"name\":\"plant-7\",\"connected_to\":\"core.example:7443\",\"error\":null,\"settings\":null,\"fingerprint\":\"…\",\"health\":{\"brokers\":1,\"brokers_up\":1,\
+\"free_bytes\":9000000000,\"topics_up\":5,\"topics_down\":2,\"lag_up\":0,\"lag_down\":0,\"bytes_today\":9000,\"bytes_this_month\":90000,\
+\"problems\":[]}}";
 
 fn or_dash(text: Option<String>) -> String {
     text.unwrap_or_else(|| "-".to_owned())
@@ -64,6 +73,13 @@ pub(crate) struct List {
     /// List the keys that were refused in the last 25 minutes instead
     #[arg(long)]
     refused: bool,
+    /// Only the edges with this label; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = key_value, conflicts_with = "refused")]
+    label: Vec<(String, String)>,
+    /// Only the edges whose link or settings are in this state
+    #[arg(long, conflicts_with = "refused", ignore_case = true)]
+    #[arg(value_parser = ["invited", "expired", "online", "offline", "revoked", "applied", "pending", "failed", "unmanaged"])]
+    state: Option<String>,
     #[command(flatten)]
     shared: Shared,
 }
@@ -78,43 +94,80 @@ fn refusal(Knock { name, fingerprint, address, reason, .. }: &Knock, edges: &[Ed
     )
 }
 
-pub(super) async fn list(List { refused, shared }: List) -> Result<(), Failure> {
-    let Overview { edges, knocks, .. } = shared.core().await?;
+fn shown_settings(site: &SiteSettings) -> Option<String> {
+    (site.state != SettingsState::None).then(|| site.state.to_string())
+}
+
+/// Returns the JSON and the cells of an edge, or of a site below one.
+fn item(name: &str, edge: Option<&EdgeDescription>, site: &SiteSettings) -> (serde_json::Value, [String; 10]) {
+    let state = edge.map_or_else(|| if site.is_online { "online" } else { "offline" }.to_owned(), state);
+    let dated = |text: Option<String>| text.map(|text| if state == "online" { text } else { format!("({text})") });
+    let health = edge.and_then(|edge| edge.health.as_ref());
+    let (up, down) = health.map(|health| (health.lag_up.to_string(), health.lag_down.to_string())).unzip();
+    let [up, down, free, skew] = [up, down, health.and_then(free_disk), edge.and_then(skew)].map(dated);
+    let mut object = edge.map_or_else(|| json!({ "name": name, "state": state }), |edge| json!(edge));
+    object["settings"] = json!(site);
+    let (seen, version) = (edge.and_then(last_seen), edge.and_then(|edge| edge.version.clone()));
+    (
+        object,
+        [
+            Some(name.to_owned()),
+            Some(state),
+            seen,
+            version,
+            up,
+            down,
+            free,
+            skew,
+            shown_settings(site),
+            shown_labels(&site.labels),
+        ]
+        .map(or_dash),
+    )
+}
+
+pub(super) async fn list(List { refused, label, state, shared }: List) -> Result<(), Failure> {
+    let Overview { edges, knocks, mut sites, .. } = shared.core().await?;
     if refused {
         let rows = knocks
             .into_iter()
             .map(|one| (json!(one), [one.name, one.fingerprint, one.address, time::format(one.at_ms), one.reason]));
         return Ok(output::list(shared.json, ["EDGE", "FINGERPRINT", "ADDRESS", "LAST ATTEMPT", "REASON"], rows)?);
     }
-    let item = |edge: &EdgeDescription| {
-        let dated = |text: Option<String>| {
-            or_dash(text.map(|text| if edge.state == EdgeState::Online { text } else { format!("({text})") }))
+    edges.iter().for_each(|edge| _ = sites.entry(edge.name.clone()).or_default());
+    let (mut items, mut remarks) = (Vec::new(), Vec::new());
+    for (name, site) in &sites {
+        let edge = edges.binary_search_by_key(&name, |edge| &edge.name).ok().map(|at| &edges[at]);
+        let (object, cells) = item(name, edge, site);
+        let is_in = |state: &String| {
+            state.eq_ignore_ascii_case(&cells[1]) || state.eq_ignore_ascii_case(&site.state.to_string())
         };
-        let health = edge.health.as_ref();
-        let (up, down) = health.map(|health| (health.lag_up.to_string(), health.lag_down.to_string())).unzip();
-        let [up, down, free, skew] = [up, down, health.and_then(free_disk), skew(edge)].map(dated);
-        (
-            json!(edge),
-            [
-                edge.name.clone(),
-                state(edge),
-                or_dash(last_seen(edge)),
-                or_dash(edge.version.clone()),
-                up,
-                down,
-                free,
-                skew,
-            ],
-        )
-    };
-    let columns = ["EDGE", "STATE", "LAST SEEN", "VERSION", "LAG UP", "LAG DOWN", "FREE DISK", "CLOCK SKEW"];
-    output::list(shared.json, columns, edges.iter().map(item))?;
+        if state.as_ref().is_none_or(is_in)
+            && label.iter().all(|(key, value)| site.labels.get(key).map_or("", String::as_str) == value)
+        {
+            let problems =
+                edge.map_or_else(|| site.failures.iter().collect(), |edge| edge.problems().collect::<Vec<_>>());
+            remarks.extend(problems.into_iter().chain(&site.notes).map(|remark| format!("{name}: {remark}")));
+            items.push((object, cells));
+        }
+    }
+    let columns = [
+        "EDGE",
+        "STATE",
+        "LAST SEEN",
+        "VERSION",
+        "LAG UP",
+        "LAG DOWN",
+        "FREE DISK",
+        "CLOCK SKEW",
+        "SETTINGS",
+        "LABELS",
+    ];
+    output::list(shared.json, columns, items)?;
     if edges.is_empty() && !shared.json {
         output::note("no edges; `tidemark edge invite NAME` prints a token for one");
     }
-    for edge in edges.iter().filter(|_| !shared.json) {
-        edge.problems().try_for_each(|problem| output::print_line(&format!("{}: {problem}", edge.name)))?;
-    }
+    remarks.iter().filter(|_| !shared.json).try_for_each(|remark| output::print_line(remark))?;
     for knock in knocks.iter().filter(|_| !shared.json) {
         output::print_line(&format!("{}: {}", knock.name, refusal(knock, &edges)))?;
     }
@@ -128,9 +181,14 @@ pub(super) async fn status(AnyEdge { name, shared }: AnyEdge) -> Result<(), Fail
     let (object, facts) = match (name.and(overview.edges.first()), &overview.uplink) {
         (Some(edge), _) => {
             let (mut object, fingerprint) = (json!(edge), overview.fingerprints.get(&edge.name).cloned());
-            object["fingerprint"] = json!(fingerprint);
+            let site = overview.sites.get(&edge.name).cloned().unwrap_or_default();
+            (object["settings"], object["fingerprint"]) = (json!(site), json!(fingerprint));
+            let documents = Some(site.documents.join(", ")).filter(|names| !names.is_empty());
+            let settings =
+                [("labels", shown_labels(&site.labels)), ("documents", documents), ("settings", shown_settings(&site))];
+            let settings = settings.into_iter().chain(site.notes.into_iter().map(|note| ("note", Some(note))));
             let refused = overview.knocks.iter().map(|knock| ("problem", Some(refusal(knock, &overview.edges))));
-            (object, facts_of_edge(edge, fingerprint).into_iter().chain(refused).collect())
+            (object, facts_of_edge(edge, fingerprint).into_iter().chain(refused).chain(settings).collect())
         }
         (None, Some(uplink)) => (json!(uplink), facts_of_uplink(uplink)),
         (None, None) => {
@@ -168,7 +226,7 @@ fn facts_of_edge(edge: &EdgeDescription, fingerprint: Option<String>) -> Facts {
     facts
 }
 
-fn facts_of_uplink(Uplink { name, connected_to, error, health, fingerprint }: &Uplink) -> Facts {
+fn facts_of_uplink(Uplink { name, connected_to, error, health, fingerprint, settings }: &Uplink) -> Facts {
     let state = if connected_to.is_some() { "online" } else { "offline" };
     let own = vec![
         ("edge", Some(name.clone())),
@@ -178,13 +236,29 @@ fn facts_of_uplink(Uplink { name, connected_to, error, health, fingerprint }: &U
     ];
     // The mirrors know their topics only once they have reached the core.
     let known = facts_of_health(health).into_iter().filter(|_| connected_to.is_some() || health.topics_up > 0);
-    own.into_iter().chain(known).chain([("problem", error.clone())]).collect()
+    let settings = settings.iter().flat_map(|own| {
+        let state =
+            if own.failures.is_empty() { ["applied", "pending"][usize::from(own.is_pending)] } else { "failed" };
+        [state.to_owned()]
+            .into_iter()
+            .chain(own.failures.clone())
+            .chain(own.notes.clone())
+            .map(|text| ("settings", Some(text)))
+    });
+    own.into_iter().chain(known).chain(settings).chain([("problem", error.clone())]).collect()
 }
 
 fn facts_of_health(health: &Health) -> Facts {
     let mut facts = vec![
         ("brokers up", Some(format!("{} of {}", health.brokers_up, health.brokers))),
         ("free disk", free_disk(health)),
+        (
+            "link",
+            health
+                .bytes_today
+                .zip(health.bytes_this_month)
+                .map(|(day, month)| format!("{} today, {} this month", DecimalBytes(day), DecimalBytes(month))),
+        ),
         ("topics up", Some(format!("{}, with a lag of {}", health.topics_up, health.lag_up))),
         ("topics down", Some(format!("{}, with a lag of {}", health.topics_down, health.lag_down))),
     ];

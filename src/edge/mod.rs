@@ -1,9 +1,11 @@
 //! `tidemark edge`: manages the edges of a core, and reaches their services. `tidemark_link` does the work.
 
+mod apply;
 mod change;
 mod command;
 mod forward;
 mod list;
 mod service;
+mod settings;
 
 pub(crate) use command::EdgeCommand;

@@ -10,23 +10,24 @@ use std::{
 use clap::Args;
 use indicatif::{HumanBytes, HumanCount};
 use serde_json::{Value, json};
-use tidemark_client::{Bound, Client, Isolation, TopicReaderConfig};
-use tidemark_table::{Export, ExportConfig, Format, Report, TableRange, sample, sample_size, topics_matching};
+use tidemark_client::{Bound, Client};
+use tidemark_table::{Export, ExportConfig, Format, sample_size};
 use tokio::time::{Instant, sleep_until};
 
 use super::{
     destination::{Destination, open_stream},
     directory::{Directory, FILE_BYTES},
     files::Files,
-    meter::Meter,
     output::{Draft, failed},
+    single::TableSink,
 };
 use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
-    filter_options::{FilterOptions, SUMMARY_BYTES_MAX, SummaryOptions},
+    filter_options::{FilterOptions, SummaryOptions},
     logging, output,
     position::{Position, looks_like_time},
+    reading::{Limits, Range, Read, Request, TableOptions, remote},
     signals, time,
 };
 
@@ -46,9 +47,6 @@ and is counted. A file appears only when it is complete. Positions are written a
 With --json, a line per file:
   {\"file\":\"sensors.parquet\",\"bytes\":61234,\"rows\":10000,\"misfits\":0,\"unreadable\":0,\"undecoded\":0,\"keyless\":0,\
 \"formulas\":0,\"missed_offsets\":0}";
-
-/// The most keys in a partition for `--latest`. Their digests then take 570 MB.
-const LATEST_KEYS_MAX: usize = 29_000_000;
 
 /// Writes topics as a table in Parquet, CSV or NDJSON
 #[derive(Debug, Args)]
@@ -75,6 +73,9 @@ pub(crate) struct ExportCommand {
     filter: FilterOptions,
     #[command(flatten)]
     summary: SummaryOptions,
+    /// Read the topic at this edge, which needs --expose kafka; only the table crosses its link
+    #[arg(long, value_name = "EDGE")]
+    edge: Option<String>,
     /// Only the latest value of each key, and no deleted keys
     #[arg(long)]
     latest: bool,
@@ -118,26 +119,26 @@ impl ExportCommand {
         let destination = path.map_or(Ok(Destination::Stdout), |path| Destination::of(path).map_err(failed(path)))?;
         let path = path.filter(|_| !matches!(destination, Destination::Stdout));
         let directory = path.filter(|path| path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/"));
-        let (format, query) = (self.format(path, directory.is_some())?, self.filter.query.query(&self.summary)?.into());
-        let client = self.bootstrap.client().await?;
-        let config = ExportConfig {
-            query,
-            schemas: self.filter.schemas(&client, &self.topic)?,
-            format,
-            latest_keys_max: self.latest.then_some(LATEST_KEYS_MAX),
+        let (format, query) = (self.format(path, directory.is_some())?, self.filter.query.query(&self.summary)?);
+        let (client, mut request) = (self.bootstrap.client().await?, Request::new(&self.topic, self.range(), &query));
+        request.table = Some(TableOptions {
+            format: format!("{format:?}"),
+            is_latest: self.latest,
             sample: self.sample,
             is_strict: self.strict,
             allows_missed: self.allow_missed,
             has_exact_text: self.exact_text,
-            is_incremental: directory.is_some(),
-            bytes_max: if directory.is_some() { FILE_BYTES } else { u64::MAX },
-            summary_bytes_max: SUMMARY_BYTES_MAX,
-        };
-        config.conflict().map_or(Ok(()), |conflict| Err(Failure::new(conflict)))?;
+        });
         let work = async {
             match directory {
-                Some(directory) => self.export_incrementally(client, config, directory).await,
-                None => self.export_table(client, config, path, &destination).await,
+                Some(directory) => {
+                    self.export_incrementally(
+                        Read::new(client, request, self.filter.location()?, Limits::OF_COMMAND)?,
+                        directory,
+                    )
+                    .await
+                }
+                None => self.export_table(client, request, path, &destination).await,
             }
         };
         // A signal drops the work, which deletes the unfinished file.
@@ -165,6 +166,10 @@ impl ExportCommand {
                 "--latest and --to need a file, because a directory is continued",
             ),
             (is_directory && begins_anywhere, "a directory begins at earliest or at a time, such as --from -0s"),
+            (
+                is_directory && self.edge.is_some(),
+                "--edge needs a file; to keep a directory up to date, let a route's target go up",
+            ),
             (self.json && path.is_none(), "--json needs a file, because the table is on stdout"),
             (self.every.is_some_and(|every| every.is_zero()), "--every must be longer than 0"),
         ];
@@ -191,55 +196,42 @@ impl ExportCommand {
         }
     }
 
-    fn range(&self) -> TopicReaderConfig {
+    fn range(&self) -> Range {
         let now_ms = time::now_ms();
-        TopicReaderConfig {
-            partitions: Some(self.partition.clone()).filter(|chosen| !chosen.is_empty()),
-            from: self.from.map_or(Bound::Earliest, |from| from.bound(now_ms)),
-            to: self.to.map_or(Bound::Latest, |to| to.bound(now_ms)),
-            isolation: if self.read_uncommitted { Isolation::ReadUncommitted } else { Isolation::ReadCommitted },
-            ..TopicReaderConfig::default()
+        Range {
+            partitions: self.partition.clone(),
+            from: self.from.map_or(Bound::Earliest, |from| from.bound(now_ms)).into(),
+            to: self.to.map_or(Bound::Latest, |to| to.bound(now_ms)).into(),
+            follows: false,
+            last: None,
+            is_reversed: false,
+            is_committed: !self.read_uncommitted,
         }
     }
 
     async fn export_table(
         &self,
         client: Client,
-        config: ExportConfig,
+        request: Request,
         path: Option<&Path>,
         destination: &Destination,
     ) -> Result<(), Failure> {
-        let mut draft = match destination {
-            Destination::File(file) => Some((Draft::beside(file).map_err(failed(file))?, file)),
-            _ => None,
+        let mut draft = None;
+        let out: &mut (dyn Write + Send) = match destination {
+            Destination::File(file) => &mut draft.insert((Draft::beside(file).map_err(failed(file))?, file)).0,
+            Destination::Stream(path) => &mut open_stream(path).map_err(failed(path))?,
+            Destination::Stdout => &mut output::stdout(),
         };
-        let range = TableRange::resolve(&client, &topics_matching(&client, &self.topic).await?, &self.range()).await?;
-        let meter = Meter::new(range.offsets(), path.is_some() || !io::stdout().is_terminal());
-        held_back_notes(&range).for_each(|note| meter.note(&note));
-        if let (Some(Position::Offset(offset @ 1..)), None, 0) = (self.from, self.to, range.offsets()) {
-            meter.note(&format!("no partition has reached offset {offset}; a date is written like 2026-11-23"));
-        }
-        let (shape, query) =
-            (sample(&client, &config, &range, None, &|records| meter.sampled(records)).await?, config.query.clone());
-        let (mut export, show) = (Export::new(client, config, range, &shape)?, |offsets| meter.exported(offsets));
-        let bytes = match (&mut draft, destination) {
-            (Some((draft, path)), _) => copy(&mut export, draft, show, failed(path)).await?,
-            (_, Destination::Stream(path)) => {
-                copy(&mut export, &mut open_stream(path).map_err(failed(path))?, show, failed(path)).await?
-            }
-            _ => copy(&mut export, &mut output::stdout(), show, Failure::from).await?,
-        };
+        let mut sink = TableSink::new(out, path);
+        remote::read(client, self.edge.as_deref(), request, self.filter.location()?, &mut sink).await?;
+        let result = path.map(|path| summary(path, &sink.counts, sink.bytes));
         draft.map_or(Ok(()), |(draft, file)| draft.replace(file).map_err(failed(file)))?;
-        drop(meter);
-        export.report.notes(&query).iter().for_each(|note| output::note(note));
-        if export.report.formulas.records > 0 {
-            output::note("--exact-text leaves such text as it is");
-        }
-        let Some((object, text)) = path.map(|path| summary(path, &export.report, bytes)) else { return Ok(()) };
-        Ok(output::result(self.json, &object, &text)?)
+        Ok(result.map_or(Ok(()), |(object, text)| output::result(self.json, &object, &text))?)
     }
 
-    async fn export_incrementally(&self, client: Client, config: ExportConfig, path: &Path) -> Result<(), Failure> {
+    async fn export_incrementally(&self, read: Read, path: &Path) -> Result<(), Failure> {
+        let (client, config) =
+            (read.client.clone(), ExportConfig { bytes_max: FILE_BYTES, ..read.export_config(true)? });
         let [condition, columns] = config.query.texts();
         let schemas = config.schemas.as_ref().map(|_| "");
         let uncommitted = self.read_uncommitted.then_some("");
@@ -255,7 +247,7 @@ impl ExportCommand {
         ];
         let options: BTreeMap<_, _> =
             options.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned()))).collect();
-        let (pattern, range, files) = (self.topic.clone(), self.range(), Files::open(path)?);
+        let (pattern, range, files) = (self.topic.clone(), read.reader_config(), Files::open(path)?);
         let mut directory = Directory {
             client,
             pattern,
@@ -303,17 +295,11 @@ pub(super) async fn copy(
     out.flush().map(|()| bytes).map_err(failed)
 }
 
-pub(super) fn held_back_notes(range: &TableRange) -> impl Iterator<Item = String> {
-    range.parts.iter().filter(|part| part.held_back > 0).map(|part| {
-        let (topic, partition, end, count) = (&part.topic, part.partition, part.end, part.held_back);
-        format!("partition {topic}-{partition} is exported up to offset {end}, where an open transaction holds back {count} offsets")
-    })
-}
-
 /// Returns the result for a file as JSON and as text.
-pub(super) fn summary(path: &Path, report: &Report, bytes: u64) -> (Value, String) {
+pub(super) fn summary(path: &Path, counts: &[(impl AsRef<str>, u64)], bytes: u64) -> (Value, String) {
     let mut object = json!({ "file": path.to_string_lossy(), "bytes": bytes });
-    report.counts().into_iter().for_each(|(name, count)| object[name] = count.into());
-    let rows = if report.rows == 1 { "row" } else { "rows" };
-    (object, format!("{}: {} {rows}, {}", path.display(), HumanCount(report.rows), HumanBytes(bytes)))
+    counts.iter().for_each(|(name, count)| object[name.as_ref()] = (*count).into());
+    let count = object["rows"].as_u64().unwrap_or(0);
+    let rows = if count == 1 { "row" } else { "rows" };
+    (object, format!("{}: {} {rows}, {}", path.display(), HumanCount(count), HumanBytes(bytes)))
 }

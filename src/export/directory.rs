@@ -11,12 +11,12 @@ use tidemark_table::{Export, ExportConfig, Part, Shape, TableRange, sample, topi
 use tokio::time::Instant;
 
 use super::{
-    command::{copy, held_back_notes, summary},
+    command::{copy, summary},
     files::{Files, Settings, VERSION, is_recreated, name_and_id, path_of, position_after, positions_in},
     meter::Meter,
     output::{create_directory, failed},
 };
-use crate::{failure::Failure, output, time};
+use crate::{failure::Failure, output, reading::held_back_notes, time};
 
 /// The size at which a file ends.
 pub(super) const FILE_BYTES: u64 = 64 << 20;
@@ -171,7 +171,7 @@ impl Directory {
     }
 
     fn print(&self, path: &Path, export: &Export, bytes: u64) -> Result<(), Failure> {
-        let (object, text) = summary(path, &export.report, bytes);
+        let (object, text) = summary(path, &export.report.counts(), bytes);
         // A closed pipe must not end the export with exit code 0.
         output::result(self.prints_json, &object, &text).map_err(|cause| Failure::new(format!("cannot print: {cause}")))
     }

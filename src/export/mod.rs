@@ -1,6 +1,6 @@
 //! `tidemark export`.
 //!
-//! `command` has the arguments, and writes one table. `directory` exports incrementally, on the state that `files` keeps.
+//! `command` has the arguments, and `single` writes one table. `directory` exports incrementally, on the state that `files` keeps.
 //! `destination` tells files from streams, `output` writes a file so that it appears complete or not at all, and `meter`
 //! shows the progress.
 #![allow(clippy::disallowed_methods, reason = "these are the user's files, not a broker's data")]
@@ -11,6 +11,7 @@ mod directory;
 mod files;
 mod meter;
 mod output;
+mod single;
 
 pub(crate) use command::ExportCommand;
 pub(crate) use meter::Meter;

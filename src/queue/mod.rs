@@ -9,4 +9,5 @@ mod settings;
 mod work;
 
 pub(crate) use command::QueueCommand;
+pub(crate) use set::{QueueOptions, prepare_dead_letters};
 pub(crate) use work::open;

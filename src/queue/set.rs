@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, Command, FromArgMatches};
 use serde_json::json;
 use tidemark_client::{
     Admin, ClientError, KafkaError,
@@ -37,6 +37,18 @@ With --json, one line with the group's settings:
 pub(crate) struct Set {
     /// Name of the share group
     group: String,
+    #[command(flatten)]
+    options: QueueOptions,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+// A document for `edge apply` has the same options as its keys.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct QueueOptions {
     /// How often a record is delivered at most
     #[arg(long, value_name = "N")]
     max_attempts: Option<u32>,
@@ -67,11 +79,6 @@ pub(crate) struct Set {
     /// Whether records of open and aborted transactions are delivered
     #[arg(long, value_name = "LEVEL", value_parser = ["read_committed", "read_uncommitted"])]
     isolation: Option<String>,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
-    #[command(flatten)]
-    bootstrap: Bootstrap,
 }
 
 fn age_max(text: &str) -> Result<String, String> {
@@ -93,9 +100,25 @@ fn change(name: &str, value: String) -> ConfigChange {
     ConfigChange { name: name.to_owned(), op: ConfigOp::Set(value) }
 }
 
-impl Set {
-    pub(super) async fn run(self) -> Result<(), Failure> {
-        let (group, ms) = (&self.group, |span: Option<Duration>| span.map(|span| span.as_millis().to_string()));
+impl QueueOptions {
+    pub fn names() -> Vec<String> {
+        Self::augment_args(Command::new(""))
+            .get_arguments()
+            .filter_map(|option| Some(option.get_long()?.to_owned()))
+            .collect()
+    }
+
+    pub fn parse_one(name: &str, value: &str) -> Result<Self, String> {
+        let matches = Self::augment_args(Command::new("")).try_get_matches_from(["", &format!("--{name}={value}")]);
+        matches.and_then(|matches| Self::from_arg_matches(&matches)).map_err(|error| {
+            let text = error.to_string().replace("error: ", "").replace("--", "");
+            text.split("\n\n").next().unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ")
+        })
+    }
+
+    /// Returns the keys and the values of the group's settings.
+    pub fn settings(self) -> Vec<(&'static str, String)> {
+        let ms = |span: Option<Duration>| span.map(|span| span.as_millis().to_string());
         let letters = self.dead_letters.as_deref().map(|topic| if topic == "none" { "" } else { topic });
         let target = letters.filter(|topic| !topic.is_empty());
         let values = [
@@ -108,20 +131,31 @@ impl Set {
             (AGE_MAX, self.max_age),
             (LOCK, ms(self.lock)),
             (IN_PROGRESS, self.max_in_progress.map(|count| count.to_string())),
-            ("share.auto.offset.reset", self.from.clone()),
+            ("share.auto.offset.reset", self.from),
             ("share.isolation.level", self.isolation),
         ];
-        let changes: Vec<_> = values.into_iter().filter_map(|(name, value)| Some(change(name, value?))).collect();
+        values.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+    }
+}
+
+impl Set {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let (group, settings) = (&self.group, self.options.clone().settings());
+        let target = settings
+            .iter()
+            .find(|(name, topic)| *name == DEAD_LETTER_TOPIC && !topic.is_empty())
+            .map(|(_, topic)| topic);
+        let changes: Vec<_> = settings.iter().map(|(name, value)| change(name, value.clone())).collect();
         if changes.is_empty() {
             return Err(Failure::new("no setting is given").next("`tidemark queue set --help` lists them"));
         }
         let admin = self.bootstrap.client().await?.admin();
-        if members(&admin, group).await?.is_some() && self.from.is_some() {
+        if members(&admin, group).await?.is_some() && self.options.from.is_some() {
             output::note("--from does not move the queue in the topics that it has read; `tidemark group reset` does");
         }
         if let Some(topic) = target {
             admin.alter_group_configs(group, &changes, true).await.map_err(explain)?;
-            prepare(&admin, topic).await?;
+            prepare_dead_letters(&admin, topic).await?.iter().for_each(|note| output::note(note));
         }
         admin.alter_group_configs(group, &changes, false).await.map_err(explain)?;
         let settings = Settings::read(&admin, group).await?;
@@ -143,8 +177,8 @@ fn explain(error: ClientError) -> Failure {
     }
 }
 
-/// Creates the topic for dead letters, or lets an existing one take them.
-async fn prepare(admin: &Admin, topic: &str) -> Result<(), Failure> {
+/// Creates the topic for dead letters, or lets an existing one take them. Returns a note for the user.
+pub(crate) async fn prepare_dead_letters(admin: &Admin, topic: &str) -> Result<Option<String>, Failure> {
     let entries = match admin.describe_topic_configs(topic, &[TAKES_DEAD_LETTERS, "retention.ms"]).await {
         Err(error) if error.kafka_error().is_some_and(|error| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION) => {
             let new =
@@ -153,18 +187,11 @@ async fn prepare(admin: &Admin, topic: &str) -> Result<(), Failure> {
                 + admin.fenced_brokers().await.map_or(0, |stopped| stopped.len());
             let new = new.replication_factor(brokers.clamp(1, 3) as i16);
             admin.create_topics(&[new], false).await?.into_iter().try_for_each(|(_, created)| created.map(drop))?;
-            output::note(&format!("created topic {topic}"));
-            return Ok(());
+            return Ok(Some(format!("created topic {topic}")));
         }
         entries => entries?,
     };
     let value = |name| entries.iter().find(|entry| entry.name == name)?.value.as_deref();
-    if let Some(Ok(ms @ 0..)) = value("retention.ms").map(str::parse) {
-        output::note(&format!(
-            "topic {topic} removes dead letters after {}; its setting retention.ms changes that",
-            span(ms)
-        ));
-    }
     if value(TAKES_DEAD_LETTERS) != Some("true") {
         admin
             .alter_configs(
@@ -174,5 +201,7 @@ async fn prepare(admin: &Admin, topic: &str) -> Result<(), Failure> {
             )
             .await?;
     }
-    Ok(())
+    let retention = value("retention.ms").and_then(|ms| ms.parse().ok()).filter(|ms| *ms >= 0).map(span);
+    Ok(retention
+        .map(|span| format!("topic {topic} removes dead letters after {span}; its setting retention.ms changes that")))
 }

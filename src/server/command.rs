@@ -114,6 +114,9 @@ pub(crate) struct Server {
     /// Reach the core through this HTTP proxy, or `none` [default: HTTPS_PROXY]
     #[arg(long, value_name = "URL")]
     pub join_proxy: Option<String>,
+    /// Let the core configure this site with `tidemark edge apply`
+    #[arg(long)]
+    pub managed: bool,
     /// Offer a service over the link: NAME=HOST:PORT, kafka, or kafka=write; may be repeated
     #[arg(long, value_name = "SERVICE")]
     pub expose: Vec<String>,

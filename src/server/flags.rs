@@ -46,6 +46,7 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
             .transpose()?
             .map(|text| text.trim_start_matches('\u{feff}').trim().to_owned()),
     );
+    flag("tidemark.join.managed", server.managed.then(|| "true".to_owned()));
     flag("tidemark.join.proxy", server.join_proxy.clone());
     for (key, entries) in [
         ("tidemark.expose", &server.expose),

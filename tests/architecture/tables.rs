@@ -128,8 +128,11 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "port site",
             "config overview",
             "message proxy tls token",
-            "key mux rows",
-            "error host tasks",
+            "mux packed rows",
+            "host",
+            "settings",
+            "key",
+            "error tasks",
         ],
     ),
     (

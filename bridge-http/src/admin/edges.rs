@@ -41,6 +41,7 @@ pub(super) async fn invite(call: &Call) -> Result<Value, Problem> {
         name: call.name.clone(),
         valid_ms: i64::from(call.count("valid_hours")?.unwrap_or(VALID_HOURS)) * 3_600_000,
         limits: Default::default(),
+        labels: Default::default(),
         replaces: call.body["replace"] == true,
         adopts: call.body["adopt"] == true,
     };

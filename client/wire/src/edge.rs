@@ -91,3 +91,15 @@ pub fn is_label(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     (1..=63).contains(&text.len()) && text.bytes().all(is_allowed) && !text.starts_with('-')
 }
+
+/// The topic setting with the priority on the link: `normal`, `high`, or [`INHERITED_PRIORITY`].
+pub const PRIORITY: &str = "tidemark.link.priority";
+/// The priority that a mirror gives to the copy of a topic with high priority. It counts as high.
+pub const INHERITED_PRIORITY: &str = "inherited";
+/// The setting of topics and brokers that says whether a topic goes up: `auto`, `true` or `false`.
+pub const GOES_UP: &str = "tidemark.link.mirror";
+/// The broker settings with the bytes that a link may carry in a day, and in a month.
+pub const BUDGETS: [&str; 2] = ["tidemark.link.budget.daily.bytes", "tidemark.link.budget.monthly.bytes"];
+/// The message for a change that a user of the core has tried at an edge.
+pub const DENIED_OVER_LINK: &str = "The edge link does not allow this, whatever the ACLs say. In the core, `tidemark edge apply` \
+                                    configures a site that runs with --managed.";

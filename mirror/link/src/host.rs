@@ -11,6 +11,8 @@ use tidemark_client::{
 use tidemark_mirror::CommandLedger;
 use tokio::sync::watch;
 
+use crate::settings::Applier;
+
 /// A connection. One that is dropped before its shutdown counts as broken.
 pub type Wire = Box<dyn Stream>;
 /// The connections that a port accepts, each with the address of its peer.
@@ -148,6 +150,29 @@ pub trait Host: Send + Sync {
     /// Whether the settings let copies continue when their sources begin again.
     fn continues_copies(&self) -> bool {
         true
+    }
+
+    /// Whether the settings let the mirrors compress what they send.
+    fn compresses(&self) -> bool {
+        true
+    }
+
+    /// Returns the value that is set for a topic, or else for the broker.
+    fn setting(&self, _topic: Option<&str>, _key: &str) -> Option<String> {
+        None
+    }
+
+    /// Returns what applies the core's settings, if the site is managed.
+    fn applier(&self) -> Option<Arc<dyn Applier>> {
+        None
+    }
+
+    /// Opens a stream on which the site runs a query with the permissions of `caller`.
+    ///
+    /// # Errors
+    /// The site runs too many queries, or none at all.
+    fn open_query(&self, _caller: &Caller) -> io::Result<Wire> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     /// Returns what knows the finished commands of this site's devices.

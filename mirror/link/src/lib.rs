@@ -10,8 +10,11 @@
 //! | `site`, `port` | what both roles of a broker share; a local port that leads to a service |
 //! | `config`, `overview` | the settings; what commands and metrics show |
 //! | `message`, `tls`, `token`, `proxy` | what is sent on the connection, and how it is opened |
-//! | `mux`, `key`, `rows` | many streams on one connection; keys and their sealing; JSON in a compacted table |
-//! | `error`, `host`, `tasks` | the error type; the broker; the only place that starts a task |
+//! | `mux`, `packed`, `rows` | many streams on one connection; their compression; JSON in a compacted table |
+//! | `host` | the broker |
+//! | `settings` | the documents with which a core configures its sites |
+//! | `key` | keys and their sealing |
+//! | `error`, `tasks` | the error type; the only place that starts a task |
 
 mod config;
 mod core_role;
@@ -25,9 +28,11 @@ mod message;
 mod mux;
 mod operator;
 mod overview;
+mod packed;
 mod port;
 mod proxy;
 mod rows;
+pub mod settings;
 mod site;
 mod tasks;
 mod tls;

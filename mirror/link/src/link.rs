@@ -16,13 +16,14 @@ use tokio::sync::watch;
 use crate::{
     config::LinkConfig,
     core_role::Core,
-    edge_role::Edge,
+    edge_role::{Below, Edge},
     error::{Result, refused},
     host::{Caller, Host, Incoming, Wire},
     message::{Opened, Request, ServiceRequest, answer, encode},
     mux,
     overview::Overview,
     port::ServicePort,
+    settings::{Documents, SiteSettings},
     site::{Site, read_request},
 };
 
@@ -48,6 +49,19 @@ pub struct Link {
     site: Arc<Site>,
     core: Option<Arc<Core>>,
     edge: Arc<Edge>,
+}
+
+impl Below for Core {
+    fn inherit<'a>(&'a self, documents: &'a Documents) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.readiness.wait().await?;
+            self.inherit(documents).await
+        })
+    }
+
+    fn sites(&self) -> Option<std::collections::BTreeMap<String, (String, SiteSettings)>> {
+        self.sites_for_own_core()
+    }
 }
 
 impl HealthSource for Link {
@@ -84,7 +98,8 @@ impl Link {
             let client = Client::connect(settings).await?;
             let (process, is_core) = (client.environment().random().u64(), !config.advertised.is_empty());
             let site = Arc::new(Site { host, config, client, process, ancestors: watch::Sender::default(), stopped });
-            Ok(Arc::new(Self { core: is_core.then(|| Core::new(site.clone())), edge: Edge::new(site.clone()), site }))
+            let core = is_core.then(|| Core::new(site.clone()));
+            Ok(Arc::new(Self { edge: Edge::new(site.clone(), core.clone().map(|core| core as _)), core, site }))
         })
     }
 
@@ -176,6 +191,16 @@ impl Link {
                 self.core().await?.admit_knock(&invitation, &pin, &caller).await?
             }
             (Request::Change(change), TO_ALTER) => self.core().await?.change(change, &caller).await?,
+            (Request::Label(edge, changes), TO_ALTER) => {
+                self.core().await?.label(&edge, &changes, &caller).await?;
+                self.core().await?.overview(Some(&edge))
+            }
+            (Request::Settings(request), TO_ALTER) => {
+                return Ok(Opened::with(encode(&self.core().await?.change_settings(&request, &caller).await?)));
+            }
+            (Request::Documents, TO_DESCRIBE) => {
+                return Ok(Opened::with(encode(&*self.core().await?.latest_documents().await?)));
+            }
             _ => return Err(refused("the stream was opened for another purpose")),
         };
         Ok(Opened::with(encode(&overview)))
@@ -190,7 +215,7 @@ impl Link {
             Request::Service(request) => return self.core().await?.open_here(request).await,
             Request::Probe(name, clone) => self.core().await?.probe_here(&name, clone).await?,
             Request::Refresh => self.core().await?.refresh().await?,
-            Request::Kafka(_) | Request::Change(_) | Request::Admit(..) | Request::Losses(_) => {
+            _ => {
                 return Err(refused("a broker must not send this request"));
             }
         }

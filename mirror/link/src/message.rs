@@ -6,6 +6,8 @@
 //! other streams    opener: Request   other: Reply      then raw bytes, or an Overview
 //! ```
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tidemark_client::wire::{edge::is_label, health::Loss, splice};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -13,6 +15,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use crate::{
     error::{LinkError, Result, printable, refused, temporary},
     host::{Caller, Limits, Wire},
+    packed::packed,
+    settings::{Labels, Outcome, SettingsRequest, SiteSettings},
 };
 
 /// The only version of the protocol so far.
@@ -22,6 +26,9 @@ pub(crate) const SMALL_BYTES_MAX: usize = 8 << 10;
 pub(crate) const BYTES_MAX: usize = 64 << 10;
 pub(crate) const SERVICES_MAX: usize = 64;
 pub(crate) const TIMEOUTS_MS: std::ops::RangeInclusive<u64> = 1000..=3_600_000;
+
+/// As the address of a broker, this asks the service `kafka` to run a query. Release 0.1.1 passes it on, or refuses it.
+pub(crate) const QUERY: &str = "query";
 
 /// The first message of an edge.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -43,6 +50,9 @@ pub(crate) struct Hello {
     pub services: Vec<String>,
     /// Release 0.1.1 does not send this, and cannot continue copies.
     pub past: Option<Past>,
+    /// Whether the core may configure the edge, and whether that has edges itself.
+    pub is_managed: bool,
+    pub is_core: bool,
 }
 
 /// What shows the core that an edge has lost some of its past.
@@ -128,6 +138,12 @@ pub(crate) struct Notice {
     pub stops_copies: bool,
     /// The fingerprint of the edge's losses that nobody has acknowledged, if the core records losses.
     pub losses: Option<u64>,
+    /// The digest of a managed edge's package, unless its documents disagree.
+    pub package: Option<String>,
+    /// Whether the core takes [`Request::PackedKafka`].
+    pub compresses: bool,
+    /// Whether this broker answers all data within seconds, and another could take its place.
+    pub is_replaceable: bool,
     pub now_ms: i64,
 }
 
@@ -138,6 +154,8 @@ pub(crate) struct Report {
     pub health: Health,
     pub next_pin: Option<String>,
     pub pong: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub settings: Option<Outcome>,
     /// The number of this connection, once the edge has stored it.
     pub links: u64,
     pub now_ms: i64,
@@ -161,6 +179,10 @@ pub struct Health {
     pub lag_up: i64,
     /// The offsets that wait to come down.
     pub lag_down: i64,
+    /// The bytes that the link has carried in both directions on this day of UTC.
+    pub bytes_today: Option<u64>,
+    /// The same in this month.
+    pub bytes_this_month: Option<u64>,
     /// A sentence for each topic that is refused or held up. A report also has what the edge's own check finds.
     pub problems: Vec<String>,
 }
@@ -188,6 +210,34 @@ pub(crate) enum Request {
     Knocks,
     /// An edge reports its losses, and learns for each whether the core's operator has acknowledged it.
     Losses(Vec<SentLoss>),
+    /// Like `Kafka`, and the bytes after the reply are compressed.
+    PackedKafka(String),
+    /// A managed edge wants its package with its digest, compressed.
+    Package,
+    /// A regional site reports about its edges.
+    Sites(SitesBelow),
+    /// An operator plans or makes a change of a document.
+    Settings(SettingsRequest),
+    /// An operator changes the labels of an edge.
+    Label(String, Labels),
+    /// An operator asks for the documents.
+    Documents,
+}
+
+/// All sites in a range of names, each with the digest of what it has from the documents of the core above.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SitesBelow {
+    pub after: String,
+    pub up_to: Option<String>,
+    pub sites: BTreeMap<String, (String, SiteSettings)>,
+}
+
+impl Request {
+    /// Whether the two ends of the stream compress its bytes.
+    pub fn is_packed(&self) -> bool {
+        matches!(self, Self::PackedKafka(_) | Self::Package)
+            || matches!(self, Self::Service(own) if own.broker_address == QUERY)
+    }
 }
 
 /// Asks for a stream to a service.
@@ -239,6 +289,9 @@ pub struct Invitation {
     pub replaces: bool,
     /// Whether topics may have the edge's prefix already.
     pub adopts: bool,
+    /// The labels that the edge gets besides those that it has.
+    #[serde(default)]
+    pub labels: Labels,
 }
 
 /// Who provides a service, and which edges may use it. An entry is the name of a site, or a beginning and `*`.
@@ -308,12 +361,17 @@ pub(crate) async fn ask(mut wire: Wire, encoded: Vec<u8>) -> Result<Opened> {
 }
 
 /// Sends the reply, and then copies bytes until both directions have ended or one side fails.
-pub(crate) async fn answer(mut wire: Wire, outcome: Result<Opened>) {
+pub(crate) async fn answer(wire: Wire, outcome: Result<Opened>) {
+    answer_packed(wire, outcome, false).await;
+}
+
+/// Like [`answer`], and may compress the bytes after the reply.
+pub(crate) async fn answer_packed(mut wire: Wire, outcome: Result<Opened>, is_packed: bool) {
     let (reply, other) = match outcome {
         Ok(Opened { wire, brokers }) => (Reply { error: None, brokers }, wire),
         Err(error) => (Reply { error: Some(error), brokers: Vec::new() }, Opened::with(Vec::new()).wire),
     };
     if send(&mut wire, encode(&reply)).await.is_ok() {
-        splice(wire, other).await;
+        splice(if is_packed { packed(wire) } else { wire }, other).await;
     }
 }

@@ -1,6 +1,6 @@
 //! Manages edges and reaches their services from outside, through the Kafka port of a broker and with its logins.
 
-use std::{io, time::Duration};
+use std::{collections::BTreeMap, io, time::Duration};
 
 use futures_util::future::BoxFuture;
 use tidemark_client::{
@@ -10,11 +10,14 @@ use tidemark_client::{
 
 use crate::{
     config::KAFKA,
-    error::{ErrorKind, LinkError, Result, within},
-    message::{Change, Invitation, Opened, Request, ServiceRequest, ask, encode, receive},
+    error::{ErrorKind, LinkError, Result, refused, within},
+    host::Wire,
+    message::{BYTES_MAX, Change, Invitation, Opened, QUERY, Request, ServiceRequest, ask, encode, receive},
     mux,
     overview::Overview,
+    packed::packed,
     port::ServicePort,
+    settings::{Labels, SettingsPlan, SettingsRequest, StoredDocument},
     site::STEP_MAX,
 };
 
@@ -42,7 +45,7 @@ impl Operator {
         within(REPLY_MAX, "the broker", ask(mux::single(wire), encode(&request))).await
     }
 
-    async fn overview(&self, purpose: i8, request: Request) -> Result<Overview> {
+    async fn overview<T: serde::de::DeserializeOwned>(&self, purpose: i8, request: Request) -> Result<T> {
         receive(&mut self.ask(purpose, String::new(), request).await?.wire, OVERVIEW_BYTES_MAX).await
     }
 
@@ -64,6 +67,47 @@ impl Operator {
     /// The change is refused. After a temporary error it may still have been made.
     pub async fn change(&self, change: Change) -> Result<Overview> {
         self.overview(TO_ALTER, Request::Change(change)).await
+    }
+
+    /// Sets labels of an edge. An empty value removes one.
+    ///
+    /// # Errors
+    /// As [`Self::change`]. Documents that would disagree for the edge are a reason to refuse it.
+    pub async fn label(&self, edge: String, changes: Labels) -> Result<Overview> {
+        self.overview(TO_ALTER, Request::Label(edge, changes)).await
+    }
+
+    /// Plans a change of a document, and makes it if the request says so. [`Overview::sites`] shows its progress.
+    ///
+    /// # Errors
+    /// As [`Self::label`].
+    pub async fn change_settings(&self, request: SettingsRequest) -> Result<SettingsPlan> {
+        let request = Request::Settings(request);
+        if encode(&request).len() > BYTES_MAX {
+            return Err(refused("a document has at most 64 KiB with its .proto files; split it into several"));
+        }
+        self.overview(TO_ALTER, request).await
+    }
+
+    /// Returns the documents by their names.
+    ///
+    /// # Errors
+    /// As [`Self::describe`].
+    pub async fn documents(&self) -> Result<BTreeMap<String, StoredDocument>> {
+        self.overview(TO_DESCRIBE, Request::Documents).await
+    }
+
+    /// Opens a stream to [`Host::open_query`](crate::Host::open_query) at an edge.
+    ///
+    /// # Errors
+    /// As [`Self::check`] for the edge's service `kafka`.
+    pub async fn open_query(&self, edge: &str) -> Result<Wire> {
+        let request = ServiceRequest {
+            service: format!("{edge}/{KAFKA}"),
+            broker_address: QUERY.to_owned(),
+            ..Default::default()
+        };
+        Ok(packed(self.open(request).await?.wire))
     }
 
     /// Admits the key with a fingerprint from [`Overview::knocks`] as an edge. The invitation's validity has no effect.

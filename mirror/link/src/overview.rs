@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     host::Limits,
     message::{Health, Rule},
+    settings::SiteSettings,
 };
 
 /// The answer to an operator.
@@ -33,6 +34,8 @@ pub struct Overview {
     pub knocks: Vec<Knock>,
     /// The fingerprints of the keys of the edges, by name.
     pub fingerprints: BTreeMap<String, String>,
+    /// The labels and the settings of the edges by name, and those of a regional site's edges by `REGION/NAME`.
+    pub sites: BTreeMap<String, SiteSettings>,
 }
 
 /// The beginning of a warning about a loss.
@@ -137,12 +140,18 @@ pub struct Uplink {
     /// The fingerprint of its key.
     #[serde(default)]
     pub fingerprint: String,
+    /// How it has applied the settings from its core, if it is managed.
+    #[serde(default)]
+    pub settings: Option<crate::settings::Applied>,
 }
 
 /// A metric's name, its help, and its value for an edge.
 type Gauge = (&'static str, &'static str, fn(&EdgeDescription) -> Option<i64>);
 
-const GAUGES: [Gauge; 7] = [
+const GAUGES: [Gauge; 8] = [
+    ("month_bytes", "bytes that the link has carried in this month", |edge| {
+        edge.health.as_ref()?.bytes_this_month?.try_into().ok()
+    }),
     ("online", "1 while the edge is connected", |edge| Some((edge.state == EdgeState::Online).into())),
     ("last_seen_timestamp_seconds", "when the edge was last connected", |edge| Some(edge.last_seen_ms? / 1000)),
     ("lag_up_records", "offsets that wait at the edge", |edge| Some(edge.current_health()?.lag_up)),

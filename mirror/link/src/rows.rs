@@ -13,8 +13,14 @@ pub(crate) fn get<T: DeserializeOwned>(rows: &Rows, key: &str) -> Option<T> {
 
 /// Returns the rows whose keys begin with `prefix`, by the rest of their keys.
 pub(crate) fn under<T: DeserializeOwned>(rows: &Rows, prefix: &str) -> Vec<(String, T)> {
-    let found = rows.range(prefix.to_owned()..).map_while(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
-    found.filter_map(|(name, value)| Some((name.to_owned(), serde_json::from_slice(value).ok()?))).collect()
+    range(rows, prefix)
+        .filter_map(|(name, value)| Some((name.to_owned(), serde_json::from_slice(value).ok()?)))
+        .collect()
+}
+
+/// Like [`under`], without parsing them.
+pub(crate) fn range<'a>(rows: &'a Rows, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a Bytes)> + Clone {
+    rows.range(prefix.to_owned()..).map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
 }
 
 /// Returns the change that sets a row.

@@ -21,7 +21,7 @@ use crate::{
     error::{ErrorKind, Result, printable, refused, temporary, within},
     host::{Caller, Host, Wire},
     key::Sealer,
-    message::{BYTES_MAX, Opened, Request, ServiceRequest, ask, encode, receive},
+    message::{BYTES_MAX, Opened, QUERY, Request, ServiceRequest, ask, encode, receive},
     mux, tasks,
 };
 
@@ -118,6 +118,9 @@ impl Site {
         let brokers = cluster.brokers.iter().filter(|_| is_log).map(|broker| broker.id).collect();
         let connecting = match target {
             _ if is_check => return Ok(Opened { brokers, ..Opened::with(Vec::new()) }),
+            Target::Log { .. } if broker_address == QUERY => {
+                Box::pin(std::future::ready(self.host.open_query(&caller)))
+            }
             Target::Tcp(host, port) => self.host.dial(host, *port),
             Target::Log { .. } => {
                 // The port of a broker that is down leads to this one, so that a client can still bootstrap there.

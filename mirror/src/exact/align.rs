@@ -212,7 +212,7 @@ async fn copied_ends(clusters: &Clusters, topic: &Topic, copy: &TopicMetadata, p
     let mut copied = HashMap::new();
     for (leader, request) in by_leader {
         let indexes: Vec<i32> = request.iter().map(|append| append.partition).collect();
-        match async { clusters.links.open(leader).await?.append(request)?.await }.await {
+        match async { clusters.links.open(leader, topic.priority).await?.append(request)?.await }.await {
             Ok(response) => copied.extend(response.iter().map(|one| (one.partition, appended(one, &copy.name)))),
             Err(error) => copied.extend(indexes.into_iter().map(|partition| (partition, Err(error.clone().into())))),
         }

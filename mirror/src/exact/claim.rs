@@ -157,12 +157,13 @@ async fn claim(
         .await?;
     }
     let source = describe_topic(&clusters.source, &topic.name).await?;
-    let claimed_settings = has_settings.then(|| settings.clone());
+    let claimed_settings = (has_settings && !settings.has_priority()).then(|| settings.clone());
     let claimed = Topic {
         source,
         settings,
         settings_error: None,
         claimed_settings,
+        priority: Default::default(),
         copy: CopyHandle::of(&copy),
         is_continued,
         claimed_at: tokio::time::Instant::now(),

@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tidemark_client::{
     ClientError, ReadError, Stored, StoredLimits, StoredPlace,
-    wire::continuation::{FOLLOWING, OffsetMap},
+    wire::{
+        continuation::{FOLLOWING, OffsetMap},
+        own_topics::is_reserved,
+    },
 };
 use tidemark_record::BatchHeader;
 use tokio::{sync::oneshot, time::Instant};
@@ -16,6 +19,7 @@ use super::{
     lost_markers::restore_markers,
     mirror::{Event, Key, Mirror},
     partition::{Batches, Generation, Stage},
+    priority::Priority,
     topic::Clusters,
 };
 use crate::{
@@ -24,7 +28,7 @@ use crate::{
     pace::fetch_wait,
 };
 
-/// Concurrent fetches per source broker: one that waits on idle partitions, and one for the busy ones.
+/// Concurrent fetches per source broker and priority: one that waits on idle partitions, and one for the busy ones.
 const FETCHES_MAX: usize = 2;
 /// How long a fetch waits for records. Partitions that become ready in the meantime may wait as long.
 pub(super) const FETCH_WAIT: Duration = Duration::from_secs(1);
@@ -34,7 +38,7 @@ const PARTITION_FETCH_BYTES_MIN: i32 = 64 << 10;
 
 /// The result of a fetch from one broker.
 pub(super) struct Fetch {
-    leader: i32,
+    leader: (i32, Priority),
     partitions: Vec<(Key, Generation)>,
     response: Result<Vec<Result<Stored, ReadError>>, ClientError>,
     took: Duration,
@@ -42,34 +46,51 @@ pub(super) struct Fetch {
 }
 
 impl Mirror {
-    pub fn start_fetches(&mut self) {
+    /// Returns what the budget allows beyond the appends in flight.
+    fn bytes_allowed(&self, priority: Priority) -> u64 {
+        let left = self.config.selection.bytes_left().filter(|_| priority == Priority::Normal);
+        left.map_or(u64::MAX, |left| left.saturating_sub(self.lanes[priority as usize].window.bytes() as u64))
+    }
+
+    pub fn start_fetches(&mut self, priority: Priority) {
+        let allowed = self.bytes_allowed(priority);
         let mut by_leader: BTreeMap<i32, Vec<_>> = BTreeMap::new();
         let (mut lagging, mut has_error, mut crowded) = (0, false, None);
         for (key, partition) in self.partitions.iter_mut().filter(|(_, partition)| partition.stage == Stage::Ready) {
+            if partition.priority != priority || allowed == 0 && !is_reserved(&key.0) {
+                continue;
+            }
             let (leader, offset) = (partition.source_leader, partition.fetch_offset());
             let Some(topic) = partition.source.clone() else { continue };
-            if self.fetches.get(&leader).copied().unwrap_or(0) < FETCHES_MAX {
+            if self.fetches.get(&(leader, priority)).copied().unwrap_or(0) < FETCHES_MAX {
                 partition.stage = Stage::Busy;
                 lagging += i32::from(partition.source_end > offset);
                 has_error |= partition.error.is_some();
                 let position = StoredPlace { topic, partition: key.1, offset: offset - partition.map.shift() };
                 by_leader.entry(leader).or_default().push(((key.clone(), partition.generation), position));
             } else {
-                crowded = Some(leader);
+                crowded = Some((leader, priority));
             }
         }
         self.waiting_fetches.retain(|(_, end)| !end.is_closed());
         if let Some(place) = self.waiting_fetches.iter().rposition(|(leader, _)| crowded == Some(*leader)) {
             self.waiting_fetches.remove(place);
         }
-        let bytes_max = self.window.fetch_bytes(self.config.bandwidth.get());
+        let bytes_max = self.lanes[priority as usize].window.fetch_bytes(self.config.bandwidth.get());
+        let bytes_max =
+            i32::try_from(allowed).map_or(bytes_max, |left| bytes_max.min(left.max(PARTITION_FETCH_BYTES_MIN)));
         let share = (bytes_max / lagging.max(1)).max(PARTITION_FETCH_BYTES_MIN);
         // Only the response to a fetch shows that an error has passed.
         let waits_long = self.is_source_remote() && lagging == 0 && !has_error;
-        let shortest = if waits_long { REMOTE_FETCH_WAIT } else { FETCH_WAIT };
-        let wait = fetch_wait(shortest, self.source_round_trip, self.config.bandwidth.is_idle());
+        let wait = match priority {
+            _ if waits_long => REMOTE_FETCH_WAIT,
+            Priority::High if self.supervision.is_some() => FETCH_WAIT / 4,
+            _ => fetch_wait(FETCH_WAIT, self.source_round_trip, self.config.bandwidth.is_idle()),
+        };
         for (leader, mut wanted) in by_leader {
-            let (bytes_max, partition_bytes_max) = self.fetch_size.limits(bytes_max, share, wanted.len());
+            let leader = (leader, priority);
+            let (bytes_max, partition_bytes_max) =
+                self.lane(priority).fetch_size.limits(bytes_max, share, wanted.len());
             let limits = StoredLimits { bytes_max, partition_bytes_max, wait_max: wait };
             self.rotation = self.rotation.wrapping_add(1);
             let first = self.rotation % wanted.len();
@@ -81,7 +102,7 @@ impl Mirror {
             self.waiting_fetches.extend(waits_long.then_some((leader, end)));
             self.start(async move {
                 let response = tokio::select! {
-                    response = source.fetch_stored(leader, &positions, &limits) => response,
+                    response = source.fetch_stored(leader.0, &positions, &limits) => response,
                     _ = ended, if waits_long => return Event::FetchEnded { leader, partitions },
                 };
                 Event::Fetched(Fetch { leader, partitions, response, took: begun.elapsed(), wait })
@@ -98,7 +119,7 @@ impl Mirror {
         }
     }
 
-    pub fn on_fetch_ended(&mut self, leader: i32, partitions: Vec<(Key, Generation)>) {
+    pub fn on_fetch_ended(&mut self, leader: (i32, Priority), partitions: Vec<(Key, Generation)>) {
         self.fetches.entry(leader).and_modify(|fetches| *fetches -= 1);
         for (key, generation) in partitions {
             if let Some(partition) = self.current(&key, generation) {
@@ -112,19 +133,23 @@ impl Mirror {
         match &response {
             Ok(results) => {
                 let headers = results.iter().flatten().flat_map(|stored| &stored.headers);
-                self.fetch_size.observe(headers.map(BatchHeader::size_in_bytes), took, wait);
+                self.lane(leader.1).fetch_size.observe(headers.map(BatchHeader::size_in_bytes), took, wait);
                 self.check_source_connections();
             }
-            Err(_) => self.fetch_size.distrust(),
+            Err(_) => self.lane(leader.1).fetch_size.distrust(),
         }
         let results = response.unwrap_or_else(|error| vec![Err(error.into()); partitions.len()]);
         let mut by_leader: BTreeMap<i32, Vec<(Key, Batches)>> = BTreeMap::new();
-        let mut had_error = false;
+        let (mut had_error, is_spent) = (false, !self.is_source_remote() && self.bytes_allowed(leader.1) == 0);
         for ((key, generation), result) in partitions.into_iter().zip(results) {
             // An empty topic of an edge can become a downward copy between two discoveries.
             let is_dropped = self.supervision.is_some() && !self.config.selection.contains(&key.0);
             let Some(partition) = self.current(&key, generation) else { continue };
-            if partition.map.stage != FOLLOWING && result.as_ref().is_ok_and(|stored| !stored.headers.is_empty()) {
+            if is_spent && !is_reserved(&key.0) {
+                partition.stage = Stage::Ready;
+                continue;
+            } else if partition.map.stage != FOLLOWING && result.as_ref().is_ok_and(|stored| !stored.headers.is_empty())
+            {
                 // The alignment finds out whether these records are new.
                 partition.realign();
                 continue;
@@ -177,7 +202,7 @@ impl Mirror {
         let history = partition.is_unsaved.then(|| partition.history.to_json());
         let (source, start) = (partition.source.clone(), partition.log_start.unwrap_or(0));
         let (map, budget) = (partition.map.clone(), partition.budget.clone());
-        self.window.add(bytes);
+        self.lane(batches.progress.priority).window.add(bytes);
         self.start(async move {
             let prepared = async {
                 if let Some(history) = history {

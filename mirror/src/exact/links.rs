@@ -1,4 +1,4 @@
-//! Appends to copies, over one connection per target broker. A connection is opened on demand and after a failure.
+//! Appends to copies, over one connection per target broker and priority. It is opened on demand and after a failure.
 
 use std::collections::HashMap;
 
@@ -11,7 +11,10 @@ use tidemark_client::{
 use tidemark_system::Mutex;
 use uuid::Uuid;
 
-use super::error::{CopyError, appended};
+use super::{
+    error::{CopyError, appended},
+    priority::Priority,
+};
 use crate::{
     lookup::describe_topic,
     permission::{PermissionContext, Side},
@@ -40,7 +43,7 @@ impl CopyHandle {
 #[derive(Debug)]
 pub(crate) struct Links {
     target: Client,
-    open: Mutex<HashMap<i32, MirrorLink>>,
+    open: Mutex<HashMap<(i32, Priority), MirrorLink>>,
 }
 
 impl Links {
@@ -49,27 +52,28 @@ impl Links {
     }
 
     /// Returns the connection to a broker if it is open.
-    pub fn get(&self, broker: i32) -> Option<MirrorLink> {
+    pub fn get(&self, broker: i32, priority: Priority) -> Option<MirrorLink> {
         let open = self.open.lock();
-        open.get(&broker).filter(|link| !link.is_closed()).cloned()
+        open.get(&(broker, priority)).filter(|link| !link.is_closed()).cloned()
     }
 
     /// Returns the connection to a broker, and opens it if necessary.
-    pub async fn open(&self, broker: i32) -> Result<MirrorLink, ClientError> {
-        if let Some(link) = self.get(broker) {
+    pub async fn open(&self, broker: i32, priority: Priority) -> Result<MirrorLink, ClientError> {
+        if let Some(link) = self.get(broker, priority) {
             return Ok(link);
         }
         let link = self.target.mirror_link(broker).await?;
         // Appends must stay in order, so a connection that another caller has opened meanwhile is kept.
-        let link = self.get(broker).unwrap_or(link);
-        self.open.lock().insert(broker, link.clone());
+        let link = self.get(broker, priority).unwrap_or(link);
+        self.open.lock().insert((broker, priority), link.clone());
         Ok(link)
     }
 
     /// Appends batches to one partition, waits for the commit, and returns the new log end offset.
     pub async fn append(&self, copy: &CopyHandle, partition: i32, end: i64, records: Bytes) -> Result<i64, CopyError> {
         let leader = leader_of(&*describe_topic(&self.target, &copy.name).await?, partition)?;
-        let response = self.open(leader).await?.append(vec![copy.request(partition, end, records)])?.await?;
+        let response =
+            self.open(leader, Priority::Normal).await?.append(vec![copy.request(partition, end, records)])?.await?;
         appended(response.first().ok_or(CopyError::Stale)?, &copy.name)
     }
 

@@ -17,6 +17,7 @@ use super::{
     fetching::{FETCH_WAIT, Fetch},
     links::CopyHandle,
     partition::{Batches, Generation, Partition, Progress, Stage},
+    priority::{Lane, Priority},
     refusal::Refused,
     reporting::Reporter,
     supervision::{QUIET_INTERVAL, Supervision, next_change},
@@ -42,10 +43,11 @@ pub(super) enum Event {
     Discovered(Result<Discovery, CopyError>),
     Aligned { partitions: Vec<(Key, Generation)>, result: Result<Alignment, CopyError> },
     Fetched(Fetch),
-    FetchEnded { leader: i32, partitions: Vec<(Key, Generation)> },
+    KeptOpen,
+    FetchEnded { leader: (i32, Priority), partitions: Vec<(Key, Generation)> },
     Prepared { key: Key, generation: Generation, batches: Batches, had_open_transactions: Result<bool, CopyError> },
     GapClosed { key: Key, generation: Generation, copied: Result<i64, CopyError> },
-    Appended { sent: Vec<(Key, Generation, Progress)>, latency: Duration, response: AppendResponse },
+    Appended { priority: Priority, sent: Vec<(Key, Generation, Progress)>, latency: Duration, response: AppendResponse },
     Surveyed(Survey),
     SettingsSurveyed(SettingsSurvey),
     Reported(Reporter),
@@ -71,8 +73,9 @@ pub(super) struct Mirror {
     pub takeovers: HashMap<String, u32>,
     /// The copies that were stopped since the last discovery. One that is still running must not confirm them.
     pub stopped: Vec<CopyHandle>,
-    pub window: Window,
-    pub fetch_size: FetchSize,
+    pub lanes: [Lane; 2],
+    /// When the idle connections for high priority were last used.
+    pub kept_open: Instant,
     /// How long the source last took to list its topics.
     pub source_round_trip: Duration,
     /// The connections that the source's client had lost when the partitions were last aligned for that reason.
@@ -85,10 +88,10 @@ pub(super) struct Mirror {
     pub deleted_sources: BTreeMap<String, Loss>,
     /// `None` while reports are being stored.
     pub reporter: Option<Reporter>,
-    /// The number of fetches in flight, by source broker.
-    pub fetches: HashMap<i32, usize>,
+    /// The number of fetches in flight, by source broker and priority.
+    pub fetches: HashMap<(i32, Priority), usize>,
     /// The fetches that wait for minutes, each with its source broker. One ends when its sender is dropped.
-    pub waiting_fetches: Vec<(i32, oneshot::Sender<()>)>,
+    pub waiting_fetches: Vec<((i32, Priority), oneshot::Sender<()>)>,
     pub aligning: usize,
     /// `None` while a discovery is running.
     pub discovery_due: Option<Instant>,
@@ -126,9 +129,13 @@ impl Mirror {
             unconfirmed: BTreeSet::new(),
             refused: BTreeMap::new(),
             stopped: Vec::new(),
-            window: Window::new(config.unacknowledged_bytes_max),
+            lanes: [Default::default(), config.bandwidth.clone()].map(|bandwidth| Lane {
+                window: Window::new(config.unacknowledged_bytes_max),
+                fetch_size: FetchSize::default(),
+                bandwidth,
+            }),
+            kept_open: now,
             takeovers: HashMap::new(),
-            fetch_size: FetchSize::default(),
             source_round_trip: Duration::ZERO,
             source_connections_lost: 0,
             holds: Holds::default(),
@@ -196,10 +203,7 @@ impl Mirror {
             self.start_discovery(now);
         }
         self.start_alignments(now);
-        let throttled_until = self.config.bandwidth.delay().map(|delay| now + delay);
-        if throttled_until.is_none() && !self.window.is_full() && !self.is_taking_over() {
-            self.start_fetches();
-        }
+        let throttled_until = self.start_lanes().map(|delay| now + delay);
         let alignments = self.partitions.values().filter_map(|partition| match partition.stage {
             Stage::Due(due) if self.aligning < ALIGNING_MAX => Some(due),
             _ => None,
@@ -238,12 +242,15 @@ impl Mirror {
     fn start_alignments(&mut self, now: Instant) {
         let is_due = |partition: &Partition| matches!(partition.stage, Stage::Due(due) if due <= now);
         while self.aligning < ALIGNING_MAX {
-            let next = self.partitions.iter().find(|(_, partition)| is_due(partition));
+            let due = self.partitions.iter().filter(|(_, partition)| is_due(partition));
+            let next = due.min_by_key(|(_, partition)| partition.priority as usize);
             let Some(topic) = next.and_then(|((name, _), _)| self.topics.get(name)).cloned() else { return };
-            let (mut partitions, mut unaligned) = (Vec::new(), Vec::new());
+            let (mut partitions, mut unaligned, priority) =
+                (Vec::new(), Vec::new(), self.priority_of(&topic.source.name));
+            let topic = Topic { priority, ..topic };
             for (key, partition) in &mut self.partitions {
                 if key.0 == topic.source.name && is_due(partition) {
-                    partition.stage = Stage::Busy;
+                    (partition.stage, partition.priority, partition.is_aligning) = (Stage::Busy, priority, true);
                     partitions.push((key.clone(), partition.generation));
                     let (history, budget) = (partition.history.clone(), partition.budget.clone());
                     unaligned.push(Unaligned {

@@ -20,7 +20,7 @@
 //!          ├─ partition   the progress of one partition              window        limits the bytes in flight
 //!          ├─ survey      reads ends, settings and group offsets     reporting     stores them at the target
 //!          ├─ breaks      continues after a source has begun again   backlog       counts what waits for a stopped copy
-//!          ├─ work        reports what an edge has finished
+//!          ├─ work        reports what an edge has finished      priority      lets some topics pass a backlog
 //!          └─ hold        reports copied offsets to the source       supervision   follows the edge link
 //! ```
 //! A single task does all of this. All state is kept at the target, so a mirror can be started on any machine.
@@ -42,6 +42,7 @@ mod marker;
 mod mirror;
 mod outcome;
 mod partition;
+mod priority;
 mod recheck;
 mod refusal;
 mod reporting;

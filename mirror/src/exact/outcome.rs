@@ -1,7 +1,5 @@
 //! Handles the results of the requests that `mirror` has started. `fetching` handles those of fetches.
 
-use std::time::Duration;
-
 use tidemark_client::wire::health::Loss;
 use tokio::time::Instant;
 
@@ -12,6 +10,7 @@ use super::{
     gap::abort_transactions,
     mirror::{AppendResponse, Event, Key, Mirror},
     partition::{Batches, Generation, Partition, Progress, Stage},
+    priority::Priority,
     refusal::{Refusal, Refused},
     supervision::RETRY_PAUSE,
     topic::Topic,
@@ -24,7 +23,10 @@ use crate::{
 
 impl Mirror {
     pub fn handle(&mut self, event: Event) {
-        if !matches!(event, Event::Surveyed(_) | Event::Reported(_) | Event::Released(_) | Event::Fetched(_)) {
+        if !matches!(
+            event,
+            Event::Surveyed(_) | Event::Reported(_) | Event::Released(_) | Event::Fetched(_) | Event::KeptOpen
+        ) {
             self.survey_soon();
         }
         match event {
@@ -41,7 +43,7 @@ impl Mirror {
             }
             Event::Fetched(fetch) => self.on_fetched(fetch),
             Event::Prepared { key, generation, batches, had_open_transactions } => {
-                self.window.cancel(batches.progress.bytes);
+                self.lane(batches.progress.priority).window.cancel(batches.progress.bytes);
                 match (self.current(&key, generation), had_open_transactions) {
                     (None, _) => {}
                     (Some(partition), Ok(had_open_transactions)) => {
@@ -58,9 +60,20 @@ impl Mirror {
                 (Some(partition), Ok(copied)) => partition.continue_after_gap(copied),
                 (Some(_), Err(error)) => self.fail(&key, &error),
             },
-            Event::Appended { sent, latency, response } => self.on_appended(sent, latency, &response),
-            Event::Surveyed(survey) => self.on_surveyed(survey),
-            Event::SettingsSurveyed(survey) => self.on_settings_surveyed(survey),
+            Event::Appended { priority, sent, latency, response } => {
+                let bytes = sent.iter().map(|(.., progress)| progress.bytes).sum();
+                self.lane(priority).window.remove(bytes, response.is_ok().then_some(latency));
+                self.on_appended(sent, &response);
+            }
+            Event::KeptOpen => {}
+            Event::Surveyed(survey) => {
+                self.on_surveyed(survey);
+                self.follow_priorities();
+            }
+            Event::SettingsSurveyed(survey) => {
+                self.on_settings_surveyed(survey);
+                self.follow_priorities();
+            }
             Event::Reported(reporter) => self.on_reported(reporter),
             Event::Released((topic, result)) => self.holds.on_released(&topic, result),
             Event::Stopped { topic, result: Ok(()) } => {
@@ -131,6 +144,11 @@ impl Mirror {
     /// Prepares the last report about a topic that is being copied and that the source no longer lists.
     fn report_missing(&mut self, name: &str) {
         let Some(topic) = self.topics.get(name) else { return };
+        if self.supervision.is_some() && !self.config.selection.contains(name) {
+            tracing::info!(topic = name, "the topic no longer travels on the link; its copy is kept");
+            self.farewells.insert(self.clusters.store.keys(topic.copy.id).exit(), topic.copy.epoch.into());
+            return;
+        }
         tracing::warn!(topic = name, "the topic is gone from the source; its copy is kept");
         let last = self.report_of(name, self.clusters.environment().now_ms());
         if last.lag_records > 0 || self.partitions_of(name).any(|(_, one)| one.has_had_outage) {
@@ -225,29 +243,32 @@ impl Mirror {
         });
     }
 
-    /// Sends batches to the target broker that leads their partitions.
+    /// Sends batches of one priority to the target broker that leads their partitions.
     pub fn send(&mut self, leader: i32, batches: Vec<(Key, Batches)>) {
+        let priority = batches.first().map(|(_, first)| first.progress.priority).unwrap_or_default();
         let (mut request, mut sent) = (Vec::with_capacity(batches.len()), Vec::with_capacity(batches.len()));
         for (key, Batches { expected_end, records, progress, .. }) in batches {
             let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get(&key)) else { continue };
             request.push(topic.copy.request(key.1, expected_end, records));
             sent.push((key, partition.generation, progress));
         }
-        let Some(Ok(response)) = self.clusters.links.get(leader).map(|link| link.append(request)) else {
+        let Some(Ok(response)) = self.clusters.links.get(leader, priority).map(|link| link.append(request)) else {
             // The alignment opens the connection again.
             return sent.iter().for_each(|(key, ..)| self.fail(key, &CopyError::Stale));
         };
         let (bytes, started) = (sent.iter().map(|(.., progress)| progress.bytes).sum(), Instant::now());
-        self.window.add(bytes);
+        self.lane(priority).window.add(bytes);
+        if priority == Priority::High {
+            self.lane(priority).bandwidth.consume(bytes);
+        }
         self.config.bandwidth.consume(bytes);
         self.start(async move {
             let response = response.await;
-            Event::Appended { sent, latency: started.elapsed(), response }
+            Event::Appended { priority, sent, latency: started.elapsed(), response }
         });
     }
 
-    fn on_appended(&mut self, sent: Vec<(Key, Generation, Progress)>, latency: Duration, response: &AppendResponse) {
-        self.window.remove(sent.iter().map(|(.., progress)| progress.bytes).sum(), response.is_ok().then_some(latency));
+    fn on_appended(&mut self, sent: Vec<(Key, Generation, Progress)>, response: &AppendResponse) {
         for (index, (key, generation, progress)) in sent.into_iter().enumerate() {
             let Some(topic) = self.topics.get(&key.0) else { continue };
             let result = match response {

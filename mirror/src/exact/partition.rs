@@ -10,7 +10,7 @@ use bytes::Bytes;
 use tidemark_client::{Environment, Stored, cluster::TopicMetadata, wire::continuation::OffsetMap};
 use tokio::time::Instant;
 
-use super::{align::Start, breaks::ScanBudget, error::CopyError, lost_markers::is_emptied_marker};
+use super::{align::Start, breaks::ScanBudget, error::CopyError, lost_markers::is_emptied_marker, priority::Priority};
 use crate::{
     backoff,
     history::{Gap, History, SourceDivergence},
@@ -48,6 +48,9 @@ impl Generation {
 pub(super) struct Partition {
     pub stage: Stage,
     pub generation: Generation,
+    /// It changes only with an alignment, because appends on two connections could overtake each other.
+    pub priority: Priority,
+    pub is_aligning: bool,
     pub history: History,
     /// Where the source's records are in the copy, as of the last alignment.
     pub map: OffsetMap,
@@ -110,6 +113,7 @@ pub(super) struct Batches {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Progress {
     pub bytes: usize,
+    pub priority: Priority,
     next_offset: i64,
     count: u64,
     /// The largest timestamp of the last batch.
@@ -121,6 +125,8 @@ impl Partition {
         Self {
             stage: Stage::Due(now),
             generation: Generation::next(),
+            priority: Priority::Normal,
+            is_aligning: false,
             history,
             is_unsaved: false,
             map: OffsetMap::default(),
@@ -153,7 +159,7 @@ impl Partition {
     pub fn start(&mut self, start: &Start) -> Option<(Gap, bool)> {
         self.history.keep_within(&start.map, start.copied);
         self.history.not_owed_end = self.history.not_owed_end.max(start.not_owed_end);
-        (self.map, self.has_known_records) = (start.map.clone(), false);
+        (self.map, self.has_known_records, self.is_aligning) = (start.map.clone(), false, false);
         (self.stage, self.behind, self.has_had_outage) = (Stage::Ready, 0, false);
         self.error.take_if(|_| self.was_unreachable);
         self.source.clone_from(&start.source);
@@ -224,7 +230,8 @@ impl Partition {
         }
         self.metrics.fetched(timestamp_ms);
         self.record_bytes = (records.len() as u64).div_ceil(count.max(1));
-        let progress = Progress { bytes: records.len(), next_offset: self.sent, count, timestamp_ms };
+        let progress =
+            Progress { bytes: records.len(), priority: self.priority, next_offset: self.sent, count, timestamp_ms };
         // The check for lost markers finds out whether the earlier transactions are still open.
         let may_lack_markers = is_compacted && std::mem::take(&mut self.may_have_open_transactions);
         self.may_have_open_transactions |= has_transactions;

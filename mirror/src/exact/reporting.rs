@@ -93,11 +93,15 @@ impl Mirror {
         // While records wait, frequent reports show a process on standby that this one is alive.
         let (clusters, metrics, busy_repeat) =
             (self.clusters.clone(), self.metrics.clone(), self.config.report * 3 / 2);
+        let pause_min = if self.config.selection.bytes_left() == Some(0) { REPEAT } else { Duration::ZERO };
         self.start(async move {
             let stored = reporter.store(&clusters, &metrics, updates, busy_repeat).await;
             reporter.is_uncertain = stored.is_err();
             match stored {
-                Ok(()) => reporter.not_before = Some(begun + (begun.elapsed() * LINK_SHARE).min(POLL_PAUSE_MAX)),
+                Ok(()) => {
+                    reporter.not_before =
+                        Some(begun + (begun.elapsed() * LINK_SHARE).min(POLL_PAUSE_MAX).max(pause_min))
+                }
                 Err(error) => tracing::debug!(%error, "the reports could not be stored and will be retried"),
             }
             Event::Reported(reporter)

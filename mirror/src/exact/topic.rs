@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use super::{
     links::{CopyHandle, Links},
+    priority::Priority,
     supervision::Recovery,
     work::Work,
 };
@@ -63,6 +64,8 @@ pub(super) struct Topic {
     /// The settings that the copy got with the claim.
     pub claimed_settings: Option<Arc<TopicSettings>>,
     pub copy: CopyHandle,
+    /// The priority whose connections an alignment uses.
+    pub priority: Priority,
     /// Whether the copy has had a break, so that the target has maps of its offsets.
     pub is_continued: bool,
     /// Tells two claims apart. Their epochs do not, because a target that was restored gives out an epoch again.

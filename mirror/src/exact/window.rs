@@ -26,6 +26,10 @@ impl Window {
         Self { size: INITIAL_BYTES.min(size_max), size_max, bytes: 0, requests: 0 }
     }
 
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub fn is_full(&self) -> bool {
         self.bytes >= self.size.max(1) || self.requests >= REQUESTS_MAX
     }

@@ -10,6 +10,9 @@ use super::{OPERATOR_PARTITION, StateTopic, Store, StoreError};
 use crate::{bandwidth::Bandwidth, lookup::exact_copies};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// A mirror that has sent fewer bytes waits this many intervals, because its polls would cost more than its records.
+const BUSY_BYTES: usize = 8 << 10;
+const TRICKLE_INTERVALS: u64 = 15;
 
 /// The bandwidth limit that an operator sets for the mirrors of a source cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,9 +82,11 @@ pub(crate) async fn follow_limit(store: &Store, bandwidth: &Bandwidth) {
         if let Err(error) = polled.await {
             tracing::debug!(%error, "the bandwidth limit could not be read");
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
-        while !bandwidth.take_activity() {
+        for intervals in 1_u64.. {
             tokio::time::sleep(POLL_INTERVAL).await;
+            if bandwidth.take_activity(if intervals < TRICKLE_INTERVALS { BUSY_BYTES } else { 1 }) {
+                break;
+            }
         }
     }
 }

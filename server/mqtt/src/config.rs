@@ -30,4 +30,6 @@ pub struct MqttConfig {
 pub struct MqttOptions {
     /// Whether a message that can never be accepted is acknowledged and dropped, if its client cannot be told.
     pub drops_refused: bool,
+    /// Announces the rules that replace those of the start.
+    pub rule_changes: Option<tokio::sync::watch::Receiver<Rules>>,
 }

@@ -20,7 +20,9 @@ pub(crate) struct Identity {
     /// The replaced rules in whose topics the session may have messages.
     pub former: Box<[Arc<RuleChange>]>,
     /// Take the place of the broker's rules for a registered device.
-    own_rules: Option<Rules>,
+    pub own_rules: Option<Rules>,
+    /// No connection outlasts a change of these.
+    broker_rules: Arc<Rules>,
 }
 
 impl std::ops::Deref for Identity {
@@ -65,7 +67,7 @@ impl Identity {
             access = access.confined_to(Tenant::mqtt_topic(id), payer);
         }
         let own_rules = access.confinement().map(|topic| Rules::all_to(topic.to_owned()));
-        Self { services, access, sender, former: Box::default(), own_rules }
+        Self { broker_rules: services.rules(), services, access, sender, former: Box::default(), own_rules }
     }
 
     pub fn scope(&self) -> &str {
@@ -73,7 +75,7 @@ impl Identity {
     }
 
     pub fn rules(&self) -> &Rules {
-        self.own_rules.as_ref().unwrap_or(&self.services.config.rules)
+        self.own_rules.as_ref().unwrap_or(&self.broker_rules)
     }
 
     /// Returns the changes of this client's rules, oldest first.

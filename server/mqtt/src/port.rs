@@ -1,4 +1,4 @@
-//! Accepts connections, and ends them when the broker stops.
+//! Accepts connections, and ends them when the broker stops or its rules change.
 
 use std::{sync::Arc, time::Duration};
 
@@ -46,12 +46,35 @@ pub fn serve_with(
         let broker = Broker::start(Arc::new(Services::new(cluster, config, options)));
         let (services, own) = (&broker.services, broker.clone());
         let serve = |visit, stream, logins| Client { broker: own, devices, visit }.run(stream, logins);
-        services.protocol.listen(incoming, services.config.connections_max, serve).await;
-        let began = Instant::now();
-        while broker.sessions.signal_all("", STOPPING) && began.elapsed() < STOP_WITHIN {
-            sleep(Duration::from_millis(20)).await;
+        tokio::select! {
+            () = services.protocol.listen(incoming, services.config.connections_max, serve) => {}
+            Some(never) = follow_rules(&broker) => match never {},
         }
+        disconnect_all(&broker, STOP_WITHIN).await;
     })
+}
+
+async fn disconnect_all(broker: &Broker, within: Duration) {
+    let began = Instant::now();
+    while broker.sessions.signal_all("", STOPPING) && began.elapsed() < within {
+        sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Treats each change of the rules as a restart, so that no connection sees two lists of them.
+async fn follow_rules(broker: &Broker) -> Option<std::convert::Infallible> {
+    let mut changes = broker.services.options.rule_changes.clone()?;
+    loop {
+        changes.changed().await.ok()?;
+        let (_closed, rules) = (broker.services.opening.write().await, changes.borrow_and_update().clone());
+        if rules.texts() != broker.services.rules().texts() {
+            tracing::info!("the rules for MQTT have changed, so its clients must connect again");
+            disconnect_all(broker, crate::services::PATIENCE + STOP_WITHIN).await;
+            *broker.services.current_rules.write() = Arc::new(rules);
+            // After a failure, the next connection tries again.
+            let _ = broker.sessions.record_rules().await;
+        }
+    }
 }
 
 /// A connection from its acceptance to its end.
@@ -94,6 +117,7 @@ impl Client {
             }
             None => log_in_user(&*logins, &connect, self.visit.address).await?,
         };
+        let _opening = self.broker.services.opening.read().await;
         if let Some(device) =
             login.device.take_if(|device| device.client.login().is_none_or(|(tenant, _)| !tenant.has_plain_mqtt()))
         {

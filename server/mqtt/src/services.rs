@@ -9,6 +9,7 @@ use crate::{
     former_rules::FormerRules,
     refusal::Refusal,
     refused::RefusedClients,
+    rules::Rules,
 };
 
 /// The memory for incomplete packets that are larger than [`SMALL_PACKET_BYTES`].
@@ -23,6 +24,9 @@ pub(crate) struct Services {
     pub options: MqttOptions,
     pub metrics: Metrics,
     pub protocol: Arc<Protocol>,
+    pub current_rules: tidemark_system::RwLock<Arc<Rules>>,
+    /// Each client shares this while it opens its session, and a change of the rules holds it alone.
+    pub opening: tokio::sync::RwLock<()>,
     pub former_rules: FormerRules,
     pub refused_clients: Arc<RefusedClients>,
     pub large_packets: MemoryBudget,
@@ -65,6 +69,8 @@ impl Services {
         cluster.broker.add_health_source(Arc::downgrade(&refused_clients) as _);
         Self {
             protocol: Arc::new(protocol),
+            current_rules: tidemark_system::RwLock::new(Arc::new(config.rules.clone())),
+            opening: Default::default(),
             former_rules: FormerRules::default(),
 
             cluster,
@@ -74,6 +80,10 @@ impl Services {
             refused_clients,
             large_packets,
         }
+    }
+
+    pub fn rules(&self) -> Arc<Rules> {
+        self.current_rules.read().clone()
     }
 
     /// Decides about a refused message whose client cannot be told. Returns whether to go on as if it were committed.

@@ -50,11 +50,25 @@ pub(super) fn authorize(
     kind: i8,
     name: &str,
 ) -> Result<(), ResourceError> {
-    Ok(match kind {
+    match kind {
         TOPIC => context.authorize_topic(operation, name),
         GROUP => context.authorize_group(operation, name),
         _ => context.authorize_cluster(operation),
-    }?)
+    }
+    .map_err(|denial| context.explain(denial))
+}
+
+impl RequestContext {
+    /// Words a denial. A user of the core who has come over the link must not be sent to look for ACLs.
+    pub(super) fn explain(&self, denial: impl Into<ResourceError>) -> ResourceError {
+        let (denial, is_from_core) =
+            (denial.into(), self.connection.principal.link_role().is_some() && !self.is_of_edge());
+        if is_from_core {
+            ResourceError { message: tidemark_wire::edge::DENIED_OVER_LINK.to_owned(), ..denial }
+        } else {
+            denial
+        }
+    }
 }
 
 /// Writes a change of settings to the audit log. Values are left out, because they can be secrets.

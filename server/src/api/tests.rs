@@ -106,6 +106,7 @@ fn broker_over(
     let partitions = Arc::new(Partitions::new(partitions, storage, clock.clone(), ReplicaKind::Solo).unwrap());
     partitions.start(&Image::default(), &|_| false).unwrap();
     let config_of_controller = ControllerConfig {
+        check_setting: |_, _| Ok(()),
         node_id,
         default_partitions: 2,
         default_replication_factor: 1,

@@ -123,6 +123,7 @@ impl Config {
                 broker_defaults: broker_defaults.clone(),
             },
             controller: ControllerConfig {
+                check_setting: |_, _| Ok(()),
                 node_id,
                 default_partitions: settings.value("num.partitions")?,
                 default_replication_factor: settings.value("default.replication.factor")?,

@@ -25,6 +25,10 @@ pub struct LinkSettings {
     pub timeout: Duration,
     /// Whether the copies of the link continue when their sources begin again.
     pub continues_copies: bool,
+    /// Whether the core may configure this site.
+    pub is_managed: bool,
+    /// Whether the mirrors compress what they send.
+    pub compresses: bool,
     /// How long the groups and queues of a starting edge wait for the core.
     pub start_wait: Duration,
     /// The entries of `tidemark.expose`.
@@ -61,6 +65,8 @@ impl LinkSettings {
             token: given("tidemark.join.token").map(Secret::from),
             proxy: given("tidemark.join.proxy").map(Secret::from),
             continues_copies: settings.value("tidemark.edge.copies.continue")?,
+            is_managed: settings.value("tidemark.join.managed")?,
+            compresses: settings.value("tidemark.link.compression")?,
             start_wait: Duration::from_millis(settings.value("tidemark.edge.start.wait.ms")?),
             timeout: Duration::from_millis(settings.value("tidemark.join.timeout.ms")?),
             exposed: settings.list("tidemark.expose").map(str::to_owned).collect(),

@@ -277,6 +277,9 @@ impl Controller {
             // As in Kafka, an unknown key can be deleted, because a newer version may have set it.
             if let Some(value) = &value {
                 resource.check(key, value, &self.config.broker_defaults)?;
+                if let Resource::Broker(_) = resource {
+                    (self.config.check_setting)(key, value).map_err(InvalidRequest)?;
+                }
                 resource.warn(&image, key, value);
             }
             if missing.is_none() && own.get(key) != value.as_ref() {

@@ -37,6 +37,8 @@ use crate::{
 pub struct ControllerConfig {
     /// The id of this broker.
     pub node_id: i32,
+    /// Checks a key and a value of a broker setting that a part outside the broker applies at run time.
+    pub check_setting: fn(&str, &str) -> Result<(), String>,
     /// `num.partitions`.
     pub default_partitions: i32,
     /// `default.replication.factor`.

@@ -5,7 +5,7 @@ use tidemark_client::wire::edge::{ADOPT, AlterNamespaceRequest, CLAIM, RELEASE, 
 
 use super::{
     Core,
-    registry::{CoreKeys, EdgeRow, OpenToken, RULE},
+    registry::{CoreKeys, EdgeRow, LABELS, OpenToken, RULE},
 };
 use crate::{
     config::KAFKA,
@@ -93,6 +93,7 @@ impl Core {
     /// Gives an edge its prefix and its limits.
     pub(super) async fn claim_name(&self, invitation: &Invitation) -> Result<()> {
         EdgeRow::open_for(&self.registry.rows(), invitation)?;
+        self.relabelled(&self.registry.rows(), &invitation.name, &invitation.labels)?;
         self.alter_namespace(if invitation.adopts { ADOPT } else { CLAIM }, &invitation.name, invitation.limits).await
     }
 
@@ -103,7 +104,8 @@ impl Core {
         let mut decide = |rows: &_| {
             core_pin.clone_from(&CoreKeys::of(rows).newest()?.pin);
             let token = Some(OpenToken { digest: digest(secret.as_bytes()), expires_ms, core_pin: core_pin.clone() });
-            Ok(vec![rows::put(EdgeRow::key(name), &EdgeRow { token, ..EdgeRow::open_for(rows, invitation)? })])
+            let row = rows::put(EdgeRow::key(name), &EdgeRow { token, ..EdgeRow::open_for(rows, invitation)? });
+            Ok(self.relabelled(rows, name, &invitation.labels)?.into_iter().chain([row]).collect())
         };
         rows::update(&self.registry, &mut decide).await?;
         Ok(Token { name: name.clone(), addresses: self.addresses(), core_pin, secret: secret.into() })
@@ -118,6 +120,8 @@ impl Core {
         self.edit(name, &lock_out).await?;
         self.alter_namespace(RELEASE, name, Limits::default()).await?;
         self.presences.update(&mut |_| vec![(name.to_owned(), None)]).await?;
+        self.take_sites(name, Default::default()).await?;
+        self.registry.update(&mut |_| vec![(format!("{LABELS}{name}"), None)]).await?;
         self.edit(name, &|_| Ok(None)).await
     }
 

@@ -48,15 +48,31 @@ pub(crate) struct Core {
     pub(super) budget: Arc<UnreadBudget>,
     /// The keys that this broker has refused, the latest last.
     pub(super) knocks: Mutex<Vec<Knock>>,
+    pub(super) parsed: Mutex<super::documents::Parsed>,
+    /// The addresses of the other brokers that are fenced.
+    pub(super) fenced: tokio::sync::watch::Sender<Vec<String>>,
 }
 
 impl Core {
     pub fn new(site: Arc<Site>) -> Arc<Self> {
         let [registry, presences] =
             [0, 1].map(|partition| CompactedTable::new(site.client.clone(), CORE_TOPIC, partition));
-        let (unstored, has_unstored, sessions, loads, knocks) = Default::default();
+        let (unstored, has_unstored, sessions, loads, knocks, parsed, fenced) = Default::default();
         let (readiness, budget) = (Readiness::new(), UnreadBudget::new(UNREAD_BYTES_MAX));
-        Arc::new(Self { site, readiness, registry, presences, unstored, has_unstored, sessions, loads, budget, knocks })
+        Arc::new(Self {
+            site,
+            readiness,
+            registry,
+            presences,
+            unstored,
+            has_unstored,
+            sessions,
+            loads,
+            budget,
+            knocks,
+            parsed,
+            fenced,
+        })
     }
 
     /// Serves until the broker stops.
@@ -91,6 +107,7 @@ impl Core {
                 self.presences.follow(),
                 self.keep_storing(),
                 self.watch_changes(),
+                self.spread_changes(),
                 self.accept(edges),
                 repair,
                 keys

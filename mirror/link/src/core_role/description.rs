@@ -37,6 +37,14 @@ impl Core {
         };
         let (keys, rules) = (CoreKeys::of(&rows), rows::under(&rows, RULE));
         drop(rows);
+        let sites = self.sites(edge);
+        let failures = |name: &str| {
+            sites
+                .get(name)
+                .into_iter()
+                .flat_map(|own| &own.failures)
+                .map(|failure| format!("its settings have failed: {failure}"))
+        };
         let describe = |(name, row): (String, EdgeRow)| {
             let presence = self.presence(&name).filter(|_| row.pin.is_some());
             let (last, expires_ms) = (presence.as_ref(), row.token.as_ref().map(|token| token.expires_ms));
@@ -62,7 +70,7 @@ impl Core {
                 renewal_pending: row.is_member() && has_old_key,
                 token_expires_ms: expires_ms,
                 health: last.and_then(|last| last.health.clone()),
-                warnings: self.warnings(&name, last),
+                warnings: self.warnings(&name, last).into_iter().chain(failures(&name)).collect(),
                 name,
             }
         };
@@ -79,6 +87,7 @@ impl Core {
             rules,
             services,
             fingerprints,
+            sites,
             knocks: self.knocks_here(),
             ..Overview::default()
         }

@@ -81,7 +81,11 @@ impl Core {
             let core_pin = EdgeRow::open_for(rows, invitation)?.core_pin;
             let row =
                 EdgeRow { pin: Some(pin.to_owned()), pin_since_ms: self.site.now_ms(), core_pin, ..EdgeRow::default() };
-            Ok(vec![rows::put(EdgeRow::key(name), &row)])
+            Ok(self
+                .relabelled(rows, name, &invitation.labels)?
+                .into_iter()
+                .chain([rows::put(EdgeRow::key(name), &row)])
+                .collect())
         };
         rows::update(&self.registry, &mut decide).await?;
         self.site.host.audit(caller, "edge admitted by its key", &format!("{name} {pin}"));

@@ -2,18 +2,20 @@
 //!
 //! `registry` has the rows of that topic and decides who may join. `admission` takes a connection up to its hello, and
 //! `session` serves it from there. `presence` knows which broker holds which edge, `routing` finds a service, and
-//! `changes` and `description` answer operators.
+//! `changes` and `description` answer operators. `documents` has the settings for edges, and `sites` their state.
 
 mod admission;
 mod changes;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod core_role;
 mod description;
+mod documents;
 mod knocks;
 mod losses;
 mod presence;
 mod registry;
 mod routing;
 mod session;
+mod sites;
 
 pub(crate) use core_role::Core;

@@ -35,6 +35,7 @@ pub(super) struct Presence {
     pub hello: Hello,
     pub pin: String,
     pub health: Option<Health>,
+    pub settings: Option<crate::settings::Outcome>,
     pub skew_ms: Option<i64>,
     /// The address of a clone that was refused during this link.
     pub clone: Option<String>,

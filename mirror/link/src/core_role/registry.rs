@@ -3,6 +3,7 @@
 //! ```text
 //! keys        the keys of the core, the newest last     edge/NAME  the keys and the invitation of an edge
 //! broker/ID   the addresses and services of a broker    rule/NAME  who provides and who uses a service
+//! labels/NAME the labels of an edge                     document/NAME  settings for the edges that it selects
 //! ```
 
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,8 @@ pub(super) const KEYS: &str = "keys";
 pub(super) const EDGE: &str = "edge/";
 pub(super) const BROKER: &str = "broker/";
 pub(super) const RULE: &str = "rule/";
+pub(super) const LABELS: &str = "labels/";
+pub(super) const DOCUMENT: &str = "document/";
 
 const DAY_MS: u64 = 86_400_000;
 const EDGE_KEY_AGE_MS_MAX: u64 = 30 * DAY_MS;

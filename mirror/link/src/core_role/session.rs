@@ -21,14 +21,17 @@ use tokio::{
 use super::{
     Core,
     presence::Presence,
-    registry::{CoreKeys, EdgeRow, KEYS},
+    registry::{CoreKeys, DOCUMENT, EdgeRow, KEYS, LABELS},
 };
 use crate::{
     error::{Result, printable, refused, temporary, within},
     host::{Caller, Wire},
-    message::{Notice, Opened, Report, Request, SMALL_BYTES_MAX, ServiceRequest, answer, encode, receive, send},
+    message::{
+        Notice, Opened, Report, Request, SMALL_BYTES_MAX, ServiceRequest, answer, answer_packed, encode, receive, send,
+    },
     mux::{Mux, Side},
     rows,
+    settings::{Outcome, digest_of},
     site::{LOCAL_STEP_MAX, read_request},
 };
 
@@ -161,6 +164,8 @@ impl Core {
             ancestors: self.ancestors(),
             down: self.site.host.fingerprint(DOWN_TO_ALL_PREFIX),
             stops_copies: !self.site.host.continues_copies(),
+            compresses: self.site.host.compresses(),
+            is_replaceable: self.brokers().len() > 1,
             ..Notice::default()
         }
     }
@@ -179,6 +184,7 @@ impl Core {
     fn notice(&self, session: &Session) -> Result<Notice> {
         let (row, name) = (self.row_of(session)?, &session.name);
         let rank = session.presence.lock().rank();
+        let hello = session.presence.lock().hello.clone();
         if self.presence(name).is_some_and(|latest| latest.rank() > rank) {
             return Err(temporary("a newer link has replaced it"));
         }
@@ -187,6 +193,7 @@ impl Core {
             core_pin: keys.newest()?.pin.clone(),
             renews: row.is_renewal_due(self.site.now_ms()),
             next_pin: row.next_pin,
+            package: hello.is_managed.then(|| self.package(&hello).ok()).flatten().map(|package| digest_of(&package)),
             ping: *session.ping.borrow(),
             ..self.with_metadata_of(name, self.common_notice())
         })
@@ -201,10 +208,16 @@ impl Core {
                 _ = metadata.changed() => {}
             }
             let (began, row) = (Instant::now(), |key: &str| self.registry.rows().get(key).cloned());
-            let common = hash((row(KEYS), self.common_notice()));
+            let documents = hash(rows::range(&self.registry.rows(), DOCUMENT).collect::<Vec<_>>());
+            let common = hash((row(KEYS), self.common_notice(), documents));
+            let others =
+                self.site.host.cluster().brokers.into_iter().filter(|broker| broker.id != self.site.config.broker_id);
+            let fenced: Vec<_> = others.filter(|broker| !broker.is_up).map(|broker| broker.address).collect();
+            self.fenced.send_if_modified(|known| std::mem::replace(known, fenced) != *known);
             for session in self.all_sessions() {
                 let own = self.with_metadata_of(&session.name, Notice::default());
-                let sources = hash((common, own, row(&EdgeRow::key(&session.name))));
+                let sources =
+                    hash((common, own, row(&EdgeRow::key(&session.name)), row(&format!("{LABELS}{}", session.name))));
                 if session.sources.swap(sources, Ordering::Relaxed) != sources {
                     session.changed.notify_one();
                 }
@@ -235,13 +248,14 @@ impl Core {
 
     async fn read_reports(&self, session: &Session, mut reader: ReadHalf<Wire>) -> Result<Infallible> {
         loop {
-            let Report { mut health, next_pin, pong, links, now_ms: their_ms } =
+            let Report { mut health, next_pin, pong, settings, links, now_ms: their_ms } =
                 receive(&mut reader, SMALL_BYTES_MAX).await?;
             session.pong.send_replace(pong);
             health.problems.iter_mut().for_each(|problem| *problem = printable(problem));
             let (now_ms, row) = (self.site.now_ms(), self.row_of(session)?);
             let pin = {
                 let mut presence = session.presence.lock();
+                presence.settings = settings.map(Outcome::bounded);
                 presence.hello.past.iter_mut().for_each(|past| past.links = links);
                 (presence.health, presence.skew_ms, presence.seen_ms) =
                     (Some(health), Some(their_ms.saturating_sub(now_ms)), now_ms);
@@ -278,11 +292,28 @@ impl Core {
         }
     }
 
-    async fn serve_stream(&self, Session { name, caller, recording, .. }: &Session, mut wire: Wire) {
-        let outcome = match read_request(&mut wire).await {
-            Ok(Request::Kafka(address)) => {
-                let connecting = self.site.host.connect_broker(&address, caller, Vec::new());
-                within(LOCAL_STEP_MAX, "the broker", async { Ok(Opened::of(connecting.await?)) }).await
+    async fn serve_stream(&self, Session { name, caller, recording, presence, .. }: &Session, mut wire: Wire) {
+        let request = read_request(&mut wire).await;
+        let (is_packed, hello) = (request.as_ref().is_ok_and(Request::is_packed), || presence.lock().hello.clone());
+        let outcome = match request {
+            Ok(Request::Kafka(address) | Request::PackedKafka(address)) => {
+                let (connecting, mut fenced) =
+                    (self.site.host.connect_broker(&address, caller, Vec::new()), self.fenced.subscribe());
+                let connected = within(LOCAL_STEP_MAX, "the broker", async { Ok(Opened::of(connecting.await?)) });
+                // A frozen broker closes no connection, and the edge's timeouts must be long enough for a slow link.
+                return tokio::select! {
+                    () = async { answer_packed(wire, connected.await, is_packed).await } => {}
+                    () = async { drop(fenced.wait_for(|fenced| fenced.contains(&address)).await) } => {}
+                };
+            }
+            Ok(Request::Package) if hello().is_managed => {
+                self.package(&hello()).map(|package| Opened::with(encode(&(digest_of(&package), package))))
+            }
+            Ok(Request::Sites(sites)) if hello().is_managed && hello().is_core => {
+                let _recording = recording.lock().await;
+                tokio::join!(Box::pin(self.take_sites(name, sites)), sleep(PAUSE / 5))
+                    .0
+                    .map(|()| Opened::with(Vec::new()))
             }
             Ok(Request::TimeAndSecret) => self
                 .site
@@ -307,6 +338,6 @@ impl Core {
             Ok(_) => Err(refused("an edge must not send this request")),
             Err(error) => Err(error),
         };
-        answer(wire, outcome).await;
+        answer_packed(wire, outcome, is_packed).await;
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     error::{Result, refused, temporary},
     host::{Wire, host_port},
     key::StoredKey,
-    message::{BYTES_MAX, Health, Notice, Report, Request, answer, encode, receive, send},
+    message::{BYTES_MAX, Health, Notice, Report, Request, answer_packed, encode, receive, send},
     mux::{Mux, Side, UnreadBudget},
     site::{SKEW_MS_MAX, read_request},
 };
@@ -22,6 +22,10 @@ use crate::{
 const HEALTH_INTERVAL: Duration = Duration::from_secs(2);
 /// An unchanged report is repeated after this time. It dates the edge's last contact if a broker of the core is killed.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(300);
+/// While no more records wait, a change of their number is reported only this often.
+const SMALL_LAG: (i64, Duration) = (10, Duration::from_secs(20));
+/// A broker of the core that leaves data unanswered for this part of the timeout, but at least this long, is given up.
+const UNANSWERED: (u32, Duration) = (8, Duration::from_secs(10));
 /// A smaller jump of the clock is not worth a report.
 const JUMP_MS_MIN: u64 = 2000;
 /// How often a token is tried again that could not be checked.
@@ -35,16 +39,18 @@ impl Edge {
     pub(super) async fn serve(self: &Arc<Self>, Admitted { wire, address, membership }: Admitted) -> Result<()> {
         let (mux, first) = Mux::start(wire, Side::Edge, self.site.config.timeout, UnreadBudget::new(usize::MAX));
         tracing::info!(edge = membership.name, address, "the edge is connected to the core");
+        self.compresses.send_replace(None);
         *self.link.lock() = Some((mux.clone(), address));
         let ((reader, writer), (answers, to_send)) = (tokio::io::split(first), watch::channel(Answers::default()));
 
         tokio::select! {
             biased;
             ended = self.serve_streams(&mux) => ended,
-            ended = self.read_notices(reader, membership, &answers) => ended,
+            ended = self.read_notices((reader, &mux), membership, &answers) => ended,
             ended = self.send_reports(writer, to_send) => ended,
             () = self.follow_own_topics() => Ok(()),
             () = self.keep_sending_losses() => Ok(()),
+            () = self.keep_sending_sites() => Ok(()),
             () = self.await_token() => Ok(()),
         }
     }
@@ -53,13 +59,15 @@ impl Edge {
         loop {
             let (mut wire, site, mux) = (mux.accept().await?, self.site.clone(), mux.clone());
             self.site.spawn(async move {
-                let outcome = match read_request(&mut wire).await {
+                let request = read_request(&mut wire).await;
+                let is_packed = request.as_ref().is_ok_and(Request::is_packed);
+                let outcome = match request {
                     Ok(Request::Service(request)) => site.open_exposed(request).await,
                     Ok(_) => Err(refused("the core must not send this request")),
                     Err(error) => Err(error),
                 };
                 tokio::select! {
-                    () = answer(wire, outcome) => {}
+                    () = answer_packed(wire, outcome, is_packed) => {}
                     _ = mux.closed() => {}
                 }
             });
@@ -68,7 +76,7 @@ impl Edge {
 
     async fn read_notices(
         self: &Arc<Self>,
-        mut reader: ReadHalf<Wire>,
+        (mut reader, mux): (ReadHalf<Wire>, &Mux),
         mut own: Membership,
         answers: &watch::Sender<Answers>,
     ) -> Result<()> {
@@ -78,6 +86,11 @@ impl Edge {
             if notice.ancestors.contains(&self.site.host.cluster().id) {
                 return Err(temporary("the link closes a cycle, because the core lies below this site"));
             }
+            *self.meter.core_time.lock() = Some((notice.now_ms, Instant::now()));
+            self.compresses.send_replace(Some(notice.compresses && self.site.host.compresses()));
+            mux.expect_answers(
+                notice.is_replaceable.then(|| (self.site.config.timeout / UNANSWERED.0).max(UNANSWERED.1)),
+            );
             let new = self.after_notice(&own, &notice)?;
             self.replace(&own, &new).await?;
             if (&new.key, &new.core_pin) != (&own.key, &own.core_pin) {
@@ -102,6 +115,9 @@ impl Edge {
                 );
             }
             self.site_health.lock().core_losses = notice.losses;
+            if let Some(digest) = &notice.package {
+                self.fetch_settings(digest).await?;
+            }
             let mut mirrors = self.mirrors.lock();
             mirrors.take_if(|running| !running.are_for(&own));
             mirrors.get_or_insert_with(|| Mirrors::start(self, &own, &notice)).follow(self, last.as_ref(), &notice);
@@ -130,14 +146,17 @@ impl Edge {
         let mut last: Option<(Report, Instant)> = None;
         loop {
             let (pong, next_pin) = answers.borrow_and_update().clone();
+            let settings = self.managed.outcome.borrow().clone();
             let report = Report {
-                health: self.health_for_core(),
+                health: self.health_for_core(encode(&settings).len()),
+                settings,
                 next_pin,
                 pong,
                 links: self.past().links,
                 now_ms: self.site.host.machine_ms(),
             };
-            if last.as_ref().is_none_or(|(last, at)| is_news(&report, last, at.elapsed())) {
+            if last.as_ref().is_none_or(|(last, at)| is_news(&report, last, at.elapsed(), self.bytes_left() == Some(0)))
+            {
                 send(&mut writer, encode(&report)).await?;
                 last = Some((report, Instant::now()));
             }
@@ -156,7 +175,13 @@ impl Edge {
     /// Tells the mirrors when the topics of this site change.
     async fn follow_own_topics(&self) {
         // A site that begins to record losses has raised its level, so stopped copies can continue.
-        let state = || (self.site.host.fingerprint(""), self.site.host.acknowledgements("").is_some());
+        let state = || {
+            (
+                self.site.host.fingerprint(""),
+                self.site.host.setting(None, tidemark_client::wire::edge::GOES_UP),
+                self.site.host.acknowledgements("").is_some(),
+            )
+        };
         let of_copies = || Vec::from_iter(self.copies_from_above().iter().map(|name| self.site.host.fingerprint(name)));
         let (mut changes, mut known, mut copies) = (self.site.host.changes(), state(), of_copies());
         while changes.changed().await.is_ok() {
@@ -176,15 +201,28 @@ impl Edge {
     }
 }
 
-/// The free space counts as changed by a twentieth or more, and a problem if more than its figures has changed.
-fn is_news(report: &Report, last: &Report, elapsed: Duration) -> bool {
+/// The free space counts as changed by a twentieth or more, and a problem if more than its figures has changed. After a
+/// budget is used up, the lag grows all the time.
+fn is_news(report: &Report, last: &Report, elapsed: Duration, is_spent: bool) -> bool {
+    let [lags, lags_before] = [report, last].map(|one| [one.health.lag_up, one.health.lag_down]);
+    let is_small = lags_before == [0; 2] && lags.iter().all(|lag| *lag <= SMALL_LAG.0) && elapsed < SMALL_LAG.1;
     let (free, free_before) = (report.health.free_bytes.unwrap_or(0), last.health.free_bytes.unwrap_or(0));
     let outline = |health: &Health| {
         let problems =
             health.problems.iter().map(|problem| problem.replace(|one: char| one.is_ascii_digit(), "")).collect();
-        Health { free_bytes: None, problems, ..*health }
+        Health {
+            free_bytes: None,
+            lag_up: 0,
+            lag_down: 0,
+            bytes_today: None,
+            bytes_this_month: None,
+            problems,
+            ..*health
+        }
     };
     elapsed >= REPEAT_INTERVAL
+        || lags != lags_before && !is_spent && !is_small
+        || report.settings != last.settings
         || (report.pong, report.links, &report.next_pin) != (last.pong, last.links, &last.next_pin)
         || outline(&report.health) != outline(&last.health)
         || free.abs_diff(free_before) > free_before / 20

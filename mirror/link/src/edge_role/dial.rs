@@ -131,10 +131,10 @@ impl Edge {
     /// Tries the announced addresses in random order, which spreads the edges over the brokers, and then the token's.
     async fn dial_any(&self, membership: &Membership) -> Result<Admitted> {
         let Membership { announced, addresses, .. } = membership;
-        let mut failures = Vec::new();
-        for mut untried in
-            [announced.iter().collect::<Vec<_>>(), addresses.iter().filter(|one| !announced.contains(one)).collect()]
-        {
+        // The broker whose link has just ended may be frozen.
+        let (mut failures, (last, others)) =
+            (Vec::new(), announced.iter().partition::<Vec<_>, _>(|one| **one == *self.last_address.lock()));
+        for mut untried in [others, last, addresses.iter().filter(|one| !announced.contains(one)).collect()] {
             while !untried.is_empty() {
                 let address =
                     untried.swap_remove(self.site.client.environment().random().below(untried.len() as u64) as usize);
@@ -166,6 +166,8 @@ impl Edge {
             timeout_ms: config.timeout.as_millis() as u64,
             services: config.exposed.names(),
             past: Some(self.past()),
+            is_managed: machine.applier().is_some(),
+            is_core: self.below.is_some(),
         };
         let secured = async {
             let unusable =
@@ -180,7 +182,7 @@ impl Edge {
                 Some(proxy) => proxy.connect(&**machine, address).await?,
                 None => machine.dial(host, port).await?,
             };
-            tls::connect(wire, host, &membership.core_pin, membership.key.open(&sealer)?).await
+            tls::connect(self.meter.count(wire), host, &membership.core_pin, membership.key.open(&sealer)?).await
         };
         let wire = within(CONNECT_MAX.min(config.timeout), "it", secured).await?;
         Ok(within(STEP_MAX, "it", ask(wire, encode(&hello))).await?.wire)

@@ -10,14 +10,18 @@ use tidemark_mirror::Metrics;
 use tidemark_system::Mutex;
 
 use super::{
+    budget::Meter,
     health::SiteHealth,
+    managed::{Below, Managed},
     mirrors::{LINK_IS_DOWN, Mirrors},
 };
 use crate::{
     error::{LinkError, Result, temporary, within},
+    host::Wire,
     message::{BYTES_MAX, Health, Opened, Request, ServiceRequest, ask, encode, receive},
     mux::Mux,
     overview::Uplink,
+    packed::packed,
     site::{LOCAL_STEP_MAX, Readiness, STEP_MAX, Site},
 };
 
@@ -32,10 +36,17 @@ pub(crate) struct Edge {
     pub(super) mirrors: Mutex<Option<Mirrors>>,
     pub metrics: Metrics,
     pub(super) site_health: Mutex<SiteHealth>,
+    pub(super) meter: Meter,
+    pub(super) managed: Managed,
+    pub(super) below: Option<Arc<dyn Below>>,
+    /// Whether both sides of the current connection compress, once the core has said so.
+    pub(super) compresses: tokio::sync::watch::Sender<Option<bool>>,
+    /// The address of the connection that ended last.
+    pub(super) last_address: Mutex<String>,
 }
 
 impl Edge {
-    pub fn new(site: Arc<Site>) -> Arc<Self> {
+    pub fn new(site: Arc<Site>, below: Option<Arc<dyn Below>>) -> Arc<Self> {
         let (table, (link, error, mirrors)) =
             (CompactedTable::new(site.client.clone(), EDGE_TOPIC, 0), Default::default());
         Arc::new(Self {
@@ -47,6 +58,11 @@ impl Edge {
             mirrors,
             metrics: Metrics::default(),
             site_health: Mutex::default(),
+            meter: Meter::default(),
+            managed: Managed::default(),
+            below,
+            compresses: Default::default(),
+            last_address: Mutex::default(),
         })
     }
 
@@ -85,6 +101,10 @@ impl Edge {
             mirrors.stop().await;
         }
         self.disconnect();
+        drop(work);
+        if self.other_holder().is_none() {
+            drop(tokio::time::timeout(LOCAL_STEP_MAX / 5, self.store_usage()).await);
+        }
     }
 
     async fn prepare(&self) -> Result<()> {
@@ -111,15 +131,21 @@ impl Edge {
             tokio::select! {
                 () = Box::pin(self.keep_connected()) => {}
                 () = self.keep_checking(of_own_edges) => {}
+                () = Box::pin(self.keep_applying()) => {}
+                () = Box::pin(self.keep_budget()) => {}
                 () = self.await_metadata(&follows) => tracing::info!("this broker no longer holds the link to the core"),
             }
             *self.mirrors.lock() = None;
+            self.meter.forget();
+            self.forget_settings();
             self.disconnect();
         }
     }
 
     pub(super) fn disconnect(&self) {
-        if let Some((mux, _)) = self.link.lock().take() {
+        self.compresses.send_replace(Some(false));
+        if let Some((mux, address)) = self.link.lock().take() {
+            *self.last_address.lock() = address;
             mux.close(LINK_IS_DOWN);
         }
     }
@@ -129,6 +155,17 @@ impl Edge {
         let (mux, _) = self.link.lock().clone().ok_or_else(|| temporary(LINK_IS_DOWN))?;
         let service = if let Request::Service(request) = request { Some(request.service.as_str()) } else { None };
         within(STEP_MAX, "the core", ask(mux.open(service)?, encode(request))).await
+    }
+
+    /// Opens a stream to the broker of the core with this address, or to any for an empty one.
+    pub(super) async fn open_broker(&self, address: String) -> Result<Wire> {
+        let compresses =
+            self.compresses.subscribe().wait_for(Option::is_some).await.is_ok_and(|known| *known == Some(true));
+        Ok(if compresses {
+            packed(self.open(&Request::PackedKafka(address)).await?.wire)
+        } else {
+            self.open(&Request::Kafka(address)).await?.wire
+        })
     }
 
     /// Opens a stream to a service through whichever broker holds the link.
@@ -164,8 +201,12 @@ impl Edge {
             (self.site.host.cluster().brokers, self.mirrors.lock().as_ref().map(Mirrors::health));
         let mut of_mirrors = of_mirrors.unwrap_or_default();
         of_mirrors.problems.extend(self.site_health.lock().wait.map(str::to_owned));
+        of_mirrors.problems.extend(self.budget_problem());
+        let [bytes_today, bytes_this_month] = self.bytes_used().map(Some);
         Health {
             brokers: brokers.len() as u64,
+            bytes_today,
+            bytes_this_month,
             brokers_up: brokers.iter().filter(|broker| broker.is_up).count() as u64,
             free_bytes: self.site.host.free_bytes(),
             ..of_mirrors
@@ -179,7 +220,15 @@ impl Edge {
         let name = name.or_else(|| Some(self.site.config.token.as_ref()?.name.clone())).unwrap_or_default();
         let connected_to = self.link.lock().as_ref().map(|(_, address)| address.clone());
         let error = self.readiness.now().err().or_else(|| self.error.lock().clone()).map(|error| error.message);
-        Some(Uplink { name, connected_to, error, health: self.health(), fingerprint: fingerprint.unwrap_or_default() })
+        let settings = self.managed.outcome.borrow().clone().map(|outcome| outcome.applied);
+        Some(Uplink {
+            name,
+            connected_to,
+            settings,
+            error,
+            health: self.health(),
+            fingerprint: fingerprint.unwrap_or_default(),
+        })
     }
 
     /// Describes the link as its holder sees it.

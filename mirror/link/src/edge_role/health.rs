@@ -86,11 +86,11 @@ impl Edge {
     }
 
     /// Returns the health of the link, with as many of the site's problems as fit into a report.
-    pub(super) fn health_for_core(&self) -> Health {
+    pub(super) fn health_for_core(&self, taken_bytes: usize) -> Health {
         let (mut health, site) = (self.health(), self.site_health.lock());
         let own = site.problems.iter().cloned().chain(site.unrecorded.iter().map(Loss::describe));
         health.problems.extend(own.map(|problem| printable(&format!("at the site, {problem}"))));
-        let (all, mut bytes) = (health.problems.len(), 0);
+        let (all, mut bytes) = (health.problems.len(), taken_bytes);
         health.problems.retain(|problem| {
             bytes += encode(problem).len();
             bytes <= PROBLEMS_BYTES_MAX

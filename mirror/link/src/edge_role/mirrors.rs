@@ -13,7 +13,7 @@ use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{
     ClientConfig, Connector,
     wire::{
-        edge::{CORE_TOPIC, DOWN_PREFIX},
+        edge::{CORE_TOPIC, DOWN_PREFIX, GOES_UP, PRIORITY},
         own_topics::{OnLink, is_reserved, may_travel},
     },
 };
@@ -29,7 +29,7 @@ use super::{Edge, identity::Membership};
 use crate::{
     config::{CORE, name_at_edge},
     error::{Result, printable, temporary},
-    message::{Health, Notice, Request},
+    message::{Health, Notice},
     site::{STEP_MAX, Site},
     tasks,
 };
@@ -44,7 +44,7 @@ pub(super) const LINK_IS_DOWN: &str = "the link to the core is down";
 
 /// The topics that go in one direction.
 struct Direction {
-    site: Arc<Site>,
+    edge: Arc<Edge>,
     name: String,
     core_id: String,
     is_down: bool,
@@ -61,16 +61,28 @@ impl TopicRule for Direction {
         if self.is_down {
             return name_at_edge(&self.name, topic).is_some();
         }
-        let Site { host, config, .. } = &*self.site;
+        let Site { host, config, .. } = &*self.edge.site;
         let source = host.topic(topic).and_then(|topic| topic.source);
         let came_down = source.is_some_and(|(cluster, name)| {
             // A copy names the former core until it has continued.
             (cluster == self.core_id && name.starts_with(DOWN_PREFIX)) || name_at_edge(&self.name, &name) == Some(topic)
         });
         let goes_down = topic.starts_with(DOWN_PREFIX) && host.topic(CORE_TOPIC).is_some();
-        let is_selected = config.mirror.as_ref().is_none_or(|mirror| mirror.selection.contains(topic))
+        let chosen = host.setting(Some(topic), GOES_UP).and_then(|value| value.parse().ok());
+        let is_selected = chosen
+            .unwrap_or_else(|| config.mirror.as_ref().is_none_or(|mirror| mirror.selection.contains(topic)))
             || host.commands().is_some_and(|ledger| ledger.has_responses(topic));
         may_travel(topic, OnLink::Up) && (is_reserved(topic) || (is_selected && !came_down && !goes_down))
+    }
+
+    /// A topic that comes down also has the priority that its copy was given.
+    fn has_priority(&self, topic: &str) -> bool {
+        self.is_down
+            && self.edge.site.host.setting(name_at_edge(&self.name, topic), PRIORITY).is_some_and(|own| own == "high")
+    }
+
+    fn bytes_left(&self) -> Option<u64> {
+        self.edge.bytes_left()
     }
 
     fn copy_of(&self, topic: &str) -> String {
@@ -94,7 +106,7 @@ impl Running {
         let work = is_down.then(|| WorkReports { prefix: format!("{name}."), commands: edge.site.host.commands() });
         let own = edge.site.host.client_config();
         let core = core_config(edge, &own);
-        let selection = Selection::custom(Arc::new(Direction { site: edge.site.clone(), name, core_id, is_down }));
+        let selection = Selection::custom(Arc::new(Direction { edge: edge.clone(), name, core_id, is_down }));
         let config = MirrorConfig { metrics: edge.metrics.clone(), ..MirrorConfig::new(selection) };
         let bandwidth = edge.site.config.mirror.as_ref().and_then(|mirror| mirror.bandwidth.get());
         config.bandwidth.set(bandwidth.filter(|_| !is_down));
@@ -131,8 +143,8 @@ impl Running {
 fn core_config(edge: &Arc<Edge>, own: &ClientConfig) -> ClientConfig {
     let edge = edge.clone();
     let connector = Connector::new(move |address| {
-        let (edge, request) = (edge.clone(), Request::Kafka(if address == CORE { String::new() } else { address }));
-        async move { edge.open(&request).await.map(|opened| opened.wire).map_err(io::Error::other) }
+        let (edge, address) = (edge.clone(), if address == CORE { String::new() } else { address });
+        async move { edge.open_broker(address).await.map_err(io::Error::other) }
     });
     ClientConfig { client_id: own.client_id.clone(), connector, connect_timeout: STEP_MAX, ..ClientConfig::new([CORE]) }
         .with_environment(own.environment().clone())

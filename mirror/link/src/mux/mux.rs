@@ -29,6 +29,8 @@ use crate::{
 const SINGLE_SILENCE_MAX: Duration = Duration::from_secs(100);
 /// The part of the timeout after which a side that has sent nothing sends a heartbeat.
 const HEARTBEAT_SHARE: f64 = 0.45;
+/// A core sends a heartbeat this long after data that it has not answered, so that an edge soon notices a frozen one.
+const ANSWER_MS: u64 = 3000;
 const READ_BYTES: usize = 16 << 10;
 
 struct Shared {
@@ -67,6 +69,7 @@ impl Mux {
         tasks::spawn(async move {
             let (reader, writer) = tokio::io::split(wire);
             let ended = tokio::select! {
+                error = shared.unanswered() => Err(error),
                 error = shared.closed() => Err(error),
                 ended = shared.read(reader, silence_max) => ended,
                 ended = shared.write(writer, silence_max) => ended,
@@ -117,6 +120,12 @@ impl Mux {
         self.shared().closed().await
     }
 
+    /// Gives the connection up if nothing arrives for this long after data was sent.
+    pub fn expect_answers(&self, within: Option<Duration>) {
+        self.shared().state.lock().unanswered_ms_max = within.map(|limit| limit.as_millis() as u64);
+        self.shared().has_news.notify_waiters();
+    }
+
     /// Returns the milliseconds since the last byte arrived.
     pub fn silent_ms(&self) -> i64 {
         self.shared().look(|state, now_ms| now_ms - state.heard_ms) as i64
@@ -155,6 +164,17 @@ impl Shared {
         }
     }
 
+    async fn unanswered(&self) -> LinkError {
+        loop {
+            let news = self.has_news.notified();
+            match self.look(|state, now_ms| state.patience_ms(now_ms)) {
+                Some(0) => return temporary("its broker has stopped answering"),
+                Some(ms) => sleep(Duration::from_millis(ms)).await,
+                None => news.await,
+            }
+        }
+    }
+
     async fn read(&self, mut reader: ReadHalf<Wire>, silence_max: Duration) -> Result<()> {
         let mut buffer = BytesMut::new();
         loop {
@@ -188,11 +208,19 @@ impl Shared {
                 let _ = timeout(Duration::from_millis(pause_ms), self.has_frames.notified()).await;
                 continue;
             } else if frames.is_empty() {
-                match timeout_at(written + silence_max.mul_f64(HEARTBEAT_SHARE), self.has_frames.notified()).await {
+                let owed =
+                    self.state.lock().owes_answer_since_ms.map(|ms| self.begun + Duration::from_millis(ms + ANSWER_MS));
+                match timeout_at(
+                    owed.into_iter().fold(written + silence_max.mul_f64(HEARTBEAT_SHARE), Instant::min),
+                    self.has_frames.notified(),
+                )
+                .await
+                {
                     Ok(()) => continue,
                     Err(_) => Frame::Arrived { at_ms: 0, bytes: 0 }.write(&mut frames),
                 }
             }
+            self.state.lock().owes_answer_since_ms = None;
             writer.write_all(&frames).await?;
             writer.flush().await?;
             written = Instant::now();

@@ -43,7 +43,7 @@ pub(super) struct Pacer {
     measured: Option<(u64, u64)>,
     /// The lowest delay, and when the queues were last known to be empty.
     base: Option<(u32, u64)>,
-    round_trip_ms: u64,
+    pub round_trip_ms: u64,
     /// The time of the next write in microseconds. Reports that have waited behind the other side's data arrive in bursts,
     /// and writes that followed them at once would find a queue on a link that is not full.
     next_write_us: u64,
@@ -55,6 +55,11 @@ impl Pacer {
             if now_ms - at_ms < WINDOW_AGE_MS_MAX { bytes } else { bytes.min(WINDOW_BYTES_INITIAL) }
         };
         self.measured.map_or(WINDOW_BYTES_INITIAL, recent) as usize
+    }
+
+    /// Whether so many bytes are in flight that the receiver will report them.
+    pub fn awaits_report(&self) -> bool {
+        self.sent - self.arrived >= REPORTED_BYTES_MIN as u64
     }
 
     /// Returns how long the next write has to wait.

@@ -113,6 +113,11 @@ pub(crate) struct State {
     unread: usize,
     budget: Arc<UnreadBudget>,
     pub(super) heard_ms: u64,
+    /// When data was first sent after the last byte had arrived, and how long that may remain so.
+    unanswered_since_ms: Option<u64>,
+    pub(super) unanswered_ms_max: Option<u64>,
+    /// When a core first received data after its last write.
+    pub(super) owes_answer_since_ms: Option<u64>,
     pub(super) closure: Option<String>,
     /// No handle is left.
     pub(super) is_abandoned: bool,
@@ -132,6 +137,9 @@ impl State {
             unread: 0,
             budget,
             heard_ms: 0,
+            unanswered_since_ms: None,
+            unanswered_ms_max: None,
+            owes_answer_since_ms: None,
             closure: None,
             is_abandoned: false,
         }
@@ -170,6 +178,7 @@ impl State {
         while let Some(frame) = Frame::take(&mut rest)? {
             self.apply(frame, now_ms)?;
         }
+        self.unanswered_since_ms = self.pacer.awaits_report().then_some(now_ms);
         if self.unreported >= REPORTED_BYTES_MIN {
             Frame::Arrived { at_ms: now_ms as u32, bytes: std::mem::take(&mut self.unreported) as u32 }
                 .write(&mut self.control);
@@ -190,6 +199,9 @@ impl State {
             Frame::Open(id) => return self.accept(id, now_ms),
             Frame::Data(id, data) => {
                 self.unreported += HEADER_BYTES + data.len();
+                if self.side == Side::Core {
+                    self.owes_answer_since_ms.get_or_insert(now_ms);
+                }
                 id
             }
             Frame::End(id) | Frame::Reset(id) | Frame::Credit(id, _) => id,
@@ -248,8 +260,15 @@ impl State {
         }
         if sent > 0 {
             self.pacer.on_sent(sent, now_ms);
+            self.unanswered_since_ms.get_or_insert(now_ms);
         }
         out
+    }
+
+    /// Returns how much longer the other side may leave data unanswered, if it has a limit.
+    pub(super) fn patience_ms(&self, now_ms: u64) -> Option<u64> {
+        let limit = self.unanswered_ms_max?.max(4 * self.pacer.round_trip_ms);
+        Some((self.unanswered_since_ms.unwrap_or(now_ms) + limit).saturating_sub(now_ms))
     }
 
     /// Returns the error of a stream that can carry nothing more.

@@ -98,7 +98,11 @@ impl Outbound {
                     let record = record.filter(|record| record.timestamp_ms == *timestamp_ms);
                     (services.protocol.missed)(record.is_none().into());
                     record.and_then(|record| {
-                        Entry::of_record(services, identity.rules(), &GuardedRecord::new(topic, *partition, record))
+                        Entry::of_record(
+                            services,
+                            identity.own_rules.as_ref(),
+                            &GuardedRecord::new(topic, *partition, record),
+                        )
                     })
                 }
             };

@@ -37,14 +37,14 @@ impl Entry {
 
     /// The rules must map the record's name to its topic, or must have done so when it was written. Otherwise the writers
     /// of one topic could publish under the names of another.
-    pub fn of_record(services: &Services, rules: &Rules, guarded: &GuardedRecord<'_>) -> Option<Self> {
+    pub fn of_record(services: &Services, own_rules: Option<&Rules>, guarded: &GuardedRecord<'_>) -> Option<Self> {
         let &GuardedRecord { topic, partition: index, ref record, .. } = guarded;
         let name = message::name_of(record)?;
         let place = || Some(((services.cluster.broker.topic(topic)?.id, index), record.offset, record.timestamp_ms));
         // The rules of a tenant's devices never change.
-        let target = match std::ptr::eq(rules, &services.config.rules) {
-            true => services.former_rules.target(rules, name, topic, place),
-            false => rules.target(name).ok().filter(|target| target.topic == topic),
+        let target = match own_rules {
+            None => services.former_rules.target(&services.current_rules.read(), name, topic, place),
+            Some(rules) => rules.target(name).ok().filter(|target| target.topic == topic),
         };
         let target =
             target.unwrap_or_else(|| Target { topic: topic.to_owned(), is_confined: true, ..Target::default() });

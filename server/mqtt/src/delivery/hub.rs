@@ -189,7 +189,7 @@ impl Hub {
         position: Position,
         record: &GuardedRecord<'_>,
     ) -> Option<Arc<Queued>> {
-        let mut entry = Entry::of_record(&self.services, &self.services.config.rules, record)?;
+        let mut entry = Entry::of_record(&self.services, None, record)?;
         let size = entry.size();
         // Without memory, each outbox still takes a few messages, so that no subscriber can stop the others.
         let _ = entry.memory.resize(&self.memory, size);

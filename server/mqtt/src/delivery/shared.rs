@@ -49,7 +49,8 @@ impl Consumers for Share {
     type Message = Entry;
 
     fn select(&self, record: &GuardedRecord<'_>) -> Option<Entry> {
-        let entry = Entry::of_record(&self.founder.identity.services, self.founder.identity.rules(), record)?;
+        let entry =
+            Entry::of_record(&self.founder.identity.services, self.founder.identity.own_rules.as_ref(), record)?;
         (!entry.target.is_confined && name::matches(&self.filter, &entry.message.content.name)).then_some(entry)
     }
 

@@ -1,4 +1,4 @@
-//! Notices at a start that the rules have changed, and keeps the former ones beside the sessions.
+//! Notices that the rules have changed, and keeps the former ones beside the sessions.
 //!
 //! Each broker has a row with its rules, and each replaced list of rules has one. Older releases ignore both.
 
@@ -81,10 +81,14 @@ pub(super) fn observe(former: &FormerRules, key: &str, row: Option<&Bytes>) {
 }
 
 impl SessionStore {
-    /// Stores this broker's rules, once in each run, as soon as there are sessions.
+    /// Stores this broker's rules, after a start and after each change, as soon as there are sessions.
     pub async fn record_rules(&self) -> Result {
         if self.exists() {
-            self.has_recorded_rules.get_or_try_init(|| Box::pin(self.compare_rules())).await?;
+            let (mut recorded, rules) = (self.recorded_rules.lock().await, self.services.rules());
+            if recorded.as_ref().is_none_or(|known| !Arc::ptr_eq(known, &rules)) {
+                Box::pin(self.compare_rules(&rules)).await?;
+                *recorded = Some(rules);
+            }
         }
         Ok(())
     }
@@ -98,8 +102,8 @@ impl SessionStore {
         all.filter(|(id, _)| *id != broker.id() && broker.is_registered(*id))
     }
 
-    async fn compare_rules(&self) -> Result {
-        let (cluster, rules) = (&self.services.cluster, &self.services.config.rules);
+    async fn compare_rules(&self, rules: &Rules) -> Result {
+        let cluster = &self.services.cluster;
         let (own_key, own_row) = (format!("{BROKER}{}", cluster.broker.id()), Bytes::from(write_rules(rules).finish()));
         self.table.refresh().await?;
         let last_row = self.table.rows().get(&own_key).filter(|row| **row != own_row).cloned();
@@ -168,7 +172,7 @@ impl SessionStore {
 
 impl HealthSource for SessionStore {
     fn problems(&self) -> Vec<BrokerProblem> {
-        let (rows, own) = (self.table.rows(), write_rules(&self.services.config.rules).finish());
+        let (rows, own) = (self.table.rows(), write_rules(&self.services.rules()).finish());
         let differing = self.others(&rows).find(|(_, row)| **row != own);
         Vec::from_iter(differing.map(|(id, _)| {
             let message = format!("broker {id} has other rules for MQTT, so subscribers miss messages; start all brokers with the same --mqtt-map");

@@ -49,7 +49,7 @@ pub(crate) struct SessionStore {
     pub(super) services: Arc<Services>,
     pub table: StateTable,
     local: Arc<Local>,
-    pub(super) has_recorded_rules: sync::OnceCell<()>,
+    pub(super) recorded_rules: sync::Mutex<Option<Arc<crate::Rules>>>,
 }
 
 /// Whether the will of a session is about to be published.
@@ -150,7 +150,7 @@ impl SessionStore {
                 rule_changes::observe(&of_rules.former_rules, key, new);
             }),
         );
-        let store = Arc::new(Self { services, table, local, has_recorded_rules: sync::OnceCell::new() });
+        let store = Arc::new(Self { services, table, local, recorded_rules: Default::default() });
         store.services.cluster.broker.add_health_source(Arc::downgrade(&store) as _);
         store
     }
@@ -348,7 +348,7 @@ impl Claim {
 
     /// Fails if the flags say that the connection must end.
     pub fn check_flags(flags: u8) -> Result {
-        Reason::ShuttingDown.unless(flags & STOPPING == 0, "the broker is stopping")?;
+        Reason::ShuttingDown.unless(flags & STOPPING == 0, "the broker is stopping, or is changing its rules")?;
         Reason::TakenOver.unless(flags & TAKEN_OVER == 0, "another connection has the same client id")
     }
 

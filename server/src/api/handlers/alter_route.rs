@@ -53,7 +53,7 @@ async fn add(context: &RequestContext, request: AlterRouteRequest) -> Result<(),
     };
     for (operation, topic) in permissions_of(&route) {
         let denied = |denial| ResourceError::new(denial, format!("The route needs {operation:?} on topic {topic}."));
-        context.authorize_topic(operation, topic).map_err(denied)?;
+        context.authorize_topic(operation, topic).map_err(|denial| context.explain(denied(denial)))?;
     }
     // The state topic is one more partition.
     let mut charge = MutationCharge::new(context, true);
@@ -73,7 +73,9 @@ async fn remove(context: &RequestContext, name: &str) -> Result<(), ResourceErro
     let route = route
         .ok_or_else(|| ResourceError::new(ResponseError::ResourceNotFound, "There is no route with this name."))?;
     if route.principal != context.connection.principal.as_str() {
-        context.authorize_cluster_or_topic(Operation::Alter, &route.target.0)?;
+        context
+            .authorize_cluster_or_topic(Operation::Alter, &route.target.0)
+            .map_err(|denial| context.explain(denial))?;
     }
     controller.remove_route(name, &route).await?;
     context.audit("route removed", name);

@@ -46,7 +46,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: CreatePartitions
         let (controller, topics) = (&context.broker.controller, &request.topics);
         let mut charge = MutationCharge::new(&context, context.version >= QUOTA_ERROR_SINCE);
         let checked = topics.iter().map(grow).map(|topic| {
-            context.authorize_topic(Operation::Alter, &topic.name)?;
+            context.authorize_topic(Operation::Alter, &topic.name).map_err(|denial| context.explain(denial))?;
             if !request.validate_only
                 && let Some(known) = controller.image().topic(&topic.name)
             {

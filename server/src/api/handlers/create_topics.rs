@@ -63,7 +63,9 @@ pub(in crate::api) fn handle(context: &RequestContext, request: CreateTopicsRequ
         let (controller, topics) = (&context.broker.controller, &request.topics);
         let mut charge = MutationCharge::new(&context, context.version >= QUOTA_ERROR_SINCE);
         let checked = topics.iter().map(new_topic).map(|topic| {
-            context.authorize_cluster_or_topic(Operation::Create, &topic.name)?;
+            context
+                .authorize_cluster_or_topic(Operation::Create, &topic.name)
+                .map_err(|denial| context.explain(denial))?;
             if !request.validate_only && controller.image().topic(&topic.name).is_none() {
                 charge.admit(&topic.name, controller.requested_partitions(std::slice::from_ref(&topic)))?;
             }

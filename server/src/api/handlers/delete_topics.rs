@@ -101,7 +101,7 @@ fn admit(
             topic.ok_or(ControllerError::UnknownTopic)?;
             entry.name = Some(TopicName(text(name)));
         }
-        return Err(denial.into());
+        return Err(context.explain(denial));
     }
     Ok(charge.admit(name, topic.map_or(0, |topic| topic.partitions.len()))?)
 }

@@ -144,6 +144,20 @@ pub(super) const LINK: &[BrokerSetting] = &[
         "How long the groups and queues of a starting edge wait for the core to say whether its data are an older image. \
          Connecting may take half of this time. With 0, they never wait, and an older image repeats finished work.")
         .valid(Range(0, 600_000)).added_later(),
+    setting("tidemark.join.managed", Boolean, Some("false"),
+        "Whether the core may configure the topics, routes, queues and MQTT rules of this site, and what goes up.")
+        .flag("--managed").added_later(),
+    super::setting::for_topics("tidemark.link.mirror").added_later(),
+    setting("tidemark.link.budget.daily.bytes", Long, Some("-1"),
+        "The bytes that an edge's link may carry in a day of UTC, after which only topics with high priority travel. \
+         With -1, there is no limit.")
+        .valid(Min(-1)).dynamic().added_later(),
+    setting("tidemark.link.budget.monthly.bytes", Long, Some("-1"),
+        "The bytes that an edge's link may carry in a calendar month, with the same effect. With -1, there is no limit.")
+        .valid(Min(-1)).dynamic().added_later(),
+    setting("tidemark.link.compression", Boolean, Some("true"),
+        "Whether the mirrors of the link compress what they send. `false` on either side turns that off.")
+        .added_later(),
     setting("tidemark.expose", String, Some(""),
         "The services that this site offers, separated by commas: `NAME=HOST:PORT`, `kafka` or `kafka=write`.")
         .flag("--expose SERVICE"),

@@ -13,8 +13,9 @@ pub(super) const MQTT: &[BrokerSetting] = &[
          one chooses the protocol. Without either, the rule of the HTTP port applies.")
         .flag("--mqtt HOST:PORT"),
     setting("tidemark.mqtt.map", String, Some(""),
-        "The rules that map MQTT topics to topics and keys, separated by commas. All brokers need the same rules.")
-        .flag("--mqtt-map RULE"),
+        "The rules that map MQTT topics to topics and keys, separated by commas. All brokers need the same rules. \
+         A change at run time makes the clients connect again.")
+        .flag("--mqtt-map RULE").dynamic(),
     setting("tidemark.mqtt.login.required", String, Some("auto"),
         "Whether an MQTT client without credentials is refused: `true`, `false` or `auto`. With `auto`, it is unless \
          a Kafka listener would admit it without a login and a certificate."),

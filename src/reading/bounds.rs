@@ -8,7 +8,7 @@ use tidemark_client::{
     admin::{ListedOffset, OffsetSpec},
 };
 
-use crate::{output, position::looks_like_time, time};
+use crate::{position::looks_like_time, time};
 
 /// The first offsets of the partitions whose deleted records have been mentioned.
 #[derive(Debug, Default)]
@@ -21,21 +21,21 @@ impl LogStarts {
     }
 }
 
-/// Prints a note for each partition in which the range starts before the first record or after the last.
+/// Also returns a note for each partition in which the range starts before the first record or after the last.
 pub(super) async fn check_start(
     client: &Client,
     topic: &str,
     partitions: &[i32],
     config: &TopicReaderConfig,
-) -> Result<LogStarts, ClientError> {
-    if config.is_reversed() {
-        output::note("the range ends before it begins; swap --from and --to");
-    }
+) -> Result<(LogStarts, Vec<String>), ClientError> {
+    let mut notes = Vec::from_iter(
+        config.is_reversed().then(|| "the range ends before it begins; swap --from and --to".to_owned()),
+    );
     let mut starts = LogStarts::default();
     let other = match config.from {
         Bound::Offset(_) => OffsetSpec::Latest,
         Bound::Timestamp(timestamp_ms) if config.last.is_none() => OffsetSpec::Timestamp(timestamp_ms.max(0)),
-        _ => return Ok(starts),
+        _ => return Ok((starts, notes)),
     };
     let list = |spec| list(client, topic, partitions, config, spec);
     for ((partition, first), other) in partitions.iter().zip(list(OffsetSpec::Earliest).await?).zip(list(other).await?)
@@ -45,7 +45,7 @@ pub(super) async fn check_start(
             (Bound::Offset(from), Some(latest)) if *from > latest => {
                 let hint = if looks_like_time(*from) { format!("; a time is written @{from}") } else { String::new() };
                 if !config.follows || !hint.is_empty() {
-                    output::note(&format!("partition {partition} ends at offset {latest}{hint}"));
+                    notes.push(format!("partition {partition} ends at offset {latest}{hint}"));
                 }
                 false
             }
@@ -53,32 +53,37 @@ pub(super) async fn check_start(
             (_, found) => earliest > 0 && found == Some(earliest),
         };
         if is_before_first {
-            output::note(&format!("partition {partition} begins at offset {earliest}: earlier records were deleted"));
+            notes.push(format!("partition {partition} begins at offset {earliest}: earlier records were deleted"));
             starts.0.insert(*partition, earliest);
         }
     }
-    Ok(starts)
+    Ok((starts, notes))
 }
 
 /// Explains a range of times without records by the time of the newest one.
-pub(super) async fn explain_empty(client: &Client, topic: &str, partitions: &[i32], config: &TopicReaderConfig) {
+pub(super) async fn explain_empty(
+    client: &Client,
+    topic: &str,
+    partitions: &[i32],
+    config: &TopicReaderConfig,
+) -> Option<String> {
     let bound = |word: &str, bound: &Bound| match bound {
         Bound::Timestamp(ms) => format!(" {word} {}", time::format(*ms)),
         _ => String::new(),
     };
     let range = bound("from", &config.from) + &bound("to", &config.to);
     if range.is_empty() {
-        return;
+        return None;
     }
     // Older brokers cannot report the newest timestamp.
-    let list = async |spec| list(client, topic, partitions, config, spec).await.unwrap_or_default();
-    let offsets = async |spec| list(spec).await.into_iter().map(|listed| listed.offset).collect::<Vec<_>>();
+    let list = |spec| async move { list(client, topic, partitions, config, spec).await.unwrap_or_default() };
+    let offsets = |spec| async move { list(spec).await.into_iter().map(|listed| listed.offset).collect::<Vec<_>>() };
     let newest = match list(OffsetSpec::MaxTimestamp).await.into_iter().filter_map(|listed| listed.timestamp_ms).max() {
         Some(ms) => format!(": the newest is from {}", time::format(ms)),
         None if offsets(OffsetSpec::Earliest).await == offsets(OffsetSpec::Latest).await => ": it is empty".to_owned(),
         None => String::new(),
     };
-    output::note(&format!("topic {topic} has no records{range}{newest}"));
+    Some(format!("topic {topic} has no records{range}{newest}"))
 }
 
 async fn list(

@@ -1,0 +1,198 @@
+//! Fetches the settings of a managed site, stores them, and has them applied, also while there is no link.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use futures_util::future::BoxFuture;
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
+
+use super::Edge;
+use crate::{
+    error::{Result, within},
+    message::{Request, SitesBelow, encode, receive},
+    packed::packed,
+    rows,
+    settings::{Applied, Documents, Notebook, Outcome, PACKAGE_BYTES_MAX, Package, SiteSettings, digest_of},
+    site::STEP_MAX,
+};
+
+/// The rows with the package and its digest, and with what the applier has changed.
+const PACKAGE: &str = "settings";
+const NOTEBOOK: &str = "managed";
+/// The shortest and the longest time between two rounds. Any change of the metadata begins one.
+const PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(5)];
+/// How long the mirrors of a new site wait for the settings that say what goes up.
+const FIRST_ROUND_MAX: Duration = Duration::from_secs(20);
+const SITES_INTERVAL: Duration = Duration::from_secs(2);
+const SITES_BYTES_MAX: usize = 32 << 10;
+
+/// The core's role in a regional site.
+pub(crate) trait Below: Send + Sync {
+    fn inherit<'a>(&'a self, documents: &'a Documents) -> BoxFuture<'a, Result<()>>;
+    fn sites(&self) -> Option<BTreeMap<String, (String, SiteSettings)>>;
+}
+
+#[derive(Default)]
+pub(super) struct Managed {
+    /// What the core has last sent to this broker, with its digest. A site whose disk is full cannot store it.
+    fetched: watch::Sender<Option<Arc<(String, Package)>>>,
+    pub outcome: watch::Sender<Option<Outcome>>,
+}
+
+impl Notebook for Edge {
+    fn read(&self) -> Option<serde_json::Value> {
+        rows::get(&self.table.rows(), NOTEBOOK)
+    }
+
+    fn write(&self, content: serde_json::Value) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            self.table.update(&mut |_| vec![rows::put(NOTEBOOK, &content)]).await.map_err(|error| error.to_string())
+        })
+    }
+}
+
+impl Edge {
+    fn package(&self) -> Option<Arc<(String, Package)>> {
+        self.managed.fetched.borrow().clone().or_else(|| rows::get(&self.table.rows(), PACKAGE).map(Arc::new))
+    }
+
+    /// Another broker of the site may fetch the next package.
+    pub(super) fn forget_settings(&self) {
+        self.managed.fetched.send_replace(None);
+        self.managed.outcome.send_replace(None);
+    }
+
+    /// Gets the package with this digest, unless the site has it.
+    pub(super) async fn fetch_settings(&self, digest: &str) -> Result<()> {
+        if self.site.host.applier().is_none() {
+            return Ok(());
+        } else if self.package().is_none_or(|known| known.0 != digest) {
+            let mut wire = packed(self.open(&Request::Package).await?.wire);
+            let package = within(STEP_MAX * 10, "the core", receive(&mut wire, PACKAGE_BYTES_MAX)).await?;
+            self.managed.fetched.send_replace(Some(Arc::new(package)));
+        }
+        let (has_mirrors, mut outcomes) = (self.mirrors.lock().is_some(), self.managed.outcome.subscribe());
+        if let Some(digest) = self.package().filter(|_| !has_mirrors).map(|known| digest_of(&known.1.settings)) {
+            drop(
+                timeout(
+                    FIRST_ROUND_MAX,
+                    outcomes.wait_for(|outcome| outcome.as_ref().is_some_and(|own| own.digest == digest)),
+                )
+                .await,
+            );
+        }
+        Ok(())
+    }
+
+    /// Never returns.
+    pub(super) async fn keep_applying(&self) {
+        let Some(applier) = self.site.host.applier() else {
+            if self.package().is_some_and(|known| !known.1.settings.is_empty()) {
+                tracing::warn!(
+                    "this site has settings from its core, but runs without --managed; they stay, and no longer change"
+                );
+            }
+            return std::future::pending().await;
+        };
+        while self.table.catch_up().await.is_err() {
+            sleep(PAUSES[0]).await;
+        }
+        let (mut fetched, mut metadata) = (self.managed.fetched.subscribe(), self.site.host.changes());
+        let mut last = Outcome::default();
+        loop {
+            fetched.mark_unchanged();
+            metadata.mark_unchanged();
+            if let Some(package) = self.package() {
+                let mut applied = match self.store_package(&package).await {
+                    Ok(()) => applier.apply(&self.site.client, &package.1.settings, self).await,
+                    Err(error) => Applied {
+                        failures: vec![format!("the settings cannot be stored: {error}")],
+                        ..Applied::default()
+                    },
+                };
+                let digest = digest_of(&package.1.settings);
+                if digest != last.digest {
+                    last.applied = Applied::default();
+                }
+                let Applied { failures, notes, .. } = &mut last.applied;
+                for news in applied
+                    .failures
+                    .iter()
+                    .chain(&applied.notes)
+                    .filter(|text| !failures.contains(text) && !notes.contains(text))
+                {
+                    tracing::warn!("the settings from the core: {news}");
+                }
+                // A note stays until the next change, because a value is put back only once.
+                notes.retain(|note| !applied.notes.contains(note));
+                applied.notes.append(notes);
+                last = Outcome { digest, applied };
+                self.managed.outcome.send_replace(Some(last.clone().bounded()));
+            }
+            let later = async {
+                sleep(PAUSES[0]).await;
+                drop(
+                    timeout(if last.applied.is_pending { Duration::ZERO } else { PAUSES[1] }, metadata.changed()).await,
+                );
+            };
+            tokio::select! {
+                () = later => {}
+                _ = fetched.changed() => {}
+            }
+        }
+    }
+
+    async fn store_package(&self, package: &(String, Package)) -> Result<()> {
+        if let Some(below) = &self.below {
+            below.inherit(&package.1.documents).await?;
+        }
+        let row = rows::put(PACKAGE, package);
+        if self.table.rows().get(PACKAGE) != row.1.as_ref() {
+            self.table.update(&mut |_| vec![row.clone()]).await?;
+        }
+        Ok(())
+    }
+
+    /// Tells the core about the edges of this regional site, in the ranges of names that have changed. It never returns.
+    pub(super) async fn keep_sending_sites(&self) {
+        let Some(below) = self.below.as_ref().filter(|_| self.site.host.applier().is_some()) else {
+            return std::future::pending().await;
+        };
+        let mut sent = Vec::new();
+        loop {
+            sleep(SITES_INTERVAL).await;
+            let Some(sites) = self.package().and_then(|_| below.sites()) else { continue };
+            let known = std::mem::take(&mut sent);
+            for range in in_ranges(sites) {
+                let result = if known.contains(&range) {
+                    Ok(())
+                } else {
+                    self.open(&Request::Sites(range.clone())).await.map(drop)
+                };
+                if let Err(error) = result {
+                    tracing::warn!(%error, "the state of this site's edges cannot be sent to the core");
+                    sleep(STEP_MAX).await;
+                    break;
+                }
+                sent.push(range);
+            }
+        }
+    }
+}
+
+/// The names alone decide where most ranges end, so a change of one site sends only its neighbours again.
+fn in_ranges(sites: BTreeMap<String, (String, SiteSettings)>) -> Vec<SitesBelow> {
+    let (mut ranges, mut range, mut bytes) = (Vec::new(), SitesBelow::default(), 0);
+    for (path, site) in sites {
+        bytes += encode(&(&path, &site)).len();
+        range.sites.insert(path.clone(), site);
+        if bytes > SITES_BYTES_MAX || digest_of(&path).bytes().next().is_some_and(|first| first % 16 == 0) {
+            ranges.push(SitesBelow { up_to: Some(path.clone()), ..range });
+            (range, bytes) = (SitesBelow { after: path, ..SitesBelow::default() }, 0);
+        }
+    }
+    ranges.push(range);
+    ranges
+}

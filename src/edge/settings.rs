@@ -1,0 +1,122 @@
+//! `tidemark edge settings`: the documents that `edge apply` has stored.
+
+use clap::{Args, Subcommand};
+use serde_json::json;
+use tidemark_link::settings::{SettingsChange, StoredDocument};
+
+use super::{
+    apply::{Rollout, lines_of, named, selector, tally},
+    command::Shared,
+};
+use crate::{failure::Failure, output};
+
+const LIST_EXAMPLES: &str = "\
+Examples:
+  tidemark edge settings list
+
+With --json, a line per document:
+  {\"document\":\"bakeries\",\"revision\":1,\"select\":{\"kind\":[\"bakery\"]},\"first_sites\":null,\"sites\":{\"plant-7\":\"applied\"}}";
+
+const SHOW_EXAMPLES: &str = "\
+Examples:
+  tidemark edge settings show bakeries
+
+With --json:
+  {\"select\":{\"kind\":[\"bakery\"]},\"settings\":{\"topics.sensors\":{\"retention.ms\":\"2592000000\"}}}";
+
+const ROLLBACK_EXAMPLES: &str = "\
+Examples:
+  tidemark edge settings rollback bakeries --yes
+
+The core keeps one earlier content, so a second rollback takes the first one back. With --json, one object as in \
+`tidemark edge apply`.";
+
+const REMOVE_EXAMPLES: &str = "\
+Examples:
+  tidemark edge settings remove bakeries --yes
+
+Its routes are removed, its values become what they were before, and its topics stay. With --json, one object as in \
+`tidemark edge apply`.";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum SettingsCommand {
+    /// Lists the documents with the states of their sites
+    #[command(after_help = LIST_EXAMPLES)]
+    List(Shared),
+    /// Prints the values of a document
+    #[command(after_help = SHOW_EXAMPLES)]
+    Show(Named<Shared>),
+    /// Takes the last change of a document back
+    #[command(after_help = ROLLBACK_EXAMPLES)]
+    Rollback(Named<Rollout>),
+    /// Removes a document
+    #[command(after_help = REMOVE_EXAMPLES)]
+    Remove(Named<Rollout>),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Named<T: Args> {
+    /// The name of the document
+    name: String,
+    #[command(flatten)]
+    options: T,
+}
+
+impl SettingsCommand {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::List(shared) => list(&shared).await,
+            Self::Show(Named { name, options }) => {
+                let missing = || {
+                    Failure::new(format!("there is no document {name}"))
+                        .next("`tidemark edge settings list` shows them")
+                };
+                let document = options
+                    .operator()
+                    .await?
+                    .documents()
+                    .await?
+                    .remove(&name)
+                    .and_then(|stored| stored.current)
+                    .ok_or_else(missing)?;
+                Ok(output::result(
+                    options.json,
+                    &json!(document),
+                    &Vec::from_iter(lines_of(Some(&document))).join("\n"),
+                )?)
+            }
+            Self::Rollback(Named { name, options }) => options.run(name, SettingsChange::RollBack).await,
+            Self::Remove(Named { name, options }) => options.run(name, SettingsChange::Remove).await,
+        }
+    }
+}
+
+async fn list(shared: &Shared) -> Result<(), Failure> {
+    let (sites, mut documents) = (shared.core().await?.sites, shared.operator().await?.documents().await?);
+    documents.retain(|_, stored| stored.current.is_some() || stored.first_sites.is_some());
+    let item = |(name, StoredDocument { revision, current, first_sites, .. }): (&String, &StoredDocument)| {
+        let own = sites.iter().filter(|(site, own)| {
+            first_sites.as_ref().map_or(own.documents.contains(name), |first| first.contains(*site))
+        });
+        let (select, states) =
+            (current.as_ref().map(|own| &own.select), own.clone().map(|(site, own)| (site.clone(), json!(own.state))));
+        let object = json!({ "document": name, "revision": revision, "select": select, "first_sites": first_sites, "sites": serde_json::Map::from_iter(states) });
+        let first = first_sites.as_ref().map(|first| {
+            format!("; the others wait for {}", if first.is_empty() { "the core".to_owned() } else { named(first) })
+        });
+        (
+            object,
+            [
+                name.clone(),
+                revision.to_string(),
+                select.map_or("-".to_owned(), selector),
+                tally(own.map(|(_, own)| own)) + &first.unwrap_or_default(),
+            ],
+        )
+    };
+    output::list(shared.json, ["DOCUMENT", "REVISION", "SELECT", "SITES"], documents.iter().map(item))?;
+    if documents.is_empty() && !shared.json {
+        output::note("no documents; `tidemark edge apply FILE --yes` stores one");
+    }
+    Ok(())
+}

@@ -1,0 +1,172 @@
+//! Applies a route. A route never changes, so a new definition removes it, and adds one that continues where it was.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use tidemark_client::{
+    Bound, Event, Isolation, TopicReader, TopicReaderConfig,
+    admin::{DescribedRoute, NewRoute},
+};
+use tidemark_operations::route;
+use tidemark_query::{Clauses, Query};
+use tidemark_server::{
+    auth::Principal,
+    metadata::{Route, check_topic_name},
+};
+
+use super::{applier::Round, values::check_topic};
+use crate::{failure::Failure, position::Position, time};
+
+/// The keys of a route besides the clauses of its query.
+pub(super) const OWN_KEYS: [&str; 4] = ["from", "to", "start", "schemas-topic"];
+
+/// A route that the settings have added. It is kept after a removal, so that a rollback does not repeat all records.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct OwnRoute {
+    /// The ids of its source and its target.
+    topics: [String; 2],
+    window_ms: i64,
+    /// Where it was just before the settings removed it.
+    positions: Vec<i64>,
+}
+
+pub(super) struct Definition {
+    route: NewRoute,
+    query: Query,
+    start: Position,
+}
+
+impl Definition {
+    /// The error has the key that it concerns.
+    pub fn parse(name: &str, values: &BTreeMap<String, String>) -> Result<Self, (&'static str, String)> {
+        if name.len() > 100 || check_topic_name(name).is_err() {
+            return Err(("", "the name of a route has up to 100 letters, digits, '.', '_' and '-'".to_owned()));
+        }
+        let mut clauses = Clauses::default();
+        let mut texts = values.iter().filter(|(key, _)| !OWN_KEYS.contains(&key.as_str()));
+        texts.try_for_each(|(key, text)| clauses.set(key, text)).map_err(|cause| ("", cause))?;
+        let query =
+            Query::from_clauses(clauses).and_then(Query::endless).map_err(|error| (error.clause, error.to_string()))?;
+        let topic = |key: &'static str| {
+            let name =
+                values.get(key).ok_or_else(|| (key, format!("the route {name} needs the key {key} with a topic")))?;
+            check_topic(if key == "schemas-topic" { name.split(':').next().unwrap_or_default() } else { name })
+                .map(|()| name.clone())
+                .map_err(|cause| (key, cause))
+        };
+        let schemas_topic = values.contains_key("schemas-topic").then(|| topic("schemas-topic")).transpose()?;
+        let begun =
+            route::with_query(&query, schemas_topic).map_err(|cause| ("", cause.to_string().replace("--", "")))?;
+        let start = values
+            .get("start")
+            .map_or(Ok(Position::Earliest), |text| text.parse())
+            .map_err(|cause| ("start", cause))?;
+        Ok(Self {
+            route: NewRoute { name: name.to_owned(), source: topic("from")?, target: topic("to")?, ..begun },
+            query,
+            start,
+        })
+    }
+
+    fn is(&self, other: &Route) -> bool {
+        let own = &self.route;
+        (&own.source, &own.target, &own.options) == (&other.source.0, &other.target.0, &other.options)
+            && [&own.condition, &own.columns, &own.schemas_topic]
+                == [&other.condition, &other.columns, &other.schemas_topic]
+    }
+}
+
+impl Round<'_> {
+    /// Returns whether the route runs as it is wanted, or is gone.
+    pub(super) async fn route(&mut self, item: &str, name: &str) -> Result<bool, Failure> {
+        let wanted = self
+            .settings
+            .get(item)
+            .map(|values| Definition::parse(name, values))
+            .transpose()
+            .map_err(|(_, cause)| Failure::new(cause))?;
+        let image = self.site.broker.image();
+        let existing = match (image.routes().get(name), &wanted) {
+            (Some(existing), _) => existing,
+            (None, Some(wanted)) => return self.add_route(item, wanted).await.map(|()| false),
+            (None, None) => return Ok(true),
+        };
+        let (is_own, topics) =
+            (existing.principal == Principal::broker().as_str(), [existing.source.1, existing.target.1]);
+        let is_wanted = wanted.as_ref().is_some_and(|wanted| wanted.is(existing));
+        if !is_own && !is_wanted {
+            let taken = || {
+                Failure::new("the site has a route of its own with this name")
+                    .next("choose another name, or remove that route")
+            };
+            return wanted.map_or(Ok(true), |_| Err(taken()));
+        }
+        let DescribedRoute { stopped, problem, positions, .. } =
+            self.client.admin().describe_routes().await?.into_iter().find(|one| one.name == name).unwrap_or_default();
+        let stays = is_wanted && (!is_own || topics.iter().all(|id| image.topic_by_id(*id).is_some()));
+        if is_own {
+            let window =
+                existing.options.iter().find(|(key, _)| key == "window").and_then(|(_, text)| time::span(text).ok());
+            let last = positions.iter().map(|at| at.offset).filter(|_| !stays && window.is_none()).collect();
+            let own = OwnRoute {
+                topics: topics.map(|id| id.to_string()),
+                window_ms: window.map_or(0, |span| span.as_millis() as i64),
+                positions: last,
+            };
+            self.changed.routes.insert(item.to_owned(), own);
+        }
+        match stopped.or(problem) {
+            Some(cause) if stays => Err(Failure::new(cause)),
+            None if stays || positions.is_empty() => Ok(!positions.is_empty()),
+            _ => {
+                self.begin_change(item, "deleted one of its topics").await?;
+                Ok(self.client.admin().remove_route(name).await.map(|()| false)?)
+            }
+        }
+    }
+
+    async fn add_route(&mut self, item: &str, Definition { route, query, start }: &Definition) -> Result<(), Failure> {
+        let image = self.site.broker.image();
+        let ids = [&route.source, &route.target]
+            .map(|name| image.topic(name).map(|topic| topic.id.to_string()).unwrap_or_default());
+        if ids[0].is_empty() {
+            let is_coming = self.settings.contains_key(&format!("topics.{}", route.source))
+                || self.settings.values().any(|other| other.get("to") == Some(&route.source));
+            let missing = Failure::new(format!("the site has no topic {}", route.source))
+                .next(format!("[topics.\"{}\"] creates it", route.source));
+            return if is_coming { Ok(()) } else { Err(missing) };
+        }
+        let earlier = self.changed.routes.entry(item.to_owned()).or_default().clone();
+        let mut from = start.bound(self.client.environment().now_ms());
+        if earlier.topics == ids && !earlier.positions.is_empty() {
+            from = Bound::Cursor((0..).zip(earlier.positions.into_iter().map(tidemark_client::Position::at)).collect());
+        } else if earlier.topics == ids
+            && let Some(newest_ms) = self.newest_row(&route.target).await?
+        {
+            from = Bound::Timestamp(newest_ms.saturating_add(earlier.window_ms));
+        }
+        let starts = route::starts(self.client, &route.source, from).await?;
+        self.begin_change(item, "removed the route").await?;
+        Ok(route::add(self.client, &NewRoute { starts, ..route.clone() }, query).await.map(drop)?)
+    }
+
+    /// Returns the latest time among the last committed records of a topic.
+    async fn newest_row(&self, topic: &str) -> Result<Option<i64>, Failure> {
+        let config = TopicReaderConfig {
+            last: Some(1000),
+            isolation: Isolation::ReadCommitted,
+            memory_bytes: 4 << 20,
+            ..TopicReaderConfig::default()
+        };
+        let (mut reader, mut newest) = (TopicReader::open(self.client.clone(), topic, config).await?, None);
+        while let Some(event) = reader.next().await? {
+            if let Event::Record(_, record) = event
+                && record.timestamp_ms <= self.client.environment().now_ms()
+            {
+                newest = newest.max(Some(record.timestamp_ms));
+            }
+        }
+        Ok(newest)
+    }
+}
