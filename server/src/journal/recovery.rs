@@ -172,7 +172,9 @@ impl Recovery {
         let (first_part, mut boot_epoch) = (scanner.part(), self.checkpointed_by());
         while let Some((good, damage)) = scanner.next()? {
             self.damage.extend(damage);
-            self.log_starts.extend(good.header.log_start());
+            if let Some((replica, start)) = good.header.log_start() {
+                self.log_starts.entry(replica).and_modify(|known| *known = start.max(*known)).or_insert(start);
+            }
             self.installs.extend(good.header.install().map(|replica| (replica, good.end)));
             if let Some((replica, next_index, next_offset)) = good.header.truncate() {
                 self.truncates.0.entry(replica).or_default().push((good.end, next_index, next_offset));

@@ -59,6 +59,8 @@ pub struct Log {
     pub(super) kept_from: i64,
     /// The log start offset that a crash would restore, while a higher one is on its way to the disk.
     pub(super) durable_start: Option<i64>,
+    /// The highest log start offset that recovery has restored.
+    pub(super) restored_start: i64,
     pub(super) keys: OnceLock<Arc<super::keys::KeyIndex>>,
 }
 
@@ -161,6 +163,7 @@ impl Log {
             snapshot_good: 0,
             kept_from: i64::MAX,
             durable_start: None,
+            restored_start: 0,
             keys: OnceLock::new(),
         }
     }

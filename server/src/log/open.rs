@@ -178,8 +178,10 @@ impl Log {
     }
 
     /// Restores the log start offset from the journal or checkpoint. Offsets between it and the first segment count as
-    /// lost.
+    /// lost. A lower offset can follow a higher one, because a Raft member applies its last entries again after a restart.
     pub fn restore_log_start(&mut self, offset: i64) {
+        let offset = offset.max(self.restored_start);
+        self.restored_start = offset;
         let first = self.segments.front().map_or(0, |first| first.base_offset);
         if offset < first && first <= self.log_start_offset {
             self.log_start_offset = offset;

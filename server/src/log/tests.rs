@@ -571,6 +571,13 @@ fn a_sealed_segment_that_is_lost_or_cut_short_leaves_a_hole_that_is_refused() {
     assert_eq!(short.offset_for_timestamp(0, 200).unwrap().unwrap().offset, 0);
     let beginning = corrupted(&|disk| disk.remove_file(&path(first)).unwrap());
     assert_eq!(beginning.quarantined(), [(0, victim)]);
+    let mut deleted = corrupted(&|disk| disk.remove_file(&path(first)).unwrap());
+    [victim + 1, victim - 1].into_iter().for_each(|start| deleted.restore_log_start(start));
+    assert_eq!(
+        (deleted.log_start_offset(), deleted.quarantined()),
+        (victim + 1, &[][..]),
+        "an earlier start is repeated"
+    );
     for log in [lost, short, beginning] {
         let (from, to) = log.quarantined()[0];
         for inside in [from, to - 1] {

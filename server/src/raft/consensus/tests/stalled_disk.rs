@@ -98,7 +98,7 @@ async fn a_purge_reads_no_header_on_its_task_after_the_sync() {
     let entries = (0..200).map(|round| backpressure::batch_entry(first + round as u64, crate::tests::bytes_of(round)));
     replica.append_entries(entries, Box::new(|_| ())).unwrap();
     replica.purge_frames(&log_id(1, first + 199)).await.unwrap();
-    let (end, size) = replica.with_log(|log| (log.next_offset(), log.size_bytes())).unwrap();
+    let (end, size) = replica.with_log(|log| (log.log_end_offset(), log.size_bytes())).unwrap();
     replica.write().state.log_mut().unwrap().set_log_start(end);
     storage.checkpoint().unwrap();
     gate.close();
