@@ -30,7 +30,7 @@ pub(super) async fn list(call: &Call) -> Result<Value, Problem> {
         described => described?,
     };
     Ok(json!({
-        "is_core": overview.is_core, "now_ms": call.bridge.now_ms(), "edges": overview.edges, "uplink": overview.uplink,
+        "is_core": overview.is_core, "now_ms": call.bridge.now_ms(), "edges": overview.edges, "uplink": overview.uplink, "sites": overview.sites,
         "concerns": overview.concerns(),
         "refused": overview.knocks,
     }))
@@ -41,7 +41,9 @@ pub(super) async fn invite(call: &Call) -> Result<Value, Problem> {
         name: call.name.clone(),
         valid_ms: i64::from(call.count("valid_hours")?.unwrap_or(VALID_HOURS)) * 3_600_000,
         limits: Default::default(),
-        labels: Default::default(),
+        labels: serde_json::from_value::<Option<_>>(call.body["labels"].clone())
+            .map_err(|_| Problem::new(Kind::Refused, "the value of each label must be a string"))?
+            .unwrap_or_default(),
         replaces: call.body["replace"] == true,
         adopts: call.body["adopt"] == true,
     };

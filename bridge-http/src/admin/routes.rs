@@ -52,7 +52,7 @@ static ROWS: [Row; 15] = [
     (Method::GET, "/v1/admin/edges", "listEdges", "Lists the edges of a core, and an edge's own link.",
         &[], |call| edges::list(call).boxed()),
     (Method::POST, "/v1/admin/edges/{edge}/invite", "inviteEdge", "Returns a token with which one edge joins.",
-        &[("valid_hours", "integer"), ("replace", "boolean"), ("adopt", "boolean")], |call| edges::invite(call).boxed()),
+        &[("valid_hours", "integer"), ("replace", "boolean"), ("adopt", "boolean"), ("labels", "object")], |call| edges::invite(call).boxed()),
     (Method::POST, "/v1/admin/edges/{edge}/revoke", "revokeEdge", "Locks an edge out, and keeps its topics.",
         &[], |call| edges::revoke(call).boxed()),
 ];

@@ -11,8 +11,18 @@ use super::{
 };
 
 /// The parameters in which a plus sign is a space. They often have spaces, and most libraries encode those so.
-const WITH_SPACES: [&str; 7] =
-    ["where", "select", "columns", "text_columns", "key_column", "time_column", "time_format"];
+const WITH_SPACES: [&str; 10] = [
+    "where",
+    "select",
+    "group_by",
+    "time",
+    "proto",
+    "columns",
+    "text_columns",
+    "key_column",
+    "time_column",
+    "time_format",
+];
 
 /// The parameters of one request.
 #[derive(Debug)]

@@ -42,12 +42,30 @@ walk(async (visit) => {
   await follow('Edges');
   await press('Invite an edge');
   await fill('Name', 'quarry');
+  await fill('Labels (optional)', 'kind=mine, country=de');
   await press('Invite');
   const secret = () => page.locator('dialog pre').innerText();
-  await broker(`tidemark.join.token=${(await secret()).match(/=(\S+)/)[1]}`, 'tidemark.join.proxy=none');
+  await broker(
+    `tidemark.join.token=${(await secret()).match(/=(\S+)/)[1]}`,
+    'tidemark.join.proxy=none',
+    'tidemark.join.managed=true',
+  );
   await inspect('invited');
   await press('Close');
   await row('quarry online');
+  const file = `${process.env.SCRATCH}/mines.toml`;
+  require('fs').writeFileSync(file, 'select.kind = "mine"\n[topics.loads]\n');
+  core.cli(`edge apply ${file} --yes`);
+  for (const [filter, value] of [
+    ['#label', 'kind=mine'],
+    ['#state', 'applied'],
+  ]) {
+    await page.selectOption(filter, value);
+    await page.getByRole('row', { name: /^harbour/ }).waitFor({ state: 'detached' });
+    await row('quarry online applied country=de, kind=mine');
+    await page.selectOption(filter, '');
+    await row(/^harbour/);
+  }
   await press('Revoke quarry');
   await press('Revoke the edge');
   await row(/quarry.* revoked/);

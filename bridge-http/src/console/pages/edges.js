@@ -3,16 +3,80 @@
 import { currentHealth, toneOf } from '../charts/sites.js';
 import { path, request } from '../lib/api.js';
 import { ask, copyable, tell } from '../lib/dialog.js';
-import { h } from '../lib/dom.js';
+import { h, update } from '../lib/dom.js';
 import { UNKNOWN, ago, bytes, count, duration, sentence, time } from '../lib/format.js';
 import { List } from '../lib/table.js';
 import { href } from '../lib/view.js';
-import { action, badge, button, card, checkbox, empty, field, figures, heading, link, notice } from '../lib/widgets.js';
+import {
+  action,
+  badge,
+  button,
+  card,
+  checkbox,
+  choice,
+  empty,
+  field,
+  figures,
+  heading,
+  link,
+  notice,
+} from '../lib/widgets.js';
 
 /** @import {Edge, Health} from '../charts/sites.js' */
 /** @import {View} from '../lib/view.js' */
 /** @typedef {{name: string, connected_to: ?string, health: Health}} Uplink */
-/** @typedef {{is_core: boolean, now_ms: number, edges: Edge[], uplink: ?Uplink, concerns: string[]}} Sites */
+/**
+ * @typedef {{labels: Record<string, string>, is_online: boolean, state: keyof SETTINGS_TONES, failures: string[],
+ *   notes: string[]}} Settings
+ * @typedef {{is_core: boolean, now_ms: number, edges: Edge[], sites: Record<string, Settings>, uplink: ?Uplink,
+ *   concerns: string[]}} Sites
+ * @typedef {Edge & {settings: Settings, labels: string[]}} Row
+ */
+
+const SETTINGS_TONES = /** @type {const} */ ({
+  none: 'plain',
+  applied: 'good',
+  pending: 'warning',
+  failed: 'bad',
+  unmanaged: 'plain',
+});
+const STATES = ['online', 'offline', 'invited', 'expired', 'revoked', 'applied', 'pending', 'failed', 'unmanaged'];
+/** @type {Settings} */
+const NO_SETTINGS = { labels: {}, is_online: false, state: 'none', failures: [], notes: [] };
+
+/** The core knows only the labels and the settings of a site below a regional one. @param {Sites} all @returns {Row[]} */
+function rowsOf({ edges, sites }) {
+  const [known, unknown] = [
+    new Map(Object.entries(sites)),
+    { last_seen_ms: null, version: null, clock_skew_ms: null, health: null },
+  ];
+  /** @type {Edge[]} */
+  const below = [...known]
+    .filter(([name]) => name.includes('/'))
+    .map(([name, { is_online, failures }]) => ({
+      ...unknown,
+      name,
+      state: is_online ? 'online' : 'offline',
+      warnings: failures,
+    }));
+  return [...edges, ...below].map((edge) => {
+    const settings = known.get(edge.name) ?? NO_SETTINGS;
+    return { ...edge, settings, labels: Object.entries(settings.labels).map((label) => label.join('=')) };
+  });
+}
+
+/** @param {View} view @param {string} title @param {string} name @param {string[]} values */
+function filter(view, title, name, values) {
+  const chosen = view.params[name] ?? '';
+  const onchange = (/** @type {Event} */ { target }) =>
+    view.go({ [name]: /** @type {HTMLSelectElement} */ (target).value, page: '' });
+  return choice(
+    title,
+    { id: name, onchange },
+    [...new Set(['', ...values, chosen])].map((value) => [value, value || 'Any']),
+    chosen,
+  );
+}
 
 /** @param {Uplink} uplink */
 export const uplinkCard = ({ name, connected_to, health }) =>
@@ -39,11 +103,21 @@ function invite(view) {
         { required: true, placeholder: 'plant-7' },
         "It has small letters, digits and hyphens, and becomes the prefix of the edge's topics.",
       ),
+      field(
+        'Labels (optional)',
+        'labels',
+        { placeholder: 'kind=bakery, country=de' },
+        'Settings from the core select sites by their labels.',
+      ),
       checkbox('New hardware replaces the edge with this name, which is then locked out', { name: 'replace' }),
     ],
-    async run({ edge, replace }) {
+    async run({ edge, replace, labels }) {
+      const pairs = (labels.match(/[^\s,]+/g) ?? []).map((label) => label.split('='));
       const { token, expires_ms } = await request(path`v1/admin/edges/${edge}/invite`, {
-        json: { replace: Boolean(replace) },
+        json: {
+          replace: Boolean(replace),
+          labels: Object.fromEntries(pairs.map(([key, ...rest]) => [key, rest.join('=')])),
+        },
       });
       const advice = `Run this at the edge. The token works once, until ${time(expires_ms).slice(0, -7)} UTC, and is not shown again.`;
       return () =>
@@ -69,9 +143,10 @@ function revoke(view, name) {
   });
 }
 
-/** @param {Edge} edge */
-const nameCell = ({ name, warnings, health }) => [
-  link(href('topics', '', { q: `${name}.` }), name),
+/** @param {Row} edge */
+const nameCell = ({ name, warnings, health, settings }) => [
+  link(href('topics', '', { q: `${name.replaceAll('/', '.')}.` }), name),
+  settings.notes.map((note) => notice('plain', sentence(note))),
   [...warnings, ...(health?.problems ?? [])].map((problem) => notice('warning', sentence(problem))),
 ];
 
@@ -82,12 +157,21 @@ export function edgesPage(view) {
     cell: (/** @type {Edge} */ edge) => count(currentHealth(edge)?.[way]),
     order: (/** @type {Edge} */ edge) => Number(currentHealth(edge)?.[way] ?? -1),
   });
-  /** @type {List<Edge>} */
+  const [{ state, label }, filters] = [view.params, h('div', { class: 'row' })];
+  const matches = (/** @type {Row} */ row) =>
+    (!state || row.state === state || row.settings.state === state) && (!label || row.labels.includes(label));
+  /** @type {List<Row>} */
   const list = new List(view, {
     label: 'Edges',
     columns: [
       { title: 'Name', kind: 'name', cell: nameCell, order: ({ name }) => name },
       { title: 'State', cell: (edge) => badge(toneOf(edge), edge.state), order: ({ state }) => state },
+      {
+        title: 'Settings',
+        cell: ({ settings }) => settings.state !== 'none' && badge(SETTINGS_TONES[settings.state], settings.state),
+        order: ({ settings }) => settings.state,
+      },
+      { title: 'Labels', kind: 'wide-only', cell: ({ labels }) => labels.join(', ') },
       {
         title: 'Last contact',
         kind: 'key',
@@ -116,11 +200,16 @@ export function edgesPage(view) {
       {
         title: 'Actions',
         kind: 'actions',
-        cell: ({ name, state }) => state !== 'revoked' && action('Revoke', name, () => revoke(view, name)),
+        cell: ({ name, state }) =>
+          state !== 'revoked' && !name.includes('/') && action('Revoke', name, () => revoke(view, name)),
       },
     ],
-    name: ({ name }) => name,
-    none: () => empty('There are no edges yet.', 'Press "Invite an edge" to get a token for the first site.'),
+    name: ({ name, labels }) => [name, ...labels].join(' '),
+    tools: filters,
+    none: () =>
+      state || label
+        ? empty('Nothing matches.', 'Choose another state or label.')
+        : empty('There are no edges yet.', 'Press "Invite an edge" to get a token for the first site.'),
   });
   const inviting = Object.assign(
     button('Invite an edge', () => invite(view), 'primary'),
@@ -128,7 +217,12 @@ export function edgesPage(view) {
   );
   const region = view.region(async () => {
     /** @type {Sites} */
-    const { is_core, now_ms, edges, uplink } = await view.request('v1/admin/edges');
+    const all = await view.request('v1/admin/edges');
+    const [{ is_core, now_ms, uplink }, rows] = [all, rowsOf(all)];
+    update(filters, [
+      filter(view, 'State', 'state', STATES),
+      filter(view, 'Label', 'label', rows.flatMap((row) => row.labels).sort()),
+    ]);
     [now, inviting.hidden] = [now_ms, !is_core];
     const command = 'tidemark server --edge-listen 0.0.0.0:7443 --edge-advertise HOST:7443';
     const closed =
@@ -138,7 +232,7 @@ export function edgesPage(view) {
         { class: 'card' },
         empty('This cluster accepts no edges.', 'To make it a core, open a port for them:', command),
       );
-    return [uplink && uplinkCard(uplink), is_core ? list.show(edges) : closed];
+    return [uplink && uplinkCard(uplink), is_core ? list.show(rows.filter(matches)) : closed];
   });
   return [heading('Edges', inviting), region];
 }

@@ -17,6 +17,7 @@ const RANGES = [
   ['-1h', 'Last hour'],
   ['-1d', 'Last day'],
   ['-7d', 'Last 7 days'],
+  ['-30d', 'Last 30 days'],
 ];
 
 /** Returns the time of a position such as `@1732356000000`. @param {string} [position] */
