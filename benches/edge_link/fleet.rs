@@ -31,6 +31,12 @@ const TOPICS: [&str; 2] = ["a", "b"];
 const GOAL_SECONDS: f64 = 60.0;
 const TIMEOUT: Duration = Duration::from_secs(600);
 
+const DOCUMENT: &str = r#"select = {}
+topics.a.config."retention.ms" = 2592000000
+topics.alarms.priority = "high"
+routes.minutes = { from = "a", to = "a-1m", window = "1m", group-by = "key", select = "AVG(value) AS t" }
+"#;
+
 /// An edge dials over TCP, and has its Kafka port in memory.
 #[derive(Debug, Clone, Default)]
 struct Outbound(Arc<OnceLock<InProcessConnector>>);
@@ -82,6 +88,16 @@ pub fn run(options: &Options) -> Result<(), Failure> {
             "| kill -9 of all three; they listen after {ready:.1} s; {usage} | all mirror again after {seconds:.1} s | ÷ the goal of {GOAL_SECONDS} s: {ratio:.2} |"
         );
     }
+    let file = tempfile::NamedTempFile::new()?;
+    for (what, text) in
+        [("a retention, a new topic and a route", DOCUMENT), ("another retention", &DOCUMENT.replace("259", "518"))]
+    {
+        std::fs::write(&file, text)?;
+        let (line, begun) = (format!("edge apply {} --name all --yes", file.path().display()), Instant::now());
+        let (printed, seconds) = (crate::command(options, &core.brokers[0], &line)?, begun.elapsed().as_secs_f64());
+        let (sites, ratio) = (printed.trim().rsplit(": ").next().unwrap_or_default(), seconds / GOAL_SECONDS);
+        println!("| edge apply: {what} | {sites} after {seconds:.1} s | ÷ the goal of {GOAL_SECONDS} s: {ratio:.2} |");
+    }
     runtime.shutdown_background();
     Ok(())
 }
@@ -92,6 +108,7 @@ async fn start_edge(core: &Operator, number: usize, stopped: watch::Receiver<boo
     settings.set("tidemark.join.token", &core.change(Change::Invite(invitation)).await?.token.unwrap_or_default());
     settings.set("tidemark.http.listener", "none");
     settings.set("log.dirs", "/data");
+    settings.set("tidemark.join.managed", "true");
     let machine =
         Machine { disk: Some(Arc::new(MemoryDisk::default())), network: Arc::new(network.clone()), ..Machine::real() };
     tokio::spawn(tokio::spawn(assemble(settings, machine, stopped)).await??.ok_or("the edge was stopped")?.run());

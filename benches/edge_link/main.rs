@@ -2,8 +2,8 @@
 //! mirror again after their core restarts?
 //!
 //! The link passes a proxy that has a rate and a delay, and that accepts every byte at once. Byte counts cover both
-//! directions with TLS, but without the headers of TCP and IP. `--only idle`, `long`, `full`, `fleet` or `registry`
-//! selects a part.
+//! directions with TLS, but without the headers of TCP and IP. `--only idle`, `long`, `full`, `alarms`, `readings`,
+//! `frozen`, `fleet` or `registry` selects a part.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod core_brokers;
@@ -13,6 +13,7 @@ mod floor;
 mod registry;
 #[path = "../rig/mod.rs"]
 mod rig;
+mod traffic;
 
 use std::{
     process::{Command, ExitCode},
@@ -59,14 +60,14 @@ fn run(options: &Options) -> Result<(), Failure> {
             "| 1 Mbit/s, {ms} ms, {share:.2} of it used upwards | a record down: median {middle:.2} s, slowest {slowest:.2} s | ÷ the goal of 2 s: {ratio:.2} |"
         );
     }
-    if options.wants("fleet") {
-        fleet::run(options)?;
-    }
-    if options.wants("registry") {
-        registry::run(options)?;
+    let parts = [traffic::alarms, traffic::readings, traffic::frozen, fleet::run, registry::run];
+    for (name, part) in ["alarms", "readings", "frozen", "fleet", "registry"].into_iter().zip(parts) {
+        if options.wants(name) {
+            part(options)?;
+        }
     }
     if options.wants("idle") {
-        let sites = Sites::start(options, shape(1e6, 200))?;
+        let sites = Sites::start(options, shape(1e6, 200), &[])?;
         sleep(Duration::from_secs(60));
         let (before, seconds) = (sites.link.carried_bytes(), options.seconds.max(IDLE_SECONDS_MIN));
         sleep(Duration::from_secs(seconds));
@@ -79,7 +80,7 @@ fn run(options: &Options) -> Result<(), Failure> {
 
 /// Returns the share of the link that a backlog gets, from its first record on.
 fn long(options: &Options, shape: LinkShape) -> Result<f64, Failure> {
-    let (sites, begun) = (Sites::start(options, shape)?, Instant::now());
+    let (sites, begun) = (Sites::start(options, shape, &[])?, Instant::now());
     let (bytes, end) = write(&sites.edge, "u0", options.mb.unwrap_or(400) * 10, 100);
     await_end(&sites.core, "e.u0", end)?;
     Ok(bytes * 8.0 / begun.elapsed().as_secs_f64() / shape.bits_per_second)
@@ -88,7 +89,7 @@ fn long(options: &Options, shape: LinkShape) -> Result<f64, Failure> {
 /// Returns the delays of records that go down, and the share of the link that a backlog got meanwhile. Each record is
 /// written as soon as the one before has arrived, so it has to wait for a fetch that passes the backlog.
 fn full(options: &Options, shape: LinkShape) -> Result<(Vec<f64>, f64), Failure> {
-    let sites = Sites::start(options, shape)?;
+    let sites = Sites::start(options, shape, &[])?;
     let (bytes, records) = write(&sites.edge, "u0", 200, 100);
     let (begun, mut delays) = (Instant::now(), Vec::new());
     while begun.elapsed() < Duration::from_secs(45) {
@@ -101,19 +102,17 @@ fn full(options: &Options, shape: LinkShape) -> Result<(Vec<f64>, f64), Failure>
 }
 
 impl Sites {
-    fn start(options: &Options, shape: LinkShape) -> Result<Self, Failure> {
+    fn start(options: &Options, shape: LinkShape, settings: &[(&str, &str)]) -> Result<Self, Failure> {
         let (link, port, broker) = (SlowLink::start(), free_address(), BrokerOptions::new(&options.program));
         link.set_target(port);
         link.set_shape(shape);
         let core = broker.clone().set("tidemark.edge.listener", &port.to_string());
         let core = core.set("tidemark.edge.advertised", &link.address().to_string()).start();
-        let token = Command::new(&options.program)
-            .args(["edge", "invite", "e", "-b", &core.kafka().to_string()])
-            .output()?
-            .stdout;
-        let edge = broker
+        let edge = settings
+            .iter()
+            .fold(broker, |edge, (key, value)| edge.set(key, value))
             .http()
-            .set("tidemark.join.token", str::from_utf8(&token)?)
+            .set("tidemark.join.token", &command(options, &core, "edge invite e")?)
             .set("tidemark.join.proxy", "none")
             .start();
         let up = (0..5).map(|index| (&edge, format!("u{index}"), &core, format!("e.u{index}")));
@@ -124,6 +123,17 @@ impl Sites {
         }
         all.into_iter().try_for_each(|(.., target, copy)| await_end(target, &copy, 1))?;
         Ok(Self { edge, core, link })
+    }
+}
+
+/// Runs a command of the program, and returns what it prints.
+fn command(options: &Options, broker: &Broker, line: &str) -> Result<String, Failure> {
+    let output =
+        Command::new(&options.program).args(line.split(' ')).args(["-b", &broker.kafka().to_string()]).output()?;
+    if output.status.success() {
+        Ok(String::from_utf8(output.stdout)?)
+    } else {
+        Err(String::from_utf8(output.stderr)?.into())
     }
 }
 

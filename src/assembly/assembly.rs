@@ -69,7 +69,7 @@ pub async fn assemble(
 ) -> Result<Option<Assembly>, Failure> {
     let Some(mut config) = settings.resolve_patiently(&stopped).await? else { return Ok(None) };
     (config.api.loggers, config.when_recovered) = (settings.loggers.clone(), settings.when_recovered.unwrap_or(|| ()));
-    config.controller.check_setting = super::mqtt::check_setting;
+    config.controller.check_setting = crate::mqtt_rules::check_setting;
     let (mut bridge, login_required) = settings.bridge(config.net.request_bytes_max)?;
     // The temporary directory may be in memory, or missing in a container.
     bridge.spool_directory = Some(config.storage.dir.clone());

@@ -15,9 +15,12 @@ use tidemark_server_gateway::{ByteStream, Logins, Tls, Unverified};
 use tokio::sync::watch;
 
 use super::{Settings, bound, bridge, connector::LocalClients, devices, http_host};
-use crate::{failure::Failure, socket};
+use crate::{
+    failure::Failure,
+    mqtt_rules::{MAP, parse_rules},
+    socket,
+};
 
-pub(crate) const MAP: &str = "tidemark.mqtt.map";
 const REFUSED: &str = "tidemark.mqtt.refused";
 
 /// The MQTT broker before its start. Its ports refuse connections until then.
@@ -26,15 +29,6 @@ pub(super) struct EmbeddedMqtt {
     options: MqttOptions,
     login_required: Option<bool>,
     ports: Vec<(OptionalPort, Listener)>,
-}
-
-fn parse_rules(text: &str) -> Result<Rules, String> {
-    Rules::parse(&text.split(',').map(str::trim).filter(|rule| !rule.is_empty()).map(str::to_owned).collect::<Vec<_>>())
-}
-
-/// Refuses invalid rules at run time.
-pub(crate) fn check_setting(key: &str, value: &str) -> Result<(), String> {
-    if key == MAP { parse_rules(value).map(drop) } else { Ok(()) }
 }
 
 /// Returns the current rules, and the work that keeps them so. A value in the metadata replaces that of the start.

@@ -15,7 +15,7 @@ use super::{
     routes::{self, Definition},
     values::{PARTITIONS, check_topic},
 };
-use crate::{assembly::mqtt, failure::Failure, filter_options::read_proto, queue, quota};
+use crate::{failure::Failure, filter_options::read_proto, mqtt_rules, queue, quota};
 
 type Values = BTreeMap<String, String>;
 type Node<'a> = &'a Spanned<DeValue<'a>>;
@@ -219,9 +219,9 @@ fn mqtt_rules(table: Node<'_>) -> Result<Values, Mistake> {
     };
     for node in one_or_more(list) {
         rules.push(text(node)?);
-        mqtt::check_setting(mqtt::MAP, &rules.join(",")).map_err(at(node))?;
+        mqtt_rules::check_setting(mqtt_rules::MAP, &rules.join(",")).map_err(at(node))?;
     }
-    Ok(Values::from([(mqtt::MAP.to_owned(), rules.join(","))]))
+    Ok(Values::from([(mqtt_rules::MAP.to_owned(), rules.join(","))]))
 }
 
 fn link(table: Node<'_>) -> Result<Values, Mistake> {

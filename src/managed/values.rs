@@ -15,7 +15,7 @@ use tidemark_operations::only;
 use tidemark_server::metadata::{ConfigOwner, check_topic_name};
 
 use super::applier::Round;
-use crate::{assembly::mqtt, failure::Failure, queue};
+use crate::{failure::Failure, mqtt_rules, queue};
 
 pub(super) const PARTITIONS: &str = "partitions";
 /// It is chosen when a topic is created.
@@ -52,7 +52,7 @@ impl Round<'_> {
             "mqtt" if !self.site.has_mqtt && !wanted.is_empty() => {
                 return Err(Failure::new("the site has no port for MQTT").next("start it with --mqtt"));
             }
-            "mqtt" if only_of(&[mqtt::MAP]) => (Some(ConfigResource::Broker(None)), image.broker_configs(-1)),
+            "mqtt" if only_of(&[mqtt_rules::MAP]) => (Some(ConfigResource::Broker(None)), image.broker_configs(-1)),
             "link" if only_of(&[GOES_UP, BUDGETS[0], BUDGETS[1]]) => {
                 (Some(ConfigResource::Broker(None)), image.broker_configs(-1))
             }

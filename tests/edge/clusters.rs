@@ -83,3 +83,16 @@ fn one_command_starts_a_core_with_edges_on_this_machine() {
         without_broker(&["topic", "list", "-b", kafka]).error();
     }
 }
+
+#[test]
+fn an_edge_with_records_to_send_leaves_a_frozen_broker_before_the_timeout_of_its_link() {
+    let core = ThreeBrokers::start_with(|_, options| with(options, &format!("--edge-listen {}", free_address())));
+    let edge = join(core.broker(1), "a", "");
+    produce(&edge, "t", "1");
+    await_values(core.broker(1), "a.t", "1");
+    let holder = status(core.broker(1), "a")["broker"].as_u64().unwrap() as usize;
+    core.broker(holder).signal(rustix::process::Signal::STOP);
+    produce(&edge, "t", "2");
+    until("the edge has another link", || edge.printed().matches("is connected to the core").count() > 1);
+    await_values(core.broker(holder % 3 + 1), "a.t", "1 2");
+}

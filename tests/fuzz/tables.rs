@@ -1,11 +1,11 @@
-//! The targets for the language of filters, for CSV and for Avro.
+//! The targets for the language of filters, for CSV, for Avro and for the payloads of devices.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use serde_json::value::RawValue;
 use tidemark_client::Record;
-use tidemark_query::{AvroSchema, Query, RecordFilter};
+use tidemark_query::{AvroSchema, Clauses, Decoder, Groups, Query, RecordFilter};
 use tidemark_table::{CsvInput, CsvOptions};
 
 /// Splits an input at its first line break.
@@ -24,14 +24,23 @@ pub fn query(bytes: &[u8]) {
     let (key, value) = (Some(Bytes::from_static(b"oven-1")), Some(Bytes::copy_from_slice(value)));
     let record = Record { offset: 7, timestamp_ms: 1_700_000_000_000, key, value, headers: Vec::new() };
     for (condition, columns) in [(Some(&*text), None), (None, Some(&*text))] {
-        match Query::parse(condition, columns) {
+        match Query::from_clauses(Clauses::of(condition, columns)).map(Arc::new) {
+            Ok(query) if query.is_summary() => {
+                let (mut filter, mut groups) = (RecordFilter::new(query.clone(), None), Groups::new(&query));
+                futures_util::FutureExt::now_or_never(
+                    filter.summarize("t", 0, record.clone(), |reading| groups.add(reading)),
+                );
+                assert_json(
+                    &groups.take_first(&query).and_then(|row| row.value).expect("a summary without groups has a row"),
+                );
+            }
             Ok(query) => {
-                let mut filter = RecordFilter::for_copying(Arc::new(query), None);
+                let mut filter = RecordFilter::for_copying(query, None);
                 let applied = futures_util::FutureExt::now_or_never(filter.apply("t", 0, record.clone()));
                 let passed = applied.expect("only Avro waits").expect("only Avro fails");
                 columns.and(passed).iter().flat_map(|record| &record.value).for_each(|value| assert_json(value));
             }
-            Err(mistake) => assert!(mistake.to_string().contains(", character ")),
+            Err(mistake) => assert!(mistake.to_string().contains(mistake.clause)),
         }
     }
 }
@@ -44,6 +53,8 @@ pub fn queries() -> Vec<Vec<u8>> {
         "timestamp >= '2020-01-01' AND -value.n * 2 / (value.a[0] - 1) % 3 <> 1e3",
         "*, timestamp, value.a[1] AS b, value['t'], CAST(value.at AS TIMESTAMP) AS at, CAST(value.t AS TEXT) AS x",
         "COALESCE(value.x, 1) AS c, ROUND(value.t, 1) AS r, ABS(value.n) AS a, FLOOR(value.t) AS f, UPPER(key) AS u",
+        "UNNEST(value.a) AS e, CASE WHEN value.on THEN 1 ELSE CASE key WHEN 'a' THEN 2 END END AS c",
+        "COUNT(*) + SUM(value.n) AS s, AVG(UNNEST(value.a)) AS a, MAX(timestamp) AS m, LAST(value.loc) AS l",
     ];
     texts.iter().map(|text| format!("{text}\n{value}").into_bytes()).collect()
 }
@@ -99,4 +110,30 @@ pub fn avro_data() -> Vec<Vec<u8>> {
     ];
     let schema = |field: &str| format!(r#"{{"type":"record","name":"R","fields":[{{"name":"f","type":{field}}}]}}"#);
     pairs.map(|(field, datum)| [schema(field).as_bytes(), b"\n", datum].concat()).into()
+}
+
+/// The first line is the name of a format or a `.proto` file, and the rest is a value.
+pub fn payload(bytes: &[u8]) {
+    let (text, value) = halves(bytes);
+    let clause = if text.contains(' ') { "proto" } else { "payload" };
+    let Ok(query) = Query::from_clauses(Clauses::from_fn(|name| (name == clause).then_some(&text))) else { return };
+    let (key, value) = (Some(Bytes::from_static(b"spBv1.0/g/NDATA/n")), Some(Bytes::copy_from_slice(value)));
+    let mut record = Record { offset: 7, timestamp_ms: 1_700_000_000_000, key, value, headers: Vec::new() };
+    if let Some(Ok(Some(_))) =
+        futures_util::FutureExt::now_or_never(Decoder::offline(&query).decode("t", 0, &mut record))
+    {
+        record.value.iter().for_each(|json| assert_json(json));
+    }
+}
+
+pub fn payloads() -> Vec<Vec<u8>> {
+    let all: [&[u8]; 6] = [
+        b"cbor\n\xa3\x61t\xf9\x4d\x60\x01\x82\xf6\x42ab\x62at\xc1\x1a\x65\x00\x00\x00",
+        b"senml\n[{\"bn\":\"a/\",\"bt\":1.7e9,\"bv\":2},{\"n\":\"t\",\"v\":1.5,\"t\":-1}]",
+        b"senml\n\x81\xa3\x21\x61a\x00\x61t\x02\x15",
+        b"sparkplug\n\x08\x01\x12\x07\x0a\x01t\x20\x03\x50\x15\x12\x0c\x0a\x01a\x20\x17\x82\x01\x04\x01\x00\x02\x00\x18\x01",
+        b"sparkplug\n\x12\x10\x20\x10\x8a\x01\x0b\x12\x01c\x18\x03\x22\x04\x0a\x02\x08\x07",
+        b"syntax = \"proto3\"; message M { sint32 t = 1; repeated M m = 2; map<string, bytes> b = 3; }\n\x08\x03\x12\x02\x08\x01\x1a\x03\x0a\x01k",
+    ];
+    all.map(<[u8]>::to_vec).into()
 }

@@ -44,6 +44,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "segment", feed: recover, good: segments },
     Target { name: "peer", feed: fuzz_peer_bytes, good: peer_bytes },
     Target { name: "query", feed: tables::query, good: tables::queries },
+    Target { name: "payload", feed: tables::payload, good: tables::payloads },
     Target { name: "csv", feed: tables::csv, good: tables::csv_files },
     Target { name: "avro", feed: tables::avro, good: tables::avro_data },
     Target { name: "mqtt-packets", feed: tidemark_mqtt::fuzz::packets, good: mqtt::connections },

@@ -5,7 +5,7 @@ use std::{path::Path, process::Command};
 use serde_json::Value;
 
 /// The objects whose keys are data and so may vary.
-const MAPS: [&str; 2] = ["configs", "lags"];
+const MAPS: [&str; 3] = ["configs", "labels", "lags"];
 
 /// The example objects in a command's help, one per line.
 ///

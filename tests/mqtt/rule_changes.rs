@@ -86,3 +86,23 @@ fn the_backlog_in_the_old_partition_comes_before_the_new_partitions() {
     write(states("new"));
     resume(&broker, "s").gets(("old ".repeat(20) + &"new ".repeat(20)).trim_end());
 }
+
+#[test]
+fn rules_change_while_the_broker_runs_and_a_wrong_one_is_refused() {
+    let broker = options().start();
+    let set =
+        |rules| broker.connect().ask(&harness::requests::alter_request((4, ""), "tidemark.mqtt.map", Some(rules)), 1);
+    resume(&broker, "s").subscribed("cmd/#", 1).disconnect();
+    publish(&broker, "1");
+    let connected = client(&broker);
+    assert_eq!(
+        ["cmd/#/x commands", "cmd/# commands"].map(|rules| set(rules).responses[0].error_code == 0),
+        [false, true]
+    );
+    connected.end();
+    publish(&broker, "2");
+    let broker = broker.restart();
+    publish(&broker, "3");
+    resume(&broker, "s").gets("1 2 3");
+    assert_eq!(cli(&broker, "consume commands").success(), "2\n3\n");
+}

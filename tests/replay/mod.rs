@@ -11,3 +11,4 @@ mod incremental;
 mod keys;
 mod routes;
 pub mod setup;
+mod summaries;

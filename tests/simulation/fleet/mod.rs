@@ -3,6 +3,7 @@
 
 mod book;
 mod clients;
+mod managed;
 mod sites;
 mod story;
 

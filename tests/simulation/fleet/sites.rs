@@ -104,6 +104,7 @@ impl Sites {
             }
             if site != CORE && further.as_ref().is_none_or(|(key, _)| *key != "cluster.id") {
                 settings.set("tidemark.join.timeout.ms", "6000");
+                settings.set("tidemark.join.managed", "true");
             }
             settings
         });
@@ -113,7 +114,7 @@ impl Sites {
     }
 
     /// Waits until a site has set up its link, so that its next start needs no token.
-    fn await_link(&mut self, site: i32) {
+    pub fn await_link(&mut self, site: i32) {
         self.ask(site, async |client| {
             let operator = Operator(client);
             while !operator

@@ -8,6 +8,7 @@ use tidemark_server::os::{disk::sim::SimDisk, random::Random};
 use super::{
     book::{Book, Knowledge, Worker, numbers},
     clients::{self, JOBS, Log},
+    managed,
     sites::{CORE, Sites, name_of},
 };
 use crate::{plan::one_of, threads, trace, world::wall_ms};
@@ -26,6 +27,7 @@ enum Step {
     PowerCut,
     Save,
     Settle,
+    Configure,
     Expire,
     CreateAgain,
     Replace,
@@ -91,11 +93,17 @@ impl Story {
     fn tell(&mut self) {
         use Step::*;
         [Readings, Jobs, Settle].into_iter().for_each(|step| self.take(step, CORE));
+        if self.random.below(3) == 0 {
+            [Configure, Settle].into_iter().for_each(|step| self.take(step, CORE));
+            managed::check_windows(&mut self.sites, &self.random);
+            self.site(self.sites.edge).started_ms = wall_ms();
+            self.counts.insert("Windows".to_owned(), 1);
+        }
         (CORE..=self.sites.edge).for_each(|site| self.take(Save, site));
         for _ in 0..self.random.between(1, DISASTERS_MAX) {
             let ordinary = [
                 Readings, Readings, Readings, Jobs, Jobs, Work, Work, Work, Outage, PowerCut, Save, Settle, Settle,
-                Expire,
+                Expire, Configure,
             ];
             let mut steps: Vec<Step> =
                 (0..self.random.between(0, 8)).map(|_| one_of(&self.random, &ordinary)).collect();
@@ -156,6 +164,7 @@ impl Story {
             Step::PowerCut => self.power_cut(site),
             Step::Save => self.save(site),
             Step::Settle => self.settle(),
+            Step::Configure => managed::change(&mut self.sites, &self.random),
             Step::Expire => self
                 .book
                 .expired
@@ -285,6 +294,7 @@ impl Story {
         (self.book.missing(&readings, &self.state[&CORE].knows.copy, &losses))
             .or_else(|| (!lacking.is_empty()).then(|| format!("the edge lacks the jobs {lacking:?}")))
             .or_else(|| concerns.first().map(|concern| format!("the core still has a problem: {concern}")))
+            .or_else(|| managed::difference(&mut self.sites))
     }
 
     fn settle(&mut self) {

@@ -59,6 +59,9 @@ fn expressions_have_these_values() {
         ("ROUND(value.t) + FLOOR(-0.5) + ABS(-2) + ROUND(1.26, 1)", "24.3"),
         ("COALESCE(value.none, LOWER(value.loc.hall))", r#""ä_1""#),
         ("'it''s'", r#""it's""#),
+        ("CASE WHEN value.none > 1 THEN 'a' WHEN value.t > 20 THEN 'b' ELSE 'c' END", r#""b""#),
+        ("CASE value.n WHEN 6 THEN 1 WHEN 7 THEN 2 END + 1", "3"),
+        ("CASE value.none WHEN 6 THEN 1 END", "null"),
     ] {
         assert_eq!(
             select(&format!("{expression} AS x"), VALUE),

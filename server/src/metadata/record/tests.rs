@@ -96,7 +96,8 @@ fn of_mirrors() -> impl Strategy<Value = MetadataRecord> {
     let offsets = proptest::collection::vec(any::<i64>(), 0..4);
     let route = (text(), id(), proptest::option::of(text()), offsets.clone(), any::<bool>());
     let route = route.prop_map(|(name, id, condition, starts, has_password)| {
-        Arc::new(Route { target: (name, id), condition, starts, has_password, ..Route::default() })
+        let options = condition.iter().map(|text| (name.clone(), text.clone())).collect();
+        Arc::new(Route { target: (name, id), condition, options, starts, has_password, ..Route::default() })
     });
     let limits = any::<(i32, i64, bool)>().prop_map(|(partitions_max, bytes_max, is_of_tenant)| Namespace {
         partitions_max,
