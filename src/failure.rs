@@ -208,7 +208,7 @@ impl From<ExportError> for Failure {
                 "run the export again once the schema is there, or add --allow-missed to go on without it"
             }
             ExportError::Misfit(_) => {
-                "use --sample all, or give the column a type with CAST in --select, or leave out --strict"
+                "leave out --strict, or exclude the record with --where; if a column has the wrong type, use --sample all or CAST"
             }
             ExportError::TooManyKeys(..) => "export all records, and choose the latest with the column _offset",
         };

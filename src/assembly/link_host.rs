@@ -289,6 +289,10 @@ impl Host for LinkHost {
         Some(Arc::new(Commands(self.devices.upgrade()?)))
     }
 
+    fn has_unconfirmed_restore(&self) -> bool {
+        self.broker.image().restore() != tidemark_server::metadata::Restore::None
+    }
+
     fn restore_of(&self, topic: &str) -> i32 {
         self.broker.image().topic(topic).map_or(0, |topic| topic.restored_epoch)
     }

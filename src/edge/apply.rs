@@ -33,6 +33,8 @@ Only sites that run with --managed take it. The command waits for those that are
 fails. The others get it when they connect. docs/fleet.md has all keys. With --json:
   {\"document\":\"bakeries\",\"revision\":1,\"committed\":true,\"changes\":[\"+ [topics.sensors]\"],\"first_sites\":null,\"sites\":{\"plant-7\":\"applied\"}}";
 
+pub(super) const REVERTED: &str = "a value that goes becomes what it was at the site: a shorter retention deletes records for good, and a \
+                                   topic that no longer has mirror = false goes up with all its records";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long the command waits while no site makes progress.
@@ -63,6 +65,9 @@ pub(crate) struct Rollout {
     /// How long the first sites must work with the change [default: 30s]
     #[arg(long, value_name = "SPAN", requires = "first", value_parser = time::span)]
     watch: Option<Duration>,
+    /// Give a change that still waits for its first sites to all others
+    #[arg(long, conflicts_with = "first")]
+    all: bool,
     /// Return once the core has stored the change
     #[arg(long)]
     no_wait: bool,
@@ -124,8 +129,14 @@ impl Rollout {
     pub(super) async fn run(self, name: String, change: SettingsChange) -> Result<(), Failure> {
         let (operator, wait_ms) =
             (self.shared.operator().await?, self.watch.map_or(30_000, |span| span.as_millis() as u64));
-        let request =
-            SettingsRequest { name: name.clone(), change, first: self.first.clone(), wait_ms, commits: self.yes };
+        let request = SettingsRequest {
+            name: name.clone(),
+            change,
+            first: self.first.clone(),
+            wait_ms,
+            releases: self.all,
+            commits: self.yes,
+        };
         let mut plan = operator.change_settings(request).await?;
         let [old, new] = [&plan.before, &plan.after].map(|stored| lines_of(stored.current.as_ref()));
         let mut changes: Vec<_> = old
@@ -200,6 +211,9 @@ impl Rollout {
 
 fn describe(name: &str, SettingsPlan { before, after, sites }: &SettingsPlan, changes: &[String]) -> Vec<String> {
     let mut lines = vec![match (&before.current, &after.current) {
+        _ if changes.is_empty() && before.first_sites.is_some() && after.first_sites.is_none() => {
+            format!("the last change of {name} goes to all its sites, although the first ones have not confirmed it")
+        }
         _ if changes.is_empty() => format!("the document {name} stays as it is"),
         (None, _) => format!("the document {name} is new:"),
         (_, None) => format!("the document {name} is removed:"),
@@ -209,13 +223,8 @@ fn describe(name: &str, SettingsPlan { before, after, sites }: &SettingsPlan, ch
     let (selected, others): (Vec<_>, Vec<_>) = sites
         .keys()
         .partition(|site| after.current.as_ref().is_some_and(|own| own.selects(site, &sites[*site].labels)));
-    if changes.iter().any(|line| line.contains("retention.") || line.contains("cleanup.policy"))
-        && before.current.is_some()
-    {
-        lines.push(
-            "a value that goes becomes what it was at the site; a shorter retention deletes records for good"
-                .to_owned(),
-        );
+    if changes.iter().any(|line| line.starts_with('-')) {
+        lines.push(REVERTED.to_owned());
     }
     lines.extend(after.current.as_ref().map(|_| match selected.len() {
         0 => "it selects no site yet; `tidemark edge set NAME --label KEY=VALUE` labels one".to_owned(),

@@ -11,9 +11,12 @@ use std::{
 use clap::{ArgGroup, Args};
 use indicatif::DecimalBytes;
 use serde_json::json;
-use tidemark_link::{Change, Invitation, Limits, Overview, settings::Labels};
+use tidemark_link::{Change, ErrorKind, Invitation, Limits, Overview, settings::Labels};
 
-use super::command::{AnyEdge, OneEdge};
+use super::{
+    apply::{REVERTED, named},
+    command::{AnyEdge, OneEdge},
+};
 use crate::{failure::Failure, key_value::key_value, output, quota, time};
 
 const INVITE_EXAMPLES: &str = "\
@@ -67,6 +70,9 @@ struct SiteOptions {
     /// A label by which `edge apply` selects the edge; may be repeated, and an empty value removes it
     #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = key_value)]
     label: Vec<(String, String)>,
+    /// Change the labels even if the edge thereby loses settings
+    #[arg(long, short, requires = "label")]
+    yes: bool,
 }
 
 pub(super) fn shown_labels(labels: &Labels) -> Option<String> {
@@ -76,6 +82,31 @@ pub(super) fn shown_labels(labels: &Labels) -> Option<String> {
 impl SiteOptions {
     fn labels(&self) -> Labels {
         self.label.iter().cloned().collect()
+    }
+
+    /// A mistyped label must not take a long retention away from a site.
+    async fn check_documents(&self, OneEdge { name, shared }: &OneEdge) -> Result<(), Failure> {
+        if self.label.is_empty() || self.yes {
+            return Ok(());
+        }
+        let operator = shared.operator().await?;
+        let site = match operator.describe(Some(name.clone())).await {
+            Err(error) if error.kind == ErrorKind::Temporary => return Err(error.into()),
+            described => described.ok().and_then(|mut overview| overview.sites.remove(name)),
+        };
+        let Some(mut site) = site.filter(|site| site.is_managed) else { return Ok(()) };
+        site.labels.extend(self.labels());
+        let documents = operator.documents().await?;
+        site.documents
+            .retain(|own| documents.get(own).and_then(|stored| stored.for_site(name, &site.labels)).is_none());
+        if site.documents.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::new(format!(
+            "with these labels, {name} would lose the settings of {}; {REVERTED}",
+            named(&site.documents)
+        ))
+        .next("nothing was changed; add --yes to do this"))
     }
 
     /// A core of release 0.1.1 ignores labels.
@@ -124,6 +155,7 @@ pub(crate) struct Admit {
 
 impl Admit {
     pub(super) async fn run(self) -> Result<(), Failure> {
+        self.site.check_documents(&self.edge).await?;
         let OneEdge { name, shared } = self.edge;
         let invitation = Invitation {
             name: name.clone(),
@@ -163,6 +195,7 @@ pub(crate) struct Invite {
 
 impl Invite {
     pub(super) async fn run(self) -> Result<(), Failure> {
+        self.site.check_documents(&self.edge).await?;
         let (OneEdge { name, shared }, valid_ms) = (self.edge, self.valid.as_millis() as i64);
         let mut file = self.token_file.as_deref().map(open_token_file).transpose()?;
         if file.as_ref().map(File::metadata).transpose()?.is_some_and(|known| known.len() > 0) {
@@ -221,6 +254,7 @@ pub(crate) struct Set {
 
 impl Set {
     pub(super) async fn run(self) -> Result<(), Failure> {
+        self.site.check_documents(&self.edge).await?;
         let OneEdge { name, shared } = self.edge;
         if !self.site.label.is_empty() {
             shared.operator().await?.label(name.clone(), self.site.labels()).await?;

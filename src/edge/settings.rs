@@ -28,15 +28,15 @@ const ROLLBACK_EXAMPLES: &str = "\
 Examples:
   tidemark edge settings rollback bakeries --yes
 
-The core keeps one earlier content, so a second rollback takes the first one back. With --json, one object as in \
-`tidemark edge apply`.";
+The core keeps one earlier content, so a second rollback takes the first one back. With --json:
+  {\"document\":\"bakeries\",\"revision\":2,\"committed\":true,\"changes\":[\"- [topics.sensors]\"],\"first_sites\":null,\"sites\":{\"plant-7\":\"none\"}}";
 
 const REMOVE_EXAMPLES: &str = "\
 Examples:
   tidemark edge settings remove bakeries --yes
 
-Its routes are removed, its values become what they were before, and its topics stay. With --json, one object as in \
-`tidemark edge apply`.";
+Its routes are removed, its values become what they were before, and its topics stay. With --json:
+  {\"document\":\"bakeries\",\"revision\":2,\"committed\":true,\"changes\":[\"- [topics.sensors]\"],\"first_sites\":null,\"sites\":{\"plant-7\":\"none\"}}";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SettingsCommand {
@@ -115,7 +115,11 @@ async fn list(shared: &Shared) -> Result<(), Failure> {
         )
     };
     output::list(shared.json, ["DOCUMENT", "REVISION", "SELECT", "SITES"], documents.iter().map(item))?;
-    if documents.is_empty() && !shared.json {
+    if documents.values().any(|stored| stored.first_sites.is_some()) && !shared.json {
+        output::note(
+            "a change waits until its first sites are online and work with it; apply its file with another --first or with --all, or roll it back",
+        );
+    } else if documents.is_empty() && !shared.json {
         output::note("no documents; `tidemark edge apply FILE --yes` stores one");
     }
     Ok(())

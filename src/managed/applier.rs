@@ -26,6 +26,8 @@ pub(super) struct Changed {
     /// The items as they were last found in place. A difference from these is somebody else's change.
     pub settled: Settings,
     pub routes: BTreeMap<String, OwnRoute>,
+    /// The routes whose names have since got other topics, oldest first.
+    pub replaced_routes: Vec<(String, OwnRoute)>,
 }
 
 pub(super) struct Round<'a> {

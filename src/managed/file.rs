@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, fmt::Display, path::Path};
 
-use tidemark_client::wire::edge::{BUDGETS, GOES_UP, PRIORITY};
+use tidemark_client::wire::{
+    edge::{BUDGETS, GOES_UP, PRIORITY},
+    queue::DEAD_LETTER_TOPIC,
+};
 use tidemark_link::settings::{Document, check_label};
 use tidemark_query::Clauses;
 use tidemark_server::metadata::topic_config::{GROUP_KEYS, TOPIC_KEYS, TopicKey, check_together, check_value};
@@ -147,8 +150,13 @@ fn set(values: &mut Values, node: Node<'_>, (key, value): (&str, String), known:
         .iter()
         .find(|one| one.name.eq_ignore_ascii_case(key))
         .ok_or_else(|| at(node)(format!("there is no setting {key}")))?;
-    // The bounds of a queue's numbers depend on the site's broker.
-    let valid = if known.name.starts_with("share.") && value.parse::<u32>().is_ok() {
+    if known.name == DEAD_LETTER_TOPIC && !value.is_empty() {
+        check_topic(&value).map_err(at(node))?;
+    }
+    // A site's broker may widen the bounds of a queue's numbers, down to these.
+    let valid = if known.name.starts_with("share.")
+        && value.parse::<u32>().is_ok_and(|number| number >= if key.ends_with(".ms") { 1000 } else { 2 })
+    {
         tidemark_server::metadata::topic_config::Constraint::Any
     } else {
         known.valid

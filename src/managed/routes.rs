@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tidemark_client::{
-    Bound, Event, Isolation, TopicReader, TopicReaderConfig,
+    Bound,
     admin::{DescribedRoute, NewRoute},
 };
 use tidemark_operations::route;
@@ -14,11 +14,18 @@ use tidemark_server::{
     metadata::{Route, check_topic_name},
 };
 
-use super::{applier::Round, values::check_topic};
+use super::{
+    applier::{Changed, Round},
+    values::check_topic,
+};
 use crate::{failure::Failure, position::Position, time};
 
 /// The keys of a route besides the clauses of its query.
 pub(super) const OWN_KEYS: [&str; 4] = ["from", "to", "start", "schemas-topic"];
+
+/// How often the positions of a running route are stored, because somebody at the site may remove it.
+const POSITIONS_INTERVAL_MS: u64 = 20_000;
+const REPLACED_ROUTES_MAX: usize = 32;
 
 /// A route that the settings have added. It is kept after a removal, so that a rollback does not repeat all records.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -27,8 +34,11 @@ pub(super) struct OwnRoute {
     /// The ids of its source and its target.
     topics: [String; 2],
     window_ms: i64,
-    /// Where it was just before the settings removed it.
+    /// Its condition and its columns, by which it is known under a new name.
+    query: [Option<String>; 2],
+    /// Where it was when it was last seen, and when that was.
     positions: Vec<i64>,
+    seen_ms: i64,
 }
 
 pub(super) struct Definition {
@@ -108,13 +118,20 @@ impl Round<'_> {
         if is_own {
             let window =
                 existing.options.iter().find(|(key, _)| key == "window").and_then(|(_, text)| time::span(text).ok());
-            let last = positions.iter().map(|at| at.offset).filter(|_| !stays && window.is_none()).collect();
-            let own = OwnRoute {
-                topics: topics.map(|id| id.to_string()),
-                window_ms: window.map_or(0, |span| span.as_millis() as i64),
-                positions: last,
-            };
-            self.changed.routes.insert(item.to_owned(), own);
+            let (own, now_ms) =
+                (self.changed.routes.entry(item.to_owned()).or_default(), self.client.environment().now_ms());
+            (own.topics, own.query) =
+                (topics.map(|id| id.to_string()), [existing.condition.clone(), existing.columns.clone()]);
+            own.window_ms = window.map_or(0, |span| span.as_millis() as i64);
+            let last: Vec<_> = positions.iter().map(|at| at.offset).collect();
+            if window.is_some() {
+                own.positions.clear();
+            } else if !last.is_empty()
+                && last != own.positions
+                && (!stays || now_ms.abs_diff(own.seen_ms) > POSITIONS_INTERVAL_MS)
+            {
+                (own.positions, own.seen_ms) = (last, now_ms);
+            }
         }
         match stopped.or(problem) {
             Some(cause) if stays => Err(Failure::new(cause)),
@@ -137,12 +154,12 @@ impl Round<'_> {
                 .next(format!("[topics.\"{}\"] creates it", route.source));
             return if is_coming { Ok(()) } else { Err(missing) };
         }
-        let earlier = self.changed.routes.entry(item.to_owned()).or_default().clone();
+        let earlier = self.predecessor(item, &ids, route);
         let mut from = start.bound(self.client.environment().now_ms());
         if earlier.topics == ids && !earlier.positions.is_empty() {
             from = Bound::Cursor((0..).zip(earlier.positions.into_iter().map(tidemark_client::Position::at)).collect());
         } else if earlier.topics == ids
-            && let Some(newest_ms) = self.newest_row(&route.target).await?
+            && let Some(newest_ms) = route::newest_row_ms(self.client, &route.target).await?
         {
             from = Bound::Timestamp(newest_ms.saturating_add(earlier.window_ms));
         }
@@ -151,22 +168,19 @@ impl Round<'_> {
         Ok(route::add(self.client, &NewRoute { starts, ..route.clone() }, query).await.map(drop)?)
     }
 
-    /// Returns the latest time among the last committed records of a topic.
-    async fn newest_row(&self, topic: &str) -> Result<Option<i64>, Failure> {
-        let config = TopicReaderConfig {
-            last: Some(1000),
-            isolation: Isolation::ReadCommitted,
-            memory_bytes: 4 << 20,
-            ..TopicReaderConfig::default()
-        };
-        let (mut reader, mut newest) = (TopicReader::open(self.client.clone(), topic, config).await?, None);
-        while let Some(event) = reader.next().await? {
-            if let Event::Record(_, record) = event
-                && record.timestamp_ms <= self.client.environment().now_ms()
-            {
-                newest = newest.max(Some(record.timestamp_ms));
-            }
-        }
-        Ok(newest)
+    /// Finds a removed route between the same topics with the same name or query, and makes it the item's own.
+    fn predecessor(&mut self, item: &str, topics: &[String; 2], new: &NewRoute) -> OwnRoute {
+        let (Changed { routes, replaced_routes, .. }, query) =
+            (&mut self.changed, [new.condition.clone(), new.columns.clone()]);
+        replaced_routes.extend(routes.remove_entry(item).filter(|(_, own)| !own.topics[0].is_empty()));
+        let removed = routes.iter().filter(|(name, _)| !self.settings.contains_key(*name));
+        let all = replaced_routes.iter().map(|(name, own)| (name, own)).chain(removed);
+        let same = all.filter(|(name, own)| own.topics == *topics && (*name == item || own.query == query));
+        let found =
+            same.map(|(_, own)| own.clone()).max_by_key(|own| own.positions.iter().sum::<i64>()).unwrap_or_default();
+        replaced_routes.retain(|(name, own)| name != item || own.topics != *topics);
+        replaced_routes.drain(..replaced_routes.len().saturating_sub(REPLACED_ROUTES_MAX));
+        routes.insert(item.to_owned(), found.clone());
+        found
     }
 }

@@ -3,12 +3,13 @@
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemark_client::ClientError;
+use tidemark_operations::route;
 
 use super::{add::Add, list::List};
 use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
-    output,
+    output, time,
 };
 
 const REMOVE_EXAMPLES: &str = "\
@@ -50,7 +51,25 @@ impl RouteCommand {
 
 impl Remove {
     async fn run(self) -> Result<(), Failure> {
-        self.bootstrap.client().await?.admin().remove_route(&self.name).await.map_err(failed)?;
+        let client = self.bootstrap.client().await?;
+        let known = client
+            .admin()
+            .describe_routes()
+            .await
+            .into_iter()
+            .flatten()
+            .find(|route| route.name == self.name)
+            .unwrap_or_default();
+        client.admin().remove_route(&self.name).await.map_err(failed)?;
+        if let Some(window) =
+            known.options.iter().find(|option| option.name == "window").and_then(|option| time::span(&option.text).ok())
+        {
+            let start = match route::newest_row_ms(&client, &known.target).await {
+                Ok(Some(ms)) => format!("--start {}", time::format(ms + window.as_millis() as i64)),
+                _ => "the same --start as this one".to_owned(),
+            };
+            output::note(&format!("its open windows got no rows; a route that continues it needs {start}"));
+        }
         let object = json!({ "route": self.name, "removed": true });
         Ok(output::result(self.json, &object, &format!("route {} removed", self.name))?)
     }

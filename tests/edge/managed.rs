@@ -111,7 +111,14 @@ fn a_change_that_fails_at_its_first_site_does_not_spread_and_can_be_taken_back()
     let core = core.restart();
     ["a", "b"].iter().for_each(|name| drop(await_state(&core, name, "online")));
     await_settings(&core, "a", "failed");
+    assert!(apply(&core, BAKERIES, "--yes").failed().contains("does not spread"));
     assert!(has_retention(&a, 2_592_000_000) && has_retention(&b, 111_000));
+    cli(&core, "edge set a --label kind=other").fails_with("would lose the settings of bakeries");
+    cli(&core, "edge set a --label kind=other --yes").success();
+    // This takes longer than the failed change would have to be watched.
+    apply(&core, "select.kind = \"other\"\n[topics.x]", "--yes --name later --first a --watch 3s").success();
+    assert!(has_retention(&b, 111_000));
+    cli(&core, "edge set a --label kind=bakery --yes").success();
     assert!(cli(&core, "edge settings rollback bakeries --yes").success().contains("2 applied"));
     assert!(has_retention(&a, 111_000));
     apply(&core, &retention(222_000), "--yes --name other").fails_with("disagree about retention.ms");
@@ -130,9 +137,59 @@ fn a_mistake_in_the_file_names_its_line_and_changes_nothing() {
         ("1s", "1 fortnight", 10),
         ("MAX(value)", "MAX(value", 13),
         ("= 7", "= \"many\"", 16),
+        ("= 7", "= 0", 16),
+        ("max-attempts = 7", "dead-letters = \"__consumer_offsets\"", 16),
         ("oven/#", "oven/#/x", 19),
     ] {
         apply(&core, &BAKERIES.replace(right, wrong), "--yes").fails_with(&format!("bakeries.toml, line {line}: "));
     }
     assert_eq!(cli(&core, "edge settings list --json").success(), "");
+}
+
+#[test]
+fn a_topic_stays_at_the_site_although_another_of_its_values_fails() {
+    let (core, home) = (core("").start(), tempfile::tempdir().unwrap());
+    produce(&site("").data(home.path()).start(), "private", "1");
+    apply(&core, "select = {}\ntopics.private = { mirror = false, config.tidemark.storage = \"volatile\" }", "--yes")
+        .success();
+    let edge = site(&format!("--join {} --managed", invite(&core, "a --label kind=bakery"))).data(home.path()).start();
+    await_settings(&core, "a", "failed");
+    produce(&edge, "public", "2");
+    await_values(&core, "a.public", "2");
+    cli(&core, "consume a.private").error();
+}
+
+#[test]
+fn a_route_repeats_nothing_under_a_new_name_or_when_its_target_returns() {
+    let core = core("").start();
+    let edge = bakery(&core, "a", "--managed");
+    for (name, target, values) in
+        [("r", "o", "1"), ("r", "p", "1 2"), ("r", "o", "1 2 3"), ("s", "o", "1 2 3 4"), ("r", "o", "1 2 3 4 5")]
+    {
+        apply(
+            &core,
+            &format!("select = {{}}\ntopics.t = {{}}\nroutes.{name} = {{ from = \"t\", to = \"{target}\" }}"),
+            "--yes",
+        )
+        .success();
+        produce(&edge, "t", values.rsplit(' ').next().unwrap());
+        await_values(&edge, target, values);
+        await_output(&edge, "route list --json", r#""lag":0"#);
+    }
+}
+
+#[test]
+fn a_site_keeps_its_settings_until_the_restore_of_its_core_is_confirmed() {
+    let (options, home) = (core("--set cluster.id=AAAAAAAAQACAAAAAAAAABw"), tempfile::tempdir().unwrap());
+    let core = options.clone().start();
+    let edge = bakery(&core, "a", "--managed");
+    cli(&core, &format!("backup create {}", home.path().display())).success();
+    apply(&core, &retention(111_000), "--yes").success();
+    drop(core);
+    let core = options.start();
+    cli(&core, &format!("backup restore {}", home.path().display())).success();
+    await_output(&core, "edge list", "differ from the documents of the restored core");
+    assert!(has_retention(&edge, 111_000));
+    cli(&core, "backup confirm").success();
+    until("the site follows the backup", || !has_retention(&edge, 111_000));
 }

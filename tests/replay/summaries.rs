@@ -6,7 +6,11 @@ use harness::{Broker, Process, eventually, until, wait::TIMEOUT};
 use serde_json::{Value, json};
 
 use super::setup::{Table, column, command, feed, get, objects, readings, run, with_lines, write};
-use crate::{brokers::ThreeBrokers, edge::sites::await_output, program::with_input};
+use crate::{
+    brokers::ThreeBrokers,
+    edge::sites::{self, await_output},
+    program::with_input,
+};
 
 const SUMS: &str = r#"--window 1s --group-by key --select "COUNT(*) AS n, SUM(value.n) AS sum, LAST(value.n) AS last""#;
 
@@ -66,6 +70,9 @@ fn a_route_closes_windows_in_silence_and_counts_late_records() {
     at(expected.values().next().unwrap()["window_start"].as_str().unwrap());
     await_output(&broker, "route list --json", r#""late_records":1"#);
     await_output(&broker, "cluster status", "too late");
+    let advice = run(&broker, "route remove r").err;
+    run(&broker, &format!("route add r --from t --to u {SUMS} {}", &advice[advice.find("--start 2").unwrap()..]))
+        .success();
     assert_eq!(rows(&broker, "u"), expected);
 }
 
@@ -108,4 +115,16 @@ fn unnest_gives_the_same_rows_to_a_command_a_download_and_a_route() {
         get(&broker, "t/records.csv?select=UNNEST(value.a).v+AS+v").body.split(|byte| *byte == b'\n').count(),
         6
     );
+}
+
+#[test]
+fn a_route_on_a_copy_does_not_take_an_outage_for_silence() {
+    let core = sites::core("").start();
+    let (edge, then) = (sites::join(&core, "a", ""), format!("t --timestamp @{}", harness::now_ms() - 5000));
+    sites::produce(&edge, &then, "1");
+    sites::await_values(&core, "a.t", "1");
+    run(&core, "route add r --from a.t --to u --window 1s --grace 1ms").success();
+    await_output(&core, "route list", "waits up to a day");
+    [&then, "t"].into_iter().for_each(|arguments| sites::produce(&edge, arguments, "2"));
+    await_output(&core, "consume u", r#""count":2"#);
 }

@@ -1,7 +1,7 @@
 //! Adds a route, and its target if that is missing.
 
 use tidemark_client::{
-    Bound, Client, Isolation, KafkaError, TopicReader, TopicReaderConfig,
+    Bound, Client, Event, Isolation, KafkaError, TopicReader, TopicReaderConfig,
     admin::{ConfigResource, ConfigSource, NewRoute, NewTopic},
 };
 use tidemark_query::Query;
@@ -78,4 +78,27 @@ pub async fn add(client: &Client, route: &NewRoute, query: &Query) -> Result<Opt
     only(client.admin().create_topics(std::slice::from_ref(&topic), false).await?)?;
     client.admin().add_route(route.clone()).await?;
     Ok(Some(topic))
+}
+
+/// Returns the latest past time among the last committed records of a topic. A summary that is added again begins after
+/// the window of this time.
+///
+/// # Errors
+/// The topic cannot be read.
+pub async fn newest_row_ms(client: &Client, topic: &str) -> Result<Option<i64>> {
+    let config = TopicReaderConfig {
+        last: Some(1000),
+        isolation: Isolation::ReadCommitted,
+        memory_bytes: 4 << 20,
+        ..TopicReaderConfig::default()
+    };
+    let (mut reader, mut newest) = (TopicReader::open(client.clone(), topic, config).await?, None);
+    while let Some(event) = reader.next().await? {
+        if let Event::Record(_, record) = event
+            && record.timestamp_ms <= client.environment().now_ms()
+        {
+            newest = newest.max(Some(record.timestamp_ms));
+        }
+    }
+    Ok(newest)
 }

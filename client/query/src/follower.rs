@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tidemark_client::{
     Client, Cursor, Event, Isolation, Next, Order, Position, ReadError, Record, TopicReader, TopicReaderConfig,
-    admin::OffsetSpec,
+    admin::{MirrorState, MirroredTopic, OffsetSpec},
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -45,6 +45,8 @@ pub struct Follower {
     reader: TopicReader,
     filter: RecordFilter,
     windows: Option<Windows>,
+    /// Whether a mirror feeds the topic.
+    is_copy: bool,
     /// A record that the reader has returned, and that is not evaluated yet.
     pending: Option<(i32, Record)>,
     recent_times: BTreeMap<i32, Vec<i64>>,
@@ -71,9 +73,12 @@ impl Follower {
         if windows.is_some() {
             reader.cursor().partitions().for_each(|partition| reader.set_merge_time(partition, i64::MIN));
         }
+        let is_fed = |copy: &MirroredTopic| copy.state != MirrorState::Writable;
+        let is_copy = windows.is_some()
+            && client.admin().describe_mirrors(&[topic]).await.is_ok_and(|copies| copies.iter().any(is_fed));
         let (topic, next_tick, (pending, recent_times, barrier)) =
             (topic.to_owned(), Instant::now(), Default::default());
-        Ok(Self { client, topic, reader, filter, windows, pending, recent_times, barrier, next_tick })
+        Ok(Self { client, topic, reader, filter, windows, is_copy, pending, recent_times, barrier, next_tick })
     }
 
     /// Does one step, and adds its rows and reports to `events`. The rows of a summary have the partition -1. Returns
@@ -181,6 +186,7 @@ impl Follower {
     async fn evaluate(&mut self, events: &mut Vec<Event>) -> Result<(), SchemaError> {
         let (now, Some((partition, record))) = (self.now(), self.pending.clone()) else { return Ok(()) };
         if let Some(windows) = &mut self.windows {
+            windows.stored.source_ms = windows.stored.source_ms.max(record.timestamp_ms.min(now.wall_ms));
             let times = self.recent_times.entry(partition).or_default();
             times.extend(Some(record.timestamp_ms).filter(|ms| *ms <= now.wall_ms));
             if times.len() == MEDIAN_OF {
@@ -200,6 +206,9 @@ impl Follower {
     /// each leader must name its end first, and the reader must reach it.
     async fn tick(&mut self) -> Result<(), ReadError> {
         let (now, cursor, Some(windows)) = (self.now(), self.reader.cursor(), &mut self.windows) else { return Ok(()) };
+        if self.is_copy {
+            windows.await_mirror(now);
+        }
         if self.barrier.is_none() && windows.due(now).next().is_some() {
             let all: Vec<_> =
                 cursor.partitions().map(|partition| (&*self.topic, partition, OffsetSpec::Latest)).collect();

@@ -101,5 +101,5 @@ pub const GOES_UP: &str = "tidemark.link.mirror";
 /// The broker settings with the bytes that a link may carry in a day, and in a month.
 pub const BUDGETS: [&str; 2] = ["tidemark.link.budget.daily.bytes", "tidemark.link.budget.monthly.bytes"];
 /// The message for a change that a user of the core has tried at an edge.
-pub const DENIED_OVER_LINK: &str = "The edge link does not allow this, whatever the ACLs say. In the core, `tidemark edge apply` \
-                                    configures a site that runs with --managed.";
+pub const DENIED_OVER_LINK: &str = "The edge link does not allow this, whatever the ACLs say. Do it at the site. If that runs with \
+                                    --managed, `tidemark edge apply` in the core changes its settings and routes.";

@@ -180,6 +180,11 @@ pub trait Host: Send + Sync {
         None
     }
 
+    /// Whether the cluster was restored from a backup, and the operator has not confirmed that yet.
+    fn has_unconfirmed_restore(&self) -> bool {
+        false
+    }
+
     /// Returns a number that is new after each restore of a topic, and 0 before the first.
     fn restore_of(&self, _topic: &str) -> i32 {
         0

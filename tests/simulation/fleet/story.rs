@@ -27,7 +27,6 @@ enum Step {
     PowerCut,
     Save,
     Settle,
-    Configure,
     Expire,
     CreateAgain,
     Replace,
@@ -76,7 +75,7 @@ pub fn run(seed: u64, prints: bool) -> bool {
     let (sites, random) = (Sites::new(Random::seeded(!seed)), Random::seeded(seed));
     let (state, book, last_number, has_new_keys, is_edge_stale, counts) = Default::default();
     let mut story = Story { sites, random, state, book, backups, last_number, has_new_keys, is_edge_stale, counts };
-    story.tell();
+    story.tell(&Random::seeded(seed.rotate_left(32)));
     let counts: String = story.counts.iter().map(|(name, count)| format!(" {name}={count}")).collect();
     println!(
         "{:016x} Seconds={} Finished={}{counts}",
@@ -90,12 +89,14 @@ pub fn run(seed: u64, prints: bool) -> bool {
 }
 
 impl Story {
-    fn tell(&mut self) {
+    /// The settings have their own random numbers, so that the seeds of `seeds.txt` keep their steps.
+    fn tell(&mut self, settings: &Random) {
         use Step::*;
         [Readings, Jobs, Settle].into_iter().for_each(|step| self.take(step, CORE));
-        if self.random.below(3) == 0 {
-            [Configure, Settle].into_iter().for_each(|step| self.take(step, CORE));
-            managed::check_windows(&mut self.sites, &self.random);
+        if settings.below(3) == 0 {
+            managed::change(&mut self.sites, settings);
+            self.settle();
+            managed::check_windows(&mut self.sites, settings);
             self.site(self.sites.edge).started_ms = wall_ms();
             self.counts.insert("Windows".to_owned(), 1);
         }
@@ -103,12 +104,15 @@ impl Story {
         for _ in 0..self.random.between(1, DISASTERS_MAX) {
             let ordinary = [
                 Readings, Readings, Readings, Jobs, Jobs, Work, Work, Work, Outage, PowerCut, Save, Settle, Settle,
-                Expire, Configure,
+                Expire,
             ];
             let mut steps: Vec<Step> =
                 (0..self.random.between(0, 8)).map(|_| one_of(&self.random, &ordinary)).collect();
             steps.push(one_of(&self.random, &[CreateAgain, Replace, Replace, Return, Return, Return, Return]));
             for step in steps {
+                if settings.below(8) == 0 {
+                    managed::change(&mut self.sites, settings);
+                }
                 self.take(step, self.random.between(1, self.sites.edge as u64) as i32);
                 self.sites.world.pass(self.random.between(0, one_of(&self.random, &[50, 1000, 8000])));
             }
@@ -164,7 +168,6 @@ impl Story {
             Step::PowerCut => self.power_cut(site),
             Step::Save => self.save(site),
             Step::Settle => self.settle(),
-            Step::Configure => managed::change(&mut self.sites, &self.random),
             Step::Expire => self
                 .book
                 .expired

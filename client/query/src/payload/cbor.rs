@@ -31,7 +31,13 @@ fn write(out: &mut Decoded, item: &Value) -> Result<(), String> {
         }),
         Value::Tag(tag, item) => match tagged(*tag, item) {
             Some(value) => out.write(&value),
-            None => write(out, item),
+            None => {
+                // These are numbers of any size, fractions, and arrays of numbers as bytes.
+                if matches!(tag, 1..=5 | 30 | 64..=87) {
+                    out.lack.get_or_insert_with(|| format!("an item with the tag {tag} is given without the tag"));
+                }
+                write(out, item)
+            }
         },
         other => out.write(other),
     }

@@ -39,3 +39,8 @@ fn senml_gets_its_base_fields_and_a_relative_time_counts_from_the_record() {
     let (pack, _) = decode(("payload", "senml"), br#"[{"bn":"oven/","bu":"Cel","bv":20},{"n":"t","v":1,"t":-60}]"#);
     assert_eq!(pack, json!([{"n": "oven/t", "t": "2026-11-23T09:59:00.000Z", "u": "Cel", "v": 21}]));
 }
+
+#[test]
+fn a_number_of_cbor_that_json_cannot_hold_is_reported() {
+    assert!(decode(("payload", "cbor"), b"\xc5\x82\x20\x03").1.contains("the tag 5"));
+}

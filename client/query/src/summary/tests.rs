@@ -96,9 +96,10 @@ fn at_the_limit_of_memory_each_record_is_in_a_row_or_counted() {
     let mut minutes = Minutes::new(Stored::default());
     (0..20_000).for_each(|number| minutes.add(0, "a", 60 * (number - 20_000)));
     assert!(minutes.windows.finished.len() > 15_000 && minutes.windows.stored.without_room.records == 0);
+    minutes.add(0, "b", -60 * 20_000);
     (0..20_000).for_each(|number| minutes.add(0, &number.to_string(), 0));
     let dropped = minutes.windows.stored.without_room.records as usize;
-    assert!(dropped > 10_000 && minutes.pass(3600).len() + dropped == 40_000, "{dropped}");
+    assert!(dropped > 10_000 && minutes.pass(3600).len() + dropped == 40_001, "{dropped}");
 }
 
 #[test]

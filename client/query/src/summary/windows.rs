@@ -23,6 +23,8 @@ const CLOSED_RANGES_MAX: usize = 256;
 const BACKLOG_PAUSE: u32 = 6;
 /// The most grace periods for which a window waits for other partitions, or for a sender whose clock is slow.
 const PATIENCE: u32 = 60;
+/// How long the last windows of a copy wait for its mirror.
+const OUTAGE_MS_MAX: i64 = 86_400_000;
 
 /// A moment by the wall clock, which can be wrong, and by the monotonic one.
 #[derive(Debug, Clone, Copy)]
@@ -50,6 +52,10 @@ pub(crate) struct Stored {
     open: BTreeMap<i64, Open>,
     /// The sorted times of the closed windows.
     closed: Vec<Range<i64>>,
+    /// The starts of the first and the last window that closed early to make room.
+    closed_early: Option<(i64, i64)>,
+    /// The newest timestamp of any record, whether it matched or not.
+    pub source_ms: i64,
     /// The newest time in each partition that was not in the future.
     reached: BTreeMap<i32, i64>,
     pub late: Count,
@@ -65,6 +71,8 @@ pub(crate) struct Windows {
     pub stored: Stored,
     /// When a record last arrived for an open window after its grace period.
     backlog_seen: Instant,
+    /// Whether a window waits for the mirror that feeds the source.
+    awaits_mirror: bool,
     /// The rows of closed windows.
     pub finished: VecDeque<Record>,
 }
@@ -82,6 +90,7 @@ impl Windows {
             bytes_max,
             stored,
             backlog_seen: Instant::now(),
+            awaits_mirror: false,
             finished: VecDeque::new(),
         })
     }
@@ -94,7 +103,8 @@ impl Windows {
             *reached = time_ms.max(*reached);
         }
         if !self.stored.open.contains_key(&start) && self.stored.closed.iter().any(|range| range.contains(&start)) {
-            return self.stored.late.add(place, "");
+            let was_early = self.stored.closed_early.is_some_and(|(first, last)| (first..=last).contains(&start));
+            return if was_early { &mut self.stored.without_room } else { &mut self.stored.late }.add(place, "");
         } else if !self.make_room(&reading, now) {
             return self.stored.without_room.add(place, "");
         }
@@ -129,6 +139,16 @@ impl Windows {
         self.stored.open.range(..=self.last_ended(now)).filter(is_due).map(|(start, _)| *start)
     }
 
+    /// A copy is also silent while its link is down, so its windows stay open until a later record has arrived.
+    pub fn await_mirror(&mut self, now: Clocks) {
+        let (first, last) =
+            (self.stored.source_ms.max(now.wall_ms - OUTAGE_MS_MAX) - self.length_ms + 1, self.last_ended(now));
+        self.awaits_mirror = false;
+        for (_, open) in self.stored.open.range_mut(first..).take_while(|(start, _)| **start <= last) {
+            (open.opened, open.touched, open.is_backlog, self.awaits_mirror) = (now.instant, now.instant, true, true);
+        }
+    }
+
     pub fn close_due(&mut self, now: Clocks) {
         self.due(now).collect::<Vec<_>>().into_iter().for_each(|start| self.close(start));
     }
@@ -151,8 +171,10 @@ impl Windows {
                 .late
                 .note("came too late for a window that had closed; a longer grace period waits for such records"),
             self.stored.without_room.note(&format!(
-                "found no room in the {limit} MiB for open windows; use fewer groups, and check the senders' clocks"
+                "found no room in the {limit} MiB for open windows; use fewer groups or longer windows, and `tidemark export` for old \
+                 records that are not in the order of their times"
             )),
+self.awaits_mirror.then(|| "the source is a copy, so its last window waits up to a day for a later record".to_owned()),
             last.map(|(start, _)| {
                 format!(
                     "the window of {} lies in the future and stays open until then; check the clocks",
@@ -192,6 +214,8 @@ impl Windows {
             let mut ended = self.stored.open.range(..=now.wall_ms - self.length_ms).map(|(start, _)| *start);
             let Some(oldest) = ended.find(|start| *start != own) else { return false };
             self.close(oldest);
+            let (first, last) = self.stored.closed_early.unwrap_or((oldest, oldest));
+            self.stored.closed_early = Some((first.min(oldest), last.max(oldest)));
         }
         true
     }

@@ -162,6 +162,7 @@ impl Core {
                     own.is_some_and(|own| {
                         own.is_online
                             && own.is_managed
+                            && document.changes(site, &own.labels)
                             && matches!(own.state, SettingsState::Applied | SettingsState::None)
                     })
                 };

@@ -111,6 +111,11 @@ impl EdgeRow {
 
     pub fn of(rows: &Rows, name: &str) -> Result<Self> {
         let name = printable(name);
+        if let Some((region, own)) = name.split_once('/') {
+            return Err(refused(format!(
+                "{own} is not an edge of this core; run the command at the regional site {region}"
+            )));
+        }
         rows::get(rows, &Self::key(&name))
             .ok_or_else(|| refused(format!("the core has no edge named {name}; `tidemark edge invite {name}` adds it, and `tidemark edge admit` lets in one that was refused")))
     }

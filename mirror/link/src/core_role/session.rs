@@ -166,6 +166,7 @@ impl Core {
             stops_copies: !self.site.host.continues_copies(),
             compresses: self.site.host.compresses(),
             is_replaceable: self.brokers().len() > 1,
+            is_restored: self.site.host.has_unconfirmed_restore(),
             ..Notice::default()
         }
     }

@@ -22,7 +22,15 @@ use crate::{
 const SITES_MAX: usize = 10_000;
 const ROW_BYTES_MAX: usize = 8 << 10;
 
-fn of_edge(documents: &Documents, name: &str, labels: Labels, last: Option<&Presence>) -> SiteSettings {
+const KEPT: &str = "its settings differ from the documents of the restored core; apply the current files, and then run `tidemark backup confirm`";
+
+fn of_edge(
+    documents: &Documents,
+    name: &str,
+    labels: Labels,
+    last: Option<&Presence>,
+    is_restored: bool,
+) -> SiteSettings {
     let names: Vec<_> = documents.of(name, &labels).map(|(name, _)| name.clone()).collect();
     let is_managed = last.is_some_and(|last| last.hello.is_managed);
     let (merged, outcome) = (documents.merged(name, &labels), last.and_then(|last| last.settings.as_ref()));
@@ -30,6 +38,7 @@ fn of_edge(documents: &Documents, name: &str, labels: Labels, last: Option<&Pres
         outcome.filter(|outcome| merged.as_ref().is_ok_and(|merged: &Settings| digest_of(merged) == outcome.digest));
     let mut applied = current.map(|outcome| outcome.applied.clone()).unwrap_or_default();
     applied.failures.extend(merged.err());
+    applied.failures.extend((is_restored && outcome.is_some() && current.is_none()).then(|| KEPT.to_owned()));
     let state = match () {
         () if !applied.failures.is_empty() => SettingsState::Failed,
         () if is_managed && (current.is_none() || applied.is_pending) => SettingsState::Pending,
@@ -67,7 +76,10 @@ impl Core {
             let is_online = last.as_ref().is_some_and(|last| last.is_online(&brokers));
             let own = match row.is_revoked {
                 true => SiteSettings { labels, ..SiteSettings::default() },
-                false => SiteSettings { is_online, ..of_edge(&documents, &name, labels, last.as_ref()) },
+                false => SiteSettings {
+                    is_online,
+                    ..of_edge(&documents, &name, labels, last.as_ref(), self.site.host.has_unconfirmed_restore())
+                },
             };
             let is_region = last.is_some_and(|last| last.hello.is_managed && last.hello.is_core);
             let below = if is_region { rows::under(&self.presences.rows(), &format!("{name}/")) } else { Vec::new() };

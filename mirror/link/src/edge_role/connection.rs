@@ -116,7 +116,7 @@ impl Edge {
             }
             self.site_health.lock().core_losses = notice.losses;
             if let Some(digest) = &notice.package {
-                self.fetch_settings(digest).await?;
+                self.fetch_settings(digest, notice.is_restored).await?;
             }
             let mut mirrors = self.mirrors.lock();
             mirrors.take_if(|running| !running.are_for(&own));

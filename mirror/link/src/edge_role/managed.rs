@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
+use tidemark_client::wire::edge::GOES_UP;
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
@@ -64,14 +65,24 @@ impl Edge {
         self.managed.outcome.send_replace(None);
     }
 
-    /// Gets the package with this digest, unless the site has it.
-    pub(super) async fn fetch_settings(&self, digest: &str) -> Result<()> {
+    /// Whether the settings keep a topic at the site. That holds also while they cannot be applied to it.
+    pub(super) fn keeps_topic(&self, topic: &str) -> bool {
+        let package = self.managed.fetched.borrow();
+        let chosen = package.as_ref().and_then(|known| known.1.settings.get(&format!("topics.{topic}"))?.get(GOES_UP));
+        chosen.is_some_and(|value| value == "false")
+    }
+
+    /// Gets the package with this digest, unless the site has it, or has any and `keeps_own` is set.
+    pub(super) async fn fetch_settings(&self, digest: &str, keeps_own: bool) -> Result<()> {
         if self.site.host.applier().is_none() {
             return Ok(());
-        } else if self.package().is_none_or(|known| known.0 != digest) {
+        } else if let Some(known) = self.package().filter(|known| keeps_own || known.0 == digest) {
+            self.managed.fetched.send_if_modified(|fetched| fetched.replace(known).is_none());
+        } else {
             let mut wire = packed(self.open(&Request::Package).await?.wire);
             let package = within(STEP_MAX * 10, "the core", receive(&mut wire, PACKAGE_BYTES_MAX)).await?;
             self.managed.fetched.send_replace(Some(Arc::new(package)));
+            self.mirrors.lock().iter().for_each(|mirrors| mirrors.wake_for_own_topics(false));
         }
         let (has_mirrors, mut outcomes) = (self.mirrors.lock().is_some(), self.managed.outcome.subscribe());
         if let Some(digest) = self.package().filter(|_| !has_mirrors).map(|known| digest_of(&known.1.settings)) {

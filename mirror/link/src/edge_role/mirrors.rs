@@ -71,6 +71,7 @@ impl TopicRule for Direction {
         let chosen = host.setting(Some(topic), GOES_UP).and_then(|value| value.parse().ok());
         let is_selected = chosen
             .unwrap_or_else(|| config.mirror.as_ref().is_none_or(|mirror| mirror.selection.contains(topic)))
+            && !self.edge.keeps_topic(topic)
             || host.commands().is_some_and(|ledger| ledger.has_responses(topic));
         may_travel(topic, OnLink::Up) && (is_reserved(topic) || (is_selected && !came_down && !goes_down))
     }

@@ -45,6 +45,8 @@ pub struct SettingsRequest {
     pub first: Option<FirstSites>,
     /// How long they must work with it before it spreads.
     pub wait_ms: u64,
+    /// Whether an earlier change that waits for its first sites goes to all.
+    pub releases: bool,
     /// Whether the change is made. Otherwise it is only planned.
     pub commits: bool,
 }
@@ -97,6 +99,9 @@ impl SettingsRequest {
         };
         if let Some(first) = self.first.as_ref().filter(|_| is_spreading && after.current != after.previous) {
             (after.first_sites, after.wait_ms) = (Some(first.choose(&before, &after, &sites)?), self.wait_ms);
+        } else if !is_new && !self.releases {
+            // A job that applies all files again must not release a change that has failed.
+            after = before.clone();
         }
         documents.0.insert(name, after.clone());
         sites.iter().try_for_each(|(site, own)| documents.check(site, &own.labels)).map_err(refused)?;
@@ -120,11 +125,10 @@ impl FirstSites {
     ) -> Result<BTreeSet<String>> {
         let mut able = Vec::new();
         for (site, own) in sites.iter().filter(|(_, own)| own.is_managed) {
-            let [new, old] = [&after.current, &after.previous]
-                .map(|document| Some(&document.as_ref().filter(|one| one.selects(site, &own.labels))?.settings));
+            let is_losing = !after.current.as_ref().is_some_and(|one| one.selects(site, &own.labels));
             // A correction goes to the sites that have failed, and a site that only loses the document proves little.
-            let rank = (!before.first_sites.as_ref().is_some_and(|first| first.contains(site)), new.is_none());
-            able.extend((new != old).then_some((rank, site, own.is_online)));
+            let rank = (!before.first_sites.as_ref().is_some_and(|first| first.contains(site)), is_losing);
+            able.extend(after.changes(site, &own.labels).then_some((rank, site, own.is_online)));
         }
         able.sort_unstable();
         let chosen = match self {

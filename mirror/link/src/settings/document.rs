@@ -83,7 +83,15 @@ impl Document {
 }
 
 impl StoredDocument {
-    fn for_site(&self, site: &str, labels: &Labels) -> Option<&Document> {
+    /// Whether the last change gives a site other settings.
+    pub(crate) fn changes(&self, site: &str, labels: &Labels) -> bool {
+        let [new, old] = [&self.current, &self.previous]
+            .map(|document| Some(&document.as_ref().filter(|one| one.selects(site, labels))?.settings));
+        new != old
+    }
+
+    /// Returns the content that a site with these labels has now.
+    pub fn for_site(&self, site: &str, labels: &Labels) -> Option<&Document> {
         let is_reached = self.first_sites.as_ref().is_none_or(|first| first.contains(site));
         if is_reached { &self.current } else { &self.previous }
             .as_ref()

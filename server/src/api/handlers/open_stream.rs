@@ -49,7 +49,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: OpenStreamReques
 
 fn open(context: &RequestContext, request: OpenStreamRequest) -> Result<Relay, ResourceError> {
     let mut changes = context.broker.controller.image_handle().follow();
-    authorize(context, &request)?;
+    authorize(context, &request).map_err(|denial| context.explain(denial))?;
     let link = context.broker.link.get().ok_or_else(|| {
         let why = "The cluster is neither a core nor an edge. A core needs --edge-listen, and an edge --join.";
         ResourceError::new(ResponseError::ListenerNotFound, why)
