@@ -57,6 +57,12 @@ impl Failure {
         self.is_temporary
     }
 
+    /// Drops advice that names a command, for a reader whose commands go to another cluster.
+    pub(crate) fn without_commands(mut self) -> Self {
+        self.next.take_if(|next| next.contains("`tidemark "));
+        self
+    }
+
     /// Returns the cause and the next step, for a report to another site.
     pub(crate) fn in_one_line(&self) -> String {
         let message = self.message.lines().next().unwrap_or_default();

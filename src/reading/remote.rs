@@ -61,8 +61,11 @@ pub(crate) async fn read(
         }
     };
     let broken = |cause: io::Error| {
-        Failure::new(format!("the result is incomplete, because the stream from {edge} has ended: {cause}"))
-            .next(format!("`tidemark edge status {edge}` shows its link"))
+        Failure::new(format!("the result is incomplete, because the stream from {edge} has ended: {cause}")).next(
+            format!(
+                "`tidemark edge status {edge}` shows its link; the stream also ends with your permission or your login"
+            ),
+        )
     };
     wire.write_all(&[&(json.len() as u32).to_be_bytes()[..], &json].concat()).await.map_err(broken)?;
     wire.flush().await.map_err(broken)?;
@@ -124,7 +127,7 @@ pub(crate) async fn serve(wire: Wire, client: ClientConfig) {
             _ = reader.read_u8() => Err(Failure::new("the command has ended")),
         }
     };
-    let cause = result.await.err().map(|failure| failure.in_one_line());
+    let cause = result.await.err().map(|failure| failure.without_commands().in_one_line());
     if sender.put(Item::End(cause)).await.is_ok() {
         // Closing first could discard the last bytes on a slow link.
         drop(reader.read_u8().await);

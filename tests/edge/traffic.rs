@@ -74,6 +74,12 @@ fn high_priority_passes_a_backlog_in_both_directions_and_leaves_room_for_the_res
         write_noise(&core, &format!("to.a.down{full}"), records, bytes);
         until("the backlogs are on their way", || link.carried_bytes() > before + 60_000);
         exchange(&core, &edge, other);
+        if other == "-high" {
+            cli(&edge, "topic delete up-high").success();
+            cli(&edge, "topic create up-high -c tidemark.link.priority=high").success();
+            produce(&edge, "up-high", "3");
+            await_values(&core, "a.up-high", "1 2 3");
+        }
         let ends =
             || [end(&core, &format!("a.up{full}")), end(&edge, &format!("down{full}"))].map(|end| end as usize - 1);
         assert!(ends().iter().all(|arrived| arrived * bytes < 1_000_000), "{:?}", ends());
@@ -93,6 +99,8 @@ fn after_the_budget_only_high_priority_travels_also_after_a_restart() {
     let edge = edge.restart();
     exchange(&core, &edge, "-high");
     assert!(link.carried_bytes() < 800_000 && end(&edge, "down") == 1, "{} bytes", link.carried_bytes());
+    ["tenant add acme --edge a", "device add acme pump"].iter().for_each(|line| drop(cli(&core, line).success()));
+    await_output(&edge, "device list acme", "pump");
     let unlimited = requests::alter_request((4, ""), "tidemark.link.budget.monthly.bytes", Some("-1"));
     assert_eq!(edge.connect().ask(&unlimited, 1).responses[0].error_code, 0);
     until("the rest has arrived", || (end(&core, "a.up"), end(&edge, "down")) == (201, 2));
@@ -132,8 +140,17 @@ fn a_query_runs_at_the_edge_and_only_its_result_uses_the_link() {
     produce(&closed, "t", "1");
     cli(&core, "consume t --edge b").fails_with("--expose kafka");
     cli(&core, "consume missing --edge a").fails_with("missing");
-    cli(&core, "consume __tidemark_link --edge a").error();
+    assert!(!cli(&core, "consume __tidemark_link --edge a").error().contains("acl allow"));
     drop(edge);
     await_state(&core, "a", "offline");
     cli(&core, "consume t --edge a").error();
+}
+
+#[test]
+fn an_edge_can_turn_compression_off_for_topics_and_queries() {
+    let ((core, edge, link), value) =
+        (linked("--expose kafka --set tidemark.link.compression=false"), "x".repeat(100_000));
+    produce(&edge, "t", &value);
+    ["a.t", "t --edge a"].iter().for_each(|topic| await_values(&core, topic, &value));
+    assert!(link.carried_bytes() > 200_000, "{} bytes", link.carried_bytes());
 }

@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use crate::{
     error::{LinkError, Result, printable, refused, temporary},
     host::{Caller, Limits, Wire},
-    packed::packed,
+    packed::in_chunks,
     settings::{Labels, Outcome, SettingsRequest, SiteSettings},
 };
 
@@ -364,16 +364,16 @@ pub(crate) async fn ask(mut wire: Wire, encoded: Vec<u8>) -> Result<Opened> {
 
 /// Sends the reply, and then copies bytes until both directions have ended or one side fails.
 pub(crate) async fn answer(wire: Wire, outcome: Result<Opened>) {
-    answer_packed(wire, outcome, false).await;
+    answer_packed(wire, outcome, None).await;
 }
 
-/// Like [`answer`], and may compress the bytes after the reply.
-pub(crate) async fn answer_packed(mut wire: Wire, outcome: Result<Opened>, is_packed: bool) {
+/// Like [`answer`]. If the bytes after the reply travel in chunks, `compresses` says whether this end compresses its own.
+pub(crate) async fn answer_packed(mut wire: Wire, outcome: Result<Opened>, compresses: Option<bool>) {
     let (reply, other) = match outcome {
         Ok(Opened { wire, brokers }) => (Reply { error: None, brokers }, wire),
         Err(error) => (Reply { error: Some(error), brokers: Vec::new() }, Opened::with(Vec::new()).wire),
     };
     if send(&mut wire, encode(&reply)).await.is_ok() {
-        splice(if is_packed { packed(wire) } else { wire }, other).await;
+        splice(if let Some(compresses) = compresses { in_chunks(wire, compresses) } else { wire }, other).await;
     }
 }

@@ -39,12 +39,14 @@ impl History {
         self.0 = [&[0], kept, new].concat();
     }
 
-    fn pack(&mut self, plain: &[u8]) -> Bytes {
+    fn pack(&mut self, plain: &[u8], compresses: bool) -> Bytes {
         let mut frame = Vec::with_capacity(compress_bound(plain.len()));
-        let packed =
-            CONTEXTS.with_borrow_mut(|(context, _)| context.compress_using_dict(&mut frame, plain, &self.0, LEVEL));
+        let is_packed = compresses
+            && CONTEXTS
+                .with_borrow_mut(|(context, _)| context.compress_using_dict(&mut frame, plain, &self.0, LEVEL))
+                .is_ok();
         self.add(plain);
-        let body = frame.strip_prefix(&MAGIC).filter(|body| packed.is_ok() && body.len() < plain.len());
+        let body = frame.strip_prefix(&MAGIC).filter(|body| is_packed && body.len() < plain.len());
         let (mark, body) = body.map_or((STORED, plain), |body| (0, body));
         [&(body.len() as u16 | mark).to_be_bytes(), body].concat().into()
     }
@@ -66,6 +68,7 @@ impl History {
 
 struct Packed {
     wire: Wire,
+    compresses: bool,
     /// What was written since the last chunk, and the rest of that chunk.
     written: Vec<u8>,
     unsent: Bytes,
@@ -78,8 +81,13 @@ struct Packed {
 
 /// Both ends of a stream must call this. Nothing is sent before a flush.
 pub(crate) fn packed(wire: Wire) -> Wire {
+    in_chunks(wire, true)
+}
+
+/// Like [`packed`], but this end may store its chunks as they are.
+pub(crate) fn in_chunks(wire: Wire, compresses: bool) -> Wire {
     let (written, unsent, sent, arriving, unread, received) = Default::default();
-    Box::new(Packed { wire, written, unsent, sent, arriving, unread, received })
+    Box::new(Packed { wire, compresses, written, unsent, sent, arriving, unread, received })
 }
 
 impl AsyncRead for Packed {
@@ -116,9 +124,9 @@ impl AsyncWrite for Packed {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Self { wire, written, unsent, sent, .. } = self.get_mut();
+        let Self { wire, compresses, written, unsent, sent, .. } = self.get_mut();
         if !written.is_empty() {
-            *unsent = sent.pack(&std::mem::take(written));
+            *unsent = sent.pack(&std::mem::take(written), *compresses);
         }
         while !unsent.is_empty() {
             match ready!(Pin::new(&mut *wire).poll_write(cx, unsent))? {
@@ -164,7 +172,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_chunk_that_is_cut_or_inflates_too_far_is_an_error() {
-        let large = History::default().pack(&[0; CHUNK_BYTES_MAX + 1]);
+        let large = History::default().pack(&[0; CHUNK_BYTES_MAX + 1], true);
         for bytes in [&large[..], &large[..5], &[0]] {
             let wire = tokio::io::join(io::Cursor::new(bytes.to_vec()), tokio::io::sink());
             assert!(packed(Box::new(wire)).read_to_end(&mut Vec::new()).await.is_err());

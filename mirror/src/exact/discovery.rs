@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::{FutureExt, StreamExt, stream};
 use tidemark_client::{
     ClientError,
     admin::{MirrorState, TopicListing},
@@ -25,6 +26,9 @@ use crate::{
     report::StoredReport,
     store::{Values, copy_names::CopyNames},
 };
+
+/// The number of existing copies that are claimed concurrently.
+const CLAIMS_MAX: usize = 32;
 
 /// What the mirror knows before a discovery. All maps are keyed by the source topic's name.
 #[derive(Debug)]
@@ -137,14 +141,34 @@ impl KnownTopics {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let copies = exact_copies(&clusters.target.admin(), &names).await?.unwrap_or_default();
         let circular = circular_topics(clusters).await?;
+        // A restart claims every copy again, and each claim takes several round trips.
+        let unchanged = selected.iter().zip(&names).filter_map(|(topic, name)| {
+            let copy = copies.iter().find(|copy| copy.topic == *name && copy.state == MirrorState::Mirroring)?;
+            let is_same = copy.source.topic_id == topic.id
+                && copy.source.cluster_id == clusters.source_id
+                && !circular.contains(&topic.name);
+            let claim =
+                is_same.then(|| resolve(clusters, topic, (name, Some(copy)), self.topics.get(&topic.name), None))?;
+            Some(async move { (topic.name.clone(), claim.await) }.boxed())
+        });
+        let (mut claims, mut claimed) =
+            (stream::iter(Vec::from_iter(unchanged)).buffer_unordered(CLAIMS_MAX), HashMap::new());
+        while let Some((name, claim)) = claims.next().await {
+            if let Err(error @ CopyError::Unreachable(_)) = claim {
+                return Err(error);
+            }
+            claimed.insert(name, claim);
+        }
+        drop(claims);
         for (topic, name) in selected.iter().zip(names) {
             let (previous, copy) = (self.refused.remove(&topic.name), copies.iter().find(|copy| copy.topic == name));
             let (own, reason) = (self.topics.get(&topic.name), previous.as_ref().map(|refused| &refused.reason));
-            let claim = match circular.contains(&topic.name) {
-                true => {
+            let claim = match claimed.remove(&topic.name) {
+                Some(claim) => claim,
+                None if circular.contains(&topic.name) => {
                     Ok(Err(Refusal::Other("it is itself a copy of a topic of the target or the source".to_owned())))
                 }
-                false => resolve(clusters, topic, (name, copy), own, reason).await,
+                None => resolve(clusters, topic, (name, copy), own, reason).await,
             };
             let reason = match claim {
                 Ok(Ok(topic)) => {

@@ -45,6 +45,11 @@ pub(super) struct Fetch {
     wait: Duration,
 }
 
+/// Tidemark's own topics travel under any prefix, because a site must learn that a device was deleted.
+fn is_budgeted(topic: &str) -> bool {
+    !topic.split('.').any(is_reserved)
+}
+
 impl Mirror {
     /// Returns what the budget allows beyond the appends in flight.
     fn bytes_allowed(&self, priority: Priority) -> u64 {
@@ -57,7 +62,7 @@ impl Mirror {
         let mut by_leader: BTreeMap<i32, Vec<_>> = BTreeMap::new();
         let (mut lagging, mut has_error, mut crowded) = (0, false, None);
         for (key, partition) in self.partitions.iter_mut().filter(|(_, partition)| partition.stage == Stage::Ready) {
-            if partition.priority != priority || allowed == 0 && !is_reserved(&key.0) {
+            if partition.priority != priority || allowed == 0 && is_budgeted(&key.0) {
                 continue;
             }
             let (leader, offset) = (partition.source_leader, partition.fetch_offset());
@@ -145,7 +150,7 @@ impl Mirror {
             // An empty topic of an edge can become a downward copy between two discoveries.
             let is_dropped = self.supervision.is_some() && !self.config.selection.contains(&key.0);
             let Some(partition) = self.current(&key, generation) else { continue };
-            if is_spent && !is_reserved(&key.0) {
+            if is_spent && is_budgeted(&key.0) {
                 partition.stage = Stage::Ready;
                 continue;
             } else if partition.map.stage != FOLLOWING && result.as_ref().is_ok_and(|stored| !stored.headers.is_empty())

@@ -44,11 +44,17 @@ impl CopyHandle {
 pub(crate) struct Links {
     target: Client,
     open: Mutex<HashMap<(i32, Priority), MirrorLink>>,
+    /// The priorities of the copies by name. A single append must follow the copy's batches, and no other backlog.
+    priorities: Mutex<HashMap<String, Priority>>,
 }
 
 impl Links {
     pub fn new(target: Client) -> Self {
-        Self { target, open: Mutex::default() }
+        Self { target, open: Mutex::default(), priorities: Mutex::default() }
+    }
+
+    pub fn set_priority(&self, copy: &CopyHandle, priority: Priority) {
+        self.priorities.lock().insert(copy.name.clone(), priority);
     }
 
     /// Returns the connection to a broker if it is open.
@@ -72,8 +78,8 @@ impl Links {
     /// Appends batches to one partition, waits for the commit, and returns the new log end offset.
     pub async fn append(&self, copy: &CopyHandle, partition: i32, end: i64, records: Bytes) -> Result<i64, CopyError> {
         let leader = leader_of(&*describe_topic(&self.target, &copy.name).await?, partition)?;
-        let response =
-            self.open(leader, Priority::Normal).await?.append(vec![copy.request(partition, end, records)])?.await?;
+        let priority = self.priorities.lock().get(&copy.name).copied().unwrap_or_default();
+        let response = self.open(leader, priority).await?.append(vec![copy.request(partition, end, records)])?.await?;
         appended(response.first().ok_or(CopyError::Stale)?, &copy.name)
     }
 

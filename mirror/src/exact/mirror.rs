@@ -248,6 +248,7 @@ impl Mirror {
             let (mut partitions, mut unaligned, priority) =
                 (Vec::new(), Vec::new(), self.priority_of(&topic.source.name));
             let topic = Topic { priority, ..topic };
+            self.clusters.links.set_priority(&topic.copy, priority);
             for (key, partition) in &mut self.partitions {
                 if key.0 == topic.source.name && is_due(partition) {
                     (partition.stage, partition.priority, partition.is_aligning) = (Stage::Busy, priority, true);

@@ -303,7 +303,7 @@ impl Core {
                 let connected = within(LOCAL_STEP_MAX, "the broker", async { Ok(Opened::of(connecting.await?)) });
                 // A frozen broker closes no connection, and the edge's timeouts must be long enough for a slow link.
                 return tokio::select! {
-                    () = async { answer_packed(wire, connected.await, is_packed).await } => {}
+                    () = async { answer_packed(wire, connected.await, is_packed.then_some(true)).await } => {}
                     () = async { drop(fenced.wait_for(|fenced| fenced.contains(&address)).await) } => {}
                 };
             }
@@ -339,6 +339,6 @@ impl Core {
             Ok(_) => Err(refused("an edge must not send this request")),
             Err(error) => Err(error),
         };
-        answer_packed(wire, outcome, is_packed).await;
+        answer_packed(wire, outcome, is_packed.then_some(true)).await;
     }
 }

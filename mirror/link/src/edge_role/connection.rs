@@ -67,7 +67,7 @@ impl Edge {
                     Err(error) => Err(error),
                 };
                 tokio::select! {
-                    () = answer_packed(wire, outcome, is_packed) => {}
+                    () = answer_packed(wire, outcome, is_packed.then(|| site.host.compresses())) => {}
                     _ = mux.closed() => {}
                 }
             });
