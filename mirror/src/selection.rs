@@ -18,6 +18,10 @@ pub trait TopicRule: Debug + Send + Sync {
     fn has_priority(&self, _topic: &str) -> bool {
         false
     }
+    /// Returns whether a setting keeps the topic from being copied for now. Its copy then waits instead of stopping.
+    fn is_withheld(&self, _topic: &str) -> bool {
+        false
+    }
     /// Returns the bytes that a budget has left for the users' topics without high priority. Only exact mode asks.
     fn bytes_left(&self) -> Option<u64> {
         None
@@ -92,6 +96,10 @@ impl Selection {
 
     pub(crate) fn has_priority(&self, topic: &str) -> bool {
         self.0.has_priority(topic)
+    }
+
+    pub(crate) fn is_withheld(&self, topic: &str) -> bool {
+        self.0.is_withheld(topic)
     }
 
     pub(crate) fn bytes_left(&self) -> Option<u64> {

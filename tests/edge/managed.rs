@@ -77,6 +77,7 @@ fn a_file_configures_the_managed_sites_that_it_selects_and_can_be_removed() {
     assert_eq!(cli(&core, "consume a.sensors").out, "");
     assert!([unmanaged, other].iter().all(|edge| !cli(edge, "topic list").success().contains("sensors")));
 
+    until("a copy that waits is no problem", || !cli(&core, "cluster status").success().contains("a.sensors"));
     cli(&a, "topic config set sensors retention.ms=555000").success();
     await_output(&core, "edge list", "had changed retention.ms, and that was put back");
     cli(&core, "edge settings remove bakeries --yes").success();

@@ -144,7 +144,7 @@ impl Mirror {
     /// Prepares the last report about a topic that is being copied and that the source no longer lists.
     fn report_missing(&mut self, name: &str) {
         let Some(topic) = self.topics.get(name) else { return };
-        if self.supervision.is_some() && !self.config.selection.contains(name) {
+        if self.config.selection.is_withheld(name) {
             tracing::info!(topic = name, "the topic no longer travels on the link; its copy is kept");
             self.farewells.insert(self.clusters.store.keys(topic.copy.id).exit(), topic.copy.epoch.into());
             return;

@@ -1,4 +1,4 @@
-// With 10,000 topics, the list needs one request and builds one page of rows. The times are printed, not judged.
+// With 10,000 topics or 1,000 sites, a list needs one request and builds one page of rows. The times are printed, not judged.
 const { assert, broker, walk } = require('./walk');
 
 walk(async (visit) => {
@@ -26,4 +26,15 @@ walk(async (visit) => {
   await page.reload();
   await see('51 to 100 of 1,000');
   await inspect('topics');
+
+  const core = await broker('tidemark.edge.listener=127.0.0.1:0');
+  for (let n = 0; n < 1000; n++) await core.post(`v1/admin/edges/site-${n}/invite`, { labels: { ring: `${n % 4}` } });
+  const sites = await visit(core);
+  await sites.follow('Edges');
+  await sites.see('1 to 50 of 1,000');
+  await sites.page.selectOption('#label', 'ring=3');
+  await sites.see('1 to 50 of 250');
+  await sites.inspect('edges');
+  await sites.page.selectOption('#state', 'online');
+  await sites.see('Nothing matches.');
 });

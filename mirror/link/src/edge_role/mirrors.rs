@@ -61,19 +61,23 @@ impl TopicRule for Direction {
         if self.is_down {
             return name_at_edge(&self.name, topic).is_some();
         }
-        let Site { host, config, .. } = &*self.edge.site;
+        let host = &self.edge.site.host;
         let source = host.topic(topic).and_then(|topic| topic.source);
         let came_down = source.is_some_and(|(cluster, name)| {
             // A copy names the former core until it has continued.
             (cluster == self.core_id && name.starts_with(DOWN_PREFIX)) || name_at_edge(&self.name, &name) == Some(topic)
         });
         let goes_down = topic.starts_with(DOWN_PREFIX) && host.topic(CORE_TOPIC).is_some();
-        let chosen = host.setting(Some(topic), GOES_UP).and_then(|value| value.parse().ok());
-        let is_selected = chosen
-            .unwrap_or_else(|| config.mirror.as_ref().is_none_or(|mirror| mirror.selection.contains(topic)))
-            && !self.edge.keeps_topic(topic)
-            || host.commands().is_some_and(|ledger| ledger.has_responses(topic));
+        let is_selected = !self.is_withheld(topic) || host.commands().is_some_and(|ledger| ledger.has_responses(topic));
         may_travel(topic, OnLink::Up) && (is_reserved(topic) || (is_selected && !came_down && !goes_down))
+    }
+
+    fn is_withheld(&self, topic: &str) -> bool {
+        let Site { host, config, .. } = &*self.edge.site;
+        let chosen = host.setting(Some(topic), GOES_UP).and_then(|value| value.parse().ok());
+        let goes_up =
+            chosen.unwrap_or_else(|| config.mirror.as_ref().is_none_or(|mirror| mirror.selection.contains(topic)));
+        !self.is_down && (!goes_up || self.edge.keeps_topic(topic))
     }
 
     /// A topic that comes down also has the priority that its copy was given.
