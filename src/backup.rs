@@ -9,6 +9,7 @@ use tidemark_client::wire::{
     edge::{CORE_TOPIC, EDGE_TOPIC},
     own_topics::{CLAIMS, DEVICES},
 };
+use tidemark_link::{Operator, settings::SettingsState};
 use tidemark_operations::backup::{self, Created, Directory, Manifest};
 use tidemark_system::Mutex;
 use tokio::time::Instant;
@@ -74,6 +75,9 @@ pub(crate) enum BackupCommand {
     /// Resumes retention, which a restore pauses
     #[command(after_help = CONFIRM)]
     Confirm {
+        /// Go on although managed sites may then lose settings that are newer than the backup
+        #[arg(long, short)]
+        yes: bool,
         /// Print the result as JSON
         #[arg(long)]
         json: bool,
@@ -135,9 +139,13 @@ impl BackupCommand {
             Self::Verify(choice) => verify(&choice),
             Self::Create(create) => connect::run(create.run()),
             Self::Restore(restore) => connect::run(restore.run()),
-            Self::Confirm { json, bootstrap } => connect::run(async move {
-                let admin = bootstrap.client().await?.admin();
+            Self::Confirm { yes, json, bootstrap } => connect::run(async move {
+                let client = bootstrap.client().await?;
+                let admin = client.admin();
                 let topics = admin.list_topics().await?;
+                if !yes && topics.iter().any(|topic| topic.name == CORE_TOPIC) {
+                    check_sites(&Operator(client)).await?;
+                }
                 backup::confirm(&admin).await?;
                 note_risks(&|name| topics.iter().any(|topic| topic.name == name));
                 Ok(output::result(json, &json!({"confirmed": true}), "retention is in force")?)
@@ -146,9 +154,25 @@ impl BackupCommand {
     }
 }
 
+/// Fails unless each managed site has the settings that the core's documents give it.
+async fn check_sites(core: &Operator) -> Result<(), Failure> {
+    let mut sites = core.describe(None).await.unwrap_or_default().sites;
+    sites.retain(|_, site| site.is_managed && !(site.is_online && site.state <= SettingsState::Applied));
+    let Some(first) = sites.keys().next() else { return Ok(()) };
+    Err(Failure::new(format!(
+        "{} of the managed sites, such as {first}, may have newer settings than the backup; they would lose these, which can delete records",
+        sites.len()
+    ))
+    .next("run `tidemark edge apply` with the current files, and check `tidemark edge list`; --yes goes on anyway"))
+}
+
 /// Says what a restore has taken back besides records.
 fn note_risks(has_topic: &dyn Fn(&str) -> bool) {
-    const RISKS: [(&str, &str); 4] = [
+    const RISKS: [(&str, &str); 5] = [
+        (
+            CORE_TOPIC,
+            "once the restore is confirmed, managed sites follow the backup's documents and labels; repeat later changes of these",
+        ),
         (
             CORE_TOPIC,
             "an edge that was revoked or replaced after the backup can connect again; check `tidemark edge list`, and revoke it again",

@@ -180,6 +180,10 @@ impl Rollout {
                 (own.state, own.failures) = (SettingsState::Pending, Vec::new());
             }
             plan.sites = now;
+            if let Some(gone) = first.into_iter().flatten().find(|site| !plan.sites.contains_key(*site)) {
+                return Err(Failure::new(format!("the change waits for {gone}, which it no longer selects"))
+                    .next("repeat the command with another --first, or with --all"));
+            }
             let in_state = |state| plan.sites.iter().filter(move |(_, own)| own.state == state);
             // A site may fail for a moment, as when one of its brokers restarts.
             failing_since = in_state(SettingsState::Failed).next().map(|_| failing_since.unwrap_or_else(Instant::now));

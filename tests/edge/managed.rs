@@ -119,6 +119,7 @@ fn a_change_that_fails_at_its_first_site_does_not_spread_and_can_be_taken_back()
     // This takes longer than the failed change would have to be watched.
     apply(&core, "select.kind = \"other\"\n[topics.x]", "--yes --name later --first a --watch 3s").success();
     assert!(has_retention(&b, 111_000));
+    assert!(apply(&core, BAKERIES, "--yes").failed().contains("waits for a, which it no longer selects"));
     cli(&core, "edge set a --label kind=bakery --yes").success();
     assert!(cli(&core, "edge settings rollback bakeries --yes").success().contains("2 applied"));
     assert!(has_retention(&a, 111_000));
@@ -191,6 +192,7 @@ fn a_site_keeps_its_settings_until_the_restore_of_its_core_is_confirmed() {
     cli(&core, &format!("backup restore {}", home.path().display())).success();
     await_output(&core, "edge list", "differ from the documents of the restored core");
     assert!(has_retention(&edge, 111_000));
-    cli(&core, "backup confirm").success();
+    cli(&core, "backup confirm").fails_with("newer settings than the backup");
+    cli(&core, "backup confirm --yes").success();
     until("the site follows the backup", || !has_retention(&edge, 111_000));
 }

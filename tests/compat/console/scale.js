@@ -37,4 +37,12 @@ walk(async (visit) => {
   await sites.inspect('edges');
   await sites.page.selectOption('#state', 'online');
   await sites.see('Nothing matches.');
+
+  const now = Date.now();
+  const minutes = Array.from({ length: 29 * 1440 }, (_, n) => `${now - (29 * 1440 + 5 - n) * 60_000},${n % 50}\n`);
+  core.cli('topic create sensors --config retention.ms=-1');
+  core.cli('produce sensors --csv --time-column at', `at,t\n${minutes.join('')}`);
+  core.cli('route add r --from sensors --to minutes --window 1m --grace 100ms --select MAX(value.t)AS\tpeak');
+  await sites.go('#/topics/minutes?tab=plot&from=-30d');
+  await sites.row(/41,760 0 [\d.]+ 49/);
 });

@@ -52,7 +52,7 @@ walk(async (visit) => {
   );
   await inspect('invited');
   await press('Close');
-  await row('quarry online');
+  await row(/quarry.* online/);
   const file = `${process.env.SCRATCH}/mines.toml`;
   require('fs').writeFileSync(file, 'select.kind = "mine"\n[topics.loads]\n');
   core.cli(`edge apply ${file} --yes`);
@@ -62,7 +62,7 @@ walk(async (visit) => {
   ]) {
     await page.selectOption(filter, value);
     await page.getByRole('row', { name: /^harbour/ }).waitFor({ state: 'detached' });
-    await row('quarry online applied country=de, kind=mine');
+    await row('quarry country=de, kind=mine online applied');
     await page.selectOption(filter, '');
     await row(/^harbour/);
   }

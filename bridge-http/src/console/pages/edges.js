@@ -144,8 +144,9 @@ function revoke(view, name) {
 }
 
 /** @param {Row} edge */
-const nameCell = ({ name, warnings, health, settings }) => [
+const nameCell = ({ name, warnings, health, settings, labels }) => [
   link(href('topics', '', { q: `${name.replaceAll('/', '.')}.` }), name),
+  labels.length > 0 && h('div', {}, h('small', {}, labels.join(', '))),
   settings.notes.map((note) => notice('plain', sentence(note))),
   [...warnings, ...(health?.problems ?? [])].map((problem) => notice('warning', sentence(problem))),
 ];
@@ -171,7 +172,6 @@ export function edgesPage(view) {
         cell: ({ settings }) => settings.state !== 'none' && badge(SETTINGS_TONES[settings.state], settings.state),
         order: ({ settings }) => settings.state,
       },
-      { title: 'Labels', kind: 'wide-only', cell: ({ labels }) => labels.join(', ') },
       {
         title: 'Last contact',
         kind: 'key',
