@@ -59,6 +59,8 @@ impl LinkSettings {
                 format!("{ADVERTISED} is set, but {LISTENER} (--edge-listen) is not"),
             ));
         }
+        // The link looks the budgets up while it runs, because they can change.
+        tidemark_wire::edge::BUDGETS.into_iter().try_for_each(|key| settings.value::<i64>(key).map(drop))?;
         Ok(Self {
             listener: given(LISTENER).map(|text| address(LISTENER, text, true)).transpose()?,
             advertised: advertised.collect::<Result<_, _>>()?,
