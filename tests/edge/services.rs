@@ -119,7 +119,7 @@ fn the_core_reads_the_log_of_an_edge_and_writes_only_where_that_is_exposed() {
         ] {
             assert!(run(line).failed().contains("AUTHORIZATION_FAILED"), "{line}");
         }
-        run("edge status").fails_with("do not allow");
+        run("edge status").fails_with("The edge link does not allow");
     }
 }
 
