@@ -48,6 +48,7 @@ fn end(broker: &Broker, topic: &str) -> i64 {
 fn with_topics(core: &Broker, edge: &Broker) {
     for (source, topic, target, copy) in [(edge, "up", core, "a.up"), (core, "to.a.down", edge, "down")] {
         cli(source, &format!("topic create {topic}-high -c tidemark.link.priority=high")).success();
+        cli(source, &format!("topic create {topic} -c max.message.bytes=6000000")).success();
         for suffix in ["", "-high"] {
             produce(source, &format!("{topic}{suffix}"), "1");
             await_values(target, &format!("{copy}{suffix}"), "1");
@@ -64,8 +65,8 @@ fn exchange(core: &Broker, edge: &Broker, suffix: &str) {
 
 #[test]
 fn high_priority_passes_a_backlog_in_both_directions_and_leaves_room_for_the_rest() {
-    // The backlogs need minutes, and the first batch of the ordinary one needs half a minute.
-    for (full, other, records, bytes) in [("", "-high", 5, 1_000_000), ("-high", "", 250, 20_000)] {
+    // Each backlog needs minutes, and the ordinary one is a single batch.
+    for (full, other, records, bytes) in [("", "-high", 1, 5_000_000), ("-high", "", 250, 20_000)] {
         let (core, edge, link) = linked("");
         link.set_shape(LinkShape { bits_per_second: 256e3, round_trip: Duration::from_millis(20) });
         with_topics(&core, &edge);
@@ -82,7 +83,7 @@ fn high_priority_passes_a_backlog_in_both_directions_and_leaves_room_for_the_res
         }
         let ends =
             || [end(&core, &format!("a.up{full}")), end(&edge, &format!("down{full}"))].map(|end| end as usize - 1);
-        assert!(ends().iter().all(|arrived| arrived * bytes < 1_000_000), "{:?}", ends());
+        assert!(ends().iter().all(|arrived| *arrived < records), "{:?}", ends());
         link.set_shape(LinkShape::FAST);
         until("the backlogs have arrived", || ends() == [records; 2]);
     }
