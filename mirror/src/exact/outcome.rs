@@ -180,7 +180,8 @@ impl Mirror {
         }
         self.refused.remove(&name);
         self.unconfirmed.remove(&name);
-        let is_high = topic.settings.has_priority() || self.config.selection.has_priority(&name);
+        self.topics.insert(name.clone(), topic);
+        let (topic, priority) = (&self.topics[&name], self.priority_of(&name));
         let keys = self.clusters.store.keys(topic.copy.id);
         for index in 0..topic.source.partitions.len() as i32 {
             self.partitions.entry((name.clone(), index)).or_insert_with(|| {
@@ -191,7 +192,7 @@ impl Mirror {
                     self.clusters.environment().clone(),
                     now,
                 );
-                partition.priority = if is_high { Priority::High } else { Priority::Normal };
+                partition.priority = priority;
                 // A break that was declared by mistake repeats no record, so it needs less patience than a stop.
                 if self.clusters.continues(&topic.copy.name) {
                     partition.behind_max /= 2;
@@ -199,7 +200,6 @@ impl Mirror {
                 partition
             });
         }
-        self.topics.insert(name, topic);
     }
 
     fn remove_topic(&mut self, name: &str) {
