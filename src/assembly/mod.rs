@@ -20,7 +20,7 @@ mod link_host;
 mod local_broker;
 mod machine;
 mod mirror;
-pub(crate) mod mqtt;
+mod mqtt;
 mod named_metrics;
 mod probe;
 mod routes;

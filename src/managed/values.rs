@@ -7,7 +7,7 @@ use tidemark_client::{
     admin::{ConfigChange, ConfigOp, ConfigResource, NewTopic},
     wire::{
         edge::{BUDGETS, DOWN_TO_ALL_PREFIX, GOES_UP},
-        own_topics::{is_protected, is_reserved, is_state},
+        own_topics::{is_protected, is_state},
         queue::DEAD_LETTER_TOPIC,
     },
 };
@@ -26,11 +26,7 @@ type Values = BTreeMap<String, String>;
 /// A core must not reach a site's keys, users or devices.
 pub(super) fn check_topic(name: &str) -> Result<(), String> {
     check_topic_name(name).map_err(|cause| cause.to_string())?;
-    if is_reserved(name) || is_protected(name) || is_state(name) {
-        Err(format!("{name} is the name of an internal topic"))
-    } else {
-        Ok(())
-    }
+    if is_protected(name) || is_state(name) { Err(format!("{name} is the name of an internal topic")) } else { Ok(()) }
 }
 
 impl Round<'_> {
