@@ -40,7 +40,16 @@ pub fn query(bytes: &[u8]) {
                 let passed = applied.expect("only Avro waits").expect("only Avro fails");
                 columns.and(passed).iter().flat_map(|record| &record.value).for_each(|value| assert_json(value));
             }
-            Err(mistake) => assert!(mistake.to_string().contains(mistake.clause)),
+            Err(mistake) => {
+                // Only these mistakes concern a whole list of columns.
+                let (text, whole) =
+                    (mistake.to_string(), ["a summary has no *", "with UNNEST, a *", "the window or a group"]);
+                assert!(
+                    text.contains(", character ")
+                        || whole.iter().any(|start| text.starts_with(&format!("select: {start}"))),
+                    "{text}"
+                );
+            }
         }
     }
 }
