@@ -1,12 +1,13 @@
 //! Measures MQTT beside Mosquitto, which must be on the PATH, and registered devices against their goals.
 //!
-//! `--only NAME` runs one of `bursts`, `publishers`, `subscribers`, `idle`, `tls`, `restart`, `posts`, `reconnects`, `commands` and
-//! `logins`.
+//! `--only NAME` runs one of `bursts`, `pairs`, `shared`, `publishers`, `subscribers`, `idle`, `tls`, `restart`, `posts`,
+//! `reconnects`, `commands` and `logins`.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod fleet;
 #[path = "../floor/mod.rs"]
 mod floor;
+mod flows;
 mod plain;
 #[path = "../rig/mod.rs"]
 mod rig;

@@ -20,7 +20,7 @@ use rustls::{
 };
 
 use crate::{
-    broker,
+    broker, flows,
     rig::{Failure, Options, cpu_s, median, status_mb},
     row,
     wire::{asynchronous, client, exchange},
@@ -29,7 +29,9 @@ use crate::{
 /// Gets the broker's address, its process and the duration.
 type Load = fn(SocketAddr, u32, Duration) -> Result<f64, Failure>;
 
-const LOADS: [(&str, Load); 7] = [
+const LOADS: [(&str, Load); 9] = [
+    ("1,000 pairs of publisher and subscriber at QoS 1, messages/s", flows::pairs),
+    ("1,000 publishers into five shared subscribers at QoS 1, messages/s", flows::shared),
     ("one client's bursts of 500 at QoS 1, messages/s", |address, _, time| Ok(bursts(address, time, QOS1))),
     ("the same bursts retained, messages/s", |address, _, time| Ok(bursts(address, time, QOS1 | RETAIN))),
     ("1,000 publishers at QoS 1, messages/s", |address, pid, time| Ok(publishers(address, pid, time)?.per_second)),
@@ -52,7 +54,8 @@ pub fn run(options: &Options) -> Result<(), Failure> {
             std::fs::write(
                 &file,
                 format!(
-                    "listener {} 127.0.0.1\nallow_anonymous true\nlog_dest none\nset_tcp_nodelay true\n",
+                    "listener {} 127.0.0.1\nallow_anonymous true\nlog_dest none\nset_tcp_nodelay true\n\
+                     max_queued_messages 0\n",
                     address.port()
                 ),
             )?;
