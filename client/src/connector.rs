@@ -91,6 +91,16 @@ impl Connector {
 }
 
 impl Security {
+    /// Opens a stream to `address` (`host:port`) for any protocol, and does not log in. The caller limits the duration.
+    ///
+    /// # Errors
+    /// The connection or the handshake fails.
+    pub async fn open(&self, connector: &Connector, address: &str) -> io::Result<Box<dyn Stream>> {
+        let stream = connector.connect(address).await?;
+        let Some(tls) = &self.tls else { return Ok(stream) };
+        tls.encrypt(address, stream).await
+    }
+
     /// Connects to `address` (`host:port`), and returns the server's verified certificate in DER. Returns `None`
     /// without TLS. The caller limits the duration.
     ///

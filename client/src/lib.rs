@@ -107,7 +107,7 @@ pub use reader::{
 };
 pub use record::{Header, Record};
 pub use retry::RetryConfig;
-pub use security::{HttpEndpoint, Login, Security, SettingError};
+pub use security::{HttpEndpoint, Login, Security, SettingError, TlsOptions};
 pub use stream::Stream;
 pub use tidemark_record::Compression;
 pub use tidemark_system::{Environment, Random};

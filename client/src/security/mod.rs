@@ -20,6 +20,7 @@ pub use login::Login;
 pub(crate) use properties::Properties;
 pub use properties::SettingError;
 pub use security::Security;
+pub use tls::TlsOptions;
 
 #[cfg(test)]
 mod tests;

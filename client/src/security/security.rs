@@ -37,6 +37,14 @@ impl Security {
         Self::read_tls(&Properties::new(pairs))
     }
 
+    /// Returns TLS without a login, for [`Self::open`].
+    ///
+    /// # Errors
+    /// A store cannot be used.
+    pub fn of_tls(options: super::TlsOptions) -> Result<Self, SettingError> {
+        Ok(Self { tls: Some(Arc::new(Tls::of(options)?)), login: None })
+    }
+
     /// Returns whether connections are encrypted.
     pub fn uses_tls(&self) -> bool {
         self.tls.is_some()

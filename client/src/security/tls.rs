@@ -49,6 +49,24 @@ struct Settings {
     verify_host: bool,
     versions: Vec<&'static SupportedProtocolVersion>,
     provider: Arc<CryptoProvider>,
+    alpn: Option<String>,
+}
+
+/// TLS to a server of another protocol than Kafka's. The default trusts the CAs of the operating system.
+#[derive(Debug, Clone, Default)]
+pub struct TlsOptions {
+    /// The CAs.
+    pub truststore: Option<Store>,
+    /// The setting in which errors advise naming a CA.
+    pub truststore_name: String,
+    /// The client's key and certificate.
+    pub keystore: Option<Keystore>,
+    /// Whether the server's certificate may lack its host name.
+    pub ignores_host: bool,
+    /// Whether TLS 1.2 is refused.
+    pub needs_tls13: bool,
+    /// The protocol that the handshake asks for.
+    pub alpn: Option<String>,
 }
 
 impl Tls {
@@ -74,6 +92,21 @@ impl Tls {
         let mut settings = Settings::read(&Properties::new(ca_file.map(|path| ("ssl.ca.location", path))))?;
         "a CA file for this server".clone_into(&mut settings.truststore_name);
         Self::new(settings)
+    }
+
+    pub(super) fn of(options: TlsOptions) -> Result<Self, SettingError> {
+        let TlsOptions { truststore, truststore_name, keystore, ignores_host, needs_tls13, alpn } = options;
+        let (versions, provider) =
+            (if needs_tls13 { vec![&TLS13] } else { vec![&TLS13, &TLS12] }, Arc::new(default_provider()));
+        Self::new(Settings {
+            truststore,
+            truststore_name,
+            keystore,
+            verify_host: !ignores_host,
+            versions,
+            provider,
+            alpn,
+        })
     }
 
     fn new(settings: Settings) -> Result<Self, SettingError> {
@@ -155,6 +188,7 @@ impl Settings {
             verify_host: !matches!(properties.raw("ssl.endpoint.identification.algorithm"), Some("" | "none")),
             versions,
             provider: Arc::new(provider),
+            alpn: None,
         })
     }
 
@@ -171,10 +205,11 @@ impl Settings {
         let mut verifier = Verifier::new(trust.named(self.truststore_name.clone()), &self.provider);
         verifier.checks_host = self.verify_host;
         let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
-        let config = match &identity {
+        let mut config = match &identity {
             None => builder.with_no_client_auth(),
             Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own.certified.clone()))),
         };
+        config.alpn_protocols.extend(self.alpn.clone().map(String::into_bytes));
         Ok(Arc::new(Loaded { config: Arc::new(config), identity }))
     }
 }

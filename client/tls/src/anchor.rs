@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer, TrustAnchor, UnixTime};
-use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity};
+use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
+use webpki::{EndEntityCert, KeyUsage};
 use x509_parser::asn1_rs::{Any, FromDer};
 
 use crate::{Role, certificate::Certificate, distinguished_name, trusted};
@@ -43,12 +43,7 @@ pub fn leads_to(chain: &[Vec<u8>], top: usize, key: &[u8], now_ms: i64) -> bool 
         let signed = Certificate::parse(chain.get(top)?)?;
         if top == 0 {
             // webpki would refuse a certificate of version 1, and one that is its own CA. Devices have both.
-            let key = SubjectPublicKeyInfoDer::from(key);
-            let (key, x509) = (RawPublicKeyEntity::try_from(&key).ok()?, &signed.x509);
-            algorithms.iter().find(|algorithm| {
-                key.verify_signature(**algorithm, x509.tbs_certificate.as_ref(), &x509.signature_value.data).is_ok()
-            })?;
-            return trusted::verify(&signed, Role::Client, now).ok();
+            return trusted::verify(&signed, Role::Client, now).ok().filter(|()| signed.is_signed_by(key));
         }
         let content = |der| Any::from_der(der).ok().map(|(_, sequence)| sequence.data.into());
         let anchor = TrustAnchor {

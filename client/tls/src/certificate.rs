@@ -33,10 +33,19 @@ pub(crate) struct Certificate<'a> {
     pub issuer: String,
 }
 
+pub(crate) fn comparable(name: &X509Name<'_>) -> String {
+    text(name).to_lowercase()
+}
+
+/// Returns the first common name of a certificate in DER, which is the one that OpenSSL finds.
+pub fn first_common_name(der: &[u8]) -> Option<String> {
+    Some(Certificate::parse(der)?.x509.subject().iter_common_name().next()?.as_str().ok()?.to_owned())
+}
+
 impl<'a> Certificate<'a> {
     pub fn parse(der: &'a [u8]) -> Option<Self> {
         let ([], x509) = x509_parser::parse_x509_certificate(der).ok()? else { return None };
-        let [subject, issuer] = [x509.subject(), x509.issuer()].map(|name| text(name).to_lowercase());
+        let [subject, issuer] = [x509.subject(), x509.issuer()].map(comparable);
         Some(Self { der, x509, subject, issuer })
     }
 
@@ -54,6 +63,17 @@ impl<'a> Certificate<'a> {
     /// Compares the names only.
     pub fn is_issued_by(&self, other: &Certificate<'_>) -> bool {
         self.issuer == other.subject
+    }
+
+    /// Verifies the signature with a SubjectPublicKeyInfo.
+    pub fn is_signed_by(&self, key: &[u8]) -> bool {
+        let (key, signed, signature) =
+            (key.into(), self.x509.tbs_certificate.as_ref(), &self.x509.signature_value.data);
+        webpki::RawPublicKeyEntity::try_from(&key).is_ok_and(|key| {
+            webpki::ALL_VERIFICATION_ALGS
+                .iter()
+                .any(|algorithm| key.verify_signature(*algorithm, signed, signature).is_ok())
+        })
     }
 
     pub fn is_self_issued(&self) -> bool {

@@ -16,6 +16,7 @@ pub(crate) struct Entries {
     /// The CAs that a PKCS12 file has only as the chain of a key. Java does not trust them.
     pub chain_only: Vec<CertificateDer<'static>>,
     pub keys: Vec<StoredKey>,
+    pub revocation_lists: Vec<Vec<u8>>,
     /// Describes what the store holds instead, for the error if a key or a certificate is missing.
     pub other: Option<&'static str>,
 }

@@ -68,13 +68,12 @@ impl Identity {
         let exposure =
             store.path().filter(|_| *is_readable_by_all && keys.iter().flatten().any(|key| !key.is_protected));
         let chain = chain(own, &certificates).into_iter().map(|certificate| certificate.der.to_vec().into());
-        Ok(Self {
-            certified: Arc::new(CertifiedKey::new(chain.collect(), signer)),
-            exposure: exposure.map(|path| {
-                store.error(format!("every user can read the private key; run `chmod 600 {}`", path.display()))
-            }),
-            notes: notes(store, key, keys.len(), own, is_key_unused),
-        })
+        let mut exposure = exposure.map(|path| {
+            store.error(format!("every user can read the private key; run `chmod 600 {}`", path.display()))
+        });
+        let mut notes = notes(store, key, keys.len(), own, is_key_unused);
+        notes.extend(exposure.take_if(|_| store.is_lenient).map(|error| error.problem));
+        Ok(Self { certified: Arc::new(CertifiedKey::new(chain.collect(), signer)), exposure, notes })
     }
 
     /// Returns the certificate of the key, in DER.

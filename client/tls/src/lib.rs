@@ -27,7 +27,7 @@ mod trusted;
 mod verifier;
 
 pub use anchor::{Summary, leads_to};
-pub use certificate::Role;
+pub use certificate::{Role, first_common_name};
 pub use defects::{defects, validity_problem};
 pub use handshake::{Refusal, explained};
 pub use identity::Identity;

@@ -19,6 +19,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Entries, String> {
         let body = || rest.split_once(&format!("-----END {label}-----")).map(|(body, _)| body).ok_or(INCOMPLETE);
         match label {
             "CERTIFICATE" | "X509 CERTIFICATE" => entries.certificates.push(decode(body()?)?.into()),
+            "X509 CRL" => entries.revocation_lists.push(body().and_then(decode).unwrap_or_default()),
             "ENCRYPTED PRIVATE KEY" => entries.keys.push(StoredKey::Pkcs8(decode(body()?)?)),
             "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY" | "DSA PRIVATE KEY" => {
                 entries.keys.push(key(body()?)?)

@@ -45,6 +45,10 @@ pub struct Store {
     origin: Origin,
     /// The passwords to try. The first is meant for a PKCS12 file, and the last for a private key.
     pub(crate) passwords: Vec<Password>,
+    /// Further files or directories, whose PEM sections follow those of the origin.
+    more: Vec<PathBuf>,
+    pub(crate) is_lenient: bool,
+    pub(crate) has_revocations: bool,
 }
 
 #[derive(Clone)]
@@ -64,12 +68,37 @@ pub struct Content {
 impl Store {
     /// Names a file, or a directory of CAs that `openssl rehash` has prepared.
     pub fn file(key: impl Into<String>, path: impl Into<PathBuf>) -> Self {
-        Self { key: key.into(), origin: Origin::File(path.into()), passwords: Vec::new() }
+        Self::of(key.into(), Origin::File(path.into()))
     }
 
     /// Holds the value of a setting.
     pub fn text(key: impl Into<String>, text: &str) -> Self {
-        Self { key: key.into(), origin: Origin::Text(text.to_owned()), passwords: Vec::new() }
+        Self::of(key.into(), Origin::Text(text.to_owned()))
+    }
+
+    fn of(key: String, origin: Origin) -> Self {
+        Self { key, origin, passwords: Vec::new(), more: Vec::new(), is_lenient: false, has_revocations: false }
+    }
+
+    /// Adds a PEM file, or a directory of CAs.
+    #[must_use]
+    pub fn and(mut self, path: impl Into<PathBuf>) -> Self {
+        self.more.push(path.into());
+        self
+    }
+
+    /// Adds a PEM file with revocation lists to a truststore. The operator vouches for them, so neither their signatures
+    /// nor their dates count.
+    #[must_use]
+    pub fn with_revocations(self, path: impl Into<PathBuf>) -> Self {
+        Self { has_revocations: true, ..self.and(path) }
+    }
+
+    /// Accepts what programs with OpenSSL accept: a key that every user can read, a certificate of version 1 that a CA
+    /// of the store has signed, and a host name in the common name.
+    #[must_use]
+    pub fn lenient(self) -> Self {
+        Self { is_lenient: true, ..self }
     }
 
     /// Sets the passwords: that of the store, and then that of the key. Each is also tried for the other.
@@ -98,7 +127,7 @@ impl Store {
     /// # Errors
     /// The file cannot be read, or is larger than 4 MiB.
     pub fn read(&self) -> Result<Content, StoreError> {
-        let (bytes, is_readable_by_all) = match &self.origin {
+        let (mut bytes, is_readable_by_all) = match &self.origin {
             Origin::Text(text) => (text.clone().into_bytes(), false),
             Origin::File(path) if has_pem(&path.to_string_lossy()) => {
                 return Err(self.error(
@@ -111,6 +140,11 @@ impl Store {
                 (bytes, is_readable_by_all(path))
             }
         };
+        for path in &self.more {
+            bytes.extend(
+                read_path(path).map_err(|cause| self.error(format!("{} cannot be read: {cause}", shown_path(path))))?,
+            );
+        }
         if bytes.len() as u64 > STORE_BYTES_MAX {
             return Err(self.error("the content is larger than 4 MiB, which is too large for keys and certificates"));
         }

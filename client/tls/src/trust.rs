@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rustls::{DistinguishedName, RootCertStore};
 
-use crate::{Content, StoreError, certificate::Certificate};
+use crate::{
+    Content, StoreError,
+    certificate::{Certificate, comparable},
+};
 
 /// Java accepts a handshake message of 32 KiB.
 const ISSUERS_BYTES_MAX: usize = 30_000;
@@ -22,6 +25,9 @@ pub struct Trust {
     /// The setting that names the store, or that could name one.
     pub(crate) key: String,
     pub(crate) is_system: bool,
+    pub(crate) is_lenient: bool,
+    /// The issuer and the serial number of each revoked certificate.
+    revoked: BTreeSet<(String, Vec<u8>)>,
 }
 
 /// Certificates by their subjects. A peer that has not logged in must not make a broker search a large store.
@@ -75,7 +81,29 @@ impl Trust {
         if issuers.iter().map(|name| name.len() + 2).sum::<usize>() <= ISSUERS_BYTES_MAX {
             trust.issuers = issuers.into_iter().map(Into::into).collect();
         }
+        trust.is_lenient = content.store.is_lenient;
+        if content.store.has_revocations {
+            let advice = "the revocation list is missing or damaged; name a PEM file of `openssl ca -gencrl`";
+            trust.revoke(&entries.revocation_lists).ok_or_else(|| content.store.error(advice))?;
+        }
         Ok(trust)
+    }
+
+    fn revoke(&mut self, lists: &[Vec<u8>]) -> Option<()> {
+        for der in lists {
+            let (_, list) = x509_parser::parse_x509_crl(der).ok()?;
+            let issuer = comparable(list.issuer());
+            self.revoked
+                .extend(list.iter_revoked_certificates().map(|one| (issuer.clone(), one.serial().to_bytes_be())));
+        }
+        lists.first().map(drop)
+    }
+
+    /// Returns the certificate if a list has revoked it.
+    pub(crate) fn revoked<'a>(&self, der: &'a [u8]) -> Option<Certificate<'a>> {
+        self.revoked.first()?;
+        Certificate::parse(der)
+            .filter(|own| self.revoked.contains(&(own.issuer.clone(), own.x509.serial.to_bytes_be())))
     }
 
     /// Sets the place where errors advise adding a CA, such as an option of a login module.
@@ -89,7 +117,17 @@ impl Trust {
     }
 
     fn of(roots: RootCertStore, key: &str) -> Self {
-        let (exact, certificates, chain_only, issuers) = Default::default();
-        Self { roots, exact, certificates, chain_only, issuers, key: key.to_owned(), is_system: false }
+        let (exact, certificates, chain_only, issuers, revoked) = Default::default();
+        Self {
+            roots,
+            exact,
+            certificates,
+            chain_only,
+            issuers,
+            key: key.to_owned(),
+            is_system: false,
+            is_lenient: false,
+            revoked,
+        }
     }
 }

@@ -58,7 +58,9 @@ impl Verifier {
         role: Role,
         now: UnixTime,
     ) -> Result<(), Refusal> {
-        if let Some(own) = self.trusted_as_itself(own) {
+        if let Some(revoked) = issuers.iter().chain([own]).find_map(|der| self.trust.revoked(der)) {
+            return Err(Refusal::new(CertificateError::Revoked, format!("{revoked} is revoked")));
+        } else if let Some(own) = self.trusted_as_itself(own).or_else(|| self.trusted_version_1(own)) {
             return trusted::verify(&own, role, now);
         }
         let usage = if role == Role::Server { KeyUsage::server_auth() } else { KeyUsage::client_auth() };
@@ -73,9 +75,21 @@ impl Verifier {
         self.trust.holds(own).then(|| Certificate::parse(own)).flatten()
     }
 
+    fn leniently<'a>(&self, own: &'a CertificateDer<'a>) -> Option<Certificate<'a>> {
+        self.trust.is_lenient.then(|| Certificate::parse(own)).flatten()
+    }
+
+    /// `openssl x509 -req` has made such certificates until OpenSSL 3.2, and webpki refuses them.
+    fn trusted_version_1<'a>(&self, own: &'a CertificateDer<'a>) -> Option<Certificate<'a>> {
+        let own = self.leniently(own).filter(|own| !own.is_version_3())?;
+        let issuer = self.trust.certificates.issuer_of(&own)?;
+        let vouches = issuer.may_issue() && matches!(issuer.x509.name_constraints(), Ok(None));
+        (vouches && own.is_signed_by(issuer.x509.public_key().raw)).then_some(own)
+    }
+
     fn verify_host(&self, own: &CertificateDer<'_>, host: &ServerName<'_>) -> Result<(), Refusal> {
         // The operator has chosen this certificate, so no CA and none of its name constraints vouch for the CN.
-        let by_common_name = self.trusted_as_itself(own).filter(|own| !own.has_hosts());
+        let by_common_name = self.trusted_as_itself(own).or_else(|| self.leniently(own)).filter(|own| !own.has_hosts());
         let verified = match &by_common_name {
             Some(own) if own.common_name().is_some_and(|name| name.eq_ignore_ascii_case(&host.to_str())) => Ok(()),
             Some(_) => Err(CertificateError::NotValidForName.into()),
@@ -91,7 +105,11 @@ impl Verifier {
         signature: &DigitallySignedStruct,
         is_tls13: bool,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let parsed = if self.defers_client { Certificate::parse(own) } else { self.trusted_as_itself(own) };
+        let parsed = if self.defers_client || self.trust.is_lenient {
+            Certificate::parse(own)
+        } else {
+            self.trusted_as_itself(own)
+        };
         let verified = match (parsed.filter(|own| !own.is_version_3()), is_tls13) {
             (None, true) => verify_tls13_signature(message, own, signature, &self.algorithms),
             (None, false) => verify_tls12_signature(message, own, signature, &self.algorithms),
