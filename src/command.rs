@@ -17,6 +17,7 @@ use crate::{
     health::Health,
     log::LogCommand,
     mirror::MirrorCommand,
+    mqtt::MqttCommand,
     partition::PartitionCommand,
     produce::Produce,
     queue::QueueCommand,
@@ -64,6 +65,9 @@ enum Command {
     /// Sets the retries of work queues, describes them, and redrives their dead letters
     #[command(subcommand)]
     Queue(QueueCommand),
+    /// Shows the clients and topics of MQTT, and manages bridges to other MQTT brokers
+    #[command(subcommand)]
+    Mqtt(MqttCommand),
     /// Adds, lists, changes and deletes the tenants that own devices
     #[command(subcommand)]
     Tenant(TenantCommand),
@@ -119,6 +123,7 @@ impl Cli {
             Command::Route(route) => route.run(),
             Command::Group(group) => group.run(),
             Command::Queue(queue) => queue.run(),
+            Command::Mqtt(mqtt) => mqtt.run(),
             Command::Tenant(tenant) => tenant.run(),
             Command::Device(device) => device.run(),
             Command::Txn(txn) => txn.run(),

@@ -28,6 +28,7 @@ mod log;
 mod logging;
 mod managed;
 mod mirror;
+mod mqtt;
 mod mqtt_rules;
 mod output;
 mod partition;

@@ -42,6 +42,17 @@ pub(crate) fn progress_is_seen() -> bool {
     io::stderr().is_terminal() && !io::stdout().is_terminal()
 }
 
+/// Formats a value for a table.
+pub(crate) fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => "-".to_owned(),
+        Value::Bool(is_so) => if *is_so { "yes" } else { "no" }.to_owned(),
+        Value::String(text) => text.clone(),
+        Value::Array(all) => all.iter().map(cell).collect::<Vec<_>>().join(","),
+        other => other.to_string(),
+    }
+}
+
 /// Formats broker ids as `1,2,3`.
 pub(crate) fn ids(brokers: &[i32]) -> String {
     brokers.iter().map(i32::to_string).collect::<Vec<_>>().join(",")

@@ -3,6 +3,8 @@
 use std::{
     io,
     net::SocketAddr,
+    os::unix::fs::FileTypeExt,
+    path::Path,
     pin::Pin,
     task::{Context, Poll},
     time::Duration,
@@ -14,7 +16,7 @@ use tidemark_link::{Incoming, Wire};
 use tidemark_server::os::network::{Listener, Stream};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
-    net::TcpStream,
+    net::{TcpStream, UnixListener, UnixStream},
 };
 
 /// The pause after a failed accept, for example when file descriptors are exhausted.
@@ -55,6 +57,24 @@ pub(crate) fn accepted(listener: Listener) -> futures_util::stream::BoxStream<'s
         }
     };
     unfold(listener, next).boxed()
+}
+
+/// Returns the connections of a Unix socket. It replaces one that a former process has left behind.
+#[allow(clippy::disallowed_methods, reason = "the socket is not in a data directory")]
+pub(crate) async fn unix(path: &Path) -> io::Result<impl futures_util::Stream<Item = UnixStream> + use<>> {
+    if path.symlink_metadata().is_ok_and(|file| file.file_type().is_socket())
+        && UnixStream::connect(path).await.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+    {
+        std::fs::remove_file(path)?;
+    }
+    Ok(unfold(UnixListener::bind(path)?, |listener| async {
+        loop {
+            match listener.accept().await {
+                Ok((stream, _)) => return Some((stream, listener)),
+                Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+            }
+        }
+    }))
 }
 
 /// Listens on a port that was reserved for `address`.

@@ -2,5 +2,6 @@
 
 mod command;
 mod rule;
+mod tenant;
 
 pub(crate) use command::AclCommand;

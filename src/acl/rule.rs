@@ -12,6 +12,7 @@ use tidemark_client::admin::{
     AclPermission, PatternType,
     ResourceType::{self, Cluster, Group, Topic, TransactionalId},
 };
+use tidemark_client::wire::mqtt::ACL_PREFIX;
 
 use crate::{failure::Failure, user::user_name};
 
@@ -35,6 +36,13 @@ pub(super) struct Rule {
     /// A transactional id; may be repeated
     #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     transactional_id: Vec<String>,
+    /// An MQTT filter, in which %u is the user and %c the client id; it gives no right to a topic; may be repeated
+    #[arg(long, value_name = "FILTER", value_parser = filter, conflicts_with = "prefix")]
+    mqtt: Vec<String>,
+    /// Apply the MQTT filters to the devices of this tenant; the user is then a device id, or '*'
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    #[arg(conflicts_with_all = ["topics", "group", "transactional_id", "cluster", "host"])]
+    pub tenant: Option<String>,
     /// The cluster itself
     #[arg(long)]
     cluster: bool,
@@ -53,9 +61,25 @@ fn host(text: &str) -> Result<String, String> {
         .ok_or_else(|| "ACLs match single IP addresses, not host names or ranges".to_owned())
 }
 
+/// Returns the name of the filter's resource.
+fn filter(text: &str) -> Result<String, &'static str> {
+    if text.starts_with("$share/") {
+        return Err("name the filter without $share/NAME/, and allow the whole subscription with --group");
+    } else if text.contains("{user}") {
+        return Err("in an ACL, %u stands for the user");
+    }
+    tidemark_mqtt::is_filter(text)
+        .then(|| [ACL_PREFIX, text].concat())
+        .ok_or("+ stands for a whole level, and # for the last ones")
+}
+
+pub(super) fn mqtt_filter(acl: &Acl) -> Option<&str> {
+    acl.name.strip_prefix(ACL_PREFIX).filter(|_| (acl.resource_type, acl.pattern) == (Topic, PatternType::Literal))
+}
+
 impl Rule {
     pub fn principal(&self) -> String {
-        format!("User:{}", self.user)
+        format!("{}:{}", if self.tenant.is_some() { "Device" } else { "User" }, self.user)
     }
 
     /// Returns the ACLs, sorted. Each operation and each resource must contribute at least one.
@@ -63,7 +87,7 @@ impl Rule {
         let resources = self.resources();
         let Some(operations) = self.operations.as_ref().filter(|_| !resources.is_empty()) else {
             return Err(Failure::new("an operation and a resource are required").next(
-                "write USER OPERATION followed by a topic, --group, --transactional-id or --cluster: alice read orders",
+                "write USER OPERATION followed by a topic, --mqtt, --group, --transactional-id or --cluster: alice read orders",
             ));
         };
         let mut acls = BTreeSet::new();
@@ -71,7 +95,15 @@ impl Rule {
             let mut applies = false;
             for &(resource_type, name) in &resources {
                 let is_prefix = self.prefix && resource_type != Cluster;
-                for operation in expand(word, resource_type, permission)? {
+                let mut operations = expand(word, resource_type, permission)?;
+                if resource_type == Topic && self.mqtt.iter().any(|filter| filter == name) {
+                    operations.retain(|operation| matches!(operation, Read | Write | All));
+                    if operations.is_empty() {
+                        return Err(Failure::new(format!("`{word}` does not apply to an MQTT filter"))
+                            .next("use one of: read, write, all"));
+                    }
+                }
+                for operation in operations {
                     applies = true;
                     acls.extend(self.host.iter().map(|host| Acl {
                         resource_type,
@@ -95,7 +127,7 @@ impl Rule {
     }
 
     fn resources(&self) -> Vec<(ResourceType, &str)> {
-        [(Topic, &self.topics), (Group, &self.group), (TransactionalId, &self.transactional_id)]
+        [(Topic, &self.topics), (Topic, &self.mqtt), (Group, &self.group), (TransactionalId, &self.transactional_id)]
             .into_iter()
             .flat_map(|(resource_type, names)| names.iter().map(move |name| (resource_type, name.as_str())))
             .chain(self.cluster.then_some((Cluster, CLUSTER_NAME)))

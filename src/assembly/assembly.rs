@@ -7,7 +7,9 @@ use futures_util::{
     future::{BoxFuture, join, join3},
 };
 use tidemark_bridge_http::{BridgeConfig, DeviceRoutes, Embedding, Host, MetricsPage};
+use tidemark_client::wire::mqtt::DEFAULT_TOPIC;
 use tidemark_devices::DeviceService;
+use tidemark_mqtt::{Finding, MosquittoConfig};
 use tidemark_server::{
     api::DeviceRequest,
     config::{Config, PortKind},
@@ -28,7 +30,8 @@ use super::{
     link_host::LinkHost,
     local_broker::ThisBroker,
     mirror::{self, EmbeddedMirror},
-    mqtt::EmbeddedMqtt,
+    mosquitto,
+    mqtt::{EmbeddedMqtt, raise_limits},
     probe::Probe,
     routes,
 };
@@ -63,11 +66,14 @@ pub struct Assembly {
 /// # Errors
 /// A setting is invalid, a port cannot be opened, or the broker did not start.
 pub async fn assemble(
-    settings: Settings,
+    mut settings: Settings,
     machine: Machine,
     mut stopped: watch::Receiver<bool>,
 ) -> Result<Option<Assembly>, Failure> {
+    let file = complete(&mut settings)?;
     let Some(mut config) = settings.resolve_patiently(&stopped).await? else { return Ok(None) };
+    mosquitto::add_ports(&file, &settings, &mut config)?;
+    mosquitto::report(&file);
     (config.api.loggers, config.when_recovered) = (settings.loggers.clone(), settings.when_recovered.unwrap_or(|| ()));
     config.controller.check_setting = crate::mqtt_rules::check_setting;
     let (mut bridge, login_required) = settings.bridge(config.net.request_bytes_max)?;
@@ -77,10 +83,12 @@ pub async fn assemble(
     let mirror = EmbeddedMirror::resolve(config.mirror.as_ref(), &machine)?;
     let BoundPorts { kafka, http, raft, mut optional } = bound::bind(&config, &*machine.network)?;
     let optional_ports = optional.iter().map(|(port, _)| (port.kind.name(), port.address)).collect();
-    let has_mqtt = optional.iter().any(|(port, _)| port.kind == PortKind::Mqtt);
+    let has_mqtt = optional.iter().any(|(port, _)| port.kind == PortKind::Mqtt) || !file.listeners.is_empty();
+    config.controller.ordered_topic = has_mqtt.then_some(DEFAULT_TOPIC);
     let device_http: Vec<_> = optional.extract_if(.., |(port, _)| port.kind == PortKind::DeviceHttp).collect();
     let link = EmbeddedLink::resolve(&settings, &config, &machine)?;
-    let (mqtt, of_devices) = (EmbeddedMqtt::resolve(&settings, optional)?, settings.interpret(devices::config)?);
+    let mqtt = EmbeddedMqtt::resolve(&settings, optional, file, &bridge, &machine)?;
+    let of_devices = settings.interpret(devices::config)?;
     let (listeners, kafka): (Vec<_>, Vec<_>) = kafka.into_iter().unzip();
     let disk = machine.disk.clone().map_or_else(|| disk::for_broker(&config.storage.dir), Ok).map_err(Failure::new)?;
     let (registry, (http, http_address)) = (Node::new_registry(), http.unzip());
@@ -92,6 +100,7 @@ pub async fn assemble(
         // A broker that is waiting for its cluster can stop at once, because it has acknowledged nothing yet.
         _ = stopped.wait_for(|stop| *stop) => return Ok(None),
     };
+    let mqtt = mqtt.map(|mqtt| (mqtt, node.mqtt_requests()));
     let clients = LocalClients { brokers: node.local_connector(), environment: machine.environment() };
     let this = ThisBroker::new(&node, &config, clients.clone(), machine.clock.clone(), link.running.clone());
     let devices = (DeviceService::new(Arc::new(this), of_devices), node.device_requests());
@@ -121,8 +130,8 @@ pub async fn assemble(
         let served = http::run(Some(port), clients.clone(), bridge.clone(), metrics_page.clone(), stopped.clone());
         link = join(link, served.boxed()).map(drop).boxed();
     }
-    if let Some(mqtt) = mqtt {
-        link = join(link, mqtt.start(&node, &config, &clients, devices.0.clone(), stopped.clone()).await?)
+    if let Some((mqtt, requests)) = mqtt {
+        link = join(link, mqtt.start(requests, &node, &config, &clients, devices.0.clone(), stopped.clone()).await?)
             .map(drop)
             .boxed();
     }
@@ -149,20 +158,29 @@ pub async fn assemble(
     }))
 }
 
-/// Checks the settings and the files that they name, without a port and without the data directory.
-pub(crate) fn check(settings: &Settings) -> Result<(), Failure> {
-    let config = Config::resolve(&settings.values).map_err(|error| settings.refused(error.key(), &error))?;
+/// Adds the settings that follow from a `mosquitto.conf` or from other settings.
+fn complete(settings: &mut Settings) -> Result<MosquittoConfig, Failure> {
+    mosquitto::read(settings).and_then(|file| raise_limits(settings).map(|()| file))
+}
+
+/// Checks the settings and the files that they name, without a port and without the data directory. `findings` gets the
+/// result for each line of a `mosquitto.conf`.
+pub(crate) fn check(settings: &mut Settings, findings: &mut Vec<Finding>) -> Result<(), Failure> {
+    let file = complete(settings)?;
+    findings.clone_from(&file.findings);
+    let mut config = Config::resolve(&settings.values).map_err(|error| settings.refused(error.key(), &error))?;
+    mosquitto::add_ports(&file, settings, &mut config)?;
     if !config.unapplied.unsafe_to_ignore.is_empty() {
         return Err(settings.refused_all(&config.unapplied.unsafe_to_ignore));
     }
     let machine = Machine::without_ports();
-    settings.bridge(config.net.request_bytes_max)?;
+    let (bridge, _) = settings.bridge(config.net.request_bytes_max)?;
     settings.interpret(devices::config)?;
     EmbeddedMirror::resolve(config.mirror.as_ref(), &machine)?;
     EmbeddedLink::resolve(settings, &config, &machine)?;
     let mut optional = bound::bind(&config, &*machine.network)?.optional;
     optional.retain(|(port, _)| port.kind != PortKind::DeviceHttp);
-    EmbeddedMqtt::resolve(settings, optional)?;
+    EmbeddedMqtt::resolve(settings, optional, file, &bridge, &machine)?;
     settings.report(&config);
     match config.unknown.len() {
         0 => Ok(()),

@@ -38,6 +38,7 @@ pub(super) fn bind(config: &Config, network: &dyn Network) -> Result<BoundPorts,
     let http = http.transpose()?;
     let mut optional = Vec::new();
     for port in &config.security.optional_ports {
+        let reserve = |address| if port.is_ipv6_only { network.reserve_ipv6_only(address) } else { reserve(address) };
         let (listener, address) = open_optional(reserve, port)?;
         optional.push((OptionalPort { address, ..port.clone() }, listener));
     }
@@ -52,7 +53,7 @@ fn open_optional(
         how,
         port.address,
         if port.kind == PortKind::Mqtt { "MQTT" } else { "devices" },
-        &format!("--{}", port.kind.name()),
+        &port.line.clone().unwrap_or_else(|| format!("--{}", port.kind.name())),
     )
 }
 

@@ -8,14 +8,15 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use tidemark_client::{
-    ClientConfig, Traffic,
+    Client, ClientConfig, Traffic,
     wire::{
         Secret,
+        edge::DOWN_PREFIX,
         health::{HealthSource, Loss},
         scram::Mechanism,
     },
 };
-use tidemark_link::Link;
+use tidemark_link::{ErrorKind, Link, Operator};
 use tidemark_server::{
     auth::{Principal, audit},
     config::Config,
@@ -25,7 +26,7 @@ use tidemark_server::{
     os::{clock::Clock, thread},
     tasks::{self, TaskKind},
 };
-use tidemark_server_gateway::{Actor, AutoCreation, LocalBroker, Metric, Permission, TopicView};
+use tidemark_server_gateway::{Actor, AutoCreation, LocalBroker, Metric, Permission, Reached, TopicView};
 use tokio::{sync::watch, task::JoinHandle};
 
 use super::{connector::LocalClients, health::GatewayLosses, http::client_config};
@@ -192,6 +193,48 @@ impl LocalBroker for ThisBroker {
             audit::denied(&principal(actor), actor.address, operation, resource, name);
         }
         is_allowed
+    }
+
+    fn by_filters(
+        &self,
+        actor: &Actor,
+        permission: Permission<'_>,
+        applies: &dyn Fn(&str, bool) -> bool,
+    ) -> Option<bool> {
+        let (operation, _, topic) = parts(permission);
+        self.access.by_filters(&actor.principal, actor.address, (operation, topic), applies)
+    }
+
+    fn principals_on(&self, topic: &str) -> Vec<String> {
+        let image = self.metadata.image();
+        image
+            .acls()
+            .covering(ResourceType::Topic, topic)
+            .flat_map(|acls| acls.principals())
+            .map(str::to_owned)
+            .collect()
+    }
+
+    fn goes_to_core(&self, topic: &str) -> bool {
+        self.link.get().is_some_and(|link| !link.withholds(topic))
+    }
+
+    fn comes_from_core(&self, topic: &str) -> bool {
+        let came_down = |mirror: &TopicMirror| mirror.is_read_only() && mirror.source_topic.starts_with(DOWN_PREFIX);
+        self.metadata.image().topic(topic).and_then(|topic| topic.mirror.as_ref()).is_some_and(came_down)
+    }
+
+    fn reach_edge(&self, own: Client, edge: String) -> BoxFuture<'static, Reached> {
+        Box::pin(async move {
+            let environment = own.environment().clone();
+            match Operator(own).client_config_for_copies(&edge).await {
+                Ok(config) => Client::connect_once(config.with_environment(environment))
+                    .await
+                    .map_or(Reached::Offline, Reached::Brokers),
+                Err(error) if error.kind == ErrorKind::Refused => Reached::TooOld,
+                Err(_) => Reached::Offline,
+            }
+        })
     }
 
     fn has_acls(&self) -> bool {

@@ -38,6 +38,14 @@ pub trait Network: Dialer {
     /// The port is in use, or the address does not belong to the machine.
     fn reserve(&self, address: SocketAddr) -> io::Result<Listener>;
 
+    /// Like [`Self::reserve`], for the address `::` without IPv4.
+    ///
+    /// # Errors
+    /// As [`Self::reserve`].
+    fn reserve_ipv6_only(&self, address: SocketAddr) -> io::Result<Listener> {
+        self.reserve(address)
+    }
+
     /// Returns the connector with which the mirror reaches its target.
     fn connector(&self) -> Connector;
 
@@ -48,6 +56,10 @@ pub trait Network: Dialer {
 }
 
 impl Network for TcpDialer {
+    fn reserve_ipv6_only(&self, address: SocketAddr) -> io::Result<Listener> {
+        Listener::reserve_for(address, true)
+    }
+
     fn reserve(&self, address: SocketAddr) -> io::Result<Listener> {
         Listener::reserve(address)
     }
@@ -91,6 +103,10 @@ impl Dialer for NotedPorts {
 }
 
 impl Network for NotedPorts {
+    fn reserve_ipv6_only(&self, _: SocketAddr) -> io::Result<Listener> {
+        Ok(tidemark_server::os::network::in_process().0)
+    }
+
     fn reserve(&self, address: SocketAddr) -> io::Result<Listener> {
         let mut taken = self.0.lock();
         let overlaps = |other: &SocketAddr| {

@@ -4,7 +4,8 @@
 //! `bound` opens the ports. `bridge` reads the bridge's settings, `http` connects it to the broker, and `http_host`
 //! gives it TLS and logins. `mirror` runs the mirror, and `connector` makes the clients of both. `link` runs the edge
 //! link, and `link_host` gives it the broker. `devices` and `mqtt` run on `local_broker`. `probe` says whether the
-//! broker has caught up, and `named_metrics` has the series of topics and groups.
+//! broker has caught up, and `named_metrics` has the series of topics and groups. `mosquitto` adds the ports of a
+//! `mosquitto.conf`.
 
 #[allow(clippy::module_inception)]
 mod assembly;
@@ -20,6 +21,7 @@ mod link_host;
 mod local_broker;
 mod machine;
 mod mirror;
+mod mosquitto;
 mod mqtt;
 mod named_metrics;
 mod probe;
@@ -29,5 +31,6 @@ mod settings;
 pub(crate) use assembly::check;
 pub use assembly::{Assembly, assemble};
 pub use machine::{Machine, Network};
+pub(crate) use mosquitto::MOSQUITTO_CONFIG;
 pub(crate) use settings::OF_MOSQUITTO;
 pub use settings::Settings;

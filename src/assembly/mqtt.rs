@@ -1,20 +1,22 @@
 //! Reads the settings of MQTT, and runs it.
 
-use std::{io, sync::Arc};
+use std::{io, net::Ipv4Addr, sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
+use tidemark_bridge_http::{AllowedOrigin, BridgeConfig};
 use tidemark_devices::DeviceService;
-use tidemark_mqtt::{Incoming, MqttConfig, MqttOptions, Rules};
+use tidemark_mqtt::{HEADER_BYTES, Incoming, MosquittoConfig, MosquittoListener, MqttConfig, MqttOptions, Rules};
 use tidemark_server::{
+    api::MqttRequest,
     config::{self, Config, ConfigError, OptionalPort, PortKind, mqtt_connections_max},
     node::Node,
     os::network::{Listener, Stream},
     tasks::{self, TaskKind},
 };
-use tidemark_server_gateway::{ByteStream, Logins, Tls, Unverified};
-use tokio::sync::watch;
+use tidemark_server_gateway::{Actor, ByteStream, Logins, Port, Tls, Unverified, WebSocketRules};
+use tokio::sync::{mpsc, watch};
 
-use super::{Settings, bound, bridge, connector::LocalClients, devices, http_host};
+use super::{MOSQUITTO_CONFIG, Machine, Settings, bound, bridge, connector::LocalClients, devices, http_host};
 use crate::{
     failure::Failure,
     mqtt_rules::{MAP, parse_rules},
@@ -22,6 +24,8 @@ use crate::{
 };
 
 const REFUSED: &str = "tidemark.mqtt.refused";
+const PAYLOAD_BYTES_MAX: &str = "tidemark.mqtt.payload.bytes.max";
+const SITES: &str = "tidemark.mqtt.sites";
 
 /// The MQTT broker before its start. Its ports refuse connections until then.
 pub(super) struct EmbeddedMqtt {
@@ -29,6 +33,27 @@ pub(super) struct EmbeddedMqtt {
     options: MqttOptions,
     login_required: Option<bool>,
     ports: Vec<(OptionalPort, Listener)>,
+    /// The listeners of a `mosquitto.conf`. Those with TCP are also among the ports.
+    listeners: Vec<MosquittoListener>,
+    origins: Vec<String>,
+}
+
+/// Lets a payload of the allowed size pass the limits for packets and for batches, unless those are set.
+pub(super) fn raise_limits(settings: &mut Settings) -> Result<(), Failure> {
+    if settings.get(PAYLOAD_BYTES_MAX).is_none() {
+        return Ok(());
+    }
+    // A record has the name twice.
+    for (key, more) in [("tidemark.mqtt.packet.bytes.max", HEADER_BYTES), ("message.max.bytes", 3 * HEADER_BYTES)] {
+        let (payload, own): (u32, u32) =
+            settings.interpret(|all| Ok((all.if_set(PAYLOAD_BYTES_MAX)?.unwrap_or(0), all.value(key)?)))?;
+        match settings.get(key) {
+            None if own < payload + more => settings.set(key, &(payload + more).to_string()),
+            Some(_) if own < payload => tracing::info!("{key} keeps the messages of MQTT below {own} bytes"),
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// Returns the current rules, and the work that keeps them so. A value in the metadata replaces that of the start.
@@ -65,39 +90,86 @@ fn read(settings: &config::Settings<'_>) -> Result<MqttConfig, ConfigError> {
 }
 
 impl EmbeddedMqtt {
-    pub fn resolve(settings: &Settings, ports: Vec<(OptionalPort, Listener)>) -> Result<Option<Self>, Failure> {
-        match settings.get(MAP).filter(|rules| !rules.is_empty()) {
-            Some(_) if ports.iter().all(|(port, _)| port.kind != PortKind::Mqtt) => Err(settings
-                .refused(MAP, &"--mqtt-map is set, but the broker has no port for MQTT")
-                .next("add --mqtt 127.0.0.1:1883")),
-            None if ports.is_empty() => Ok(None),
-            _ => settings.interpret(|settings| {
-                Ok(Some(Self {
-                    config: read(settings)?,
-                    options: MqttOptions {
-                        drops_refused: settings.text(REFUSED).eq_ignore_ascii_case("drop"),
-                        ..Default::default()
-                    },
-                    login_required: bridge::login_required(settings, "tidemark.mqtt.login.required")?,
-                    ports,
-                }))
-            }),
+    pub fn resolve(
+        settings: &Settings,
+        ports: Vec<(OptionalPort, Listener)>,
+        MosquittoConfig { listeners, bridges, .. }: MosquittoConfig,
+        http: &BridgeConfig,
+        machine: &Machine,
+    ) -> Result<Option<Self>, Failure> {
+        let has_users = ports.iter().any(|(port, _)| port.kind == PortKind::Mqtt) || !listeners.is_empty();
+        for (key, flag) in [(MAP, "--mqtt-map"), (SITES, "--mqtt-sites"), (MOSQUITTO_CONFIG, "--mosquitto-config")] {
+            if !has_users
+                && settings.get(key).is_some_and(|value| !value.is_empty() && !value.eq_ignore_ascii_case("false"))
+            {
+                return Err(settings
+                    .refused(key, &format!("{flag} is set, but the broker has no port for MQTT"))
+                    .next("add --mqtt 127.0.0.1:1883"));
+            }
         }
+        if ports.is_empty() && !has_users {
+            return Ok(None);
+        }
+        let origin =
+            |allowed: &AllowedOrigin| if let AllowedOrigin::One(one) = allowed { one.clone() } else { "*".to_owned() };
+        settings.interpret(|settings| {
+            let sys_interval = Duration::from_secs(settings.value("tidemark.mqtt.sys.interval.seconds")?);
+            let options = MqttOptions {
+                drops_refused: settings.text(REFUSED).eq_ignore_ascii_case("drop"),
+                rule_changes: None,
+                payload_bytes_max: settings.if_set(PAYLOAD_BYTES_MAX)?,
+                sys_interval: (!sys_interval.is_zero()).then_some(sys_interval),
+                shows_sites: settings.value(SITES)?,
+                accepts_from_core: has_users && settings.value("tidemark.mqtt.from.core")?,
+                host_name: rustix::system::uname().nodename().to_string_lossy().into_owned(),
+                connector: machine.network.connector(),
+                bridges,
+            };
+            let login_required = bridge::login_required(settings, "tidemark.mqtt.login.required")?;
+            let origins = http.allowed_origins.iter().map(origin).collect();
+            Ok(Some(Self { config: read(settings)?, options, login_required, ports, listeners, origins }))
+        })
     }
 
     /// The result resolves when the connections have stored their sessions after `stopped`.
     pub async fn start(
         self,
+        mut requests: mpsc::UnboundedReceiver<Box<MqttRequest>>,
         node: &Node,
         broker: &Config,
         clients: &LocalClients,
         devices: Arc<DeviceService>,
-        mut stopped: watch::Receiver<bool>,
+        stopped: watch::Receiver<bool>,
     ) -> Result<BoxFuture<'static, ()>, Failure> {
-        let mut all = stream::empty().boxed();
+        let mut all = Vec::new();
+        let mut add = |incoming: Incoming, of_file: Option<&MosquittoListener>| {
+            let (mut stopped, own) = (stopped.clone(), of_file.map_or(&[][..], |one| &one.origins));
+            let allows_own_host = of_file.is_some_and(|one| one.is_for_browsers) && own.is_empty();
+            all.push(Port {
+                incoming: incoming.take_until(async move { drop(stopped.wait_for(|stopped| *stopped).await) }).boxed(),
+                websocket: WebSocketRules {
+                    origins: [&self.origins, own].concat(),
+                    allows_own_host,
+                    ..Default::default()
+                },
+                settings: of_file.map(|one| one.policy.clone()),
+            });
+        };
+        for listener in self.listeners.iter().filter(|one| one.port.is_none()) {
+            let failure =
+                |cause| Failure::new(format!("{}: cannot listen on {}: {cause}", listener.place, listener.host));
+            let begin = |stream| {
+                (
+                    Ipv4Addr::LOCALHOST.into(),
+                    async { Ok((Box::new(stream) as _, Arc::new(Unverified::default()) as _)) }.boxed(),
+                )
+            };
+            add(socket::unix(listener.host.as_ref()).await.map_err(failure)?.map(begin).boxed(), Some(listener));
+        }
         for (port, listener) in self.ports {
             let listener = bound::listen(&port, listener)?;
-            let (tls, logins) = if port.kind == PortKind::Mqtt {
+            let of_file = self.listeners.iter().find(|one| port.line.as_ref() == Some(&one.place));
+            let (tls, logins) = if port.kind == PortKind::Mqtt && port.line.is_none() {
                 let admission = Arc::new(node.mqtt_admission(&port, clients.environment.random().clone()));
                 http_host::admission(
                     admission,
@@ -109,10 +181,12 @@ impl EmbeddedMqtt {
             } else {
                 (devices::tls(&port), Arc::new(Unverified::default()) as _)
             };
-            all = stream::select(all, incoming(listener, tls, logins)).boxed();
+            add(incoming(listener, tls, logins), of_file);
         }
         let cluster = devices.cluster().await.map_err(Failure::new)?;
-        let all = all.take_until(async move { drop(stopped.wait_for(|stopped| *stopped).await) }).boxed();
+        let requests = stream::poll_fn(move |context| requests.poll_recv(context)).map(|own| {
+            (Actor { principal: own.principal.as_str().into(), address: own.address }, own.request, own.respond)
+        });
         let (rules, following) = follow_rules(node, broker.storage.node_id, self.config.rules.clone());
         let config = MqttConfig { rules: rules.borrow().clone(), ..self.config };
         let serving = tidemark_mqtt::serve_with(
@@ -121,6 +195,7 @@ impl EmbeddedMqtt {
             config,
             MqttOptions { rule_changes: Some(rules), ..self.options },
             all,
+            requests.boxed(),
         );
         Ok(tasks::spawn(TaskKind::Listener, futures_util::future::select(serving, following.boxed()).map(drop))
             .map(drop)

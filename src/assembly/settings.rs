@@ -201,10 +201,10 @@ fn read_file(path: &Path) -> Result<Vec<Property>, Failure> {
         properties.iter().find(|one| OF_MOSQUITTO.contains(&&*one.key.to_lowercase()))
     {
         let cause = format!(
-            "--config {}, line {line}: {key} is a setting of Mosquitto, which Tidemark does not apply",
+            "--config {}, line {line}: {key} is a setting of Mosquitto, which this option does not apply",
             path.display()
         );
-        return Err(Failure::new(cause).next("docs/mqtt.md describes the ports, logins and ACLs for MQTT"));
+        return Err(Failure::new(cause).next("name the file with `server --mosquitto-config FILE`"));
     }
     let is_ours = |key: String| {
         broker_setting(&key).is_some() || key.starts_with("tidemark.") || key.starts_with("config.providers")

@@ -7,4 +7,5 @@ mod send;
 mod tenant;
 
 pub(crate) use command::DeviceCommand;
+pub(crate) use registry::mqtt_acls;
 pub(crate) use tenant::TenantCommand;

@@ -10,6 +10,7 @@ use tidemark_client::{
 };
 use tokio::runtime::{Builder, Runtime};
 
+pub(super) use crate::output::cell;
 use crate::{connect::Bootstrap, failure::Failure, output};
 
 pub(super) const RESPONSE_WAIT: Duration = Duration::from_secs(90);
@@ -44,6 +45,32 @@ impl Access {
     }
 }
 
+/// Returns a tenant's ACLs on MQTT filters, or `None` if it has never had one. `edit` changes them first.
+pub(crate) fn mqtt_acls(
+    bootstrap: &Bootstrap,
+    tenant: &str,
+    edit: Option<AclEdit<'_>>,
+) -> Result<Option<Vec<Value>>, Failure> {
+    let (registry, path) = (Access { json: false, bootstrap: bootstrap.clone() }.connect()?, ["tenants", tenant, ""]);
+    let (spec, acls) = (body_of(&registry.call("GET", path, &[], &Value::Null)?), |spec: &Value| {
+        spec["ext"]["mqtt-acls"].as_array().cloned()
+    });
+    if spec["ext"]["plain-mqtt"] != true {
+        let cause = format!("the devices of {tenant} use Hono's topics, which confine them already");
+        return Err(Failure::new(cause).next(format!("`tidemark tenant set {tenant} --plain-mqtt` changes that")));
+    }
+    let (mut current, Some(edit)) = (None, edit) else { return Ok(acls(&spec)) };
+    registry.edit(path, &[], &mut |spec| {
+        current = acls(spec);
+        edit(&mut current);
+        spec["ext"]["mqtt-acls"] = current.clone().into();
+    })?;
+    registry.note_edge(tenant);
+    Ok(current)
+}
+
+type AclEdit<'a> = &'a mut dyn FnMut(&mut Option<Vec<Value>>);
+
 /// An empty id would stand for all, or for a generated one.
 pub(super) fn id(text: &str) -> Result<String, &'static str> {
     if text.is_empty() { Err("the id is empty") } else { Ok(text.to_owned()) }
@@ -51,17 +78,6 @@ pub(super) fn id(text: &str) -> Result<String, &'static str> {
 
 pub(super) fn body_of(response: &ManageDevicesResponse) -> Value {
     serde_json::from_slice(&response.body).unwrap_or_default()
-}
-
-/// Formats a value for a table.
-pub(super) fn cell(value: &Value) -> String {
-    match value {
-        Value::Null => "-".to_owned(),
-        Value::Bool(is_so) => if *is_so { "yes" } else { "no" }.to_owned(),
-        Value::String(text) => text.clone(),
-        Value::Array(all) => all.iter().map(cell).collect::<Vec<_>>().join(","),
-        other => other.to_string(),
-    }
 }
 
 pub(super) fn accepted(response: ManageDevicesResponse) -> Result<ManageDevicesResponse, Failure> {
@@ -149,14 +165,18 @@ impl Registry {
         ids.into_iter().filter_map(|id| get(&id).map(|found| found.map(|_| id)).transpose()).collect()
     }
 
-    /// Prints that something was added, changed or deleted.
-    pub fn report(&self, tenant: &str, device: Option<&str>, done: &str) -> Result<(), Failure> {
+    fn note_edge(&self, tenant: &str) {
         let tenants = self.list(None).unwrap_or_default();
         if let Some(edge) = tenants.iter().find(|one| one["id"] == tenant).and_then(|one| one["edge"].as_str()) {
             output::note(&format!(
                 "The change takes effect at {edge} when its link has carried it; `tidemark edge list` shows the link."
             ));
         }
+    }
+
+    /// Prints that something was added, changed or deleted.
+    pub fn report(&self, tenant: &str, device: Option<&str>, done: &str) -> Result<(), Failure> {
+        self.note_edge(tenant);
         let mut line = Value::Null;
         line["tenant"] = tenant.into();
         device.into_iter().for_each(|device| line["device"] = device.into());

@@ -22,6 +22,7 @@ Examples:
   tidemark server --node-id 1 --data d1 --listen 10.0.0.1:9092 --voters 1@10.0.0.1:9093,2@10.0.0.2:9093,3@10.0.0.3:9093 --allow-plaintext
   tidemark server --data d1 --voters 1@10.0.0.1:9093 --allow-plaintext   turns a single broker into a cluster that others can join
   tidemark server --mqtt 127.0.0.1:1883           also an MQTT broker, whose messages are in the topic mqtt
+  tidemark server --mosquitto-config /etc/mosquitto/mosquitto.conf --check   shows what is applied
   tidemark server --config server.properties --set log.retention.hours=24
   tidemark server --config server.properties --check   exit code 1 for an invalid or unknown setting
   tidemark server --edge-listen 0.0.0.0:7443 --edge-advertise core.example:7443   a core that edges can join
@@ -56,6 +57,12 @@ pub(crate) struct Server {
     /// Map MQTT topics to a topic and a key, as in 'plant/{site}/{machine}/# plant-{site} {machine}'; may be repeated
     #[arg(long, value_name = "RULE")]
     pub mqtt_map: Vec<String>,
+    /// In a core, show the MQTT topics of each edge below its name, and let clients publish to them
+    #[arg(long)]
+    pub mqtt_sites: bool,
+    /// Take the listeners, passwords, ACLs and bridges of a mosquitto.conf
+    #[arg(long, value_name = "FILE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub mosquitto_config: Option<String>,
     /// Where registered devices connect with MQTT; may be repeated
     #[arg(long, value_name = "HOST:PORT")]
     pub device_mqtt: Vec<String>,
@@ -165,12 +172,7 @@ impl Server {
         let begun = Instant::now();
         let mut settings = flags::gather(&self)?;
         if self.check {
-            crate::assembly::check(&settings)?;
-            return Ok(crate::output::result(
-                self.json,
-                &serde_json::json!({"valid": true}),
-                "the settings are valid",
-            )?);
+            return super::check::run(settings, self.json);
         }
         settings.loggers = Arc::new(loggers);
         settings.when_recovered = Some(super::systemd::notify_waiting);

@@ -2,7 +2,7 @@
 
 use tidemark_server::metadata::CONTROLLER_ONLY;
 
-use crate::assembly::Settings;
+use crate::assembly::{MOSQUITTO_CONFIG, Settings};
 
 /// The port for other brokers, for a broker to which Kafka's settings give none.
 const RAFT_PORT: u16 = 9192;
@@ -25,6 +25,8 @@ pub(super) fn complete(settings: &mut Settings) {
         settings.values.retain(|key, _| !["process.roles", "inter.broker.listener.name"].contains(&key.as_str()));
     }
     let has_directory = settings.get("log.dir").or(settings.get("log.dirs")).is_some();
+    // A container that takes Mosquitto's place has no Kafka clients unless its settings say so.
+    let is_mosquitto = settings.get(MOSQUITTO_CONFIG).is_some() && advertised.is_empty();
     let mut default = |key: &str, value: &str| {
         settings.values.entry(key.to_owned()).or_insert_with(|| value.to_owned());
     };
@@ -33,7 +35,7 @@ pub(super) fn complete(settings: &mut Settings) {
     if !has_directory {
         default("log.dirs", super::mounted::data_directory());
     }
-    if listeners.is_empty() {
+    if listeners.is_empty() && !is_mosquitto {
         let advertised = if advertised.is_empty() { "PLAINTEXT://localhost:9092" } else { &advertised };
         default("advertised.listeners", advertised);
         default(

@@ -5,10 +5,15 @@ use std::path::PathBuf;
 use tidemark_link::Proxy;
 
 use super::command::Server;
-use crate::{assembly::Settings, failure::Failure};
+use crate::{
+    assembly::{MOSQUITTO_CONFIG, Settings},
+    failure::Failure,
+};
 
 pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
-    let mounted = if server.container { super::mounted::file(server.config.as_deref())? } else { None };
+    let has_mosquitto = server.mosquitto_config.is_some()
+        || std::env::var_os("TIDEMARK_MQTT_MOSQUITTO_CONFIG").is_some_and(|path| !path.is_empty());
+    let mounted = if server.container { super::mounted::file(server.config.as_deref(), has_mosquitto)? } else { None };
     let mut settings = Settings::read(server.config.as_deref().or(mounted.as_deref()), &[])?;
     if server.env || server.container {
         super::environment::read(&mut settings)?;
@@ -47,6 +52,8 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
             .map(|text| text.trim_start_matches('\u{feff}').trim().to_owned()),
     );
     flag("tidemark.join.managed", server.managed.then(|| "true".to_owned()));
+    flag(MOSQUITTO_CONFIG, server.mosquitto_config.clone());
+    flag("tidemark.mqtt.sites", server.mqtt_sites.then(|| "true".to_owned()));
     flag("tidemark.join.proxy", server.join_proxy.clone());
     for (key, entries) in [
         ("tidemark.expose", &server.expose),

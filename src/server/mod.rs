@@ -5,6 +5,7 @@
 //! `standalone_bridge` is `tidemark bridge`, which runs without a broker.
 
 mod banner;
+mod check;
 mod command;
 mod container;
 mod environment;

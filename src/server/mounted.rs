@@ -40,15 +40,17 @@ const SEARCHED: [&str; 8] = [
 const DIRECTORIES: [&str; 5] =
     ["/var/lib/tidemark", "/var/lib/kafka/data", "/bitnami/kafka/data", "/tmp/kafka-logs", "/tmp/kraft-combined-logs"];
 
-/// Returns the file to read, unless `--config` has named one.
-pub(super) fn file(named: Option<&Path>) -> Result<Option<PathBuf>, Failure> {
+/// Returns the file to read, unless `--config` has named one. With `--mosquitto-config`, Mosquitto's files are expected.
+pub(super) fn file(named: Option<&Path>, has_mosquitto: bool) -> Result<Option<PathBuf>, Failure> {
+    let matters = |path: &&str| !(has_mosquitto && path.contains("mosquitto"));
     // A file in a directory that cannot be read must fail the start too.
     let may_exist = |path: &PathBuf| {
         path.symlink_metadata().map_or_else(|error| error.kind() == ErrorKind::PermissionDenied, |_| true)
     };
     let of_bitnami =
         std::env::var_os("KAFKA_MOUNTED_CONF_DIR").map(|directory| Path::new(&directory).join("server.properties"));
-    let all = std::collections::BTreeSet::from_iter(FILES.into_iter().map(PathBuf::from).chain(of_bitnami));
+    let all =
+        std::collections::BTreeSet::from_iter(FILES.into_iter().filter(matters).map(PathBuf::from).chain(of_bitnami));
     let mut found = all.into_iter().filter(|path| Some(&**path) != named).filter(may_exist);
     if named.is_some() {
         found.for_each(
@@ -58,7 +60,7 @@ pub(super) fn file(named: Option<&Path>) -> Result<Option<PathBuf>, Failure> {
     }
     match (found.next(), found.next()) {
         (Some(one), Some(other)) => Err(Failure::new(format!("both {} and {} may have the settings", one.display(), other.display())).next("mount only one, or name it with `server --config FILE`")),
-        (None, _) => SEARCHED.iter().find_map(|directory| find_other(Path::new(directory), 2)).map_or(Ok(None), |path| {
+        (None, _) => SEARCHED.into_iter().filter(matters).find_map(|directory| find_other(Path::new(directory), 2)).map_or(Ok(None), |path| {
     Err(Failure::new(format!("{} has settings of a broker, but not the usual name", path.display())).next("read it with `server --config FILE`, or ignore it with `server --config /dev/null`"))
 }),
 (only, _) => Ok(only.inspect(|path| tracing::info!(file = %path.display(), "the settings come from this file, and variables override them"))),

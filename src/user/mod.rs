@@ -4,3 +4,4 @@ mod command;
 mod password;
 
 pub(crate) use command::{UserCommand, user_name};
+pub(crate) use password::read as read_password;

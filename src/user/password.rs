@@ -15,7 +15,7 @@ use crate::failure::Failure;
 const PASSWORD_BYTES_MAX: usize = 1024;
 
 /// Reads the first line of `file` or of piped input. On a terminal, it prompts twice.
-pub(super) fn read(user: &str, file: Option<&Path>) -> Result<Secret, Failure> {
+pub(crate) fn read(user: &str, file: Option<&Path>) -> Result<Secret, Failure> {
     if let Some(path) = file {
         #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
         let file =

@@ -1,8 +1,11 @@
 //! MQTT with real processes and raw packets. `tests/compat/mqtt` has other projects' clients.
 
+mod bridges;
 pub mod clusters;
 mod delivery;
+mod filters;
 mod model;
+mod mosquitto;
 mod packets;
 mod permissions;
 mod refused;
@@ -10,3 +13,5 @@ mod retained;
 mod rule_changes;
 mod sessions;
 pub mod setup;
+mod sites;
+mod views;

@@ -21,7 +21,9 @@ pub fn options() -> BrokerOptions {
 }
 
 pub fn three() -> ThreeBrokers {
-    ThreeBrokers::start_with(|_, options| with_ports(options).set("num.partitions", "3"))
+    let cluster = ThreeBrokers::start_with(|_, options| with_ports(options).set("num.partitions", "3"));
+    cli(cluster.broker(1), "topic create mqtt --partitions 3 --replication-factor 3").success();
+    cluster
 }
 
 pub fn power_cut(mut broker: Broker) -> Broker {

@@ -13,6 +13,7 @@ use tidemark_client::wire::{
     edge::{AlterNamespaceRequest, OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
     health::{ACKNOWLEDGE, AlterLossesRequest, FindLostOriginalsRequest, RECORD, ReleasePartitionsRequest},
     mirror::*,
+    mqtt::{self, ManageMqttRequest},
     progress::{ExportQueueRequest, ImportProgressRequest, PartitionProgress},
     queue::{
         DescribeQueueRequest, ReceiveRecordsRequest, RedriveRecordsRequest, SettleRecordsRequest,
@@ -74,6 +75,8 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
             .needs(READ, TOPIC)
             .needs(WRITE, COPY),
         case::<DescribeRoutesRequest>(|_, _| {}),
+        case::<ManageMqttRequest>(|request, _| request.action = mqtt::CLIENTS).needs(DESCRIBE, CLUSTER),
+        case::<ManageMqttRequest>(|request, _| request.action = mqtt::ADD_BRIDGE).needs(ALTER, CLUSTER),
         case::<ManageDevicesRequest>(|request, _| {
             (request.method, request.resource) = ("GET".into(), "tenants".into())
         })

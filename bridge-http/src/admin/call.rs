@@ -31,7 +31,7 @@ pub(super) type Handler = fn(&Call) -> BoxFuture<'_, Result<Value, Problem>>;
 pub(super) struct Call {
     pub bridge: Bridge,
     pub admin: Admin,
-    /// The topic or the edge in the path, or the group in the query. A group's name can have slashes.
+    /// The topic or the edge in the path, or the value of the query's parameter, which can have slashes.
     pub name: String,
     pub body: Value,
 }
@@ -40,15 +40,17 @@ pub(super) struct Call {
 pub(super) async fn serve(
     request: Request,
     bridge: Bridge,
-    (has_group, members): (bool, &[(&str, &str)]),
+    (parameter, members): (Option<&'static str>, &[(&str, &str)]),
     handler: Handler,
 ) -> Result<Response, Problem> {
     let (head, body) = request.into_parts();
-    let query = Query::parse(head.uri.query(), if has_group { &["group"] } else { &[] })?;
+    let query = Query::parse(head.uri.query(), parameter.as_slice())?;
     let in_path = percent::decode(head.uri.path().split('/').nth(4).unwrap_or_default().as_bytes()).unwrap_or_default();
-    let name = match query.text("group") {
-        None | Some("") if has_group => return Err(invalid("the parameter group must name a group".to_owned())),
-        group => group.map_or_else(|| String::from_utf8_lossy(&in_path).into_owned(), str::to_owned),
+    let name = match parameter.and_then(|name| query.text(name)) {
+        None | Some("") if parameter == Some("group") => {
+            return Err(invalid("the parameter group must name a group".to_owned()));
+        }
+        name => name.map_or_else(|| String::from_utf8_lossy(&in_path).into_owned(), str::to_owned),
     };
     let bytes = bridge.bodies.take(&head.headers, body).await?.bytes;
     let mut body = Value::Null;

@@ -4,6 +4,7 @@
 mod call;
 mod edges;
 mod groups;
+mod mqtt;
 mod routes;
 mod topics;
 

@@ -9,7 +9,7 @@ use tidemark_operations::health::ClusterState;
 
 use super::{
     call::{Call, Handler, serve},
-    edges, groups, topics,
+    edges, groups, mqtt, topics,
 };
 use crate::{
     bridge::route::Route,
@@ -23,7 +23,7 @@ use crate::{
 type Row = (Method, &'static str, &'static str, &'static str, &'static [(&'static str, &'static str)], Handler);
 
 #[rustfmt::skip]
-static ROWS: [Row; 15] = [
+static ROWS: [Row; 18] = [
     (Method::GET, "/v1/admin/session", "getSession", "Returns who the caller is, and what this bridge offers.",
         &[], |call| async { Ok(session(call)) }.boxed()),
     (Method::GET, "/v1/admin/cluster", "getClusterState", "Returns what needs attention, and the brokers.",
@@ -55,19 +55,35 @@ static ROWS: [Row; 15] = [
         &[("valid_hours", "integer"), ("replace", "boolean"), ("adopt", "boolean"), ("labels", "object")], |call| edges::invite(call).boxed()),
     (Method::POST, "/v1/admin/edges/{edge}/revoke", "revokeEdge", "Locks an edge out, and keeps its topics.",
         &[], |call| edges::revoke(call).boxed()),
+    (Method::GET, "/v1/admin/mqtt:clients", "listMqttClients", "Lists the MQTT clients with their subscriptions and backlogs.", &[],
+        |call| mqtt::clients(call).boxed()),
+    (Method::GET, "/v1/admin/mqtt:bridges", "listMqttBridges", "Lists the bridges to other MQTT brokers.", &[],
+        |call| mqtt::bridges(call).boxed()),
+    (Method::GET, "/v1/admin/mqtt:topics", "listMqttTopics", "Lists MQTT topics with their last values.", &[],
+        |call| mqtt::topics(call).boxed()),
+];
+
+/// A part of a path, with the name and the description of its parameter.
+const PARAMETERS: [(&str, &str, &str); 3] = [
+    ("groups:", "group", "The name of the group."),
+    ("mqtt:clients", "search", "A text in the client id or the user."),
+    ("mqtt:topics", "filter", "An MQTT filter. The default is #."),
 ];
 
 pub(crate) fn routes() -> Vec<Route> {
     let route = |&(ref method, path, id, summary, members, handler): &Row| {
-        let has_group = path.contains("groups:");
+        let parameter = PARAMETERS.into_iter().find(|(part, ..)| path.contains(part));
         let serve = move |request, bridge| {
-            serve(request, bridge, (has_group, members), handler).map(IntoResponse::into_response).boxed()
+            serve(request, bridge, (parameter.map(|(_, name, _)| name), members), handler)
+                .map(IntoResponse::into_response)
+                .boxed()
         };
         let mut route = Route::boxed(method.clone(), path, id, Arc::new(serve)).summary(summary);
         let mut schema = json!({"type": "object"});
         route = route.response(200, "application/json", schema.clone());
-        if has_group {
-            route = route.query("group", string(), "The name of the group.").required();
+        if let Some((_, name, description)) = parameter {
+            route = route.query(name, string(), description);
+            route = if name == "group" { route.required() } else { route };
         }
         members.iter().for_each(|(name, kind)| schema["properties"][name]["type"] = (*kind).into());
         if members.is_empty() { route } else { route.body("application/json", schema) }

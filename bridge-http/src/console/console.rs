@@ -35,6 +35,7 @@ const PARTS: &[(&str, &str)] = included! {
     "pages/command.js" "pages/devices.js" "pages/edges.js" "pages/group.js" "pages/groups.js" "pages/letters.js"
     "pages/overview.js" "pages/partitions.js" "pages/reset.js" "pages/settings.js" "pages/tenants.js"
     "pages/topic.js" "pages/topics.js"
+    "pages/mqtt.js" "pages/tree.js"
     "records/actions.js" "records/fields.js" "records/live.js" "records/plot.js" "records/range.js"
     "records/reader.js" "records/rows.js" "records/search.js" "records/sums.js"
     "styles/charts.css" "styles/content.css" "styles/controls.css" "styles/mark.svg"

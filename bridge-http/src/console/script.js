@@ -8,6 +8,7 @@ import { devicesPage } from './pages/devices.js';
 import { edgesPage } from './pages/edges.js';
 import { groupPage } from './pages/group.js';
 import { groupsPage } from './pages/groups.js';
+import { mqttPage } from './pages/mqtt.js';
 import { overviewPage } from './pages/overview.js';
 import { tenantsPage } from './pages/tenants.js';
 import { topicPage } from './pages/topic.js';
@@ -21,6 +22,7 @@ const PAGES = new Map([
   ['topics', [topicsPage, topicPage]],
   ['groups', [groupsPage, groupPage]],
   ['edges', [edgesPage]],
+  ['mqtt', [mqttPage]],
   ['devices', [tenantsPage, devicesPage]],
 ]);
 

@@ -6,6 +6,7 @@
 //! | [`balance`] | plans where replicas and leaders should be |
 //! | [`health`] | the state of a cluster, and what needs attention in it |
 //! | [`group`] | the lag of groups, the counts of queues, and resets of offsets |
+//! | [`mqtt`] | the clients, bridges and last values of MQTT |
 //! | [`route`] | checks and adds routes |
 //! | [`topic`] | topics with their sizes and settings |
 
@@ -14,6 +15,7 @@ pub mod balance;
 mod error;
 pub mod group;
 pub mod health;
+pub mod mqtt;
 pub mod route;
 pub mod topic;
 

@@ -15,6 +15,7 @@ mod text;
 use escapes::Characters;
 use lines::LogicalLines;
 pub use paths::{has_pem, is_path, shown_path};
+pub use text::decode;
 
 /// One setting of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,7 +57,7 @@ pub enum Cause {
 /// # Errors
 /// The first line with a `\u` escape that names no character, or with a byte of value 0.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, ParseError> {
-    let text = text::decode(bytes);
+    let text = decode(bytes);
     LogicalLines::new(&text)
         .map(|(line, text)| property(line, &text).map_err(|cause| ParseError { line, cause }))
         .collect()

@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 
-/// Java reads only Latin-1, but editors save UTF-8, and some on Windows save UTF-16 with a byte-order mark.
-pub(crate) fn decode(bytes: &[u8]) -> Cow<'_, str> {
+/// Returns the text of a file. Java reads only Latin-1, but editors save UTF-8, and some on Windows save UTF-16 with a
+/// byte-order mark.
+pub fn decode(bytes: &[u8]) -> Cow<'_, str> {
     match bytes {
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),

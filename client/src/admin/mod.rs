@@ -18,6 +18,7 @@ mod group_offsets;
 mod groups;
 mod losses;
 mod mirrors;
+mod mqtt;
 mod offsets;
 mod progress;
 mod quorum;

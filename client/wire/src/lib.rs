@@ -21,6 +21,7 @@ pub mod follower_lag;
 pub mod frame;
 pub mod health;
 pub mod mirror;
+pub mod mqtt;
 mod own_message;
 pub mod own_topics;
 pub mod progress;

@@ -119,6 +119,11 @@ impl Link {
         Box::pin(async move { self.edge.time_and_secret().await })
     }
 
+    /// Whether a setting keeps a topic of this edge from its core.
+    pub fn withholds(&self, topic: &str) -> bool {
+        self.edge.withholds(topic)
+    }
+
     /// Returns the metrics as Prometheus text.
     pub fn metrics(&self) -> String {
         let overview = Overview { uplink: self.edge.uplink(), ..self.of_core() };

@@ -61,3 +61,8 @@ impl TopicTemplate {
         [&self.prefix, kind, ".", tenant][..if self.is_shared { 2 } else { 4 }].concat()
     }
 }
+
+/// Returns the partitions of a tenant's new topic, unless `num.partitions` decides. Plain MQTT keeps the order of all messages.
+pub(crate) fn partitions_of(tenant: &str, topic: &str) -> Option<i32> {
+    (topic == mqtt_topic(tenant)).then_some(1)
+}

@@ -41,6 +41,10 @@ pub(crate) const TENANT: Shape = Closed(&[
     ("ext", Open(&[
         ("max-ttd", Integer(0)), ("max-payload-size", Integer(1)), ("max-messages-per-second", LIMIT),
         ("command-ttl", Integer(0)), ("plain-mqtt", Flag),
+        ("mqtt-acls", List(&Closed(&[
+            ("device!", Text), ("permission!", OneOf(&["allow", "deny"])), ("operation!", OneOf(&["read", "write", "all"])),
+            ("filter!", Text),
+        ]))),
     ])),
     ("adapters", List(&Open(&[
         ("type!", Text), ("enabled", Flag), ("device-authentication-required", Flag), ("ext", ANY),

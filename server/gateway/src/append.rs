@@ -58,15 +58,33 @@ impl Access {
     /// # Errors
     /// See [`AppendRefusal`].
     pub async fn permit(&self, topic: String, bytes: usize) -> Result<Permit, AppendRefusal> {
+        self.take_turn(bytes).await;
+        self.authorize_append(&topic)?;
+        self.find_or_create(topic, false).await
+    }
+
+    /// Like [`Self::permit`], for one message that a permission of the protocol's own allows. With `creates`, a missing
+    /// topic needs no permission either.
+    ///
+    /// # Errors
+    /// [`AppendRefusal::NotCreated`].
+    pub async fn permit_granted(&self, topic: String, bytes: usize, creates: bool) -> Result<Permit, AppendRefusal> {
+        self.take_turn(bytes).await;
+        self.find_or_create(topic, creates).await
+    }
+
+    async fn take_turn(&self, bytes: usize) {
         if let Some(end) = self.paused_until(Traffic::Produce) {
             sleep_until(end).await;
         }
         self.charge(Traffic::Produce, bytes);
-        self.authorize_append(&topic)?;
+    }
+
+    async fn find_or_create(&self, topic: String, creates: bool) -> Result<Permit, AppendRefusal> {
         let view = match self.cluster.broker.topic(&topic) {
             Some(view) => Ok(view),
             None if self.confinement().is_some() => self.cluster.create(&topic, None, &[]).await,
-            None => self.cluster.create_for(&self.actor, &topic).await,
+            None => self.cluster.create_by((!creates).then_some(&self.actor), &topic).await,
         };
         match view {
             Ok(view) => Ok(Permit { topic, view }),

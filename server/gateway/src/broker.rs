@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use tidemark_client::{
-    ClientConfig, Traffic,
+    Client, ClientConfig, Traffic,
     wire::{
         Secret,
         health::{HealthSource, Loss},
@@ -68,6 +68,17 @@ pub enum AutoCreation {
     WithDefaultReplicas,
     /// The gateway chooses their replicas.
     On,
+}
+
+/// The result of [`LocalBroker::reach_edge`].
+#[derive(Debug)]
+pub enum Reached {
+    /// A client of the edge's brokers.
+    Brokers(Client),
+    /// The edge's release does not allow it.
+    TooOld,
+    /// The link is down.
+    Offline,
 }
 
 /// Adds a number to a counter or a gauge.
@@ -131,6 +142,32 @@ pub trait LocalBroker: Send + Sync {
     fn may(&self, actor: &Actor, permission: Permission<'_>) -> bool;
     /// Checks a permission, and writes a denial to the audit log.
     fn authorize(&self, actor: &Actor, permission: Permission<'_>) -> bool;
+    /// Decides Read or Write by the ACLs on MQTT filters, or returns `None` if none applies. `applies` gets each filter,
+    /// and whether its ACL allows.
+    fn by_filters(
+        &self,
+        _actor: &Actor,
+        _permission: Permission<'_>,
+        _applies: &dyn Fn(&str, bool) -> bool,
+    ) -> Option<bool> {
+        None
+    }
+    /// Returns the principals that have any ACL on a topic.
+    fn principals_on(&self, _topic: &str) -> Vec<String> {
+        Vec::new()
+    }
+    /// Whether this edge lets its core copy a topic.
+    fn goes_to_core(&self, _topic: &str) -> bool {
+        false
+    }
+    /// Whether a topic is the copy of one that the core has for this edge.
+    fn comes_from_core(&self, _topic: &str) -> bool {
+        false
+    }
+    /// Connects to the brokers of an edge, which need not expose its log. `own` is a client of this cluster.
+    fn reach_edge(&self, _own: Client, _edge: String) -> BoxFuture<'static, Reached> {
+        Box::pin(async { Reached::Offline })
+    }
     /// Writes a change to the audit log.
     fn audit(&self, actor: &Actor, event: &'static str, subject: &str);
     /// Writes a failed login to the audit log.

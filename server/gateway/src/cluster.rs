@@ -14,7 +14,10 @@ use tidemark_client::{
     ProducerRecord, RecordPosition, StampedRecord,
     admin::NewTopic,
     error::Subject,
-    wire::own_topics::{CLAIMS, OwnTopic, REPLICAS},
+    wire::{
+        edge::{AlterNamespaceRequest, PREPARE},
+        own_topics::{CLAIMS, OwnTopic, REPLICAS},
+    },
 };
 use tidemark_record::dedup::{Gaps, Verdict};
 use tidemark_system::Mutex;
@@ -171,16 +174,25 @@ impl LocalCluster {
     /// # Errors
     /// The caller may not create it, or `auto.create.topics.enable` is off.
     pub fn create_for<'a>(&'a self, actor: &'a Actor, topic: &'a str) -> BoxFuture<'a, Result<TopicView, ClientError>> {
+        self.create_by(Some(actor), topic)
+    }
+
+    /// Without a caller, only the settings decide.
+    pub(crate) fn create_by<'a>(
+        &'a self,
+        actor: Option<&'a Actor>,
+        topic: &'a str,
+    ) -> BoxFuture<'a, Result<TopicView, ClientError>> {
         let create = async move {
             let replicas = match self.broker.auto_creation() {
                 AutoCreation::Off => return Err(failure(topic, KafkaError::UNKNOWN_TOPIC_OR_PARTITION)),
                 AutoCreation::WithDefaultReplicas => None,
                 AutoCreation::On => Some(self.replicas()),
             };
-            let client = Client::connect_once(self.broker.client_config(Some(actor))).await?;
+            let client = Client::connect_once(self.broker.client_config(actor)).await?;
             create(&client, NewTopic { replication_factor: replicas, ..NewTopic::new(topic) }).await
         };
-        self.create_with(topic, &actor.principal, create).boxed()
+        self.create_with(topic, actor.map_or("", |actor| &actor.principal), create).boxed()
     }
 
     /// Creates a compacted topic for the gateway's own state unless it exists.
@@ -209,6 +221,23 @@ impl LocalCluster {
         let topic = NewTopic { partitions, ..NewTopic::new(name).replication_factor(self.replicas()) };
         let topic = settings.iter().fold(topic, |topic, (key, value)| topic.config(*key, *value));
         self.create_with(name, "", create(&self.client, topic)).boxed()
+    }
+
+    /// Encrypts under the cluster's secret, which the first use creates.
+    ///
+    /// # Errors
+    /// The controller cannot be reached, or the secret has not arrived here yet.
+    pub async fn seal(&self, plain: &[u8]) -> Result<String, ClientError> {
+        if self.broker.secret().is_none() {
+            self.client
+                .admin()
+                .alter_namespace(&AlterNamespaceRequest { action: PREPARE, ..Default::default() })
+                .await?;
+        }
+        self.broker.secret().and_then(|secret| secret.seal(plain)).ok_or_else(|| ClientError::Kafka {
+            subject: Subject::Named("the cluster's secret".to_owned()),
+            error: KafkaError::new(KafkaError::REQUEST_TIMED_OUT),
+        })
     }
 
     fn replicas(&self) -> i16 {

@@ -63,7 +63,16 @@ impl Access {
     pub fn open<'a>(&self, guarded: &'a Guarded, overhead: usize) -> Result<&'a Bytes, Withheld> {
         if !self.may(Permission::Read(&guarded.topic)) {
             return Err(Withheld::Denied);
-        } else if self.paused_until(Traffic::Fetch).is_some() {
+        }
+        self.open_granted(guarded, overhead)
+    }
+
+    /// Like [`Self::open`], for one message that a permission of the protocol's own allows.
+    ///
+    /// # Errors
+    /// [`Withheld::Paused`].
+    pub fn open_granted<'a>(&self, guarded: &'a Guarded, overhead: usize) -> Result<&'a Bytes, Withheld> {
+        if self.paused_until(Traffic::Fetch).is_some() {
             return Err(Withheld::Paused);
         }
         self.charge(Traffic::Fetch, overhead + guarded.size());

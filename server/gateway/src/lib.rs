@@ -5,7 +5,7 @@
 //!
 //! | a protocol needs | it uses |
 //! | --- | --- |
-//! | connections | [`Protocol::listen`] |
+//! | connections, also over WebSocket | [`Protocol::listen`] |
 //! | logins | [`log_in`] |
 //! | appends | [`Access::permit`], then [`LocalCluster::append`] |
 //! | the records of a topic | [`Follower`] |
@@ -30,11 +30,12 @@ mod protocol;
 mod table;
 #[cfg(test)]
 mod tests;
+mod websocket;
 mod worker;
 
 pub use access::Access;
 pub use append::{Admitted, AppendRefusal, Permit};
-pub use broker::{Actor, AutoCreation, LocalBroker, Metric, Permission, TopicView};
+pub use broker::{Actor, AutoCreation, LocalBroker, Metric, Permission, Reached, TopicView};
 pub use cluster::{LocalCluster, PendingWrite, digest};
 pub use follower::{Event, Follower, PartitionId, Sink};
 pub use guarded::{Guarded, GuardedRecord, Withheld};
@@ -42,10 +43,11 @@ pub use host::{
     ANONYMOUS, AcceptedConnection, ByteStream, Caller, ConnectionWithLogins, Credential, Host, Identity, LoginFailure,
     Logins, Peers, Tls, Unverified,
 };
-pub use listener::{Handshake, Incoming, Visit};
+pub use listener::{Handshake, Incoming, Port, Visit};
 pub use login::{LoginRefusal, credential, log_in};
 pub use memory_budget::{FREE_BYTES, MemoryBudget, OutOfMemory, Reservation};
 pub use pending::Pending;
 pub use protocol::Protocol;
 pub use table::{StateTable, rows_under};
+pub use websocket::WebSocketRules;
 pub use worker::{Consumers, Lease, Worker};

@@ -1,14 +1,18 @@
-//! Accepts a protocol's connections within its limit, and completes their TLS.
+//! Accepts a protocol's connections within its limit, and completes their TLS and their upgrade to WebSocket.
 
 use std::{fmt::Display, io, net::IpAddr, sync::Arc, time::Duration};
 
-use futures_util::{StreamExt, future::BoxFuture, stream::BoxStream};
+use futures_util::{
+    StreamExt,
+    future::BoxFuture,
+    stream::{BoxStream, SelectAll, repeat},
+};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, timeout_at},
 };
 
-use crate::{ByteStream, Logins, Protocol};
+use crate::{ByteStream, Logins, Protocol, WebSocketRules, websocket};
 
 /// The time for the TLS handshake and the protocol's own together.
 const GREETING_WITHIN: Duration = Duration::from_secs(10);
@@ -21,6 +25,16 @@ pub type Handshake = BoxFuture<'static, io::Result<(Box<dyn ByteStream>, Arc<dyn
 
 /// The new connections of all ports of a protocol.
 pub type Incoming = BoxStream<'static, (IpAddr, Handshake)>;
+
+/// The connections of one port.
+pub struct Port<T> {
+    /// The new connections.
+    pub incoming: Incoming,
+    /// Who may use WebSocket.
+    pub websocket: WebSocketRules,
+    /// The protocol's own settings for this port.
+    pub settings: T,
+}
 
 /// A connection, which counts as open until this is dropped.
 pub struct Visit {
@@ -35,15 +49,19 @@ pub struct Visit {
 }
 
 impl Protocol {
-    /// Runs `serve` in a task for each connection, until `incoming` ends.
-    pub async fn listen<F: Future<Output = ()> + Send + 'static>(
+    /// Runs `serve` in a task for each connection, until all ports end.
+    pub async fn listen<T: Clone + Send + 'static, F: Future<Output = ()> + Send + 'static>(
         self: &Arc<Self>,
-        mut incoming: Incoming,
+        ports: Vec<Port<T>>,
         connections_max: usize,
-        serve: impl FnOnce(Visit, Box<dyn ByteStream>, Arc<dyn Logins>) -> F + Clone + Send + 'static,
+        serve: impl FnOnce(Visit, Box<dyn ByteStream>, Arc<dyn Logins>, T) -> F + Clone + Send + 'static,
     ) {
+        let mut all = SelectAll::new();
+        for Port { incoming, websocket, settings } in ports {
+            all.push(incoming.zip(repeat((Arc::new(websocket), settings))).boxed());
+        }
         let [places, surplus] = [connections_max, SURPLUS_MAX].map(|count| Arc::new(Semaphore::new(count)));
-        while let Some((address, handshake)) = incoming.next().await {
+        while let Some(((address, handshake), (rules, settings))) = all.next().await {
             let place = places.clone().try_acquire_owned();
             let (has_place, deadline, serve) = (place.is_ok(), Instant::now() + GREETING_WITHIN, serve.clone());
             let Ok(_place) = place.or_else(|_| surplus.clone().try_acquire_owned()) else {
@@ -52,14 +70,20 @@ impl Protocol {
             };
             (self.connections)(1);
             let visit = Visit { protocol: self.clone(), address, has_place, deadline, _place };
+            let handshake: Handshake = Box::pin(async move {
+                let (stream, logins) = handshake.await?;
+                Ok((websocket::accept(stream, &rules).await?, logins))
+            });
             let task = async move {
                 let (stream, logins) = match timeout_at(visit.deadline, handshake).await {
                     Ok(Ok(accepted)) => accepted,
                     Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => return,
                     Ok(Err(error)) => return visit.report_refusal(&error),
-                    Err(_) => return visit.report_refusal(&"the client has not completed TLS within 10 seconds"),
+                    Err(_) => {
+                        return visit.report_refusal(&"the client has not completed its handshake within 10 seconds");
+                    }
                 };
-                serve(visit, stream, logins).await;
+                serve(visit, stream, logins, settings).await;
             };
             self.cluster.broker.spawn(false, Box::pin(task));
         }

@@ -55,7 +55,7 @@ impl StateTable {
     }
 
     /// Returns the approximate memory that the rows take.
-    fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed) as usize
     }
 

@@ -142,16 +142,20 @@ async fn a_follower_reports_deleted_records_and_shows_values_only_to_readers() {
 async fn connections_beyond_the_limit_and_silent_handshakes_are_refused() {
     let (broker, access) = alice().await;
     let ready = |_| {
-        let accepted = (Box::new(tokio::io::duplex(1).0) as Box<dyn ByteStream>, broker.clone() as Arc<dyn Logins>);
+        let accepted = (
+            Box::new(tokio::io::join(&b"x"[..], tokio::io::sink())) as Box<dyn ByteStream>,
+            broker.clone() as Arc<dyn Logins>,
+        );
         async { Ok(accepted) }.boxed()
     };
     let handshakes = Vec::from_iter(
         [pending().boxed()].into_iter().chain((0..40).map(ready)).map(|one| (access.actor.address, one)),
     );
-    let serve = |visit: Visit, _, _| async move {
+    let serve = |visit: Visit, _, _, ()| async move {
         if visit.has_place { pending().await } else { visit.report_refusal(&"the port is full") }
     };
-    protocol(&access).listen(stream::iter(handshakes).boxed(), 3, serve).await;
+    let port = Port { incoming: stream::iter(handshakes).boxed(), websocket: Default::default(), settings: () };
+    protocol(&access).listen(vec![port], 3, serve).await;
     sleep(Duration::from_secs(11)).await;
     assert_eq!(broker.state().metrics, [("open", 2), ("closed", 39)].into());
 }

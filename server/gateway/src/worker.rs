@@ -17,7 +17,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::{Access, GuardedRecord, Permission, Protocol};
+use crate::{Access, GuardedRecord, LocalCluster, Permission, Protocol};
 
 /// The records of a broker that has failed reach other members after this time.
 const LOCK: Duration = Duration::from_secs(30);
@@ -37,6 +37,10 @@ pub trait Consumers: Send + Sync + 'static {
 
     /// Returns `None` for a record that the group does not want, which is then accepted.
     fn select(&self, record: &GuardedRecord<'_>) -> Option<Self::Message>;
+    /// Whether a member may take the group's records. A protocol with permissions of its own replaces this.
+    fn admits(&self, member: &Self::Member, group: &str, topic: &str) -> bool {
+        member.as_ref().may_work(group, topic)
+    }
     /// Returns how many leases a member may have now.
     fn window(&self, member: &Self::Member) -> usize;
     /// Passes a message to a member, without waiting.
@@ -64,6 +68,16 @@ impl Drop for Lease {
     }
 }
 
+impl LocalCluster {
+    /// Creates a share group at the end of a topic, unless it exists.
+    ///
+    /// # Errors
+    /// A leader or the coordinator does not respond.
+    pub async fn open_queue(&self, group: &str, topic: &str) -> Result<(), tidemark_client::ClientError> {
+        Queue::new(self.client.clone(), group, topic).open(Some(OffsetSpec::Latest)).await.map(drop)
+    }
+}
+
 impl Access {
     /// Creates a share group at the end of a topic, unless it exists or the caller may not read both.
     ///
@@ -71,7 +85,7 @@ impl Access {
     /// A leader or the coordinator does not respond.
     pub async fn open_queue(&self, group: &str, topic: &str) -> Result<(), tidemark_client::ClientError> {
         if self.may_work(group, topic) {
-            Queue::new(self.cluster.client.clone(), group, topic).open(Some(OffsetSpec::Latest)).await?;
+            self.cluster.open_queue(group, topic).await?;
         }
         Ok(())
     }
@@ -178,7 +192,7 @@ impl<C: Consumers> Worker<C> {
 
     fn room(&self, member: &C::Member) -> usize {
         let used = self.leases_by_member.get(&key(member)).copied().unwrap_or(0);
-        let is_allowed = member.as_ref().may_work(&self.group, &self.topic);
+        let is_allowed = self.consumers.admits(member, &self.group, &self.topic);
         if is_allowed { self.consumers.window(member).min(LEASES_PER_MEMBER).saturating_sub(used) } else { 0 }
     }
 

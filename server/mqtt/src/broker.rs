@@ -13,14 +13,16 @@ use tidemark_system::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::{
+    clients::Clients,
     delivery::{Hub, SharedSubscriptions, Subscription},
-    identity::{Identity, scope_of},
+    identity::{Identity, OF_FILE, scope_of},
     publisher::Publisher,
     refusal::{Reason, Result},
     retained::Retained,
     services::Services,
     session::{Claim, Session, SessionStore, WillState},
     signal::USER_REMOVED,
+    sys::Sys,
 };
 
 /// The search for due sessions runs no more often than this.
@@ -41,6 +43,8 @@ pub(crate) struct Broker {
     pub shared: SharedSubscriptions,
     pub retained: Arc<Retained>,
     pub sessions: Arc<SessionStore>,
+    pub clients: Arc<Clients>,
+    pub sys: Arc<Sys>,
     /// The users that have logged in with a stored password, as principals.
     pub users: Mutex<BTreeSet<Arc<str>>>,
     /// When each other broker has last responded.
@@ -49,11 +53,15 @@ pub(crate) struct Broker {
 
 impl Broker {
     pub fn start(services: Arc<Services>) -> Arc<Self> {
+        let (retained, sessions) = (Retained::start(services.clone()), SessionStore::start(services.clone()));
+        let clients = Arc::<Clients>::default();
         let broker = Arc::new(Self {
             hub: Hub::start(services.clone()),
             shared: SharedSubscriptions::new(services.clone()),
-            retained: Retained::start(services.clone()),
-            sessions: SessionStore::start(services.clone()),
+            sys: Sys::new(services.clone(), clients.clone(), sessions.clone(), retained.clone()),
+            clients,
+            retained,
+            sessions,
             users: Mutex::default(),
             responded: Mutex::default(),
             services,
@@ -64,17 +72,19 @@ impl Broker {
     }
 
     pub fn publisher<'a>(&'a self, identity: &'a Identity) -> Publisher<'a> {
-        Publisher { identity, retained: &self.retained }
+        Publisher { identity, retained: &self.retained, sender: &identity.sender }
     }
 
     /// Publishes and removes the will, with the permissions that its client has now. Only a temporary failure is an error.
     pub async fn publish_will(&self, claim: &mut Claim, session: &mut Session) -> Result {
         let (Some(will), (principal, client_id)) = (session.will.take(), claim.names()) else { return Ok(()) };
-        let identity = Identity::new(
+        let mut identity = Identity::new(
             self.services.clone(),
             &Actor { principal: principal.into(), address: will.address },
             client_id.to_owned(),
         );
+        // The listener's ACL file has allowed the will as long as the connection lasted.
+        identity.policy = principal.starts_with(OF_FILE).then(Arc::default);
         let fenced = claim.fenced_writes().filter(|_| will.message.content.retain);
         match async { self.publisher(&identity).queue(will.message.content, fenced).await?.await }.await {
             Ok(()) => (self.services.metrics.published)(1),
@@ -101,9 +111,18 @@ impl Broker {
         if !session.lifetime.has_expired(now_ms) {
             return claim.release(Some(&session)).await;
         }
+        self.services.totals.expired_sessions.add((session.lifetime.expiry_s > 0).into());
         let scope = scope_of(claim.names().0).to_owned();
         claim.release(None).await?;
         self.delete_unused_groups(&scope, &session.subscriptions).await
+    }
+
+    /// Ends a session, and a connection that has it. Its will is not published.
+    pub async fn delete_session(&self, principal: &str, client_id: &str) -> Result {
+        let mut claim = self.sessions.enter(principal, client_id).await;
+        claim.acquire().await?;
+        let subscriptions = claim.stored().unwrap_or_default().subscriptions;
+        self.close(claim, Session { subscriptions, ..Session::default() }).await
     }
 
     /// A shared subscription ends with its last session, together with the messages that it has not delivered.

@@ -1,6 +1,10 @@
 //! The settings.
 
-use crate::rules::Rules;
+use std::{sync::Arc, time::Duration};
+
+use tidemark_client::Connector;
+
+use crate::{mosquitto::BridgeConfig, rules::Rules};
 
 /// The values of `tidemark.mqtt.*`.
 #[derive(Debug, Clone)]
@@ -32,4 +36,18 @@ pub struct MqttOptions {
     pub drops_refused: bool,
     /// Announces the rules that replace those of the start.
     pub rule_changes: Option<tokio::sync::watch::Receiver<Rules>>,
+    /// The size of a payload, if less than a packet allows.
+    pub payload_bytes_max: Option<usize>,
+    /// The time between updates of `$SYS`, or `None` for a broker without it.
+    pub sys_interval: Option<Duration>,
+    /// Whether the topics of each edge appear below its name.
+    pub shows_sites: bool,
+    /// Whether this edge publishes what the clients of its core send to it.
+    pub accepts_from_core: bool,
+    /// The bridges of a `mosquitto.conf`.
+    pub bridges: Vec<Arc<BridgeConfig>>,
+    /// The machine's name, from which Mosquitto derives the client id of such a bridge.
+    pub host_name: String,
+    /// Opens the connections of bridges.
+    pub connector: Connector,
 }

@@ -15,6 +15,7 @@ use crate::{
 /// # Panics
 /// A message has changed on its way through a record.
 pub fn packets(bytes: &[u8]) {
+    let _ = packet::Welcome::decode(bytes);
     let (mut rest, mut version) = (Bytes::copy_from_slice(bytes), Version::default());
     while let Ok(Some(len)) = packet::packet_len(&rest)
         && let Ok(packet) = packet::decode(&rest.split_to(len.min(rest.len())), &mut version)

@@ -1,13 +1,20 @@
 //! A client that has logged in, and what the rules and the ACLs let it do.
 
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    net::Ipv4Addr,
+    sync::{Arc, LazyLock},
+};
 
+use bytes::Bytes;
 use tidemark_devices::Tenant;
-use tidemark_server_gateway::{ANONYMOUS, Access, Actor, Permission, StateTable, TopicView};
+use tidemark_server_gateway::{ANONYMOUS, Access, Actor, Guarded, Permission, StateTable, TopicView, Withheld};
 
 use crate::{
     former_rules::RuleChange,
-    message::Sender,
+    message::{Message, Sender},
+    permission::{FilterAcl, Names, Wish},
+    policy::Policy,
     refusal::{Reason, Result},
     rules::{self, Rules, Target},
     services::Services,
@@ -23,6 +30,10 @@ pub(crate) struct Identity {
     pub own_rules: Option<Rules>,
     /// No connection outlasts a change of these.
     broker_rules: Arc<Rules>,
+    /// It replaces Tidemark's ACLs.
+    pub policy: Option<Arc<Policy>>,
+    /// The ACLs of a device whose tenant has any.
+    pub tenant_acls: Option<Box<[FilterAcl]>>,
 }
 
 impl std::ops::Deref for Identity {
@@ -35,12 +46,20 @@ impl std::ops::Deref for Identity {
 
 /// The principal of a registered device is this, its tenant's scope, and its id.
 pub(crate) const DEVICE: &str = "Device:";
+/// Begins the principal of a user of a `mosquitto.conf`, who has nothing in common with one of Tidemark's.
+pub(crate) const OF_FILE: &str = "Mosquitto:";
+/// The principal of the sessions of this broker's bridges.
+pub(crate) const BRIDGE: &str = "Bridge:";
 /// One tenant may fill this part of the space for sessions and for retained messages.
 const TENANT_SHARE: usize = 8;
 
 /// Returns the part of a device's principal that its tenant's other devices also have, and nothing for a user.
 pub(crate) fn scope_of(principal: &str) -> &str {
     principal.rfind('/').filter(|_| principal.starts_with(DEVICE)).map_or("", |slash| &principal[..=slash])
+}
+
+pub(crate) fn bridge_actor() -> Actor {
+    Actor { principal: BRIDGE.into(), address: Ipv4Addr::LOCALHOST.into() }
 }
 
 impl Services {
@@ -67,7 +86,65 @@ impl Identity {
             access = access.confined_to(Tenant::mqtt_topic(id), payer);
         }
         let own_rules = access.confinement().map(|topic| Rules::all_to(topic.to_owned()));
-        Self { broker_rules: services.rules(), services, access, sender, former: Box::default(), own_rules }
+        Self {
+            broker_rules: services.rules(),
+            services,
+            access,
+            sender,
+            former: Box::default(),
+            own_rules,
+            policy: None,
+            tenant_acls: None,
+        }
+    }
+
+    /// Returns the broker itself as a publisher.
+    pub fn of_broker(services: Arc<Services>, client_id: &str, policy: Policy) -> Self {
+        Self { policy: Some(Arc::new(policy)), ..Self::new(services, &bridge_actor(), client_id.to_owned()) }
+    }
+
+    /// Returns the client's policy, or one that limits nothing.
+    pub fn limits(&self) -> &Policy {
+        static NONE: LazyLock<Policy> = LazyLock::new(Policy::default);
+        self.policy.as_deref().unwrap_or(&NONE)
+    }
+
+    /// Decides by the permissions on filters. Returns `None` if those on the topic decide.
+    pub fn by_filters(&self, wish: Wish<'_>, topic: &str) -> Option<bool> {
+        let names =
+            || Names { user: str::from_utf8(&self.sender.user).unwrap_or_default(), client_id: &self.client_id };
+        if let Some(policy) = &self.policy {
+            return Some(policy.acls.as_ref().is_none_or(|file| file.get().allows(names(), wish)));
+        } else if self.own_rules.is_some() {
+            // A tenant's ACLs can only narrow the right to its topic.
+            let decided =
+                wish.decide(self.tenant_acls.as_ref()?, |filter, allows| names().fill_strictly(filter, allows));
+            return (decided != Some(true)).then_some(false);
+        }
+        let permission =
+            if matches!(wish, Wish::Write(_)) { Permission::Write(topic) } else { Permission::Read(topic) };
+        self.services.cluster.broker.by_filters(&self.actor, permission, &|filter, allows| {
+            names().fill_strictly(filter, allows).is_some_and(|filter| wish.is_decided_by(&filter, allows))
+        })
+    }
+
+    /// Returns the payload of a message that is sent to the client now.
+    pub fn open_message<'a>(
+        &self,
+        message: &Message,
+        target: &Target,
+        payload: &'a Guarded,
+    ) -> std::result::Result<&'a Bytes, Withheld> {
+        match self.by_filters(Wish::Read(&message.content.name), &target.topic) {
+            Some(true) => self.open_granted(payload, message.wire_size()),
+            None if self.may_enter(&target.topic, target.owner.as_deref()) => self.open(payload, message.wire_size()),
+            _ => Err(Withheld::Denied),
+        }
+    }
+
+    /// Whether the client may be a member of a shared subscription's group.
+    pub fn may_join(&self, group: &str) -> bool {
+        self.policy.is_some() || self.authorize(Permission::ReadGroup(group))
     }
 
     pub fn scope(&self) -> &str {
@@ -106,45 +183,55 @@ impl Identity {
     }
 
     /// Whether a level that a rule calls `{user}` is open to this client.
-    pub fn may_enter(&self, topic: &str, owner: Option<&str>) -> bool {
+    fn may_enter(&self, topic: &str, owner: Option<&str>) -> bool {
         let is_own = |owner| (owner == self.actor.user() && owner != "+") || self.may(Permission::Alter(topic));
         self.own_rules.is_some() || owner.is_none_or(is_own)
     }
 
-    fn may_read(&self, topic: &str, owner: Option<&str>) -> bool {
-        self.may(Permission::Read(topic)) && self.may_enter(topic, owner)
+    pub fn may_read(&self, wish: Wish<'_>, topic: &str, owner: Option<&str>) -> bool {
+        self.by_filters(wish, topic)
+            .unwrap_or_else(|| self.may(Permission::Read(topic)) && self.may_enter(topic, owner))
     }
 
-    /// Whether the rules let this client have a message. The ACLs apply when its payload is opened.
-    pub fn may_receive(&self, target: &Target) -> bool {
-        self.can_reach(target) && self.may_enter(&target.topic, target.owner.as_deref())
-    }
-
-    /// Returns where a message of this client belongs.
-    pub fn target(&self, name: &str) -> Result<Target> {
+    /// Returns where a message of this client belongs, and whether a filter allows it without Write on that topic.
+    pub fn target(&self, name: &str) -> Result<(Target, bool)> {
         let target = self.rules().target(name)?;
+        let decided = self.by_filters(Wish::Write(name), &target.topic);
         Reason::NotAuthorized
-            .unless(self.may_enter(&target.topic, target.owner.as_deref()), "the topic belongs to another user")?;
-        Ok(target)
+            .unless(decided != Some(false), "the ACLs do not let the client publish to this MQTT topic")?;
+        let may_enter = decided.is_some() || self.may_enter(&target.topic, target.owner.as_deref());
+        Reason::NotAuthorized.unless(may_enter, "the topic belongs to another user")?;
+        Ok((target, decided.is_some()))
     }
 
     /// Refuses a filter that can match nothing which this client may read. A member of a shared subscription takes
     /// messages away from the others, so it must be allowed to read those of every user that the filter includes.
     pub fn authorize_filter(&self, filter: &str, is_shared: bool) -> Result {
-        let targets = self.rules().targets(filter);
+        // Mosquitto accepts every filter, so that a later change of its ACL file takes effect.
+        if self.policy.is_some() && !is_shared {
+            return Ok(());
+        }
+        let (targets, wish) =
+            (self.rules().targets(filter), if is_shared { Wish::ReadAll(filter) } else { Wish::ReadSome(filter) });
         let is_readable = |Target { topic, owner, .. }: &Target| {
             let owner = owner.as_deref().filter(|owner| is_shared || *owner != "+");
             // An ACL on a prefix also covers the pattern itself, which stands for the topics that do not exist yet.
-            self.may_read(topic, owner)
-                || self.services.topics(topic).iter().any(|(name, _)| self.may_read(name, owner))
+            self.may_read(wish, topic, owner)
+                || self.services.topics(topic).iter().any(|(name, _)| self.may_read(wish, name, owner))
         };
         match targets.first() {
             _ if targets.iter().any(is_readable) => Ok(()),
             None => Err(Reason::NotAuthorized.because("a rule of the broker denies this filter")),
+            Some(Target { topic, .. }) if self.by_filters(wish, topic).is_some() => {
+                Err(Reason::NotAuthorized.because(match is_shared {
+                    true => "the ACLs must let a member read all topics of a shared subscription",
+                    false => "the ACLs do not let the client read these MQTT topics",
+                }))
+            }
             Some(Target { topic, .. }) => Err(match self.authorize(Permission::Read(topic)) {
                 true => Reason::NotAuthorized.because("the filter names the topics of another user"),
                 false => Reason::NotAuthorized
-                    .with(format!("{} needs Read on the Kafka topic {topic}", self.actor.principal)),
+                    .with(format!("{} needs Read on the Kafka topic {topic}, or on this filter", self.actor.principal)),
             }),
         }
     }
@@ -152,6 +239,9 @@ impl Identity {
 
 impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if *self.actor.principal == *BRIDGE {
+            return write!(f, "the MQTT bridge {}", self.client_id);
+        }
         write!(f, "MQTT client {:?} ({} at {})", self.client_id, self.actor.principal, self.actor.address)
     }
 }

@@ -4,28 +4,39 @@
 //! | module | content |
 //! | --- | --- |
 //! | `port` | accepts connections |
+//! | `admin` | answers `tidemark mqtt` and the console |
+//! | `bridge`, `sites` | exchange messages with other MQTT brokers, and with edges or a core |
 //! | `connection`, `hono` | one task for each client: that of an ordinary broker, or that of Hono's adapter |
-//! | `login` | the logins of users and of devices |
+//! | `login`, `file_logins` | the logins of users and of devices, and those of a `mosquitto.conf` |
 //! | `broker` | what the connections share, and the end of a session |
+//! | `sys`, `clients`, `totals` | the figures below `$SYS`, and what they count |
 //! | `session` | stored sessions and their owners |
 //! | `delivery` | reads the log for subscribers |
 //! | `publisher`, `retained` | write messages |
 //! | `refused` | reports the clients that a refused message holds up |
-//! | `identity`, `rules`, `former_rules` | decide which topic has a message, and who may use it |
+//! | `identity`, `rules`, `former_rules`, `permission` | decide which topic has a message, and who may use it |
+//! | `mosquitto`, `policy` | read Mosquitto's files |
 //! | `socket`, `packet` | the wire format |
 
+mod admin;
+mod bridge;
 mod broker;
+mod clients;
 mod config;
 mod connection;
 mod delivery;
+mod file_logins;
 mod former_rules;
 pub mod fuzz;
 mod hono;
 mod identity;
 mod login;
 mod message;
+mod mosquitto;
 mod name;
 mod packet;
+mod permission;
+mod policy;
 mod port;
 mod publisher;
 mod refusal;
@@ -35,12 +46,20 @@ mod rules;
 mod services;
 mod session;
 mod signal;
+mod sites;
 mod socket;
+mod sys;
 #[cfg(test)]
 mod tests;
 mod timer;
+mod totals;
 
+pub use admin::Request;
 pub use config::{MqttConfig, MqttOptions};
+pub use mosquitto::{BridgeConfig, Class, Finding, ListenerTls, MosquittoConfig, MosquittoListener};
+pub use name::is_filter;
+pub use packet::HEADER_BYTES;
+pub use policy::Policy;
 pub use port::{serve, serve_with};
 pub use rules::Rules;
 pub use tidemark_server_gateway::{Handshake, Incoming};

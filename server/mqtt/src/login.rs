@@ -16,6 +16,8 @@ use crate::{
         Connect,
         property::{self, Value},
     },
+    permission::FilterAcl,
+    policy::{PasswordHash, Policy},
     refusal::{Reason, Refusal, Result},
     services::Services,
     session::SessionStore,
@@ -29,6 +31,15 @@ pub(crate) struct Login {
     /// When a user's credential expires.
     pub expires_ms: Option<i64>,
     pub device: Option<Box<DeviceLogin>>,
+    pub policy: Option<Arc<Policy>>,
+    pub password: Option<Arc<PasswordHash>>,
+    pub tenant_acls: Option<Box<[FilterAcl]>>,
+}
+
+impl Login {
+    pub fn of(actor: Actor) -> Self {
+        Self { actor, expires_ms: None, device: None, policy: None, password: None, tenant_acls: None }
+    }
 }
 
 /// The client of a port for devices.
@@ -63,7 +74,7 @@ fn user_and_password(connect: &Connect) -> (&str, &[u8]) {
 pub(crate) async fn log_in_user(logins: &dyn Logins, connect: &Connect, address: IpAddr) -> Result<Login> {
     let (user, password) = user_and_password(connect);
     let (actor, expires_ms) = log_in(logins, user, password, address).await?;
-    Ok(Login { actor, expires_ms, device: None })
+    Ok(Login { expires_ms, ..Login::of(actor) })
 }
 
 pub(crate) async fn log_in_device(
@@ -87,9 +98,17 @@ pub(crate) async fn log_in_device(
         client_id: &connect.client_id,
     };
     let (client, mut principal, mut held) = (devices.log_in(attempt).await.map_err(refusal)?, DEVICE.to_owned(), None);
+    let mut tenant_acls = None;
     if client.login().is_some() || !devices.has_open_tenant(Adapter::Mqtt) {
         let own = devices.authorize(&client, "", "", false).await.map_err(refusal)?;
         principal = [DEVICE, &own.tenant.scope, &own.device].concat();
+        let acl = |[permission, operation, filter]: [&str; 3]| FilterAcl {
+            filter: filter.to_owned(),
+            allows: permission == "allow",
+            reads: operation != "write",
+            writes: operation != "read",
+        };
+        tenant_acls = own.tenant.mqtt_acls(&own.device).map(|acls| acls.into_iter().map(acl).collect());
         held = Some((
             devices.open_connection(&own.tenant, sessions.is_connected(&principal, &connect.client_id))?,
             devices.until_refused(client.clone(), own.tenant, own.device),
@@ -97,28 +116,38 @@ pub(crate) async fn log_in_device(
     }
     let device = Box::new(DeviceLogin { devices, client, held });
     device.note_contact();
-    Ok(Login { actor: Actor { principal: principal.into(), address }, expires_ms: None, device: Some(device) })
+    Ok(Login { device: Some(device), tenant_acls, ..Login::of(Actor { principal: principal.into(), address }) })
 }
 
 /// Replaces the values that the broker decides, and returns the properties of CONNACK.
-pub(crate) fn negotiate(services: &Services, connect: &mut Connect, socket: &Socket) -> Result<Vec<u8>> {
+pub(crate) fn negotiate(
+    services: &Services,
+    connect: &mut Connect,
+    socket: &Socket,
+    policy: Option<&Policy>,
+) -> Result<Vec<u8>> {
     let (config, is_v5, mut properties) = (&services.config, socket.out.is_v5(), Vec::new());
     Reason::InvalidClientId
         .unless(connect.client_id.len() <= CLIENT_ID_BYTES_MAX, "the client id has more than 1,024 bytes")?;
     if connect.client_id.is_empty() {
         Reason::InvalidClientId.unless(is_v5 || connect.clean_start, "a persistent session needs a client id")?;
-        connect.client_id = format!("auto-{}", services.cluster.client.environment().random().uuid());
+        let prefix = policy.and_then(|policy| policy.auto_id_prefix.as_deref()).unwrap_or("auto-");
+        connect.client_id = format!("{prefix:.200}{}", services.cluster.client.environment().random().uuid());
         property::put(&mut properties, property::ASSIGNED_CLIENT_ID, Value::Bytes(connect.client_id.as_bytes()));
     }
     if !is_v5 && !connect.clean_start {
         connect.session_expiry_s = config.session_expiry_s;
     }
     let asked_s = connect.keep_alive_s;
-    connect.keep_alive_s = if asked_s == 0 { config.keep_alive_max_s } else { asked_s.min(config.keep_alive_max_s) };
+    // Mosquitto shortens only the keep alive of a client that it can tell so.
+    let max_s = if policy.is_some() && !is_v5 { u16::MAX } else { config.keep_alive_max_s };
+    connect.keep_alive_s = if asked_s == 0 { max_s } else { asked_s.min(max_s) };
     for (id, value, implied) in [
         (property::SERVER_KEEP_ALIVE, connect.keep_alive_s, asked_s),
         (property::RECEIVE_MAXIMUM, config.receive_max, u16::MAX),
-        (property::TOPIC_ALIAS_MAXIMUM, config.aliases_max, 0),
+        (property::TOPIC_ALIAS_MAXIMUM, socket.aliases_max, 0),
+        (property::MAXIMUM_QOS, policy.and_then(|policy| policy.qos_max).unwrap_or(2).into(), 2),
+        (property::RETAIN_AVAILABLE, policy.is_none_or(|policy| !policy.refuses_retained).into(), 1),
     ] {
         if value != implied {
             property::put(&mut properties, id, Value::Number(value.into()));

@@ -27,6 +27,15 @@ const PROPERTIES: [(u8, &str); 4] = [
 ];
 /// Precedes the name of a user property that could be taken for one of the broker's headers.
 const ESCAPE: &str = "mqtt-property-";
+/// Precedes the id of a core's client at an edge.
+const FROM_CORE: &[u8] = b"core/";
+/// The topic of an edge with the messages that clients of its core have published for it.
+pub(crate) const DOWN_TOPIC: &str = "mqtt-from-core";
+
+/// Returns the name of that topic in the core.
+pub(crate) fn down_topic(site: &str) -> String {
+    format!("{}{site}.{DOWN_TOPIC}", tidemark_client::wire::edge::DOWN_PREFIX)
+}
 
 /// The client that has published a message. `user` is empty if it has not logged in.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -71,6 +80,36 @@ impl Message {
         let interval_s = self.content.expiry_s?.max(1);
         let waited_s = now_ms().saturating_sub(self.published_ms).max(0) / 1000;
         Some(interval_s.saturating_sub(waited_s.try_into().unwrap_or(u32::MAX)))
+    }
+
+    /// Renames a message of a site for its core. One that has come from there gets its sender back, so that No Local holds.
+    pub fn move_up(&mut self, site: &str) {
+        let below = |name: &[u8]| [site.as_bytes(), b"/", name].concat();
+        let id = &self.sender.client_id;
+        self.sender.client_id = id.strip_prefix(FROM_CORE).map_or_else(|| below(id), <[u8]>::to_vec).into();
+        self.content.name = format!("{site}/{}", self.content.name);
+        self.change_response_topic(below);
+    }
+
+    /// Reverses [`Self::move_up`], for a name that begins with the site.
+    pub fn move_down(&mut self) {
+        let site: String =
+            self.content.name.drain(..self.content.name.find('/').map_or(0, |slash| slash + 1)).collect();
+        self.sender.client_id = [FROM_CORE, &self.sender.client_id].concat().into();
+        self.change_response_topic(|name| name.strip_prefix(site.as_bytes()).unwrap_or(name).to_vec());
+    }
+
+    fn change_response_topic(&mut self, change: impl Fn(&[u8]) -> Vec<u8>) {
+        let properties = &mut self.content.properties;
+        for (id, value) in property::each(&std::mem::take(properties)) {
+            let changed = if let (property::RESPONSE_TOPIC, Value::Bytes(name)) = (id, value) {
+                Some(change(name))
+            } else {
+                None
+            };
+            let changed = changed.as_deref().map(Value::Bytes).filter(|name| property::is_valid(id, *name));
+            property::put(properties, id, changed.unwrap_or(value));
+        }
     }
 
     /// Without a key, the name is the key.

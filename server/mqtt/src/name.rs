@@ -17,7 +17,8 @@ pub(crate) fn is_name(name: &str) -> bool {
     !name.is_empty() && !name.bytes().any(|byte| matches!(byte, b'+' | b'#'))
 }
 
-pub(crate) fn is_filter(filter: &str) -> bool {
+/// Whether a text is a filter of MQTT, with `+` and `#` only where they are allowed.
+pub fn is_filter(filter: &str) -> bool {
     let before_hash = if filter == "#" { "" } else { filter.strip_suffix("/#").unwrap_or(filter) };
     !filter.is_empty() && before_hash.split('/').all(|level| matches!(level, "" | "+") || is_name(level))
 }
@@ -58,6 +59,9 @@ pub(crate) fn fixed_prefix(filter: &str) -> &str {
 
 /// Whether some name matches both filters.
 pub(crate) fn overlap(one: &str, other: &str) -> bool {
+    if one.starts_with('$') != other.starts_with('$') {
+        return false;
+    }
     let (mut one, mut other) = (one.split('/'), other.split('/'));
     loop {
         match (one.next(), other.next()) {
@@ -66,6 +70,17 @@ pub(crate) fn overlap(one: &str, other: &str) -> bool {
             _ => return false,
         }
     }
+}
+
+/// Whether `filter` matches every name that `other` matches.
+pub(crate) fn covers(filter: &str, other: &str) -> bool {
+    let before_hash = |filter: &str| filter.split('/').position(|level| level == "#").unwrap_or(usize::MAX);
+    matches(filter, other) && before_hash(filter) <= before_hash(other)
+}
+
+/// Whether a name or a filter lies below `$SYS`.
+pub(crate) fn is_of_system(name: &str) -> bool {
+    name.starts_with("$SYS/")
 }
 
 /// Whether clients must not publish under a name. Mosquitto's bridges announce their state below `$SYS`.

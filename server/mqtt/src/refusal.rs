@@ -32,6 +32,7 @@ pub(crate) enum Reason {
     PacketTooLarge = 0x95,
     QuotaExceeded = 0x97,
     InvalidPayloadFormat = 0x99,
+    RetainNotSupported = 0x9A,
     QosNotSupported = 0x9B,
     MaximumConnectTime = 0xA0,
 }

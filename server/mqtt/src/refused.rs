@@ -106,7 +106,7 @@ impl Refused {
             _ if crate::name::is_reserved(name) => "let the client use another topic",
             Reason::NotAuthorized => "allow the message with `tidemark acl allow` or --mqtt-map",
             Reason::PacketTooLarge => {
-                "raise the limit (tidemark.mqtt.packet.bytes.max, and the topic's max.message.bytes)"
+                "raise the limit (tidemark.mqtt.payload.bytes.max or tidemark.mqtt.packet.bytes.max)"
             }
             _ => "remove that cause",
         };

@@ -2,6 +2,7 @@
 
 use tidemark_client::wire::{
     fields::TOPIC_NAME_LEN_MAX,
+    mqtt::DEFAULT_TOPIC,
     own_topics::{is_protected, is_reserved},
 };
 
@@ -10,8 +11,6 @@ use crate::{
     refusal::{Reason, Result},
 };
 
-/// The topic of the names that no rule matches.
-const DEFAULT_TOPIC: &str = "mqtt";
 const USER: &str = "{user}";
 /// As the topic of a rule, it denies access.
 const DENIED: &str = "-";
@@ -68,6 +67,33 @@ impl Rules {
             format!("{} {} {}", rule.levels.join("/"), rule.topic, rule.key.as_deref().unwrap_or_default())
         };
         self.0.iter().take(self.0.len().saturating_sub(1)).map(text).collect()
+    }
+
+    /// Whether a rule has exactly this topic, so that no client has chosen a part of it.
+    pub(crate) fn names(&self, topic: &str) -> bool {
+        self.0.iter().any(|rule| rule.topic == topic)
+    }
+
+    /// Returns each topic that a rule divides by `{user}`, and the filter with `%u` that confines in the same way.
+    pub(crate) fn with_users(&self) -> impl Iterator<Item = (String, String)> {
+        self.0
+            .iter()
+            .filter(|rule| {
+                rule.topic != DENIED && !rule.topic.contains(USER) && rule.levels.iter().any(|level| level == USER)
+            })
+            .map(|rule| {
+                let levels = rule.levels.iter().map(|level| match &**level {
+                    USER => "%u",
+                    level => {
+                        if is_variable(level) {
+                            "+"
+                        } else {
+                            level
+                        }
+                    }
+                });
+                (rule.target("#").topic, levels.collect::<Vec<_>>().join("/"))
+            })
     }
 
     pub(crate) fn all_to(topic: String) -> Self {

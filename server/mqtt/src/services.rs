@@ -1,15 +1,21 @@
 //! What all parts use: the cluster, the settings, the metrics and the log.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
+use tidemark_client::wire::health::Loss;
 use tidemark_server_gateway::{LocalCluster, MemoryBudget, Metric, Protocol};
 
 use crate::{
     config::{MqttConfig, MqttOptions},
     former_rules::FormerRules,
-    refusal::Refusal,
+    refusal::{Reason, Refusal},
     refused::RefusedClients,
     rules::Rules,
+    totals::Totals,
 };
 
 /// The memory for incomplete packets that are larger than [`SMALL_PACKET_BYTES`].
@@ -23,6 +29,8 @@ pub(crate) struct Services {
     pub config: MqttConfig,
     pub options: MqttOptions,
     pub metrics: Metrics,
+    pub totals: Totals,
+    pub is_stopping: AtomicBool,
     pub protocol: Arc<Protocol>,
     pub current_rules: tidemark_system::RwLock<Arc<Rules>>,
     /// Each client shares this while it opens its session, and a change of the rules holds it alone.
@@ -71,6 +79,8 @@ impl Services {
             protocol: Arc::new(protocol),
             current_rules: tidemark_system::RwLock::new(Arc::new(config.rules.clone())),
             opening: Default::default(),
+            totals: Totals::default(),
+            is_stopping: AtomicBool::new(false),
             former_rules: FormerRules::default(),
 
             cluster,
@@ -90,10 +100,38 @@ impl Services {
     pub fn drops(&self, client: &dyn fmt::Display, name: &str, refusal: &Refusal) -> bool {
         let drops = self.options.drops_refused && refusal.is_final;
         if drops {
-            (self.metrics.discarded)(1);
-            self.warn(format_args!("a message of {client} to {name:.200} is dropped: {refusal}"));
+            self.report_dropped(client, name, refusal);
         }
         drops
+    }
+
+    pub fn report_dropped(&self, client: &dyn fmt::Display, name: &str, refusal: &Refusal) {
+        (self.metrics.discarded)(1);
+        self.totals.dropped.add(1);
+        self.warn(format_args!("a message of {client} to {name:.200} is dropped: {refusal}"));
+    }
+
+    /// Reports a message that was acknowledged somewhere, and that a bridge or a link cannot pass on.
+    pub fn report_lost(&self, id: &str, message: String) {
+        self.totals.dropped.add(1);
+        self.warn(format_args!("{message}"));
+        // An acknowledgement holds until the next minute with such a message.
+        self.cluster
+            .broker
+            .report_loss(Loss { version: self.cluster.now_ms() / 60_000, ..Loss::new(format!("mqtt-{id}"), message) });
+    }
+
+    /// Runs work that blocks on a thread of its own.
+    pub async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Refusal> {
+        let (sender, result) = tokio::sync::oneshot::channel();
+        self.cluster.broker.compute(Box::new(|| drop(sender.send(work()))));
+        result.await.map_err(|_| Reason::Busy.because("the broker cannot start a thread"))
+    }
+
+    /// Splits a name into an edge and the name there, if this core shows its sites.
+    pub fn site_of<'a>(&self, name: &'a str) -> Option<(&'a str, &'a str)> {
+        let parts = self.options.shows_sites.then(|| name.split_once('/'))?;
+        parts.filter(|(site, rest)| !rest.is_empty() && self.cluster.broker.has_edge(site))
     }
 
     /// Returns whether another broker responds to a request within this time.

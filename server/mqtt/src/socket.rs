@@ -17,7 +17,7 @@ use tokio::{
 };
 
 use crate::{
-    packet::{self, Encoder, Packet, Publish},
+    packet::{self, Encoder, Packet, Publish, Welcome},
     refusal::{Reason, Refusal, Result},
     services::Services,
 };
@@ -40,6 +40,9 @@ pub(crate) struct Socket {
     pub refused_name: Option<Box<str>>,
     reservation: Reservation,
     pub packet_bytes_max: u32,
+    /// Whether the connection outlasts a message that can never be accepted.
+    pub drops_refused: bool,
+    pub aliases_max: u16,
     /// The name of each alias from 1 on, or an empty one.
     aliases: Vec<String>,
     pub out: Encoder,
@@ -55,6 +58,8 @@ impl Socket {
         Self {
             packet_bytes_max: services.config.packet_bytes_max,
             aliases: Vec::new(),
+            drops_refused: services.options.drops_refused,
+            aliases_max: services.config.aliases_max,
             skipped: 0,
             refused_name: None,
             stream,
@@ -71,7 +76,7 @@ impl Socket {
     pub fn complete_len(&mut self) -> Result<Option<usize>> {
         let Some(len) = packet::packet_len(&self.input)? else { return Ok(None) };
         if len > self.packet_bytes_max as usize {
-            if !(self.services.options.drops_refused && self.input[0] >> 4 == 3) {
+            if !(self.drops_refused && self.input[0] >> 4 == 3) {
                 self.refused_name = published_name(&self.input);
                 return Err(self.too_large(len));
             } else if (HEAD_BYTES..len - self.skipped).contains(&self.input.len()) {
@@ -101,6 +106,7 @@ impl Socket {
         Ok(Some(match decoded.inspect_err(|_| self.refused_name = published_name(&bytes))? {
             Packet::Publish(mut publish) => {
                 self.resolve_alias(&mut publish)?;
+                self.services.totals.received.add_message(&publish.payload);
                 match len > self.packet_bytes_max as usize {
                     true => Packet::Oversized(Box::new((publish, self.too_large(len)))),
                     false => Packet::Publish(publish),
@@ -113,10 +119,8 @@ impl Socket {
 
     fn resolve_alias(&mut self, publish: &mut Publish) -> Result {
         let Some(alias) = publish.alias else { return Ok(()) };
-        Reason::InvalidTopicAlias.unless(
-            (1..=self.services.config.aliases_max).contains(&alias),
-            "the topic alias is 0 or above the broker's maximum",
-        )?;
+        Reason::InvalidTopicAlias
+            .unless((1..=self.aliases_max).contains(&alias), "the topic alias is 0 or above the broker's maximum")?;
         self.aliases.resize(self.aliases.len().max(alias.into()), String::new());
         let known = &mut self.aliases[usize::from(alias) - 1];
         if publish.name.is_empty() {
@@ -131,6 +135,7 @@ impl Socket {
     }
 
     fn take(&mut self, len: usize) -> bytes::Bytes {
+        self.services.totals.received.packets.add(1);
         if len == self.input.len() { std::mem::take(&mut self.input) } else { self.input.split_to(len) }.freeze()
     }
 
@@ -140,11 +145,6 @@ impl Socket {
             match self.input[0] {
                 0x10 => {}
                 0x16 => return Err(Reason::Malformed.because("the client uses TLS, but this port does not")),
-                b'G' => {
-                    return Err(
-                        Reason::Malformed.because("the client uses HTTP or WebSocket, but this port has plain MQTT")
-                    );
-                }
                 _ => return Err(Reason::ProtocolError.because("the first packet is not CONNECT")),
             }
             let len = self
@@ -161,6 +161,18 @@ impl Socket {
         Ok(None)
     }
 
+    /// Sends the output, and reads CONNACK. Returns `None` if the other broker leaves first.
+    pub async fn read_welcome(&mut self) -> Result<Option<Welcome>> {
+        poll_fn(|context| self.poll_flush(context)).await;
+        while poll_fn(|context| self.poll_read(context)).await {
+            Reason::ProtocolError.unless(self.input[0] == 0x20, "the answer is not CONNACK; the port may need TLS")?;
+            if let Some(len) = self.complete_len()? {
+                return Welcome::decode(&self.take(len)).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
     /// Reads some bytes. Returns false at the end of the stream.
     #[inline(never)]
     pub fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<bool> {
@@ -168,6 +180,7 @@ impl Socket {
         let mut space = ReadBuf::uninit(&mut space);
         let is_read = ready!(Pin::new(&mut self.stream).poll_read(context, &mut space)).is_ok();
         self.input.extend_from_slice(space.filled());
+        self.services.totals.received.bytes.add(space.filled().len());
         Poll::Ready(is_read && !space.filled().is_empty())
     }
 
@@ -183,6 +196,10 @@ impl Socket {
                 Ok(len @ 1..) => self.written += len,
                 _ => self.is_broken = true,
             }
+        }
+        if self.written > 0 {
+            self.services.totals.sent.bytes.add(self.written);
+            self.services.totals.sent.packets.add(std::mem::take(&mut self.out.count) as usize);
         }
         (self.out.bytes, self.written) = (Vec::new(), 0);
         Poll::Ready(())

@@ -51,6 +51,8 @@ pub struct BrokerServices {
     pub health: super::HealthSources,
     /// Takes the streams of OpenStream, once this broker is a core or an edge.
     pub link: OnceLock<mpsc::Sender<super::LinkRequest>>,
+    /// Takes the requests for the MQTT broker, if there is one.
+    pub mqtt: OnceLock<mpsc::UnboundedSender<Box<super::MqttRequest>>>,
     /// Takes the requests for the registry of devices.
     pub devices: OnceLock<mpsc::UnboundedSender<Box<super::DeviceRequest>>>,
     /// The counters of the handlers.

@@ -55,7 +55,7 @@ pub use dispatch::{DispatchResult, Dispatcher, fuzz_request};
 pub use fetch_session::FetchSessions;
 pub use forward::{Forward, ForwardError, ForwardFuture};
 pub use forwarded::handle_forwarded;
-pub use handlers::{manage_devices::DeviceRequest, open_stream::LinkRequest};
+pub use handlers::{manage_devices::DeviceRequest, manage_mqtt::MqttRequest, open_stream::LinkRequest};
 pub use health::HealthSources;
 pub use internal_topic::InternalTopic;
 pub use loggers::{Levels, Loggers, ROOT};

@@ -107,6 +107,7 @@ fn broker_over(
     partitions.start(&Image::default(), &|_| false).unwrap();
     let config_of_controller = ControllerConfig {
         check_setting: |_, _| Ok(()),
+        ordered_topic: None,
         node_id,
         default_partitions: 2,
         default_replication_factor: 1,
@@ -138,6 +139,7 @@ fn broker_over(
         routes: Default::default(),
         link: Default::default(),
         devices: Default::default(),
+        mqtt: Default::default(),
         fetch_sessions,
         metrics: HandlerMetrics::new(&Registry::new()),
         clock,

@@ -42,7 +42,7 @@ pub struct Permissions<'a> {
 impl Permissions<'_> {
     /// Whether the client may perform the operation on this resource. A Deny takes precedence over every Allow.
     pub fn allows(&self, operation: Operation, resource_type: ResourceType, name: &str) -> bool {
-        if self.principal.is_broker() || self.authorizer.super_users.contains(self.principal.as_str()) {
+        if self.is_super_user() {
             return true;
         }
         if resource_type == ResourceType::Topic && is_protected(name) {
@@ -62,14 +62,34 @@ impl Permissions<'_> {
         is_allowed || (!is_covered && self.authorizer.allow_if_no_acl)
     }
 
+    fn is_super_user(&self) -> bool {
+        self.principal.is_broker() || self.authorizer.super_users.contains(self.principal.as_str())
+    }
+
+    /// Decides by the ACLs on those MQTT filters that `applies` selects, if there are any. It gets each filter, and whether
+    /// its ACL allows. A Deny on the topic of the messages also takes precedence.
+    pub fn by_filters(&self, operation: Operation, topic: &str, applies: &dyn Fn(&str, bool) -> bool) -> Option<bool> {
+        let (all, allows) = (self.acls.by_principal(), |acl: &Acl| acl.permission == Permission::Allow);
+        let own = all.on_filters(self.principal.as_str()).chain(all.on_filters(ALL_USERS));
+        let selected = own.filter(|(acl, filter)| {
+            includes(acl, operation) && self.is_from(&acl.host) && applies(filter, allows(acl))
+        });
+        let is_allowed = selected.map(|(acl, _)| allows(acl)).min()?;
+        let mut of_topic =
+            self.acls.covering(ResourceType::Topic, topic).flat_map(|acls| self.applicable(acls, operation));
+        Some(self.is_super_user() || (is_allowed && of_topic.all(allows)))
+    }
+
     /// Whether the client may perform the operation on at least one topic, existing or not (KIP-679).
     pub fn allows_any_topic(&self, operation: Operation) -> bool {
         let allows = |name: &str| self.allows(operation, ResourceType::Topic, name);
         let own = self.applicable(self.acls.by_principal(), operation);
         allows(OTHER_NAMES)
-            || own.filter(|acl| acl.resource_type == ResourceType::Topic).any(|acl| match acl.pattern_type {
-                PatternType::Literal => allows(&acl.name),
-                PatternType::Prefixed => allows(&format!("{}{OTHER_NAMES}", acl.name)),
+            || own.filter(|acl| acl.resource_type == ResourceType::Topic && acl.mqtt_filter().is_none()).any(|acl| {
+                match acl.pattern_type {
+                    PatternType::Literal => allows(&acl.name),
+                    PatternType::Prefixed => allows(&format!("{}{OTHER_NAMES}", acl.name)),
+                }
             })
     }
 

@@ -124,6 +124,7 @@ impl Config {
             },
             controller: ControllerConfig {
                 check_setting: |_, _| Ok(()),
+                ordered_topic: None,
                 node_id,
                 default_partitions: settings.value("num.partitions")?,
                 default_replication_factor: settings.value("default.replication.factor")?,

@@ -41,6 +41,8 @@ pub struct ControllerConfig {
     pub check_setting: fn(&str, &str) -> Result<(), String>,
     /// `num.partitions`.
     pub default_partitions: i32,
+    /// A topic that gets one partition instead, because all its records must keep their order.
+    pub ordered_topic: Option<&'static str>,
     /// `default.replication.factor`.
     pub default_replication_factor: i16,
     /// The largest total number of partitions.

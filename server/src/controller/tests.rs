@@ -51,6 +51,7 @@ impl ImageListener for Memory {
 pub(super) fn config(node_id: i32) -> ControllerConfig {
     ControllerConfig {
         check_setting: |_, _| Ok(()),
+        ordered_topic: None,
         node_id,
         default_partitions: 3,
         default_replication_factor: 1,

@@ -121,6 +121,12 @@ pub struct Acl {
 }
 
 impl Acl {
+    /// Returns the MQTT filter, if the ACL is on one.
+    pub fn mqtt_filter(&self) -> Option<&str> {
+        let is_literal_topic = (self.resource_type, self.pattern_type) == (ResourceType::Topic, PatternType::Literal);
+        self.name.strip_prefix(tidemark_wire::mqtt::ACL_PREFIX).filter(|_| is_literal_topic)
+    }
+
     /// Whether the ACL's pattern matches this resource name.
     pub fn covers(&self, name: &str) -> bool {
         match self.pattern_type {

@@ -2,12 +2,15 @@
 //!
 //! The index is part of the image, so a reader never sees half of a change.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, LazyLock},
+};
 
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
 use super::{
-    acl::{Acl, PatternType, ResourceType, WILDCARD},
+    acl::{Acl, Operation, PatternType, Permission, ResourceType, WILDCARD},
     shared_map::update,
 };
 
@@ -19,6 +22,26 @@ impl AclsByPrincipal {
     /// The ACLs that name exactly this principal.
     pub fn of<'a>(&'a self, principal: &str) -> impl Iterator<Item = &'a Acl> + use<'a> {
         self.0.get(principal).into_iter().flatten().map(|acl| &**acl)
+    }
+
+    /// Those of them that are on MQTT filters, each with its filter.
+    pub fn on_filters<'a>(&'a self, principal: &str) -> impl Iterator<Item = (&'a Acl, &'a str)> + use<'a> {
+        static FIRST: LazyLock<Acl> = LazyLock::new(|| Acl {
+            resource_type: ResourceType::Topic,
+            pattern_type: PatternType::Literal,
+            name: tidemark_wire::mqtt::ACL_PREFIX.to_owned(),
+            principal: String::new(),
+            host: String::new(),
+            operation: Operation::All,
+            permission: Permission::Deny,
+        });
+        let later = self.0.get(principal).into_iter().flat_map(|acls| acls.range::<Acl, _>(&*FIRST..));
+        later.map_while(|acl| Some((&**acl, acl.mqtt_filter()?)))
+    }
+
+    /// The principals that have any.
+    pub fn principals(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
     }
 
     fn insert(&mut self, acl: &Arc<Acl>) {

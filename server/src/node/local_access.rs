@@ -6,7 +6,7 @@ use tokio::sync::mpsc;
 
 use super::Node;
 use crate::{
-    api::{BrokerServices, DeviceRequest},
+    api::{BrokerServices, DeviceRequest, MqttRequest},
     auth::Principal,
     config::OptionalPort,
     metadata::{Operation, ResourceType},
@@ -32,6 +32,13 @@ impl Node {
         requests
     }
 
+    /// Begins to accept ManageMqtt. Later calls return a closed receiver.
+    pub fn mqtt_requests(&self) -> mpsc::UnboundedReceiver<Box<MqttRequest>> {
+        let (sender, requests) = mpsc::unbounded_channel();
+        self.broker.mqtt.get_or_init(|| sender);
+        requests
+    }
+
     /// Returns the rules by which MQTT clients are admitted to a port.
     pub fn mqtt_admission(&self, port: &OptionalPort, random: Random) -> HttpAdmission {
         HttpAdmission::new(port.ways_in.clone(), &port.security.logins, self.broker.clone(), random).for_mqtt()
@@ -52,6 +59,21 @@ impl LocalAccess {
                 authorizer.permissions(image.acls(), &principal, address).allows(operation, resource, name)
             })
         })
+    }
+
+    /// Applies the ACLs on MQTT filters. Returns `None` if those of the topic decide. `applies` gets each filter, and
+    /// whether its ACL allows.
+    pub fn by_filters(
+        &self,
+        principal: &str,
+        address: IpAddr,
+        (operation, topic): (Operation, &str),
+        applies: &dyn Fn(&str, bool) -> bool,
+    ) -> Option<bool> {
+        let (authorizer, image) = (self.0.config.authorizer.as_ref()?, self.0.controller.image());
+        authorizer
+            .permissions(image.acls(), &Principal::parse(principal)?, address)
+            .by_filters(operation, topic, applies)
     }
 
     /// Whether any quota applies to a client.

@@ -139,6 +139,7 @@ impl Node {
             routes: Default::default(),
             link: Default::default(),
             devices: Default::default(),
+            mqtt: Default::default(),
             fetch_sessions: FetchSessions::new(random.clone()),
             clock,
             config: config.api.clone(),

@@ -58,7 +58,7 @@ async function broker(...settings) {
     ...flags,
   ]);
   const ready = JSON.parse((await server.expect(/^\{.*/))[0]);
-  return site(ready.http, ready.kafka);
+  return { ...site(ready.http, ready.kafka), mqtt: ready.mqtt };
 }
 
 async function proxy(address) {

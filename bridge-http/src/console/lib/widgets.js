@@ -24,6 +24,15 @@ export const card = (title, content, aside) =>
     content,
   );
 
+/** @param {import('./view.js').View} view @param {string} label @param {{tab: string, title: string}[]} all @param {string} chosen */
+export function tabs(view, label, all, chosen) {
+  const links = all.map(({ tab, title }) => {
+    const url = view.link({ tab, q: '', sort: '', page: '' });
+    return h('a', { id: `tab-${tab}`, href: url, 'aria-current': tab === chosen && 'page' }, title);
+  });
+  return h('nav', { class: 'tabs', 'aria-label': label }, links);
+}
+
 /** @param {string} url @param {Content} text */
 export const link = (url, text) => h('a', { href: url }, text);
 

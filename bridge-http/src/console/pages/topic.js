@@ -2,9 +2,8 @@
 
 import { request } from '../lib/api.js';
 import { ask, retype } from '../lib/dialog.js';
-import { h } from '../lib/dom.js';
 import { href } from '../lib/view.js';
-import { button, heading, link } from '../lib/widgets.js';
+import { button, heading, link, tabs } from '../lib/widgets.js';
 import { offerDownloads, postRecord } from '../records/actions.js';
 import { liveRecords } from '../records/live.js';
 import { plotTab } from '../records/plot.js';
@@ -53,17 +52,6 @@ function remove(view) {
 /** @param {View} view */
 export function topicPage(view) {
   const chosen = TABS.find(({ tab }) => tab === view.params.tab) ?? TABS[0];
-  const tabs = TABS.map(({ tab, title }) =>
-    h(
-      'a',
-      {
-        id: `tab-${tab}`,
-        href: view.link({ tab, q: '', sort: '', page: '' }),
-        'aria-current': tab === chosen.tab && 'page',
-      },
-      title,
-    ),
-  );
   const actions = [
     button('Post a record', () => postRecord(view)),
     button('Download', () => offerDownloads(view)),
@@ -71,7 +59,7 @@ export function topicPage(view) {
   ];
   return [
     heading(view.name, actions, link(href('topics'), 'Topics')),
-    h('nav', { class: 'tabs', 'aria-label': 'Views of the topic' }, tabs),
+    tabs(view, 'Views of the topic', TABS, chosen.tab),
     chosen.content(view),
   ];
 }

@@ -56,6 +56,17 @@ impl fmt::Debug for Direction {
     }
 }
 
+impl Edge {
+    /// Whether a setting keeps a topic at the site.
+    pub fn withholds(&self, topic: &str) -> bool {
+        let Site { host, config, .. } = &*self.site;
+        let chosen = host.setting(Some(topic), GOES_UP).and_then(|value| value.parse().ok());
+        let goes_up =
+            chosen.unwrap_or_else(|| config.mirror.as_ref().is_none_or(|mirror| mirror.selection.contains(topic)));
+        !goes_up || self.keeps_topic(topic)
+    }
+}
+
 impl TopicRule for Direction {
     fn contains(&self, topic: &str) -> bool {
         if self.is_down {
@@ -73,11 +84,7 @@ impl TopicRule for Direction {
     }
 
     fn is_withheld(&self, topic: &str) -> bool {
-        let Site { host, config, .. } = &*self.edge.site;
-        let chosen = host.setting(Some(topic), GOES_UP).and_then(|value| value.parse().ok());
-        let goes_up =
-            chosen.unwrap_or_else(|| config.mirror.as_ref().is_none_or(|mirror| mirror.selection.contains(topic)));
-        !self.is_down && (!goes_up || self.edge.keeps_topic(topic))
+        !self.is_down && self.edge.withholds(topic)
     }
 
     /// A topic that comes down also has the priority that its copy was given.

@@ -138,6 +138,7 @@ impl Call<'_> {
                         let key = bytes(&remove(secret, "key")).filter(|key| !key.is_empty());
                         secret[SEALED_KEY] = self
                             .registry
+                            .cluster
                             .seal(&key.ok_or_else(|| Cause::Invalid.because("key must be Base64"))?)
                             .await?
                             .into();

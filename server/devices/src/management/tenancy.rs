@@ -143,7 +143,8 @@ impl Call<'_> {
             )?;
         }
         for (topic, settings) in topics {
-            if let Err(error) = cluster.create(&topic, None, settings).await {
+            if let Err(error) = cluster.create(&topic, crate::config::partitions_of(&tenant.id, &topic), settings).await
+            {
                 // A tenant that does not exist cannot be deleted, so nothing else would free the name.
                 let _ = if is_new { self.release_namespace(tenant).await } else { Ok(()) };
                 return Err(error.into());

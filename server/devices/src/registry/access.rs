@@ -138,8 +138,11 @@ impl Registry {
         let wake = Arc::new(Notify::new());
         let _listening = self.changes.listen([&tenant.scope, device, "/"].concat(), &wake);
         loop {
-            match self.authorize(client, &tenant.id, device).map(|current| current.tenant.has_plain_mqtt()) {
-                Ok(is_plain) if is_plain == tenant.has_plain_mqtt() => {}
+            match self.authorize(client, &tenant.id, device).map(|current| current.tenant) {
+                Ok(now) if now.mqtt_acls(device) != tenant.mqtt_acls(device) => {
+                    return Cause::Forbidden.because("the device's ACLs have changed; connect again");
+                }
+                Ok(now) if now.has_plain_mqtt() == tenant.has_plain_mqtt() => {}
                 Ok(_) => return Cause::Forbidden.because("the tenant has changed its kind of MQTT; connect again"),
                 Err(error) => return error,
             }

@@ -13,9 +13,8 @@ use serde_json::Value;
 use tidemark_client::{
     RowChanges, Rows,
     wire::{
-        Secret,
         devices::{CORE_REGISTRY_TOPIC, REGISTRY_TOPIC},
-        edge::{AlterNamespaceRequest, PREPARE},
+        edge::AlterNamespaceRequest,
     },
 };
 use tidemark_server_gateway::{LocalCluster, StateTable, rows_under};
@@ -162,15 +161,6 @@ impl Registry {
     /// Returns the id of a tenant or a device whose creator has named none.
     pub fn new_uuid(&self) -> String {
         self.cluster.client.environment().random().uuid().to_string()
-    }
-
-    /// Seals a key under the cluster's secret, which the first use creates.
-    pub async fn seal(&self, key: &[u8]) -> Result<String> {
-        if self.cluster.broker.secret().is_none() {
-            self.alter_namespace(AlterNamespaceRequest { action: PREPARE, ..Default::default() }).await?;
-        }
-        let sealed = self.cluster.broker.secret().and_then(|secret: Secret| secret.seal(key));
-        sealed.ok_or_else(|| Cause::Unavailable.because("the broker does not have the cluster's secret yet; try again"))
     }
 
     pub async fn alter_namespace(&self, request: AlterNamespaceRequest) -> Result {

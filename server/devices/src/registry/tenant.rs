@@ -99,6 +99,16 @@ impl Tenant {
         self.spec()["ext"]["plain-mqtt"] == true
     }
 
+    /// Returns the permission, the operation and the filter of each ACL that applies to a device's plain MQTT messages,
+    /// or `None` if the tenant has never had one.
+    pub fn mqtt_acls(&self, device: &str) -> Option<Vec<[&str; 3]>> {
+        let own = self.spec()["ext"]["mqtt-acls"]
+            .as_array()?
+            .iter()
+            .filter(|acl| acl["device"] == "*" || acl["device"] == device);
+        Some(own.map(|acl| ["permission", "operation", "filter"].map(|name| text(&acl[name]))).collect())
+    }
+
     /// Returns the topic of a tenant's plain MQTT messages.
     pub fn mqtt_topic(id: &str) -> String {
         crate::config::mqtt_topic(id)

@@ -134,7 +134,12 @@ impl Registry {
         let mut result = Ok(());
         for tenant in if self.of_core.is_led_here() { self.tenants() } else { Vec::new() } {
             for (topic, settings) in topics.all_of(&tenant.id, tenant.has_plain_mqtt()) {
-                result = result.and(self.cluster.create(&topic, None, settings).await.map(drop));
+                result = result.and(
+                    self.cluster
+                        .create(&topic, crate::config::partitions_of(&tenant.id, &topic), settings)
+                        .await
+                        .map(drop),
+                );
             }
         }
         Ok(result?)
@@ -150,7 +155,7 @@ impl Registry {
             && self.read(is_missing)
             && let Some((_, secret)) = self.cluster.broker.ask_core().await
         {
-            let sealed = Bytes::from(self.seal(secret.expose().as_bytes()).await?);
+            let sealed = Bytes::from(self.cluster.seal(secret.expose().as_bytes()).await?);
             self.update(&mut |_| Ok(vec![(CORE_SECRET.to_owned(), Some(sealed.clone()))])).await?;
         }
         Ok(())

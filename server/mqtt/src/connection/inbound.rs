@@ -13,7 +13,9 @@ use tokio::time::Instant;
 
 use super::Connection;
 use crate::{
+    name,
     packet::{Ack, Publish},
+    policy::Policy,
     publisher::Write,
     refusal::{Reason, Refusal, Result},
 };
@@ -54,6 +56,16 @@ struct Uncommitted {
     write: Write,
 }
 
+/// Applies the limits of a listener, and gives a message its name in the log.
+pub(super) fn adapt(limits: &Policy, publish: &mut Publish) -> Result {
+    Reason::QosNotSupported
+        .unless(publish.qos <= limits.qos_max.unwrap_or(2), "the QoS is above the listener's max_qos")?;
+    Reason::RetainNotSupported
+        .unless(!(publish.retain && limits.refuses_retained), "the broker has `retain_available false`")?;
+    let has_name = limits.renaming.inward(&mut publish.name);
+    Reason::NotAuthorized.unless(has_name, "the topic is outside those of this connection").map_err(Refusal::into_final)
+}
+
 impl Connection<'_> {
     pub(super) fn has_room_for_publishes(&self) -> bool {
         let Inbound { uncommitted, bytes, paused_until, .. } = &self.inbound;
@@ -62,7 +74,16 @@ impl Connection<'_> {
         uncommitted.len() < count_max.into() && *bytes < BYTES_MAX && paused_until.is_none()
     }
 
-    pub(super) async fn publish(&mut self, publish: Publish) -> Result {
+    pub(super) async fn publish(&mut self, mut publish: Publish) -> Result {
+        let is_echo = self.dialed.as_ref().is_some_and(|dialed| dialed.is_echo(&publish));
+        if let Err(refusal) = adapt(self.subscriber.identity.limits(), &mut publish) {
+            return if refusal.is_final { self.refuse(publish, refusal).await } else { Err(refusal) };
+        } else if is_echo || self.has_retained_already(&publish) {
+            poll_fn(|context| self.poll_commits(context)).await?;
+            self.session.unreleased.extend((publish.qos == 2).then_some(publish.id));
+            self.confirm(publish.id, publish.qos, None);
+            return Ok(());
+        }
         let handled = self.take_publish(publish).await;
         self.inbound.paused_until = self.subscriber.identity.paused_until(Traffic::Produce);
         handled
@@ -173,22 +194,40 @@ impl Connection<'_> {
             if qos == 2 {
                 self.session.unreleased.remove(&id);
             }
-            if qos > 0 && self.socket.out.is_v5() && !matches!(refusal.reason, Reason::Unavailable | Reason::TakenOver)
+            // A bridge announces its state at each connection, and cannot be told to stop.
+            let is_notification = name::is_of_system(&name) && (self.is_bridge || !name::is_reserved(&name));
+            if self.dialed.is_some() && refusal.is_final && refusal.reason != Reason::NotAuthorized {
+                services.report_lost(
+                    &format!("bridge/{}/in", identity.client_id),
+                    format!("{identity} has dropped messages, such as one to {name:.200}: {refusal}"),
+                );
+            }
+            // The other broker of a bridge would take a reason code for the last word.
+            if qos > 0
+                && self.socket.out.is_v5()
+                && (self.dialed.is_none() || refusal.is_final)
+                && !matches!(refusal.reason, Reason::Unavailable | Reason::TakenOver)
             {
                 services.warn(format_args!("a message of {identity} is refused: {refusal}"));
                 // An acknowledgement has no code for the size of its packet.
                 if refusal.reason == Reason::PacketTooLarge {
                     refusal.reason = Reason::ImplementationSpecific;
                 }
-            } else if !services.drops(identity, &name, refusal) {
+            } else if refusal.is_final && (self.socket.drops_refused || is_notification) {
+                services.report_dropped(identity, &name, refusal);
+            } else {
                 self.socket.refused_name.get_or_insert(name.into());
                 return result;
             }
         }
-        if qos > 0 {
-            self.socket.out.ack(if qos == 1 { Ack::Acknowledged } else { Ack::Received }, id, result.as_ref().err());
-        }
+        self.confirm(id, qos, result.as_ref().err());
         Ok(())
+    }
+
+    fn confirm(&mut self, id: u16, qos: u8, refusal: Option<&Refusal>) {
+        if qos > 0 {
+            self.socket.out.ack(if qos == 1 { Ack::Acknowledged } else { Ack::Received }, id, refusal);
+        }
     }
 
     /// Keeps the session small. It must be stored before the next message is written.

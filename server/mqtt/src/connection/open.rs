@@ -5,13 +5,15 @@ use std::{sync::Arc, time::Duration};
 use tidemark_system::Mutex;
 use tokio::time::Instant;
 
-use super::{Connection, outbound::Outbound};
+use super::{Connection, inbound::adapt, outbound::Outbound};
 use crate::{
     broker::Broker,
+    clients::Presence,
     delivery::Subscriber,
     identity::Identity,
     login::{Login, negotiate},
     message::Message,
+    name,
     packet::Connect,
     refusal::{Reason, Result},
     session::{Lifetime, Session, Will},
@@ -22,26 +24,37 @@ use crate::{
 /// A credential that lasts longer does not end its connection.
 const LOGIN_MAX_MS: i64 = 10 * 365 * 86_400_000;
 
+/// Mosquitto admits a client whose will it would refuse, and so does every port for the will of a bridge.
+fn admit_will(broker: &Broker, identity: &Identity, connect: &mut Connect) -> Result {
+    let Some((will, _)) = &mut connect.will else { return Ok(()) };
+    let is_tolerated = identity.policy.is_some() || name::is_of_system(&will.name) || name::is_reserved(&will.name);
+    match adapt(identity.limits(), will).and_then(|()| broker.publisher(identity).check_will(will)) {
+        Err(refusal) if is_tolerated => {
+            broker.services.warn(format_args!("the will of {identity} is dropped: {refusal}"));
+            connect.will = None;
+            Ok(())
+        }
+        checked => checked,
+    }
+}
+
 impl<'a> Connection<'a> {
     /// Takes the session and queues CONNACK.
     pub async fn open(
         broker: &'a Broker,
         socket: &'a mut Socket,
         mut connect: Box<Connect>,
-        Login { actor, expires_ms, device }: Login,
+        Login { actor, expires_ms, device, policy, password, tenant_acls }: Login,
     ) -> Result<Box<Self>> {
         let (services, cluster, is_v5) = (&broker.services, &broker.services.cluster, socket.out.is_v5());
-        let properties = negotiate(services, &mut connect, socket)?;
-        let has_stored_password = connect.password.is_some()
+        let properties = negotiate(services, &mut connect, socket, policy.as_deref())?;
+        let has_stored_password = policy.is_none()
+            && connect.password.is_some()
             && connect.user.as_deref() == Some(actor.user())
             && cluster.broker.has_user(actor.user());
         let mut identity = Identity::new(services.clone(), &actor, std::mem::take(&mut connect.client_id));
-        // Mosquitto admits a client whose will has one of the broker's names. The log mentions that will when it is due.
-        connect
-            .will
-            .iter()
-            .filter(|(will, _)| !crate::name::is_reserved(&will.name))
-            .try_for_each(|(will, _)| broker.publisher(&identity).check_will(will))?;
+        (identity.policy, identity.tenant_acls) = (policy, tenant_acls);
+        admit_will(broker, &identity, &mut connect)?;
         let mut claim = broker.sessions.enter(&identity.actor.principal, &identity.client_id).await;
         if has_stored_password {
             broker.users.lock().insert(identity.actor.principal.clone());
@@ -71,7 +84,7 @@ impl<'a> Connection<'a> {
         let ends = broker.hub.ends(&identity, &session.subscriptions).await?;
         broker.hub.report_abandoned(&identity, &session.positions, &ends).await;
         identity.add_first_positions(&session.subscriptions, last_epoch, &ends, &mut session.positions);
-        let mut outbound = Outbound::new(&connect, is_v5, services.config.aliases_max);
+        let mut outbound = Outbound::new(&connect, is_v5, &identity);
         outbound.restore(broker, &identity, &session).await?;
         let (will, will_delay_s) = connect.will.take().unzip();
         session.will = will.map(|content| {
@@ -83,16 +96,34 @@ impl<'a> Connection<'a> {
         }
         broker.delete_unused_groups(identity.scope(), &ended).await?;
 
-        let subscriber = Arc::new(Subscriber { identity, signal: claim.signal.clone(), outbox: Mutex::default() });
+        let subscriber = Arc::new(Subscriber {
+            identity,
+            signal: claim.signal.clone(),
+            in_flight: 0.into(),
+            outbox: Mutex::default(),
+        });
         let (subscriptions, positions) =
             (std::mem::take(&mut session.subscriptions), std::mem::take(&mut session.positions));
         let shared: Vec<_> = subscriptions.iter().filter(|one| one.is_shared()).cloned().collect();
+        let wants_figures = subscriptions.iter().any(|one| name::is_of_system(&one.filter));
         let starts = broker.hub.resume(&subscriber, subscriptions, &positions, &ends);
         let included = if starts.is_empty() { Ok(()) } else { broker.retained.include(&starts).await };
         included
             .and_then(|()| socket.out.accept_connection(continues, &properties))
             .inspect_err(|_| drop(broker.hub.unsubscribe(&subscriber, None)))?;
         shared.iter().for_each(|one| broker.shared.join(&subscriber, one, outbound.window));
+        let (version, is_persistent) = (socket.out.version, connect.session_expiry_s > 0);
+        let has_stored_password = has_stored_password || password.is_some();
+        broker.clients.add(Presence {
+            subscriber: subscriber.clone(),
+            version,
+            since_ms: now_ms,
+            is_persistent,
+            password,
+        });
+        if wants_figures {
+            broker.sys.subscribe(&subscriber, None);
+        }
         let left_ms = expires_ms.map(|expires_ms| expires_ms.saturating_sub(now_ms).clamp(0, LOGIN_MAX_MS) as u64);
         let silence_max = Duration::from_millis(u64::from(connect.keep_alive_s) * 1500);
         Ok(Box::new(Self {
@@ -102,6 +133,8 @@ impl<'a> Connection<'a> {
             login_ends_at: left_ms.map(|ms| Instant::now() + Duration::from_millis(ms)),
             must_save: false,
             ending: None,
+            dialed: None,
+            is_bridge: connect.is_bridge,
             has_stored_password,
             device,
             save_at: None,

@@ -1,6 +1,6 @@
 //! The messages that a client receives: packet ids, the window, repeats and topic aliases.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, sync::atomic::Ordering};
 
 use tidemark_client::{Fetched, Isolation, KafkaError, ReadError, Traffic};
 use tidemark_server_gateway::{GuardedRecord, Lease, Withheld};
@@ -55,8 +55,10 @@ struct InFlight {
 }
 
 impl Outbound {
-    pub fn new(connect: &Connect, is_v5: bool, aliases_max: u16) -> Self {
-        let window = if is_v5 { WINDOW_MAX.min(connect.receive_max.into()) } else { WINDOW };
+    pub fn new(connect: &Connect, is_v5: bool, identity: &Identity) -> Self {
+        let aliases_max = identity.limits().aliases_out_max.unwrap_or(identity.services.config.aliases_max);
+        let window =
+            WINDOW_MAX.min(if is_v5 { connect.receive_max.into() } else { identity.limits().window.unwrap_or(WINDOW) });
         Self {
             window,
             aliases_max: aliases_max.min(connect.aliases_max).into(),
@@ -106,13 +108,13 @@ impl Outbound {
                     })
                 }
             };
-            self.repeats.push_back((flight.clone(), entry.filter(|entry| identity.may_receive(&entry.target))));
+            self.repeats.push_back((flight.clone(), entry.filter(|entry| identity.can_reach(&entry.target))));
             self.last_id = flight.id;
         }
         Ok(())
     }
 
-    fn next_id(&mut self) -> u16 {
+    pub fn next_id(&mut self) -> u16 {
         loop {
             self.last_id = self.last_id.checked_add(1).unwrap_or(1);
             if self.in_flight.iter().all(|one| one.flight.id != self.last_id) {
@@ -173,6 +175,7 @@ impl Connection<'_> {
                 self.broker.hub.refill(&self.subscriber);
             }
         }
+        self.subscriber.in_flight.store(self.outbound.in_flight.len() as u32, Ordering::Relaxed);
         if sent > 0 {
             (self.broker.services.metrics.delivered)(sent);
         }
@@ -225,7 +228,8 @@ impl Connection<'_> {
             return Ok(false);
         }
         // No message is taken during a pause, so only the ACLs can withhold this one.
-        let payload = identity.open(&entry.payload, message.wire_size())?;
+        let own_name = identity.limits().renaming.outward(&content.name).ok_or(Withheld::Denied)?;
+        let payload = identity.open_message(message, &entry.target, &entry.payload)?;
         *paused_until = identity.paused_until(Traffic::Fetch);
         let known = aliases.iter().position(|name| *name == content.name);
         let alias = known
@@ -240,28 +244,32 @@ impl Connection<'_> {
             .subscription_ids
             .iter()
             .for_each(|id| property::put(&mut own, property::SUBSCRIPTION_ID, Value::Number(*id)));
-        let (name, before) = (if known.is_some() { "" } else { &content.name }, out.bytes.len());
+        let (name, before) = (if known.is_some() { "" } else { &own_name }, out.bytes.len());
         let outgoing = Outgoing {
             name,
             id,
             qos: terms.qos,
-            retain: terms.retain,
+            retain: terms.retain && self.dialed.as_ref().is_none_or(|dialed| dialed.sends_retained),
             is_repeat,
             properties: [&content.properties, &own],
             payload,
         };
-        if !out.publish(&outgoing) {
+        let fits = out.publish(&outgoing);
+        self.dialed.iter_mut().for_each(|dialed| dialed.note_sent(identity, &own_name, &outgoing, fits));
+        if !fits {
             (services.metrics.dropped)(1);
             return Ok(false);
         } else if alias != known {
             aliases.push(content.name.clone());
         }
+        services.totals.sent.add_message(payload);
         *unsent_bytes += out.bytes.len() - before;
         Ok(true)
     }
 
     /// Handles PUBACK, PUBREC and PUBCOMP.
     pub(super) fn acknowledge(&mut self, kind: Ack, id: u16, has_failed: bool) -> Result {
+        self.dialed.iter_mut().for_each(|dialed| dialed.note_answer(&self.subscriber.identity, id, has_failed));
         let (continues, outbound) = (kind == Ack::Received && !has_failed, &mut self.outbound);
         // A client may answer what it got over its last connection before that is repeated.
         if let Some((flight, _)) = outbound

@@ -13,7 +13,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{inbound::Inbound, outbound::Outbound};
+use super::{Dialed, inbound::Inbound, outbound::Outbound};
 use crate::{
     broker::Broker,
     delivery::Subscriber,
@@ -21,7 +21,7 @@ use crate::{
     packet::{Ack, Packet},
     refusal::{Reason, Refusal, Result},
     session::{Claim, Session},
-    signal::{USER_REMOVED, WORK},
+    signal::{Signal, USER_REMOVED, WORK},
     socket::Socket,
     timer::Timer,
 };
@@ -58,11 +58,19 @@ pub(crate) struct Connection<'a> {
     pub(super) login_ends_at: Option<Instant>,
     pub(super) timer: Timer,
     pub(super) has_stored_password: bool,
+    /// Whether its subscriptions are those of a bridge, although their options cannot say so.
+    pub(super) is_bridge: bool,
+    /// The state of a connection that this broker has opened.
+    pub(super) dialed: Option<Box<Dialed>>,
     /// Why the connection ends, and when at the latest.
     pub(super) ending: Option<Box<(Refusal, Instant)>>,
 }
 
 impl<'a> Connection<'a> {
+    pub fn signal(&self) -> Arc<Signal> {
+        self.claim.signal.clone()
+    }
+
     pub(super) fn is_persistent(&self) -> bool {
         self.session.lifetime.expiry_s > 0
     }
@@ -110,6 +118,7 @@ impl<'a> Connection<'a> {
                 self.heard_at = Instant::now();
             }
             self.send_messages();
+            self.keep_dialed();
             if self.must_save {
                 self.save().await?;
             }
@@ -124,6 +133,9 @@ impl<'a> Connection<'a> {
         match packet {
             Packet::Publish(publish) => return Ok(Some(self.publish(publish).boxed())),
             Packet::Oversized(oversized) => return Ok(Some(self.refuse(oversized.0, oversized.1).boxed())),
+            Packet::Subscribe { .. } | Packet::Unsubscribe { .. } if self.dialed.is_some() => {
+                return Err(Reason::ProtocolError.because("a server must not send this packet"));
+            }
             Packet::Subscribe { id, subscription_id, filters } => {
                 return Ok(Some(self.subscribe(id, subscription_id, filters).boxed()));
             }
@@ -134,13 +146,19 @@ impl<'a> Connection<'a> {
                 self.socket.out.ping_response();
                 self.device.iter().for_each(|device| device.note_contact());
             }
-            Packet::Connect(_) | Packet::Disconnect { .. } => {}
+            Packet::Pong | Packet::Subscribed { .. } if self.dialed.is_none() => {
+                return Err(Reason::ProtocolError.because("a client must not send this packet"));
+            }
+            Packet::Subscribed { id, code } => {
+                self.dialed.iter_mut().for_each(|dialed| dialed.note_subscribed(id, code))
+            }
+            Packet::Pong | Packet::Connect(_) | Packet::Disconnect { .. } => {}
         }
         Ok(None)
     }
 
     fn disconnect(&mut self, keeps_will: bool, expiry_s: Option<u32>) -> Result {
-        let expiry_s = expiry_s.unwrap_or(self.session.lifetime.expiry_s);
+        let expiry_s = expiry_s.filter(|_| self.dialed.is_none()).unwrap_or(self.session.lifetime.expiry_s);
         Reason::ProtocolError
             .unless(self.is_persistent() || expiry_s == 0, "DISCONNECT cannot extend a session whose expiry was 0")?;
         self.session.lifetime.expiry_s = expiry_s;
@@ -158,7 +176,7 @@ impl<'a> Connection<'a> {
         self.outbound.may_have_more |= flags & WORK != 0;
         if flags & USER_REMOVED != 0 && self.has_stored_password {
             self.session.will = None;
-            return Poll::Ready(Err(Reason::NotAuthorized.because("the user was removed")));
+            return Poll::Ready(Err(Reason::NotAuthorized.because("the user was removed, or has another password")));
         } else if let Err(refusal) = Claim::check_flags(flags) {
             self.ending.get_or_insert_with(|| Box::new((refusal, Instant::now() + ENDING_MAX)));
         }
@@ -204,7 +222,11 @@ impl<'a> Connection<'a> {
         }
         let others = [ends_at, self.save_at, self.login_ends_at, self.inbound.paused_until, self.outbound.paused_until];
         let silent_at = self.heard_at + self.silence_max;
-        let next = others.into_iter().flatten().fold(silent_at, Instant::min);
+        let next = others
+            .into_iter()
+            .flatten()
+            .chain(self.dialed.as_ref().map(|dialed| dialed.wake_at()))
+            .fold(silent_at, Instant::min);
         let Some(now) = self.timer.poll_until(context, next, silent_at)? else { return Poll::Pending };
         Reason::MaximumConnectTime
             .unless(self.login_ends_at.is_none_or(|end| now < end), "the token or the certificate has expired")?;
@@ -222,8 +244,14 @@ impl<'a> Connection<'a> {
             while let Err(refusal) = poll_fn(|context| self.poll_commits(context)).await {
                 result = result.and(Err(refusal));
             }
-            let session = self.snapshot();
-            let Self { broker, socket, claim, subscriber, outbound, must_save, .. } = *self;
+            let mut session = self.snapshot();
+            let Self { broker, socket, claim, subscriber, outbound, must_save, dialed, .. } = *self;
+            broker.clients.remove(&subscriber);
+            // Nobody else knows the listener whose ACL file applies to the will.
+            let is_denied = |name| subscriber.identity.policy.is_some() && subscriber.identity.target(name).is_err();
+            if session.will.as_ref().is_some_and(|will| is_denied(&will.message.content.name)) {
+                session.will = None;
+            }
             drop(outbound);
             if session.lifetime.expiry_s > 0 {
                 broker.hub.prepare_return(&session.subscriptions, &session.positions);
@@ -240,7 +268,10 @@ impl<'a> Connection<'a> {
                     services.warn(format_args!("the session of {identity} keeps its earlier state: {refusal}"));
                 }
             }
-            socket.report_end(identity, identity.actor.address, result);
+            match dialed {
+                Some(dialed) => dialed.report_end(&result),
+                None => socket.report_end(identity, identity.actor.address, result),
+            }
         })
     }
 }

@@ -2,8 +2,6 @@
 
 use std::future::poll_fn;
 
-use tidemark_server_gateway::Permission;
-
 use super::Connection;
 use crate::{
     delivery::Subscription,
@@ -20,9 +18,25 @@ const SHARED_MAX: usize = 100;
 
 impl Connection<'_> {
     pub(super) async fn subscribe(&mut self, packet_id: u16, id: u32, filters: Vec<(String, Options)>) -> Result {
+        let results = self.add_subscriptions(id, filters).await?;
+        self.socket.out.subscribed(packet_id, &results);
+        self.send_messages();
+        Ok(())
+    }
+
+    /// Returns the granted QoS of each filter.
+    pub(super) async fn add_subscriptions(
+        &mut self,
+        id: u32,
+        filters: Vec<(String, Options)>,
+    ) -> Result<Vec<Result<u8>>> {
         poll_fn(|context| self.poll_commits(context)).await?;
         let (broker, mut added, mut results) = (self.broker, Vec::<Subscription>::new(), Vec::new());
-        for (filter, options) in filters {
+        let (limits, mut of_system) = (self.subscriber.identity.limits(), Vec::new());
+        for (mut filter, options) in filters {
+            limits.renaming.inward_filter(&mut filter);
+            let options = if self.is_bridge { options.of_bridge(&filter) } else { options }
+                .with_qos_up_to(limits.qos_max.unwrap_or(2));
             // After a failure, a message of a shared subscription goes to another member, which QoS 2 does not allow.
             let options = options.with_qos_up_to(if name::shared_filter(&filter).is_some() { 1 } else { 2 });
             let since_ms = broker.services.cluster.now_ms();
@@ -39,10 +53,13 @@ impl Connection<'_> {
             if admitted.is_ok() && wanted.is_shared() {
                 admitted = broker.shared.open(&self.subscriber, &wanted).await;
             }
+            if admitted.is_ok() && name::is_of_system(&wanted.filter) {
+                of_system.push(options.wants_retained(true).then(|| wanted.filter.clone()));
+            }
             match &admitted {
                 Ok(()) => self.replace_or_add(wanted, &mut added),
                 // Few clients subscribe again after a refusal, but they do after a reconnect.
-                Err(refusal) if refusal.reason == Reason::Unavailable => return admitted,
+                Err(refusal) if refusal.reason == Reason::Unavailable => return Err(refusal.clone()),
                 Err(refusal) => broker.services.warn(format_args!(
                     "{} cannot subscribe to {:.200}: {refusal}",
                     self.subscriber.identity, wanted.filter
@@ -63,17 +80,16 @@ impl Connection<'_> {
         broker.retained.include(&starts).await?;
         // The stored sessions also show whether a shared subscription still has a member.
         self.must_save |= self.is_persistent() || !shared.is_empty();
-        self.socket.out.subscribed(packet_id, &results);
+        of_system.iter().for_each(|filter| broker.sys.subscribe(&self.subscriber, filter.as_deref()));
         self.outbound.may_have_more = true;
-        self.send_messages();
-        Ok(())
+        Ok(results)
     }
 
     fn admit(&self, wanted: &Subscription, added: &[Subscription]) -> Result {
         let (identity, filter) = (&self.subscriber.identity, &wanted.filter);
         name::check_filter_size(filter)?;
         identity.authorize_filter(name::shared_filter(filter).unwrap_or(filter), wanted.is_shared())?;
-        if wanted.is_shared() && !identity.authorize(Permission::ReadGroup(filter)) {
+        if wanted.is_shared() && !identity.may_join(filter) {
             return Err(
                 Reason::NotAuthorized.with(format!("{} needs Read on the group {filter}", identity.actor.principal))
             );
@@ -109,7 +125,8 @@ impl Connection<'_> {
         }
     }
 
-    pub(super) async fn unsubscribe(&mut self, packet_id: u16, filters: Vec<String>) -> Result {
+    pub(super) async fn unsubscribe(&mut self, packet_id: u16, mut filters: Vec<String>) -> Result {
+        filters.iter_mut().for_each(|filter| self.subscriber.identity.limits().renaming.inward_filter(filter));
         poll_fn(|context| self.poll_commits(context)).await?;
         for filter in &filters {
             self.broker.shared.leave(&self.subscriber, filter).await;

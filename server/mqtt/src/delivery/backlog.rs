@@ -99,9 +99,9 @@ impl Hub {
             let queued = record.filter(|guarded| message::name_of(&guarded.record).is_some_and(is_wanted));
             let queued = queued.and_then(|record| self.queued(partition, position, record));
             let queued = queued.filter(|queued| {
-                outbox
-                    .terms(&subscriber.identity, queued)
-                    .is_some_and(|terms| terms.qos > 0 || position.offset >= connected_at)
+                outbox.terms(&subscriber.identity, queued).is_some_and(|terms| {
+                    terms.qos > 0 || position.offset >= connected_at || subscriber.identity.limits().queues_qos0
+                })
             });
             let is_taken = queued.is_none_or(|queued| outbox.push(&queued, self.memory.is_scarce()));
             if let Some(own) = outbox.own_position(partition) {

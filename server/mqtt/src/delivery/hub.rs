@@ -207,7 +207,7 @@ impl State {
 
 impl Identity {
     /// Returns the patterns of the topics that the feed must read for these subscriptions.
-    pub(super) fn patterns(&self, subscriptions: &[Subscription]) -> Vec<String> {
+    pub fn patterns(&self, subscriptions: &[Subscription]) -> Vec<String> {
         let mut patterns = Vec::new();
         for subscription in subscriptions.iter().filter(|one| !one.is_shared()) {
             for target in self.targets(&subscription.filter, &self.former) {

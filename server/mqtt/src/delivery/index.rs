@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
-pub(super) struct Index<T>(BTreeMap<String, Vec<Arc<T>>>);
+pub(crate) struct Index<T>(BTreeMap<String, Vec<Arc<T>>>);
 
 impl<T> Default for Index<T> {
     fn default() -> Self {

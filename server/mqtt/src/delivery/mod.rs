@@ -15,5 +15,6 @@ mod shared;
 
 pub(crate) use entry::{Delivery, Entry, Source, Terms};
 pub(crate) use hub::Hub;
+pub(crate) use index::Index;
 pub(crate) use outbox::{Subscriber, Subscription};
 pub(crate) use shared::SharedSubscriptions;

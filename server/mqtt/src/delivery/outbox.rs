@@ -1,6 +1,9 @@
 //! The subscriptions of one connected session, and the messages that wait for it.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, atomic::AtomicU32},
+};
 
 use tidemark_client::Position;
 use tidemark_system::Mutex;
@@ -20,6 +23,8 @@ use crate::{
 const QUEUE_BYTES_MAX: usize = 2 << 20;
 /// The same while the queues of all sessions have used half of their memory.
 const SCARCE_QUEUE_BYTES_MAX: usize = 16 << 10;
+/// A client that leaves this many figures of `$SYS` unread misses the next ones.
+const FIGURES_MAX: usize = 512;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Subscription {
@@ -43,8 +48,11 @@ impl Subscription {
     }
 
     /// Adds what this subscription asks for. Overlapping subscriptions give one copy of a message.
-    pub(super) fn extend(&self, mut terms: Terms, message: &Message) -> Terms {
-        terms.qos = terms.qos.max(self.options.qos().min(message.content.qos));
+    pub(super) fn extend(&self, mut terms: Terms, message: &Message, identity: &Identity) -> Terms {
+        let limits = identity.limits();
+        terms.qos = terms
+            .qos
+            .max(self.options.qos().min(message.content.qos.max(limits.qos_min)).min(limits.qos_max.unwrap_or(2)));
         terms.retain |= message.content.retain && self.options.retain_as_published();
         terms.subscription_ids.extend((self.id > 0).then_some(self.id));
         terms
@@ -72,6 +80,8 @@ pub(super) struct OwnPosition {
 pub(crate) struct Subscriber {
     pub identity: Identity,
     pub signal: Arc<Signal>,
+    /// The number of its unacknowledged messages, for the list of clients.
+    pub in_flight: AtomicU32,
     /// Whoever also needs the lock of the hub takes that first.
     pub outbox: Mutex<Outbox>,
 }
@@ -94,6 +104,13 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
+    /// Whether the session has been given all that was waiting for it.
+    pub fn has_caught_up(&self) -> bool {
+        self.queue.is_empty()
+            && self.own_positions.iter().all(|own| !own.is_behind)
+            && self.subscriptions.iter().all(|one| one.retained_cursor.is_none())
+    }
+
     pub(super) fn own_position(&mut self, partition: PartitionId) -> Option<&mut OwnPosition> {
         self.own_positions.iter_mut().find(|own| own.partition == partition)
     }
@@ -184,8 +201,8 @@ impl Outbox {
             .subscriptions
             .iter()
             .filter(applies)
-            .fold(None, |terms: Option<Terms>, one| Some(one.extend(terms.unwrap_or_default(), message)));
-        terms.filter(|_| identity.may_receive(&entry.target))
+            .fold(None, |terms: Option<Terms>, one| Some(one.extend(terms.unwrap_or_default(), message, identity)));
+        terms.filter(|_| identity.can_reach(&entry.target))
     }
 }
 
@@ -217,6 +234,32 @@ impl Subscriber {
         }
     }
 
+    /// Passes on figures of the broker, which are in no log. With `filter`, they are the retained messages of that
+    /// subscription. Returns false if the session has no subscription for such figures.
+    pub fn offer_figures(&self, entries: &[Arc<Entry>], filter: Option<&str>) -> bool {
+        let Outbox { subscriptions, leased, .. } = &mut *self.outbox.lock();
+        let own = subscriptions
+            .iter()
+            .filter(|one| name::is_of_system(&one.filter) && filter.is_none_or(|filter| filter == one.filter));
+        let own: Vec<_> = own.collect();
+        for entry in entries {
+            let mut matching =
+                own.iter().filter(|one| name::matches(&one.filter, &entry.message.content.name)).peekable();
+            if matching.peek().is_some() && leased.len() < FIGURES_MAX {
+                let first = Terms { retain: filter.is_some(), ..Terms::default() };
+                let terms = matching.fold(first, |terms, one| one.extend(terms, &entry.message, &self.identity));
+                leased.push_back(Delivery {
+                    entry: entry.clone(),
+                    terms: Terms { qos: 0, ..terms },
+                    place: None,
+                    lease: None,
+                });
+                self.signal.raise(WORK);
+            }
+        }
+        !own.is_empty()
+    }
+
     /// Takes one step towards the next message. Returns `None` if nothing waits.
     pub fn step(&self, retained: &Retained) -> Option<Option<Delivery>> {
         let (mut outbox, identity) = (self.outbox.lock(), &self.identity);
@@ -231,8 +274,8 @@ impl Subscriber {
             }
             let message = message.filter(|message| !one.options.no_local() || message.sender != identity.sender);
             let entry = message.and_then(|message| Entry::of_retained(identity.rules(), message));
-            return Some(entry.filter(|entry| identity.may_receive(&entry.target)).map(|entry| {
-                let terms = one.extend(Terms { retain: true, ..Terms::default() }, &entry.message);
+            return Some(entry.filter(|entry| identity.can_reach(&entry.target)).map(|entry| {
+                let terms = one.extend(Terms { retain: true, ..Terms::default() }, &entry.message, identity);
                 Delivery { entry: Arc::new(entry), terms, place: None, lease: None }
             }));
         } else if let Some(leased) = outbox.leased.pop_front() {

@@ -10,7 +10,9 @@ use tidemark_system::Mutex;
 use tokio::{sync::watch, task::JoinHandle};
 
 use super::{Delivery, Entry, Subscriber, Subscription, Terms};
-use crate::{identity::Identity, name, refusal::Result, rules, rules::Target, services::Services, signal::WORK};
+use crate::{
+    identity::Identity, name, permission::Wish, refusal::Result, rules, rules::Target, services::Services, signal::WORK,
+};
 
 pub(crate) struct SharedSubscriptions {
     services: Arc<Services>,
@@ -39,7 +41,6 @@ impl AsRef<Access> for Member {
 struct Share {
     founder: Arc<Subscriber>,
     filter: String,
-    topic: String,
     /// The `{user}` levels that a member must be allowed to read.
     owners: Vec<Option<String>>,
 }
@@ -54,13 +55,18 @@ impl Consumers for Share {
         (!entry.target.is_confined && name::matches(&self.filter, &entry.message.content.name)).then_some(entry)
     }
 
+    fn admits(&self, member: &Member, group: &str, topic: &str) -> bool {
+        let identity = &member.subscriber.identity;
+        identity.may_join(group)
+            && self.owners.iter().all(|owner| identity.may_read(Wish::ReadAll(&self.filter), topic, owner.as_deref()))
+    }
+
     fn window(&self, member: &Member) -> usize {
-        let may_enter = |owner: &Option<String>| member.subscriber.identity.may_enter(&self.topic, owner.as_deref());
-        if self.owners.iter().all(may_enter) { member.window } else { 0 }
+        member.window
     }
 
     fn deliver(&self, member: &Member, entry: Entry, lease: Lease) {
-        let terms = member.subscription.extend(Terms::default(), &entry.message);
+        let terms = member.subscription.extend(Terms::default(), &entry.message, &member.subscriber.identity);
         let delivery = Delivery { entry: Arc::new(entry), terms, place: None, lease: Some(lease) };
         member.subscriber.outbox.lock().leased.push_back(delivery);
         member.subscriber.signal.raise(WORK);
@@ -88,7 +94,13 @@ impl SharedSubscriptions {
     pub async fn open(&self, subscriber: &Subscriber, wanted: &Subscription) -> Result {
         let group = &[subscriber.identity.scope(), &wanted.filter].concat();
         for topic in topics(&subscriber.identity, wanted) {
-            subscriber.identity.open_queue(group, &topic).await?;
+            if subscriber.identity.may_read(
+                Wish::ReadAll(name::shared_filter(&wanted.filter).unwrap_or_default()),
+                &topic,
+                None,
+            ) {
+                self.services.cluster.open_queue(group, &topic).await?;
+            }
         }
         Ok(())
     }
@@ -140,7 +152,6 @@ async fn serve(founder: Arc<Subscriber>, mut first: Subscription, mut members: w
                     founder: founder.clone(),
                     filter: name::shared_filter(&first.filter).unwrap_or_default().to_owned(),
                     owners: targets.map(|target| target.owner).collect(),
-                    topic: topic.clone(),
                 };
                 let (group, from) = ([identity.scope(), &first.filter].concat(), OffsetSpec::Timestamp(first.since_ms));
                 let worker = Worker::new(services.protocol.clone(), group, topic.clone(), from, share, members.clone());

@@ -61,7 +61,7 @@ impl<'a> DeviceConnection<'a> {
         let payload_bytes_max = login.devices.payload_bytes_max(login.client.login().map(|(tenant, _)| tenant));
         socket.packet_bytes_max =
             payload_bytes_max.saturating_add(HEADER_BYTES).min(socket.packet_bytes_max as usize) as u32;
-        let mut properties = negotiate(&broker.services, &mut connect, socket)?;
+        let mut properties = negotiate(&broker.services, &mut connect, socket, None)?;
         for (id, value) in [
             (property::MAXIMUM_QOS, 1),
             (property::SESSION_EXPIRY, 0),

@@ -11,8 +11,14 @@ use crate::{
     },
 };
 
+/// The largest payload that the settings can allow.
+pub(crate) const PAYLOAD_BYTES_MAX: u32 = 16 << 20;
+/// What a packet may have besides a payload of the allowed size.
+pub const HEADER_BYTES: u32 = 64 << 10;
 /// The number of filters in one packet.
 const FILTERS_MAX: usize = 1000;
+/// A bridge adds this to its protocol level.
+pub(super) const BRIDGE_BIT: u8 = 0x80;
 
 /// Returns the length of the packet with which the bytes begin, as soon as its fixed header is complete.
 pub(crate) fn packet_len(bytes: &[u8]) -> Result<Option<usize>> {
@@ -44,7 +50,12 @@ pub(crate) fn decode(packet: &Bytes, version: &mut Version) -> Result<Packet> {
             let (reason, properties) = decoder.reason(&[SESSION_EXPIRY, REASON_STRING, SERVER_REFERENCE])?;
             Packet::Disconnect { keeps_will: reason != 0, session_expiry_s: number(properties, SESSION_EXPIRY) }
         }
-        0x20 | 0x90 | 0xB0 | 0xD0 | 0xF0 => return Err(ProtocolError.because("a client must not send this packet")),
+        0xD0 => Packet::Pong,
+        0x90 => {
+            let (id, _) = (decoder.fields.packet_id()?, decoder.properties(&[REASON_STRING])?);
+            Packet::Subscribed { id, code: decoder.fields.byte()? }
+        }
+        0x20 | 0xB0 | 0xF0 => return Err(ProtocolError.because("a client must not send this packet")),
         _ => return Err(Malformed.because("the packet has an unknown type or wrong flags")),
     };
     Malformed.unless(decoder.is_at_end(), "the packet has bytes after its last field").map(|()| decoded)
@@ -75,7 +86,8 @@ impl<'a> Decoder<'a> {
     }
 
     fn connect(&mut self) -> Result<Connect> {
-        *self.version = match (self.fields.binary()?, self.fields.byte()?) {
+        let (protocol, level) = (self.fields.binary()?, self.fields.byte()?);
+        *self.version = match (protocol, level & !BRIDGE_BIT) {
             (b"MQIsdp", 3) => Version::V31,
             (b"MQTT", 4) => Version::V311,
             (b"MQTT", 5) => Version::V5,
@@ -106,6 +118,7 @@ impl<'a> Decoder<'a> {
             .unless(lacks(AUTHENTICATION_METHOD), "the broker has no enhanced authentication; send a password")?;
         ProtocolError.unless(lacks(AUTHENTICATION_DATA), "CONNECT has authentication data without a method")?;
         Ok(Connect {
+            is_bridge: level & BRIDGE_BIT != 0,
             client_id: self.fields.text()?.to_owned(),
             will: has_will.then(|| self.will(qos, retain)).transpose()?,
             user: has_user.then(|| self.fields.text()).transpose()?.map(str::to_owned),

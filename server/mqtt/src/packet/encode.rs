@@ -30,6 +30,8 @@ pub(crate) struct Outgoing<'a> {
 #[derive(Default)]
 pub(crate) struct Encoder {
     pub bytes: Vec<u8>,
+    /// The number of packets in them.
+    pub count: u32,
     pub version: Version,
     pub packet_bytes_max: Option<u32>,
     /// Whether acknowledgements may have a reason string.
@@ -42,13 +44,14 @@ impl Encoder {
     }
 
     /// Appends a packet, unless it is too large for the client.
-    fn packet(&mut self, first: u8, header: &[&[u8]], properties: Option<&[&[u8]]>, payload: &[u8]) -> bool {
+    pub(super) fn packet(&mut self, first: u8, header: &[&[u8]], properties: Option<&[&[u8]]>, payload: &[u8]) -> bool {
         let total = |parts: &[&[u8]]| parts.iter().map(|part| part.len()).sum::<usize>();
         let properties = properties.filter(|_| self.is_v5());
         let len = total(header) + properties.map(total).map_or(0, |len| varint_len(len) + len) + payload.len();
         if len > BODY_BYTES_MAX || self.packet_bytes_max.is_some_and(|max| 1 + varint_len(len) + len > max as usize) {
             return false;
         }
+        self.count += 1;
         let out = &mut self.bytes;
         out.reserve(5 + len);
         out.push(first);
@@ -110,7 +113,7 @@ impl Encoder {
             Some(own) => {
                 self.explained(kind as u8, &[&id, &[own.reason as u8]], refusal.filter(|_| self.wants_reasons), &[])
             }
-            None => self.bytes.extend_from_slice(&[kind as u8, 2, id[0], id[1]]),
+            None => self.short(&[kind as u8, 2, id[0], id[1]]),
         }
     }
 
@@ -134,7 +137,12 @@ impl Encoder {
     }
 
     pub fn ping_response(&mut self) {
-        self.bytes.extend_from_slice(&[0xD0, 0]);
+        self.short(&[0xD0, 0]);
+    }
+
+    fn short(&mut self, packet: &[u8]) {
+        self.count += 1;
+        self.bytes.extend_from_slice(packet);
     }
 
     /// Before MQTT 5, a server closes the connection without a packet.

@@ -31,6 +31,13 @@ pub(crate) enum Packet {
         filters: Vec<String>,
     },
     Ping,
+    /// PINGRESP, which only a bridge may get.
+    Pong,
+    /// The SUBACK for a bridge's one filter.
+    Subscribed {
+        id: u16,
+        code: u8,
+    },
     Disconnect {
         keeps_will: bool,
         session_expiry_s: Option<u32>,
@@ -48,7 +55,10 @@ pub(crate) enum Ack {
 }
 
 /// It does not implement `Debug`, because it has a password.
+#[derive(Default)]
 pub(crate) struct Connect {
+    /// Whether the protocol level says that the client is a bridge, as Mosquitto's do before MQTT 5.
+    pub is_bridge: bool,
     pub client_id: String,
     pub clean_start: bool,
     pub keep_alive_s: u16,
@@ -90,6 +100,16 @@ impl Options {
 
     pub fn with_qos_up_to(self, qos: u8) -> Self {
         Self(self.0 & !3 | self.qos().min(qos))
+    }
+
+    /// Adds Retain As Published, and No Local where that is allowed.
+    pub fn of_bridge(self, filter: &str) -> Self {
+        Self(self.0 | 8 | if crate::name::shared_filter(filter).is_none() { 4 } else { 0 })
+    }
+
+    /// Asks for retained messages only if the subscription is new.
+    pub fn retained_once(self) -> Self {
+        Self(self.0 | 0x10)
     }
 
     pub fn no_local(self) -> bool {

@@ -20,12 +20,14 @@ pub(crate) const AUTHENTICATION_DATA: u8 = 0x16;
 pub(crate) const REQUEST_PROBLEM_INFORMATION: u8 = 0x17;
 pub(crate) const WILL_DELAY: u8 = 0x18;
 pub(crate) const REQUEST_RESPONSE_INFORMATION: u8 = 0x19;
+const RESPONSE_INFORMATION: u8 = 0x1A;
 pub(crate) const SERVER_REFERENCE: u8 = 0x1C;
 pub(crate) const REASON_STRING: u8 = 0x1F;
 pub(crate) const RECEIVE_MAXIMUM: u8 = 0x21;
 pub(crate) const TOPIC_ALIAS_MAXIMUM: u8 = 0x22;
 pub(crate) const TOPIC_ALIAS: u8 = 0x23;
 pub(crate) const MAXIMUM_QOS: u8 = 0x24;
+pub(crate) const RETAIN_AVAILABLE: u8 = 0x25;
 pub(crate) const USER_PROPERTY: u8 = 0x26;
 pub(crate) const MAXIMUM_PACKET_SIZE: u8 = 0x27;
 pub(crate) const SUBSCRIPTION_IDS_AVAILABLE: u8 = 0x29;
@@ -55,7 +57,9 @@ fn read_one<'a>(fields: &mut Fields<'a>) -> Result<(u8, Value<'a>)> {
     let id = fields.byte()?;
     let value = match id {
         USER_PROPERTY => Value::Pair(fields.text()?, fields.text()?),
-        CORRELATION_DATA | AUTHENTICATION_DATA => Value::Bytes(fields.binary()?),
+        CORRELATION_DATA | AUTHENTICATION_DATA | ASSIGNED_CLIENT_ID | RESPONSE_INFORMATION => {
+            Value::Bytes(fields.binary()?)
+        }
         CONTENT_TYPE | RESPONSE_TOPIC | AUTHENTICATION_METHOD | SERVER_REFERENCE | REASON_STRING => {
             Value::Bytes(fields.text()?.as_bytes())
         }

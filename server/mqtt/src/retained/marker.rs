@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::message::{self, Message};
 
-const HEADER: &str = "mqtt-retain-proof";
+pub(crate) const HEADER: &str = "mqtt-retain-proof";
 /// The row with the key of the digest.
 pub(super) const SECRET_KEY: &str = "\u{1}secret";
 const DIGITS: usize = 16;

@@ -9,4 +9,5 @@ mod marker;
 mod retained;
 mod window;
 
+pub(crate) use marker::HEADER as PROOF_HEADER;
 pub(crate) use retained::{Admission, Retained, decode};

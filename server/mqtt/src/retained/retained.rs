@@ -156,6 +156,11 @@ impl Retained {
         decode(row).filter(|_| name::matches(filter, name) && !name::is_reserved(name))
     }
 
+    /// Returns the number of retained messages, without those of tenants.
+    pub fn count(&self) -> usize {
+        self.table.rows().range(" ".to_owned()..).count()
+    }
+
     /// Takes note that a retained message has arrived.
     pub fn admit(self: &Arc<Self>) -> Admission {
         let mut number = 0;

@@ -25,7 +25,7 @@ use tokio::{
 
 use super::{Lifetime, Session, fenced::FencedWrites, rule_changes, state::VERSION, wills::RetainedWills};
 use crate::{
-    identity::Identity,
+    identity::{DEVICE, Identity},
     refusal::{Reason, Refusal, Result},
     services::Services,
     signal::{OWNER_CHANGED, STOPPING, Signal, TAKEN_OVER},
@@ -34,6 +34,9 @@ use crate::{
 const TOPIC: &str = MQTT_SESSIONS.name;
 const OWNER: &str = "o/";
 const STATE: &str = "s/";
+/// The table also has the bridges of `tidemark mqtt bridge add`, and what a core knows about the topics of its edges.
+pub(crate) const BRIDGE_ROWS: &str = "g/";
+pub(crate) const SITE_ROWS: &str = "e/";
 /// A tombstone with this prefix, an epoch and a session's key asks the owner of that epoch to give the session up.
 const WANTED: &str = "w/";
 /// The owner gets this time to write the messages that it has received, and to store the last positions.
@@ -69,6 +72,7 @@ type Slot = (Arc<Signal>, Arc<sync::Mutex<()>>);
 struct Local {
     slots: Mutex<BTreeMap<Arc<str>, Slot>>,
     owners_changed: Notify,
+    bridges_changed: Notify,
     wills: RetainedWills,
     /// When each closed session's will is due, or else when it expires.
     deadlines: Mutex<BTreeSet<(i64, Arc<str>)>>,
@@ -132,6 +136,8 @@ impl Local {
             && epoch.parse() == Ok(signal.epoch.load(Ordering::Relaxed))
         {
             signal.raise(TAKEN_OVER);
+        } else if key.starts_with(BRIDGE_ROWS) {
+            self.bridges_changed.notify_one();
         }
     }
 }
@@ -208,6 +214,27 @@ impl SessionStore {
         let key = key(principal, client_id);
         let is_here = self.local.slots.lock().contains_key(&key);
         is_here || owner(&self.table.rows(), &key).is_some()
+    }
+
+    /// Whether another broker that is running has this session.
+    pub fn is_elsewhere(&self, principal: &str, client_id: &str) -> bool {
+        let broker = &self.services.cluster.broker;
+        owner(&self.table.rows(), &key(principal, client_id))
+            .is_some_and(|(_, id)| id != broker.id() && broker.is_up(id))
+    }
+
+    /// Passes on the principal, the client id and the row of each session that has no connection.
+    pub fn for_each_closed(&self, mut visit: impl FnMut(&str, &str, &Bytes)) {
+        let rows = self.table.rows();
+        for (key, row) in rows_under(&rows, STATE).filter(|(key, _)| owner(&rows, key).is_none()) {
+            let (principal, client_id) = key.rsplit_once('\n').unwrap_or_default();
+            visit(principal, client_id, row);
+        }
+    }
+
+    /// Resolves when a row below [`BRIDGE_ROWS`] has changed.
+    pub async fn bridges_changed(&self) {
+        self.local.bridges_changed.notified().await;
     }
 
     /// Ends a connection to this broker that has the session, and waits for it.
@@ -306,8 +333,10 @@ impl SessionStore {
 
     /// Whether any stored session has this shared subscription.
     pub fn has_subscriber(&self, scope: &str, filter: &str) -> bool {
-        let (rows, prefix) = (self.table.rows(), [STATE, if scope.is_empty() { "User:" } else { scope }].concat());
-        let states = rows_under(&rows, &prefix).map(|(_, row)| row);
+        let (rows, prefix) = (self.table.rows(), [STATE, scope].concat());
+        let states = rows_under(&rows, &prefix)
+            .filter(|(key, _)| !(scope.is_empty() && key.starts_with(DEVICE)))
+            .map(|(_, row)| row);
         let mut sharing =
             states.filter(|row| lifetime(row).is_some_and(|own| own.has_shared)).filter_map(Session::decode);
         sharing.any(|session| session.subscriptions.iter().any(|one| one.filter == filter))

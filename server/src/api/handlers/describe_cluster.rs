@@ -79,6 +79,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
                     &tidemark_wire::route::VERSIONS,
                     &tidemark_wire::edge::VERSIONS,
                     &tidemark_wire::devices::VERSIONS,
+                    &tidemark_wire::mqtt::VERSIONS,
                     &tidemark_wire::backup::VERSIONS,
                     &tidemark_wire::queue::VERSIONS,
                     &tidemark_wire::health::VERSIONS,

@@ -130,6 +130,7 @@ async fn mirror_apis_are_advertised_only_on_request() {
             &tidemark_wire::route::VERSIONS,
             &tidemark_wire::edge::VERSIONS,
             &tidemark_wire::devices::VERSIONS,
+            &tidemark_wire::mqtt::VERSIONS,
             &tidemark_wire::backup::VERSIONS,
             &tidemark_wire::queue::VERSIONS,
             &tidemark_wire::health::VERSIONS,

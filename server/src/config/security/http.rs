@@ -55,6 +55,10 @@ pub struct OptionalPort {
     pub security: ListenerSecurity,
     /// The ways in which a caller can be admitted.
     pub ways_in: Vec<Requirements>,
+    /// The line of another program's file that has opened it, and that also decides who is admitted.
+    pub line: Option<String>,
+    /// Whether the address `::` excludes IPv4.
+    pub is_ipv6_only: bool,
 }
 
 pub(super) fn optional_ports(
@@ -68,7 +72,7 @@ pub(super) fn optional_ports(
             let (address, security) = port(settings, kind, text, listeners, allow_plaintext)?;
             let ways_in =
                 if kind == PortKind::Mqtt { ways_in(settings, kind, listeners, &security)? } else { Vec::new() };
-            ports.push(OptionalPort { ways_in, kind, address, security });
+            ports.push(OptionalPort { ways_in, kind, address, security, line: None, is_ipv6_only: false });
         }
     }
     Ok(ports)

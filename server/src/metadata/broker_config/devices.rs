@@ -2,7 +2,7 @@
 
 use super::setting::{BrokerSetting, setting};
 use crate::metadata::topic_config::{
-    ConfigKind::{Int, Long, String},
+    ConfigKind::{Boolean, Int, Long, String},
     Constraint::{Min, OneOf, Range},
 };
 
@@ -16,6 +16,22 @@ pub(super) const MQTT: &[BrokerSetting] = &[
         "The rules that map MQTT topics to topics and keys, separated by commas. All brokers need the same rules. \
          A change at run time makes the clients connect again.")
         .flag("--mqtt-map RULE").dynamic(),
+    setting("tidemark.mqtt.mosquitto.config", String, Some(""),
+        "A `mosquitto.conf` whose [listeners, logins, ACLs and bridges](mosquitto.md) the broker takes over.")
+        .flag("--mosquitto-config FILE").added_later(),
+    setting("tidemark.mqtt.sites", Boolean, Some("false"),
+        "Whether a core shows the MQTT topics of each edge [below its name](mqtt.md#one-tree-across-sites). All brokers \
+         need the same value.")
+        .flag("--mqtt-sites").added_later(),
+    setting("tidemark.mqtt.from.core", Boolean, Some("true"),
+        "Whether an edge publishes the messages that clients of such a core send to it.").added_later(),
+    setting("tidemark.mqtt.sys.interval.seconds", Int, Some("10"),
+        "The time between updates of the figures below `$SYS`. 0 turns them off.")
+        .valid(Range(0, 65_535)).added_later(),
+    setting("tidemark.mqtt.payload.bytes.max", Int, None,
+        "The size of a message's payload, up to 16777216. It raises the defaults of `tidemark.mqtt.packet.bytes.max` and \
+         `message.max.bytes` as far as needed.")
+        .valid(Range(1, 16_777_216)).shown("what fits into a packet").added_later(),
     setting("tidemark.mqtt.login.required", String, Some("auto"),
         "Whether an MQTT client without credentials is refused: `true`, `false` or `auto`. With `auto`, it is unless \
          a Kafka listener would admit it without a login and a certificate."),
@@ -33,8 +49,8 @@ pub(super) const MQTT: &[BrokerSetting] = &[
         "The number of messages from one client that may be unfinished.")
         .valid(Range(1, 65_535)),
     setting("tidemark.mqtt.packet.bytes.max", Int, Some("1048576"),
-        "The size of a packet from a client. For larger messages, raise `message.max.bytes`, too.")
-        .valid(Range(128, 16_777_216)),
+        "The size of a packet from a client. For larger messages, set `tidemark.mqtt.payload.bytes.max` instead.")
+        .valid(Range(128, 16_842_752)),
     setting("tidemark.mqtt.topic.aliases.max", Int, Some("16"),
         "The number of topic aliases of a connection in each direction.")
         .valid(Range(0, 1024)),

@@ -82,7 +82,7 @@ pub(super) const HTTP: &[BrokerSetting] = &[
          once a minute.")
         .valid(Range(1, 86_400_000)),
     setting("tidemark.http.allowed.origins", String, Some(""),
-        "Other sites whose pages may use the HTTP bridge (`https://app.example,…`), or `*`."),
+        "Other sites whose pages may use the HTTP bridge and WebSocket (`https://app.example,…`), or `*`."),
     setting("tidemark.http.trusted.proxies", String, Some(""),
         "Addresses or networks of proxies whose `Forwarded` and `X-Forwarded-…` headers count. The proxy must set or \
          remove these headers."),

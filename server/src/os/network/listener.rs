@@ -101,9 +101,17 @@ impl Listener {
     /// # Errors
     /// The same as for [`Self::bind`].
     pub fn reserve(address: SocketAddr) -> io::Result<Self> {
+        Self::reserve_for(address, false)
+    }
+
+    /// Like [`Self::reserve`], where the address `::` may leave IPv4 to another socket.
+    ///
+    /// # Errors
+    /// The same as for [`Self::bind`].
+    pub fn reserve_for(address: SocketAddr, is_ipv6_only: bool) -> io::Result<Self> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         if address.ip() == std::net::Ipv6Addr::UNSPECIFIED {
-            rustix::net::sockopt::set_ipv6_v6only(&socket, false)?;
+            rustix::net::sockopt::set_ipv6_v6only(&socket, is_ipv6_only)?;
         }
         // With SO_REUSEADDR, two sockets that are not listening yet could get the same free port.
         socket.set_reuseaddr(address.port() != 0)?;

@@ -1,0 +1,288 @@
+//! Keeps one bridge connected. Its session here has a position in the log, so messages wait there during an outage.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use futures_util::FutureExt;
+use tidemark_client::wire::own_topics::MQTT_SESSIONS;
+use tidemark_system::Mutex;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+
+use super::dial::{Accepted, dial};
+use crate::{
+    broker::Broker,
+    connection::{BridgeState, Connection, Dialed},
+    identity::{BRIDGE, Identity, bridge_actor},
+    login::Login,
+    mosquitto::BridgeConfig,
+    name,
+    packet::{Connect, Publish, Welcome, property},
+    policy::{Policy, Renaming},
+    refusal::Result,
+    session::Duty,
+    signal::STOPPING,
+    socket::Socket,
+};
+
+/// Mosquitto drops the messages at QoS 2 beyond this number, and cannot say so before MQTT 5.
+const WINDOW: usize = 20;
+/// After a connection that has lasted this long, the pauses begin again with the shortest.
+const STABLE_AFTER: Duration = Duration::from_secs(5);
+const FAREWELL_WITHIN: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum End {
+    Replaced,
+    Removed,
+}
+
+pub(super) struct Runner {
+    broker: Arc<Broker>,
+    pub config: Arc<BridgeConfig>,
+    is_of_file: bool,
+    has_prepared: AtomicBool,
+    /// It is `None` while another broker runs the bridge.
+    pub state: Mutex<Option<Arc<Mutex<BridgeState>>>>,
+    /// The client id, while the bridge awaits CONNACK.
+    pub dialing_as: Mutex<Option<String>>,
+    pub end: watch::Sender<Option<End>>,
+}
+
+impl Runner {
+    pub fn new(broker: Arc<Broker>, config: Arc<BridgeConfig>, is_of_file: bool) -> Arc<Self> {
+        let (has_prepared, state, dialing_as, end) = Default::default();
+        Arc::new(Self { has_prepared, broker, config, is_of_file, state, dialing_as, end })
+    }
+
+    /// A single broker keeps Mosquitto's id, and so its session at the other broker. Any other id is the same on all
+    /// brokers of this cluster, and differs from that of other sites.
+    pub fn client_id(&self) -> String {
+        let (services, name) = (&self.broker.services, &self.config.name);
+        let unique = services.cluster.broker.topic(MQTT_SESSIONS.name).map_or(0, |topic| topic.id.as_u128() as u32);
+        self.config.client_id.clone().unwrap_or_else(|| match self.is_of_file && services.cluster.broker.is_alone() {
+            true => format!("{}.{name}", services.options.host_name),
+            false => format!("{name}-{unique:08x}"),
+        })
+    }
+
+    /// Whether the bridge has its subscriptions, or another broker is responsible for that.
+    pub fn is_prepared(&self) -> bool {
+        self.has_prepared.load(Ordering::Relaxed) || Duty::is_elsewhere(&self.broker.sessions, &self.duty_name())
+    }
+
+    fn duty_name(&self) -> String {
+        format!("bridge/{}", self.config.name)
+    }
+
+    async fn is_told_to_end(&self) {
+        drop(self.end.subscribe().wait_for(Option::is_some).await);
+    }
+
+    /// Awaits work that is safe to cancel, unless the bridge must end here first.
+    async fn unless_ended<T>(&self, duty: &mut Duty, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = duty.ended() => None,
+            () = self.is_told_to_end() => None,
+            done = work => Some(done),
+        }
+    }
+
+    pub async fn run(self: Arc<Self>) {
+        let name = self.duty_name();
+        loop {
+            let mut duty = tokio::select! {
+                biased;
+                () = self.is_told_to_end() => return,
+                duty = Duty::take(&self.broker.sessions, &name) => duty,
+            };
+            let state = self.state.lock().insert(Arc::default()).clone();
+            self.keep_connected(&mut duty, &state).await;
+            if *self.end.borrow() == Some(End::Removed) {
+                self.clean_up().await;
+            }
+            (*self.state.lock(), *self.dialing_as.lock()) = (None, None);
+            duty.give_up().await;
+        }
+    }
+
+    async fn keep_connected(&self, duty: &mut Duty, state: &Arc<Mutex<BridgeState>>) -> Option<()> {
+        let (services, [shortest, longest]) = (&self.broker.services, self.config.pauses);
+        while let Err(refusal) = self.prepare().await {
+            state.lock().problem = Some(format!("its session cannot be stored: {}", refusal.text));
+            self.unless_ended(duty, sleep(shortest)).await?;
+        }
+        self.has_prepared.store(true, Ordering::Relaxed);
+        let (mut pause, mut logged) = (shortest, None);
+        loop {
+            *self.dialing_as.lock() = Some(self.client_id());
+            let dialed = self.unless_ended(duty, dial(services, &self.config, self.connect())).await?;
+            *self.dialing_as.lock() = None;
+            let began = Instant::now();
+            match dialed {
+                Ok(accepted) => self.serve(accepted, duty, state).await,
+                Err(cause) => state.lock().problem = Some(cause),
+            }
+            self.notify_locally("0").await;
+            if began.elapsed() >= STABLE_AFTER {
+                (pause, logged) = (shortest, None);
+            }
+            let problem = self.unless_ended(duty, async { state.lock().problem.clone() }).await?;
+            if std::mem::replace(&mut logged, problem.clone()) != problem {
+                services.warn(format_args!(
+                    "the MQTT bridge {} is not connected, and keeps trying: {}",
+                    self.config.name,
+                    problem.unwrap_or_default()
+                ));
+            }
+            // The sites of a fleet lose the same broker at the same time.
+            let jitter = pause * (services.cluster.client.environment().random().u64() % 256) as u32 / 1024;
+            self.unless_ended(duty, sleep(pause + jitter)).await?;
+            pause = longest.min(pause * 2);
+        }
+    }
+
+    /// Stores the subscriptions before the first connection, so that messages wait from now on.
+    async fn prepare(&self) -> Result {
+        let mut socket = Socket::new(Box::new(tokio::io::empty()), self.broker.services.clone());
+        let mut connection = self.open(&mut socket, None).await?;
+        let prepared = connection.become_bridge(&self.config, None).await;
+        connection.close(Ok(())).await;
+        prepared
+    }
+
+    /// Opens the session as if the other broker had sent its limits in CONNECT.
+    async fn open<'a>(&'a self, socket: &'a mut Socket, welcome: Option<&Welcome>) -> Result<Box<Connection<'a>>> {
+        let (config, limit) = (&self.config, |id| welcome.and_then(|welcome| welcome.number(id)));
+        socket.out.packet_bytes_max =
+            Some(config.packet_bytes_max.min(limit(property::MAXIMUM_PACKET_SIZE).unwrap_or(u32::MAX)));
+        let connect = Connect {
+            is_bridge: true,
+            client_id: config.name.clone(),
+            clean_start: config.is_locally_clean,
+            session_expiry_s: if config.is_locally_clean { 0 } else { u32::MAX },
+            receive_max: limit(property::RECEIVE_MAXIMUM).map_or(u16::MAX, |count| count as u16),
+            ..Connect::default()
+        };
+        let qos_max = limit(property::MAXIMUM_QOS).map(|qos| qos as u8);
+        let policy = Policy {
+            qos_min: 1,
+            queues_qos0: config.queues_qos0 || qos_max == Some(0),
+            window: Some(WINDOW),
+            renaming: Renaming::Bridge(config.topics.clone()),
+            qos_max,
+            ..Policy::default()
+        };
+        let login = Login { policy: Some(Arc::new(policy)), ..Login::of(bridge_actor()) };
+        Connection::open(&self.broker, socket, Box::new(connect), login).boxed().await
+    }
+
+    async fn serve(
+        &self,
+        Accepted { mut socket, welcome, address, echoes }: Accepted,
+        duty: &mut Duty,
+        state: &Arc<Mutex<BridgeState>>,
+    ) {
+        let dialed = Dialed::new(self.config.clone(), state.clone(), &welcome, echoes);
+        match self.open(&mut socket, Some(&welcome)).await {
+            Ok(mut connection) => {
+                tracing::info!("the MQTT bridge {} is connected to {address}", self.config.name);
+                {
+                    let mut state = state.lock();
+                    (state.address, state.problem, state.has_subscribed) = (Some(address), None, false);
+                }
+                let signal = connection.signal();
+                let mut running = Box::pin(async {
+                    connection.become_bridge(&self.config, Some(dialed)).await?;
+                    self.notify_locally("1").await;
+                    if self.config.notifies_remotely {
+                        connection.announce(&self.notification("1"));
+                    }
+                    connection.run().await
+                });
+                let result = match self.unless_ended(duty, &mut running).await {
+                    Some(result) => result,
+                    None => {
+                        signal.raise(STOPPING);
+                        running.as_mut().await
+                    }
+                };
+                drop(running);
+                connection.close(result).await;
+            }
+            Err(refusal) => state.lock().problem = Some(format!("its session cannot be opened: {}", refusal.text)),
+        }
+        socket.close().await;
+    }
+
+    fn connect(&self) -> Connect {
+        let config = &self.config;
+        Connect {
+            client_id: self.client_id(),
+            clean_start: config.is_clean,
+            keep_alive_s: config.keep_alive_s,
+            will: config
+                .notifies_remotely
+                .then(|| (Publish { retain: config.sends_retained, ..self.notification("0") }, 0)),
+            user: config.user.clone(),
+            password: config.password.clone().map(String::into_bytes),
+            session_expiry_s: config.session_expiry_s,
+            receive_max: config.receive_max.min(self.broker.services.config.receive_max),
+            ..Connect::default()
+        }
+    }
+
+    fn notification(&self, state: &'static str) -> Publish {
+        let name = self
+            .config
+            .notification_name
+            .clone()
+            .unwrap_or_else(|| format!("$SYS/broker/connection/{}/state", self.client_id()));
+        Publish { name, qos: 1, retain: true, payload: state.into(), ..Publish::default() }
+    }
+
+    async fn notify_locally(&self, state: &'static str) {
+        let (broker, message) = (&self.broker, self.notification(state));
+        let identity = Identity::of_broker(broker.services.clone(), &self.config.name, Policy::default());
+        let is_new =
+            broker.retained.get(&identity, &message.name).unwrap_or_default().content.payload != message.payload;
+        if self.config.notifies_locally
+            && is_new
+            && name::is_name(&message.name)
+            && let Err(refusal) = async { broker.publisher(&identity).queue(message, None).await?.await }.await
+            && !broker.services.is_stopping.load(Ordering::Relaxed)
+        {
+            broker.services.warn(format_args!("the state of {identity} is not published: {refusal}"));
+        }
+    }
+
+    /// Ends both sessions of a removed bridge, so that the other broker queues nothing more for it.
+    async fn clean_up(&self) {
+        let (services, name) = (&self.broker.services, &self.config.name);
+        if let Err(refusal) = self.broker.delete_session(BRIDGE, name).await {
+            services.warn(format_args!(
+                "the session of the MQTT bridge {name} remains until `tidemark mqtt delete`: {refusal}"
+            ));
+        }
+        self.notify_locally("").await;
+        let connect = Connect { clean_start: true, session_expiry_s: 0, will: None, ..self.connect() };
+        if let Ok(Ok(Accepted { mut socket, .. })) =
+            timeout(FAREWELL_WITHIN, dial(services, &self.config, connect)).await
+        {
+            socket.out.leave();
+            socket.close().await;
+        } else {
+            services.warn(format_args!(
+                "the other broker of the removed MQTT bridge {name} cannot be reached, and may keep its session"
+            ));
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! `tidemark mqtt`: `command` lists clients and topics, and `bridge` manages the bridges to other brokers.
+
+mod bridge;
+mod command;
+
+pub(crate) use command::MqttCommand;

@@ -1,0 +1,104 @@
+//! Bridges between two Tidemarks. `tests/compat/mqtt` has Mosquitto on either end.
+
+use std::time::Duration;
+
+use harness::{Broker, free_address, mqtt::*, until};
+
+use super::setup::{client, options, power_cut, records, retain, three};
+use crate::{
+    edge::sites::{await_output, await_values, site},
+    program::cli,
+};
+
+/// Its port stays the same after a restart.
+fn remote(flags: &str) -> Broker {
+    site(&format!("--mqtt {} {flags}", free_address())).start()
+}
+
+fn add(local: &Broker, remote: &Broker, flags: &str) {
+    cli(
+        local,
+        &format!("mqtt bridge add b {} --set notifications=false --set restart_timeout=1 {flags}", remote.port("mqtt")),
+    )
+    .success();
+}
+
+#[test]
+fn a_bridge_of_mosquitto_is_admitted_and_gets_no_echo() {
+    let broker = options().set("tidemark.mqtt.map", "$SYS/# -").start();
+    let state = "$SYS/broker/connection/b/state";
+    let mut connect = Connect { is_v3: true, id: "b", will: Some((state, 0)), ..Connect::default() }.encode();
+    connect[8] = 0x84;
+    let mut bridge = Mqtt::open(broker.port("mqtt")).unwrap();
+    bridge.send(&[connect, packet(0x82, &[&[0, 1], &text("#"), &[0]])].concat());
+    [state, "own"].into_iter().for_each(|name| bridge.send(&Message::new(QOS1, name, "1").encode(true)));
+    assert_eq!([0x20, 0x90, PUBACK, PUBACK].map(|first| bridge.expect(first)), [0; 4]);
+    retain(&mut client(&broker), "other", "2");
+    assert_eq!(
+        Message::decode(&bridge.read().unwrap(), true),
+        Some(Message { id: 0, ..Message::new(RETAIN, "other", "2") })
+    );
+}
+
+#[test]
+fn messages_cross_once_and_wait_in_the_log_with_each_version() {
+    for version in ["auto", "mqttv31", "mqttv311 --set try_private=false"] {
+        let (local, mut other) = (options().start(), remote(""));
+        retain(&mut client(&other), "site/state", "old");
+        add(&local, &other, &format!("--both # --qos 2 --remote-prefix site/ --set bridge_protocol_version={version}"));
+        await_values(&local, "mqtt", "old");
+        client(&local).subscribed("state", 1).gets("old");
+        client(&local).publish("a", "1");
+        await_values(&other, "mqtt", "old 1");
+        client(&other).publish("site/a", "1");
+        await_values(&local, "mqtt", "old 1 1");
+        other.terminate();
+        await_output(&local, "cluster status", "the MQTT bridge b does not work");
+        let mut sensor = client(&local);
+        sensor.send(&Message::new(0, "a", "2").encode(false));
+        retain(&mut sensor, "state", "new");
+        assert_eq!(cli(&local, "mqtt clients b --json").out.matches(r#""backlog":2"#).count(), 1);
+        let (local, other) = (power_cut(local), other.restart());
+        await_output(&local, "mqtt bridge list --json", r#""connected""#);
+        client(&other).publish("site/a", "3");
+        [&local, &other].into_iter().for_each(|broker| await_values(broker, "mqtt", "old 1 1 2 new 3"));
+        cli(&local, "mqtt bridge remove b").success();
+        until("both sessions are gone", || {
+            [&local, &other].iter().all(|broker| cli(broker, "mqtt clients").out.is_empty())
+        });
+    }
+}
+
+#[test]
+fn what_the_other_broker_refuses_is_reported() {
+    let (local, other) = (options().start(), remote("--set tidemark.mqtt.packet.bytes.max=1000"));
+    assert!(
+        cli(&local, &format!("mqtt bridge add loop {} --both #", local.port("mqtt"))).out.contains("this very broker")
+    );
+    add(&local, &other, "--out # --set remote_username=u --set remote_password=hunter2");
+    ["x".repeat(2000), "small".to_owned()].iter().for_each(|payload| client(&local).publish("camera", payload));
+    await_values(&other, "mqtt", "small");
+    await_output(&local, "cluster status", "one to camera that is too large for the other broker");
+    assert!(!format!("{:?}{}", records(&local, "__tidemark_mqtt_sessions"), local.printed()).contains("hunter2"));
+}
+
+#[test]
+fn another_broker_of_a_cluster_continues_the_bridge() {
+    let (mut cluster, other) = (three(), remote(""));
+    let mut reader = client(&other).subscribed("#", 1);
+    add(cluster.broker(1), &other, "--out a --qos 2");
+    let send = |broker: &Broker, payload| {
+        until("the message is stored", || {
+            Connect::default()
+                .try_to(broker.port("mqtt"))
+                .is_ok_and(|mut own| own.try_publish(&Message::new(QOS2, "a", payload)) == Some(0))
+        })
+    };
+    send(cluster.broker(1), "1");
+    reader.gets("1");
+    let runner = cli(cluster.broker(1), "mqtt bridge list --json").json()["broker"].as_u64().unwrap() as usize;
+    cluster.kill(runner);
+    send(cluster.broker(runner % 3 + 1), "2");
+    reader.gets("2");
+    assert!(!reader.has_input(Duration::from_millis(200)));
+}
