@@ -156,7 +156,14 @@ impl BackupCommand {
 
 /// Fails unless each managed site has the settings that the core's documents give it.
 async fn check_sites(core: &Operator) -> Result<(), Failure> {
-    let mut sites = core.describe(None).await.unwrap_or_default().sites;
+    let mut sites = match core.describe(None).await {
+        Err(error) if error.kind == tidemark_link::ErrorKind::NoLink => return Ok(()),
+        Err(error) => {
+            return Err(Failure::new(format!("the managed sites cannot be checked: {error}"))
+                .next("try again; --yes goes on anyway"));
+        }
+        Ok(overview) => overview.sites,
+    };
     sites.retain(|_, site| site.is_managed && !(site.is_online && site.state <= SettingsState::Applied));
     let Some(first) = sites.keys().next() else { return Ok(()) };
     Err(Failure::new(format!(

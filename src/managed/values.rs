@@ -54,11 +54,14 @@ impl Round<'_> {
             }
             _ => return Err(Failure::new("this release does not know these settings").next("upgrade the site")),
         };
+        let changes = self.differences(item, &current.cloned().unwrap_or_default(), &wanted);
         if let Some(topic) = wanted.get(DEAD_LETTER_TOPIC).filter(|topic| !topic.is_empty()) {
             check_topic(topic).map_err(Failure::new)?;
+            if !changes.is_empty() {
+                self.client.admin().alter_group_configs(name, &changes, true).await?;
+            }
             queue::prepare_dead_letters(&self.client.admin(), topic).await?;
         }
-        let changes = self.differences(item, &current.cloned().unwrap_or_default(), &wanted);
         let Some(first) = changes.first() else { return Ok(true) };
         self.begin_change(item, &format!("changed {}", first.name)).await?;
         match resource {

@@ -196,3 +196,16 @@ fn a_site_keeps_its_settings_until_the_restore_of_its_core_is_confirmed() {
     cli(&core, "backup confirm --yes").success();
     until("the site follows the backup", || !has_retention(&edge, 111_000));
 }
+
+#[test]
+fn a_queue_that_the_site_refuses_gets_no_topic_for_dead_letters() {
+    let core = core("").start();
+    let edge = bakery(&core, "a", MANAGED);
+    apply(
+        &core,
+        "select = { kind = \"bakery\" }\n[queues.work]\nmax-attempts = 30000\ndead-letters = \"dlq.work\"\n",
+        "--yes",
+    );
+    await_settings(&core, "a", "failed");
+    assert!(!cli(&edge, "topic list").success().contains("dlq.work"));
+}

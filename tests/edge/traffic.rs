@@ -97,11 +97,13 @@ fn after_the_budget_only_high_priority_travels_also_after_a_restart() {
     await_output(&core, "edge list", "500000 bytes a month is used up");
     edge.terminate();
     produce(&core, "to.a.down", "2");
+    produce(&core, "to.a.not.__own", "1");
     let edge = edge.restart();
     exchange(&core, &edge, "-high");
     assert!(link.carried_bytes() < 800_000 && end(&edge, "down") == 1, "{} bytes", link.carried_bytes());
     ["tenant add acme --edge a", "device add acme pump"].iter().for_each(|line| drop(cli(&core, line).success()));
     await_output(&edge, "device list acme", "pump");
+    assert_eq!(cli(&edge, "consume not.__own").out, "");
     let unlimited = requests::alter_request((4, ""), "tidemark.link.budget.monthly.bytes", Some("-1"));
     assert_eq!(edge.connect().ask(&unlimited, 1).responses[0].error_code, 0);
     until("the rest has arrived", || (end(&core, "a.up"), end(&edge, "down")) == (201, 2));

@@ -6,7 +6,7 @@ use tidemark_client::{
     ClientError, ReadError, Stored, StoredLimits, StoredPlace,
     wire::{
         continuation::{FOLLOWING, OffsetMap},
-        own_topics::is_reserved,
+        own_topics::is_carried_table,
     },
 };
 use tidemark_record::BatchHeader;
@@ -47,7 +47,7 @@ pub(super) struct Fetch {
 
 /// Tidemark's own topics travel under any prefix, because a site must learn that a device was deleted.
 fn is_budgeted(topic: &str) -> bool {
-    !topic.split('.').any(is_reserved)
+    !is_carried_table(topic)
 }
 
 impl Mirror {
