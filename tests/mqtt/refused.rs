@@ -77,7 +77,7 @@ fn a_setting_drops_such_messages_but_no_others() {
 
 #[test]
 fn the_brokers_own_names_are_closed_to_clients() {
-    let broker = options().start();
+    let broker = options().set("tidemark.mqtt.sys.interval.seconds", "0").start();
     Connect { will: Some(("$SYS/a", 0)), ..Connect::default() }.to(broker.port("mqtt")).disconnect();
     let (mut publisher, mut subscriber) = (client(&broker), client(&broker).subscribed("$SYS/#", 0));
     for name in ["$SYS", "$SYS/a", "$share/g/a"] {

@@ -52,7 +52,8 @@ pub(super) fn automatic(broker: &BrokerServices, name: &str) -> NewTopic {
         TRANSACTIONS_TOPIC => (TRANSACTIONS, &broker.config.transactions_topic),
         _ => {
             // As in Kafka, what is set on this broker counts. -1 leaves the choice to the controller.
-            let (partitions, factor) = broker.controller.topic_defaults();
+            let (partitions, factor) =
+                (broker.controller.default_partitions(name), broker.controller.topic_defaults().1);
             let (partitions, replication_factor) =
                 (if partitions > 1 { partitions } else { -1 }, if factor > 1 { factor } else { -1 });
             return NewTopic { name: name.to_owned(), partitions, replication_factor, ..NewTopic::default() };

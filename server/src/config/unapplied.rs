@@ -47,7 +47,7 @@ impl Unapplied {
                     );
                     found.unsafe_to_ignore.push(ConfigError::value(key, why));
                 }
-                Effect::Applied if settings.was_read(key) || is_read_later(setting, config) => {
+                Effect::Applied if settings.was_read(key) || is_read_later(setting, settings, config) => {
                     found.unsafe_to_ignore.extend(unfilled.iter().find(|error| error.key() == key).cloned());
                 }
                 Effect::Applied => found.unused.push(key.clone()),
@@ -111,13 +111,15 @@ fn wrong_case(key: &str, settings: &Settings<'_>) -> Option<ConfigError> {
 }
 
 /// Returns whether a module takes the value from the settings while it runs, or the program does so for the bridge.
-fn is_read_later(setting: &BrokerSetting, config: &Config) -> bool {
+fn is_read_later(setting: &BrokerSetting, settings: &Settings<'_>, config: &Config) -> bool {
     let has = |kind| config.security.optional_ports.iter().any(|port| port.kind == kind);
+    let has_mqtt =
+        has(PortKind::Mqtt) || has(PortKind::DeviceMqtt) || !settings.text("tidemark.mqtt.mosquitto.config").is_empty();
     setting.topic_key.is_some()
         || setting.name == CORDONED
         || setting.name.ends_with(".throttled.rate")
         || (setting.name.starts_with("tidemark.http.") && (config.http_listener.is_some() || has(PortKind::DeviceHttp)))
-        || (setting.name.starts_with("tidemark.mqtt.") && (has(PortKind::Mqtt) || has(PortKind::DeviceMqtt)))
+        || (has_mqtt && (setting.name.starts_with("tidemark.mqtt.") || setting.name == "tidemark.http.allowed.origins"))
         || setting.name.starts_with("tidemark.devices.")
 }
 

@@ -73,8 +73,9 @@ pub struct GrowTopic {
 }
 
 impl Controller {
-    fn default_partitions(&self, topic: &NewTopic) -> i32 {
-        if self.config.ordered_topic == Some(&topic.name) { 1 } else { self.config.default_partitions }
+    /// Returns the partitions of a topic that is created without a number.
+    pub fn default_partitions(&self, topic: &str) -> i32 {
+        if self.config.ordered_topic == Some(topic) { 1 } else { self.config.default_partitions }
     }
 
     /// Creates topics. Each is validated separately, and the valid ones are committed together.
@@ -122,7 +123,7 @@ impl Controller {
     /// The number of partitions that these topics would have together.
     pub fn requested_partitions(&self, topics: &[NewTopic]) -> usize {
         let requested = |topic: &NewTopic| match topic.partitions {
-            -1 if topic.assignments.is_empty() => self.default_partitions(topic).max(0) as usize,
+            -1 if topic.assignments.is_empty() => self.default_partitions(&topic.name).max(0) as usize,
             -1 => topic.assignments.len(),
             count => usize::try_from(count).unwrap_or(0),
         };
@@ -185,7 +186,7 @@ impl Controller {
             }
             return manual(image, &self.leaving(), &topic.assignments);
         }
-        let partitions = if topic.partitions == -1 { self.default_partitions(topic) } else { topic.partitions };
+        let partitions = if topic.partitions == -1 { self.default_partitions(&topic.name) } else { topic.partitions };
         if partitions < 1 {
             return Err(InvalidPartitions("Number of partitions was set to an invalid non-positive value.".into()));
         }

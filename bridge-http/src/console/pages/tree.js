@@ -97,7 +97,7 @@ export function topicTree(view) {
     name: 'q',
     type: 'search',
     'aria-label': 'Filter',
-    placeholder: 'Filter, such as plant/+/temp',
+    placeholder: 'Filter: plant/+/temp',
     value: view.params.q,
   });
   const search = form({ class: 'row' }, (values) => view.go(values), input, h('button', {}, 'Show'));

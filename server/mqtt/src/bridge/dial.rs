@@ -52,7 +52,9 @@ async fn dial_one(
         (socket.out.version, socket.drops_refused, connect.is_bridge) = (version, true, is_private);
         socket.out.connect(connect);
         cause = match socket.read_welcome().await.map_err(|refusal| format!("does not speak MQTT: {}", refusal.text))? {
-            Some(welcome) if welcome.code == 0 => {
+            Some(mut welcome) if welcome.code == 0 => {
+                // MQTT 3.1 does not say whether the session has lasted.
+                welcome.has_session |= version == Version::V31 && !connect.clean_start;
                 return Ok(Accepted {
                     socket,
                     welcome,
