@@ -1,5 +1,5 @@
 //! Handles SIGTERM and Ctrl-C. The first signal starts a clean shutdown, and the second exits immediately.
-//! SIGHUP is ignored.
+//! SIGHUP, SIGUSR1 and SIGUSR2 are ignored.
 
 use tidemark_server::tasks::{self, TaskKind};
 use tokio::{
@@ -23,7 +23,10 @@ pub(crate) fn watch() -> Result<watch::Receiver<bool>, Failure> {
     // other.
     drop(signal(SignalKind::from_raw(FILE_TOO_LARGE)).map_err(failed)?);
     // A closed terminal or a log rotation sends SIGHUP, which would kill the process too.
-    drop(signal(SignalKind::hangup()).map_err(failed)?);
+    // So would the two signals that scripts send to Mosquitto before a backup.
+    for kind in [SignalKind::hangup(), SignalKind::user_defined1(), SignalKind::user_defined2()] {
+        drop(signal(kind).map_err(failed)?);
+    }
     let (stop, stopped) = watch::channel(false);
     tasks::spawn(TaskKind::Signals, async move {
         let name = next(&mut terminate, &mut interrupt).await;

@@ -3,7 +3,7 @@
 use std::{
     io,
     net::SocketAddr,
-    os::unix::fs::FileTypeExt,
+    os::unix::fs::{FileTypeExt, PermissionsExt},
     path::Path,
     pin::Pin,
     task::{Context, Poll},
@@ -59,7 +59,7 @@ pub(crate) fn accepted(listener: Listener) -> futures_util::stream::BoxStream<'s
     unfold(listener, next).boxed()
 }
 
-/// Returns the connections of a Unix socket. It replaces one that a former process has left behind.
+/// Returns the connections of a Unix socket for this user and its group. It replaces one that nobody listens on.
 #[allow(clippy::disallowed_methods, reason = "the socket is not in a data directory")]
 pub(crate) async fn unix(path: &Path) -> io::Result<impl futures_util::Stream<Item = UnixStream> + use<>> {
     if path.symlink_metadata().is_ok_and(|file| file.file_type().is_socket())
@@ -67,7 +67,9 @@ pub(crate) async fn unix(path: &Path) -> io::Result<impl futures_util::Stream<It
     {
         std::fs::remove_file(path)?;
     }
-    Ok(unfold(UnixListener::bind(path)?, |listener| async {
+    let listener = UnixListener::bind(path)?;
+    std::fs::set_permissions(path, PermissionsExt::from_mode(0o770))?;
+    Ok(unfold(listener, |listener| async {
         loop {
             match listener.accept().await {
                 Ok((stream, _)) => return Some((stream, listener)),

@@ -79,7 +79,11 @@ pub(super) fn mqtt_filter(acl: &Acl) -> Option<&str> {
 
 impl Rule {
     pub fn principal(&self) -> String {
-        format!("{}:{}", if self.tenant.is_some() { "Device" } else { "User" }, self.user)
+        match &self.tenant {
+            // A device logs in as DEVICE@TENANT.
+            Some(id) => format!("Device:{}", self.user.strip_suffix(&format!("@{id}")).unwrap_or(&self.user)),
+            None => format!("User:{}", self.user),
+        }
     }
 
     /// Returns the ACLs, sorted. Each operation and each resource must contribute at least one.

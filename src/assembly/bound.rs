@@ -53,7 +53,10 @@ fn open_optional(
         how,
         port.address,
         if port.kind == PortKind::Mqtt { "MQTT" } else { "devices" },
-        &port.line.clone().unwrap_or_else(|| format!("--{}", port.kind.name())),
+        &port.line.as_ref().map_or_else(
+            || format!("--{}", port.kind.name()),
+            |line| format!("{line}, or move Tidemark's own with --http or --listen"),
+        ),
     )
 }
 

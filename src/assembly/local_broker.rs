@@ -205,14 +205,14 @@ impl LocalBroker for ThisBroker {
         self.access.by_filters(&actor.principal, actor.address, (operation, topic), applies)
     }
 
-    fn principals_on(&self, topic: &str) -> Vec<String> {
+    fn actors_on(&self, topic: &str) -> Vec<Actor> {
         let image = self.metadata.image();
-        image
-            .acls()
-            .covering(ResourceType::Topic, topic)
-            .flat_map(|acls| acls.principals())
-            .map(str::to_owned)
-            .collect()
+        let acls = image.acls().covering(ResourceType::Topic, topic).flat_map(|acls| acls.all());
+        acls.map(|acl| Actor {
+            principal: acl.principal.as_str().into(),
+            address: acl.host.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
+        })
+        .collect()
     }
 
     fn goes_to_core(&self, topic: &str) -> bool {

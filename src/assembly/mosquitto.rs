@@ -30,7 +30,20 @@ pub(super) fn read(settings: &mut Settings) -> Result<MosquittoConfig, Failure> 
             (finding.class, finding.note) = (Class::Harmless, format!("the setting {key} replaces it"));
         }
     }
+    make_way(settings, &file);
     Ok(file)
+}
+
+/// Moves the default HTTP port, because many dashboards reach Mosquitto on 8080.
+fn make_way(settings: &mut Settings, file: &MosquittoConfig) {
+    const KEY: &str = "tidemark.http.listener";
+    let free = (8080..u16::MAX).find(|port| file.listeners.iter().all(|one| one.port != Some(*port)));
+    if let (None, Some(port @ 8081..)) = (settings.get(KEY), free) {
+        tracing::info!(
+            "the mosquitto.conf has port 8080, so HTTP and the console get port {port}; --http chooses another"
+        );
+        settings.set(KEY, &format!("127.0.0.1:{port}"));
+    }
 }
 
 fn described(Finding { place, key, note, .. }: &Finding) -> String {

@@ -38,17 +38,21 @@ pub(super) struct EmbeddedMqtt {
     origins: Vec<String>,
 }
 
-/// Lets a payload of the allowed size pass the limits for packets and for batches, unless those are set.
+/// Lets a payload of the allowed size pass the limits for packets, batches and retained messages, unless those are set.
 pub(super) fn raise_limits(settings: &mut Settings) -> Result<(), Failure> {
     if settings.get(PAYLOAD_BYTES_MAX).is_none() {
         return Ok(());
     }
-    // A record has the name twice.
-    for (key, more) in [("tidemark.mqtt.packet.bytes.max", HEADER_BYTES), ("message.max.bytes", 3 * HEADER_BYTES)] {
-        let (payload, own): (u32, u32) =
-            settings.interpret(|all| Ok((all.if_set(PAYLOAD_BYTES_MAX)?.unwrap_or(0), all.value(key)?)))?;
+    let payload: u64 = settings.interpret(|all| all.if_set(PAYLOAD_BYTES_MAX))?.unwrap_or(0);
+    for (key, needed) in [
+        ("tidemark.mqtt.packet.bytes.max", payload + u64::from(HEADER_BYTES)),
+        // A record has the name twice.
+        ("message.max.bytes", payload + u64::from(3 * HEADER_BYTES)),
+        ("tidemark.mqtt.retained.bytes.max", payload * 16),
+    ] {
+        let own: u64 = settings.interpret(|all| all.value(key))?;
         match settings.get(key) {
-            None if own < payload + more => settings.set(key, &(payload + more).to_string()),
+            None if own < needed => settings.set(key, &needed.to_string()),
             Some(_) if own < payload => tracing::info!("{key} keeps the messages of MQTT below {own} bytes"),
             _ => {}
         }

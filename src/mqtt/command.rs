@@ -80,11 +80,14 @@ pub(crate) enum MqttCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Deletes the sessions with a client id that have no connection
+    /// Deletes the session of a client that is offline
     #[command(after_help = DELETE)]
     Delete {
         /// The client id
         client: String,
+        /// Its user, if several have that id; '' stands for none
+        #[arg(long, value_name = "NAME")]
+        user: Option<String>,
         #[command(flatten)]
         target: Target,
     },
@@ -99,8 +102,8 @@ impl MqttCommand {
             match self {
                 Self::Clients { text, target } => clients(&text.unwrap_or_default(), &target).await,
                 Self::Topics { filter, target } => topics(&filter, &target).await,
-                Self::Delete { client, target } => {
-                    let deleted = target.ask(DELETE_SESSION, &client, "").await?;
+                Self::Delete { client, user, target } => {
+                    let deleted = target.ask(DELETE_SESSION, &client, &Value::from(user).to_string()).await?;
                     Ok(output::result(target.json, &deleted, &format!("the session of {client} is deleted"))?)
                 }
                 Self::Bridge(bridge) => bridge.run().await,
@@ -153,7 +156,11 @@ async fn clients(text: &str, target: &Target) -> Result<(), Failure> {
             listed["left_out"]
         ));
     } else if items(&listed["clients"]).is_empty() {
-        output::note("No such client is connected or has a session.");
+        output::note(if text.is_empty() {
+            "No client is connected or has a session."
+        } else {
+            "No client has this text in its id or user."
+        });
     }
     check_complete(&listed)
 }
@@ -175,7 +182,9 @@ async fn topics(filter: &str, target: &Target) -> Result<(), Failure> {
     } else if listed["has_older"] == true {
         output::note("Only the retained and the newest messages were read. `tidemark consume` finds older ones.");
     } else if items(&listed["topics"]).is_empty() {
-        output::note("No message that you may read matches the filter.");
+        output::note(
+            "No message that you may read matches the filter. `tidemark consume mqtt.TENANT` shows a tenant's.",
+        );
     }
     Ok(())
 }

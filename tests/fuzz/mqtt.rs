@@ -32,3 +32,9 @@ pub fn rows() -> Vec<Vec<u8>> {
     let list = |len| [vec![0, 0, 0, 1], vec![0; len]].concat();
     vec![vec![0; 39], [vec![0; 21], vec![0xFF; 8], vec![0; 9], list(2), list(21), list(32), list(9)].concat()]
 }
+
+pub fn files() -> Vec<Vec<u8>> {
+    let passwords = format!("a:$7$101$c2FsdA==${}==\nb:$argon2id$v=19$m=64,t=1,p=1$c2FsdHNhbHQ$aGFzaA", "A".repeat(86));
+    let bridge = "address a:1 [::1]\ntopic \"a b/#\" both 1 \"\" x/\nrestart_timeout 2 30\nkeepalive_interval 10";
+    [bridge, "user a\ntopic deny a/+\npattern %u/#", &passwords].map(Vec::from).into()
+}

@@ -49,6 +49,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "avro", feed: tables::avro, good: tables::avro_data },
     Target { name: "mqtt-packets", feed: tidemark_mqtt::fuzz::packets, good: mqtt::connections },
     Target { name: "mqtt-rows", feed: tidemark_mqtt::fuzz::rows, good: mqtt::rows },
+    Target { name: "mqtt-files", feed: tidemark_mqtt::fuzz::files, good: mqtt::files },
     Target { name: "link-hello", feed: tidemark_link::fuzz::hello, good: link::hellos },
     Target { name: "link-header", feed: tidemark_link::fuzz::stream_header, good: link::stream_headers },
     Target { name: "link-frames", feed: tidemark_link::fuzz::frames, good: link::frames },

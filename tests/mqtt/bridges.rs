@@ -102,3 +102,33 @@ fn another_broker_of_a_cluster_continues_the_bridge() {
     reader.gets("2");
     assert!(!reader.has_input(Duration::from_millis(200)));
 }
+
+#[test]
+fn other_filters_keep_the_backlog_and_replace_the_subscriptions() {
+    let (local, other) = (options().start(), remote("--set tidemark.mqtt.packet.bytes.max=1000"));
+    add(&local, &other, "--out t/# --in # --set bridge_protocol_version=mqttv311");
+    let mut sensor = client(&local);
+    sensor.publish("t/large", &"x".repeat(2000));
+    ["1", "2"].iter().for_each(|payload| sensor.publish("t/ok", payload));
+    await_output(&local, "cluster status", "while a message to t/large was in flight");
+    add(&local, &other, "--out t/ok --in a/# --in a/+");
+    retain(&mut sensor, "t/ok", "3");
+    await_values(&other, "mqtt", "1 2 3");
+    await_output(&other, "mqtt clients --json", r#""subscriptions":[{"filter":"a/#","qos":1}]"#);
+    add(&local, &other, "--out t/ok --remote-prefix site/");
+    client(&other).subscribed("site/t/ok", 1).gets("3");
+}
+
+#[test]
+fn retained_messages_wait_even_at_qos_0() {
+    let (local, mut other) = (options().start(), remote(""));
+    add(&local, &other, "--both # --qos 0");
+    retain(&mut client(&other), "state", "old");
+    await_values(&local, "mqtt", "old");
+    other.terminate();
+    await_output(&local, "mqtt bridge list", "disconnected");
+    client(&local).publish("reading", "skipped");
+    retain(&mut client(&local), "state", "new");
+    await_values(&other.restart(), "mqtt", "old new");
+    client(&local).subscribed("state", 1).gets("new");
+}

@@ -65,7 +65,7 @@ fn a_filter_confines_the_devices_of_a_tenant() {
     let mut before = connect(0);
     retain(&mut before, "tele/two/a", "of-two");
     cli(&broker, "acl allow * read,write --mqtt tele/%u/# --tenant acme").success();
-    cli(&broker, "acl allow two read --mqtt # --tenant acme").success();
+    cli(&broker, "acl allow two@acme read --mqtt # --tenant acme").success();
     assert_eq!(before.end(), Some(0x87));
     let (mut one, mut reader, mut two) = (connect(0), connect(0).subscribed("#", 1), connect(1).subscribed("#", 1));
     assert_eq!(["tele/two/a", "tele/one/a"].map(|name| publish(&mut one, name)), [0x87, 0]);
@@ -75,4 +75,14 @@ fn a_filter_confines_the_devices_of_a_tenant() {
     assert_eq!(cli(&broker, "acl list --tenant acme --json").json()["principal"], "Device:two");
     assert_eq!(publish(&mut connect(0), "tele/one/a"), 0x87);
     assert_eq!(cli(&broker, "topic describe mqtt.acme --json").json()["partitions"].as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn the_advice_for_a_user_level_allows_no_more_than_the_acl_that_it_replaces() {
+    let broker =
+        SecureBroker::start("tidemark.mqtt.listeners=127.0.0.1:0\ntidemark.mqtt.map=pl/{site}/{user}/# pl-{site}");
+    ["topic create pl-1", "acl allow ann write pl-1 --host 10.0.0.7"]
+        .iter()
+        .for_each(|line| drop(broker.run(line).success()));
+    assert!(broker.run("cluster status").out.contains("acl allow 'ann' write --mqtt 'pl/1/%u/#' --host 10.0.0.7`"));
 }

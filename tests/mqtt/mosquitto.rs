@@ -67,10 +67,10 @@ fn user(name: &str) -> Connect<'_> {
 fn passwords_and_acls_decide_for_each_listener_and_change_without_a_restart() {
     let files = Files::new("per_listener_settings true|listener 0 127.0.0.1|include_dir ~/conf.d");
     files.write("conf.d/a.conf", "password_file ~/passwd|acl_file ~/acl");
-    files.write("conf.d/B.conf", "listener OTHER|allow_anonymous true");
+    files.write("conf.d/B.conf", "listener OTHER|allow_anonymous true|password_file ~/passwd");
     files.write("conf.d/README", "not a setting");
     let broker = files.start();
-    let (port, mut all) = (broker.port("mqtt"), Connect::default().to(files.other).subscribed("#", 1));
+    let (port, mut all) = (broker.port("mqtt"), Connect::user("", "").to(files.other).subscribed("#", 1));
     let refused = [Connect::default(), Connect::user("ann", "wrong"), user("eve")];
     assert_eq!(refused.map(|connect| connect.try_to(port).unwrap_err()), [0x87, 0x87, 5].map(Some));
     let (mut ann, mut bob) = (user("ann").to(port), user("bob").to(port));
@@ -90,6 +90,9 @@ fn passwords_and_acls_decide_for_each_listener_and_change_without_a_restart() {
     ann.publish("tele/bob/a", "3");
     bob.gets("3");
 
+    // An empty file is probably being written, so the users stay.
+    fs::write(files.home.path().join("passwd"), "").unwrap();
+    broker.signal(rustix::process::Signal::USR1);
     files.write("acl", "user ann|topik #");
     await_output(&broker, "cluster status", "acl, line 2");
     files.write("acl", "user ann|topic #|user bob|topic read tele/ann/+");
@@ -155,6 +158,7 @@ fn the_check_names_each_line_and_each_port_that_would_open_the_messages() {
         ("listener 1883|allow_anonymous true", kafka, ""),
         ("listener 1883|password_file ~/passwd", kafka, "Kafka"),
         ("", "--http 0.0.0.0:0", "HTTP"),
+        ("listener 8080", "", ""),
         ("listener 1883|password_file ~/passwd", "--mqtt 0.0.0.0:0", "--mqtt"),
         ("listener 1883|password_file ~/passwd", logins, ""),
         ("listener 1883|acl_file ~/acl", logins, "HTTP"),

@@ -1,6 +1,12 @@
 //! One tree of topics across a core and its edges.
 
-use harness::{Broker, free_address, mqtt::*};
+use std::time::Duration;
+
+use harness::{
+    Broker, free_address,
+    mqtt::*,
+    rig::{WALL_CLOCK, WallClock},
+};
 use tempfile::TempDir;
 
 use super::setup::{client, power_cut, retain};
@@ -82,4 +88,23 @@ fn one_setting_lets_a_retained_message_of_16_mib_pass() {
     retain(&mut camera, "camera", &picture);
     assert!(above.receive().payload == picture);
     assert!(client(&power_cut(edge)).subscribed("camera", 1).receive().payload == picture);
+}
+
+#[test]
+fn the_clock_of_an_edge_does_not_decide_what_has_expired() {
+    let (core, home) = (core(&format!("{MQTT} --mqtt-sites")).start(), TempDir::new().unwrap());
+    let expiring = |seconds, name: &str, payload| Message {
+        properties: vec![2, 0, 0, 0, seconds],
+        ..Message::new(QOS1, name, payload)
+    };
+    for (name, off_ms) in [("ahead", 3_000_000), ("behind", -3_000_000)] {
+        let (token, mut above) = (invite(&core, name), client(&core).subscribed(&format!("{name}/#"), 1));
+        for (seconds, payload) in [(1, "expired"), (200, "fresh")] {
+            assert_eq!(above.try_publish(&expiring(seconds, &format!("{name}/cmd"), payload)), Some(0));
+        }
+        assert!(!above.has_input(Duration::from_secs(2)));
+        WallClock::right(&home.path().join(name)).jump(off_ms);
+        let _edge = site(&format!("{MQTT} --join {token}")).environment(WALL_CLOCK, home.path().join(name)).start();
+        above.gets("fresh");
+    }
 }

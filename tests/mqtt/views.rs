@@ -53,7 +53,7 @@ fn the_lists_show_backlogs_and_last_values() {
         &cli(&broker, "mqtt clients slow --json").json(),
         &json!({"backlog": 100, "subscriptions": [{"filter": "other", "qos": 1}]}),
     );
-    assert_has(&cli(&broker, "mqtt topics +/temp --json").json(), &json!({"value": "21", "retained": true}));
+    assert_has(&cli(&broker, "mqtt topics +/temp --json").json(), &json!({"value": "21", "retained": false}));
     assert_has(
         &cli(&broker, "mqtt topics other --json").json(),
         &json!({"value": null, "bytes": 1, "retained": false}),

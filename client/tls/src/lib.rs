@@ -32,7 +32,7 @@ pub use defects::{defects, validity_problem};
 pub use handshake::{Refusal, explained};
 pub use identity::Identity;
 pub use jwt::Jwt;
-pub use name::distinguished_name;
+pub use name::{distinguished_name, openssl_subject};
 pub use snapshot::{Keystore, Snapshot};
 pub use store::{Content, Password, Store, StoreError};
 pub use token_key::TokenKey;

@@ -26,6 +26,51 @@ pub fn distinguished_name(name: &X509Name<'_>) -> Option<String> {
     Some(parts.join(","))
 }
 
+/// The types that OpenSSL names otherwise, or in addition.
+const OPENSSL_KEYWORDS: &[(&str, &str)] = &[
+    ("1.2.840.113549.1.9.1", "emailAddress"),
+    ("1.2.840.113549.1.9.2", "unstructuredName"),
+    ("2.5.4.4", "SN"),
+    ("2.5.4.5", "serialNumber"),
+    ("2.5.4.9", "street"),
+    ("2.5.4.12", "title"),
+    ("2.5.4.13", "description"),
+    ("2.5.4.15", "businessCategory"),
+    ("2.5.4.17", "postalCode"),
+    ("2.5.4.41", "name"),
+    ("2.5.4.42", "GN"),
+    ("2.5.4.43", "initials"),
+    ("2.5.4.44", "generationQualifier"),
+    ("2.5.4.46", "dnQualifier"),
+    ("2.5.4.65", "pseudonym"),
+    ("2.5.4.97", "organizationIdentifier"),
+];
+
+/// Writes the subject of a certificate in DER as `openssl x509 -nameopt RFC2253` does. Returns `None` for a rare attribute,
+/// because a name that differs from OpenSSL's would escape the rules that were written for it.
+pub fn openssl_subject(der: &[u8]) -> Option<String> {
+    let attribute = |attribute: &AttributeTypeAndValue<'_>| {
+        let (oid, text) = (attribute.attr_type().to_id_string(), text(attribute)?);
+        let (_, keyword) = OPENSSL_KEYWORDS.iter().chain(KEYWORDS).find(|(known, _)| *known == oid)?;
+        let escaped = text.bytes().enumerate().map(|(index, byte)| match (char::from(byte), index) {
+            _ if !(b' '..=b'~').contains(&byte) => format!("\\{byte:02X}"),
+            (special @ (',' | '+' | '"' | '\\' | '<' | '>' | ';'), _) | (special @ (' ' | '#'), 0) => {
+                format!("\\{special}")
+            }
+            (' ', _) if index + 1 == text.len() => "\\ ".to_owned(),
+            (plain, _) => plain.into(),
+        });
+        Some(format!("{keyword}={}", escaped.collect::<String>()))
+    };
+    let backwards =
+        |parts: Option<Vec<String>>, separator| Some(Vec::from_iter(parts?.into_iter().rev()).join(separator));
+    let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+    backwards(
+        certificate.subject().iter().map(|part| backwards(part.iter().map(attribute).collect(), "+")).collect(),
+        ",",
+    )
+}
+
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     let oid = attribute.attr_type().to_id_string();
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid).map(|(_, keyword)| *keyword);

@@ -20,7 +20,7 @@ pub const BRIDGES: i8 = 2;
 pub const ADD_BRIDGE: i8 = 3;
 /// Removes the bridge with the name.
 pub const REMOVE_BRIDGE: i8 = 4;
-/// Deletes the sessions that have the name as their client id and no connection.
+/// Deletes the session that has the name as its client id and no connection. The body may have its user as JSON.
 pub const DELETE_SESSION: i8 = 5;
 /// Tells a core which topics of its edge have MQTT messages.
 pub const SITE: i8 = 6;

@@ -152,8 +152,8 @@ pub trait LocalBroker: Send + Sync {
     ) -> Option<bool> {
         None
     }
-    /// Returns the principals that have any ACL on a topic.
-    fn principals_on(&self, _topic: &str) -> Vec<String> {
+    /// Returns the principal and the host of each ACL on a topic. The address is unspecified for any host.
+    fn actors_on(&self, _topic: &str) -> Vec<Actor> {
         Vec::new()
     }
     /// Whether this edge lets its core copy a topic.

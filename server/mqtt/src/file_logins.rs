@@ -116,9 +116,12 @@ impl FileLogins {
     ) -> Result<(String, Option<Arc<PasswordHash>>)> {
         const WRONG: Refusal = Reason::NotAuthorized.because("the user name or the password is wrong");
         let certificate = handshake.and_then(|handshake| handshake.chain.first());
-        let certified = match (policy.user_source, connect.user.as_ref().zip(policy.passwords.as_ref())) {
+        let certified = match (
+            policy.user_source,
+            connect.user.as_ref().filter(|user| !user.is_empty()).zip(policy.passwords.as_ref()),
+        ) {
             (UserSource::CommonName, _) => certificate.and_then(|der| tidemark_tls::first_common_name(der)),
-            (UserSource::Subject, _) => certificate.and_then(|der| Some(tidemark_tls::Summary::of(der)?.subject)),
+            (UserSource::Subject, _) => certificate.and_then(|der| tidemark_tls::openssl_subject(der)),
             (_, Some((user, file))) => {
                 let (hash, password) = file.get().0.get(user).cloned().zip(connect.password.clone()).ok_or(WRONG)?;
                 return if self.verify(hash.clone(), password).await? {

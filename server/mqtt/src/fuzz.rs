@@ -5,7 +5,9 @@ use tidemark_client::Record;
 
 use crate::{
     message::{self, Message},
+    mosquitto::BridgeConfig,
     packet::{self, Packet, Publish, Version},
+    policy::{AclFile, PasswordFile},
     retained,
     session::Session,
 };
@@ -36,4 +38,10 @@ pub fn packets(bytes: &[u8]) {
 pub fn rows(bytes: &[u8]) {
     let row = Bytes::copy_from_slice(bytes);
     let _ = (Session::decode(&row).map(|session| session.encode(0)), retained::decode(&row));
+}
+
+/// Reads a text as the block of a bridge, as an ACL file and as a password file.
+pub fn files(bytes: &[u8]) {
+    let (text, path) = (String::from_utf8_lossy(bytes), std::path::Path::new("fuzz"));
+    let _ = (BridgeConfig::parse("fuzz", &text), AclFile::parse(path, &text), PasswordFile::parse(path, &text));
 }

@@ -105,7 +105,7 @@ impl From<ProduceError> for Refusal {
 impl From<AppendRefusal> for Refusal {
     fn from(refusal: AppendRefusal) -> Self {
         let AppendRefusal::NotCreated { topic, cause } = refusal else {
-            return Reason::NotAuthorized.with(refusal.to_string()).into_final();
+            return Reason::NotAuthorized.with(format!("{refusal}, or on an MQTT filter")).into_final();
         };
         let reason = match cause.kafka_error().map(|error| error.code) {
             Some(KafkaError::TOPIC_AUTHORIZATION_FAILED) => Reason::NotAuthorized,

@@ -104,7 +104,9 @@ impl Refused {
         };
         let remedy = match self.refusal.reason {
             _ if crate::name::is_reserved(name) => "let the client use another topic",
-            Reason::NotAuthorized => "allow the message with `tidemark acl allow` or --mqtt-map",
+            Reason::NotAuthorized => {
+                "allow the message with `tidemark acl allow USER write --mqtt FILTER` or --mqtt-map"
+            }
             Reason::PacketTooLarge => {
                 "raise the limit (tidemark.mqtt.payload.bytes.max or tidemark.mqtt.packet.bytes.max)"
             }

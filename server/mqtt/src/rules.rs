@@ -74,26 +74,21 @@ impl Rules {
         self.0.iter().any(|rule| rule.topic == topic)
     }
 
-    /// Returns each topic that a rule divides by `{user}`, and the filter with `%u` that confines in the same way.
+    /// Returns the pattern of each topic that a rule divides by `{user}`, and the filter with `%u` that confines in the same
+    /// way. In both, `*` stands for a level that becomes a part of the topic's name.
     pub(crate) fn with_users(&self) -> impl Iterator<Item = (String, String)> {
-        self.0
-            .iter()
-            .filter(|rule| {
-                rule.topic != DENIED && !rule.topic.contains(USER) && rule.levels.iter().any(|level| level == USER)
-            })
-            .map(|rule| {
-                let levels = rule.levels.iter().map(|level| match &**level {
-                    USER => "%u",
-                    level => {
-                        if is_variable(level) {
-                            "+"
-                        } else {
-                            level
-                        }
-                    }
-                });
-                (rule.target("#").topic, levels.collect::<Vec<_>>().join("/"))
-            })
+        let divides = |rule: &&Rule| {
+            rule.topic != DENIED && !rule.topic.contains(USER) && rule.levels.iter().any(|level| level == USER)
+        };
+        self.0.iter().filter(divides).map(|rule| {
+            let levels = rule.levels.iter().map(|level| match &**level {
+                USER => "%u",
+                level if !is_variable(level) => level,
+                level if rule.topic.contains(level) => "*",
+                _ => "+",
+            });
+            (rule.target("#").topic, levels.collect::<Vec<_>>().join("/"))
+        })
     }
 
     pub(crate) fn all_to(topic: String) -> Self {

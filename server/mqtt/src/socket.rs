@@ -26,6 +26,8 @@ use crate::{
 const ALIAS_BYTES_MAX: usize = 128 << 10;
 /// The part of an oversized PUBLISH that is kept, which is enough for the longest name and the packet id.
 const HEAD_BYTES: usize = 66 << 10;
+/// A client that has not logged in cannot use a higher limit for packets.
+const CONNECT_BYTES_MAX: usize = 1 << 20;
 const READ_BYTES: usize = 16 << 10;
 /// How long a client has to read its last packets and to close its side.
 const LINGER: Duration = Duration::from_secs(1);
@@ -147,8 +149,10 @@ impl Socket {
                 0x16 => return Err(Reason::Malformed.because("the client uses TLS, but this port does not")),
                 _ => return Err(Reason::ProtocolError.because("the first packet is not CONNECT")),
             }
-            let len = self
-                .complete_len()
+            let announced = packet::packet_len(&self.input)?.unwrap_or(0);
+            let len = Reason::PacketTooLarge
+                .unless(announced <= CONNECT_BYTES_MAX, "CONNECT has more than 1 MiB")
+                .and_then(|()| self.complete_len())
                 .inspect_err(|_| _ = packet::decode(&self.input.split().freeze(), &mut self.out.version))?;
             if let Some(len) = len
                 && let Packet::Connect(connect) = packet::decode(&self.take(len), &mut self.out.version)?

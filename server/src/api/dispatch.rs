@@ -316,7 +316,6 @@ pub(super) static APIS: &[Api] = &[
     api!(RedriveRecords, redrive_records, RedriveRecordsRequest),
     api!(UpdateQueueState, update_queue_state, UpdateQueueStateRequest),
     api!(ManageDevices, manage_devices, ManageDevicesRequest),
-    api!(ManageMqtt, manage_mqtt, ManageMqttRequest),
     api!(PauseCommits, pause_commits, PauseCommitsRequest),
     api!(ExportMetadata, export_metadata, ExportMetadataRequest, within | request | request.timeout_ms),
     api!(AlterRestore, alter_restore, AlterRestoreRequest, within | _ | WAIT_DEFAULT_MS),
@@ -328,6 +327,7 @@ pub(super) static APIS: &[Api] = &[
     api!(DescribeContinuations, describe_continuations, DescribeContinuationsRequest),
     api!(ExportQueue, export_queue, ExportQueueRequest),
     api!(ImportProgress, import_progress, ImportProgressRequest),
+    api!(ManageMqtt, manage_mqtt, ManageMqttRequest),
 ];
 
 impl Api {

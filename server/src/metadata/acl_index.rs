@@ -39,9 +39,9 @@ impl AclsByPrincipal {
         later.map_while(|acl| Some((&**acl, acl.mqtt_filter()?)))
     }
 
-    /// The principals that have any.
-    pub fn principals(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(String::as_str)
+    /// The ACLs of all principals.
+    pub fn all(&self) -> impl Iterator<Item = &Acl> {
+        self.0.values().flatten().map(|acl| &**acl)
     }
 
     fn insert(&mut self, acl: &Arc<Acl>) {

@@ -5,6 +5,7 @@ import json
 import os
 import queue
 import random
+import signal
 import socket
 import ssl
 import subprocess
@@ -139,7 +140,8 @@ def test_the_passwords_of_mosquitto_passwd_log_in_over_websocket(start, tmp_path
 
 
 @pytest.mark.parametrize("program", ["mosquitto", "tidemark"])
-def test_certificates_made_by_hand_log_in_unless_they_are_revoked(start, tmp_path, program):
+@pytest.mark.parametrize("source", ["identity", "subject"])
+def test_certificates_made_by_hand_log_in_unless_they_are_revoked(start, tmp_path, program, source):
     def openssl(line):
         subprocess.run(["openssl", *line.split()], cwd=tmp_path, check=True, capture_output=True)
 
@@ -154,18 +156,19 @@ def test_certificates_made_by_hand_log_in_unless_they_are_revoked(start, tmp_pat
     for ca in ["ca", "twin"]:
         openssl(f"req -x509 {new} -subj /CN=Plant -keyout {ca}.key -out {ca}.crt")
     for name, ca in [("localhost", "ca"), ("pump", "ca"), ("stolen", "ca"), ("forged", "twin")]:
-        openssl(f"req {new} -subj /O=Plant/CN={name} -keyout {name}.key -out request")
+        openssl(f"req {new} -utf8 -subj /O=Müller,Söhne=1/CN={name}/emailAddress=a@b -keyout {name}.key -out request")
         openssl(f"x509 -req -in request -CA {ca}.crt -CAkey {ca}.key -CAcreateserial -out {name}.crt")
         (tmp_path / f"{name}.key").chmod(0o644)
     (tmp_path / "index").touch()
     (tmp_path / "ca.cnf").write_text("[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=9\n")
     for action in ["-revoke stolen.crt", "-gencrl -out crl"]:
         openssl(f"ca -config ca.cnf -cert ca.crt -keyfile ca.key {action}")
-    (tmp_path / "acl").write_text("pattern %u/#\n")
+    subject = r"emailAddress=a@b,CN=pump,O=M\C3\BCller\,S\C3\B6hne=1"
+    (tmp_path / "acl").write_text(f"pattern %u/#\nuser {subject}\ntopic pump/#\n")
     broker = start(
         program,
         "cafile ca.crt\ncertfile localhost.crt\nkeyfile localhost.key\ncrlfile crl\nrequire_certificate true\n"
-        "use_identity_as_username true\nacl_file acl",
+        f"use_{source}_as_username true\nacl_file acl",
     )
     assert [bool(broker.connect(broker.port, tls=context(name))) for name in ["pump", "stolen", "forged", None]] == [1, 0, 0, 0]
     reader = subscribe(broker.connect(), "#")
@@ -238,3 +241,18 @@ def test_a_bridge_loses_and_echoes_nothing_while_both_ends_are_killed(start, tmp
     until(lambda: "end0" in log())
     assert [one for one in log() if one.startswith(("out", "late"))] == out + late
     assert [payload for _, payload in readers[0].got if payload.startswith("back")] == back
+
+
+@pytest.mark.parametrize("programs", [("mosquitto", "tidemark"), ("tidemark", "mosquitto")])
+def test_a_burst_at_qos_2_stays_within_the_limit_of_mosquitto(start, programs):
+    far = start(programs[1])
+    near = start(programs[0], f"connection b\naddress 127.0.0.1:{far.open_port}\ntopic # both 2")
+    tidemark, mosquitto = (near, far) if programs[0] == "tidemark" else (far, near)
+    reader = subscribe(mosquitto.connect(), "a")
+    publish(tidemark.connect(), [("a", "first")], retain=True)
+    until(lambda: reader.got)
+    mosquitto.process.send_signal(signal.SIGSTOP)
+    publish(tidemark.connect(), [("a", number) for number in range(100)], qos=2)
+    mosquitto.process.send_signal(signal.SIGCONT)
+    until(lambda: reader.got[-1][1] == "99")
+    assert [int(payload) for _, payload in reader.got if payload != "first"] == list(range(100))

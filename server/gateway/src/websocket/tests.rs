@@ -82,6 +82,7 @@ async fn the_origin_and_the_subprotocol_decide() {
         ("Origin: http://pi:8123", ["403", "101"]),
         ("Origin: https://app", ["101", "101"]),
         ("Origin: https://app\r\nOrigin: https://pi.example:9001", ["403", "403"]),
+        ("Origin: https://front\r\nX-Forwarded-Host: front:443", ["101", "101"]),
         ("Origin: null", ["403", "403"]),
         ("Sec-WebSocket-Protocol: chat, mqtt", ["101", "101"]),
         ("Sec-WebSocket-Protocol: chat", ["400", "400"]),

@@ -84,12 +84,14 @@ impl WebSocketRules {
                          on the headers Upgrade and Connection";
             return Err(("426 Upgrade Required", cause.to_owned()));
         };
-        if let Some(origin) =
-            values("origin").find(|origin| !self.allows(origin, values("host").next().unwrap_or_default()))
-        {
-            let shown = origin.escape_debug().to_string();
-            let cause =
-                format!("pages of {shown:.200} may not use WebSocket; tidemark.http.allowed.origins can allow them");
+        // A page cannot set either header.
+        let host = values("x-forwarded-host").chain(values("host")).next().unwrap_or_default();
+        if let Some(origin) = values("origin").find(|origin| !self.allows(origin, host)) {
+            let [origin, host] = [origin, host].map(|text| text.escape_debug().to_string());
+            let cause = format!(
+                "pages of {origin:.200} may not use WebSocket at {host:.200}; add the origin to tidemark.http.allowed.origins, or \
+                 let a proxy pass on the header Host with its port"
+            );
             return Err(("403 Forbidden", cause));
         }
         let offered = || values("sec-websocket-protocol");

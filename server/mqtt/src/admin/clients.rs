@@ -7,7 +7,7 @@ use std::{
 
 use serde_json::{Value, json};
 use tidemark_client::Record;
-use tidemark_server_gateway::Actor;
+use tidemark_server_gateway::{ANONYMOUS, Actor};
 
 use super::history::read_back;
 use crate::{
@@ -37,6 +37,14 @@ struct Listed {
     is_exact: bool,
 }
 
+/// Returns the name with which a client has logged in, or nothing.
+pub(super) fn login_name(principal: &str) -> String {
+    match principal.strip_prefix(DEVICE).and_then(|rest| rest.split('/').next().zip(rest.rsplit('/').next())) {
+        Some((tenant, device)) => format!("{device}@{tenant}"),
+        None => principal.split_once(':').filter(|_| principal != ANONYMOUS).unwrap_or_default().1.to_owned(),
+    }
+}
+
 impl Listed {
     fn new(
         identity: &Identity,
@@ -52,9 +60,7 @@ impl Listed {
                 positions.extend((0..view.partitions).map(|index| ((topic.clone(), index), offset(index))));
             }
         }
-        let tenant = identity.actor.principal.strip_prefix(DEVICE).and_then(|rest| rest.split('/').next());
-        let user =
-            String::from_utf8_lossy(&identity.sender.user) + tenant.map_or("", |_| "@") + tenant.unwrap_or_default();
+        let user = login_name(&identity.actor.principal);
         let shown = subscriptions
             .iter()
             .take(SUBSCRIPTIONS_SHOWN)
@@ -91,11 +97,9 @@ impl Listed {
     }
 }
 
-/// Lists the clients whose id or principal contains a text.
+/// Lists the clients whose id or user contains a text.
 pub(super) async fn list(broker: &Broker, text: &str, lists_closed: bool) -> Result<Value> {
-    let is_meant = |principal: &str, id: &str| {
-        id.contains(text) || principal.split_once(':').is_some_and(|(_, user)| user.contains(text))
-    };
+    let is_meant = |principal: &str, id: &str| id.contains(text) || login_name(principal).contains(text);
     let (mut connected, mut closed) = (broker.clients.all(), Vec::new());
     connected.retain(|one| is_meant(&one.subscriber.identity.actor.principal, &one.subscriber.identity.client_id));
     if lists_closed {

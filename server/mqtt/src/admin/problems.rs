@@ -1,7 +1,5 @@
 //! What `cluster status` says about files, bridges, sites and rules.
 
-use std::net::Ipv4Addr;
-
 use tidemark_client::wire::{
     broker::{BrokerProblem, kind},
     health::HealthSource,
@@ -23,22 +21,34 @@ impl HealthSource for Parts {
 /// Finds the rules whose `{user}` confines somebody only over MQTT. A single user who only reads is an analyst.
 fn open_user_levels(services: &Services) -> Vec<String> {
     let local = &services.cluster.broker;
-    let is_confined = |principal: &str, topic: &str| {
-        let actor = Actor { principal: principal.into(), address: Ipv4Addr::UNSPECIFIED.into() };
-        let may = |permission| local.may(&actor, permission);
-        (may(Permission::Write(topic)) || (actor.user() == "*" && may(Permission::Read(topic))))
-            && !may(Permission::Alter(topic))
+    let operations = |actor: &Actor, topic: &str| match [
+        Permission::Alter(topic),
+        Permission::Read(topic),
+        Permission::Write(topic),
+    ]
+    .map(|one| local.may(actor, one))
+    {
+        [false, true, true] => Some("read,write"),
+        [false, false, true] => Some("write"),
+        [false, true, false] if actor.user() == "*" => Some("read"),
+        _ => None,
     };
     let problem = |(pattern, filter): (String, String)| {
-        let mut topics = services.topics(&pattern).into_iter().map(|(topic, _)| topic).chain([pattern]);
-        let (principal, topic) = topics.find_map(|topic| {
-            Some((local.principals_on(&topic).into_iter().find(|one| is_confined(one, &topic))?, topic))
+        // An ACL on a prefix also covers the pattern itself.
+        let mut topics =
+            [pattern.clone()].into_iter().chain(services.topics(&pattern).into_iter().map(|(topic, _)| topic));
+        let ((operations, actor), topic) = topics.find_map(|topic| {
+            Some((local.actors_on(&topic).into_iter().find_map(|one| Some((operations(&one, &topic)?, one)))?, topic))
         })?;
-        let user = principal.split_once(':')?.1;
+        let level = pattern.split_once('*').and_then(|(before, after)| topic.strip_prefix(before)?.strip_suffix(after));
+        let filter = filter.replace('*', if topic == pattern { "+" } else { level.unwrap_or("LEVEL") });
+        let host = if actor.address.is_unspecified() { String::new() } else { format!(" --host {}", actor.address) };
         Some(format!(
-            "{{user}} in --mqtt-map confines {principal} only over MQTT, and its ACL on the topic {topic} opens the messages of \
-             others over HTTP and Kafka; run `tidemark acl allow '{user}' read,write --mqtt '{filter}'` and remove that ACL, or add \
-             Alter if the user may have them all"
+            "{{user}} in --mqtt-map confines users such as {} only over MQTT, and the ACL on the topic {topic} opens the messages of \
+             others over HTTP and Kafka; run `tidemark acl allow '{}' {operations} --mqtt '{filter}'{host}`, and take the former ACL \
+             away with `tidemark acl remove`; or add Alter if the user may have them all",
+            actor.principal,
+            actor.user()
         ))
     };
     services.rules().with_users().filter_map(problem).collect()

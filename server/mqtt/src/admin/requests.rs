@@ -78,7 +78,7 @@ impl Parts {
                 json!({"bridge": name})
             }
             DELETE_SESSION => {
-                let count = self.delete_sessions(name).await?;
+                let count = self.delete_sessions(name, serde_json::from_slice(body).unwrap_or_default()).await?;
                 local.audit(actor, "MQTT session deleted", name);
                 json!({"client": name, "deleted": count})
             }
@@ -89,13 +89,18 @@ impl Parts {
         Ok(result.to_string().into())
     }
 
-    async fn delete_sessions(&self, client_id: &str) -> Result<usize> {
+    async fn delete_sessions(&self, client_id: &str, user: Option<String>) -> Result<usize> {
         let mut principals = Vec::new();
         self.broker.sessions.table.refresh().await?;
         self.broker
             .sessions
             .for_each_closed(|principal, id, _| principals.extend((id == client_id).then(|| principal.to_owned())));
         principals.retain(|principal| principal != BRIDGE || !self.bridges.has(client_id));
+        principals.retain(|principal| user.as_ref().is_none_or(|user| *user == clients::login_name(principal)));
+        Reason::Unspecified.unless(
+            user.is_some() || principals.len() < 2,
+            "several users have a session with this id; choose one with --user",
+        )?;
         Reason::Unspecified.unless(
             !principals.is_empty(),
             "no client that is offline has this id; `tidemark mqtt clients` lists them",

@@ -51,6 +51,8 @@ impl Last {
 pub(super) async fn list(broker: &Broker, actor: &Actor, filter: &str) -> Result<Value> {
     Reason::InvalidFilter.unless(name::is_filter(filter), "the filter is empty or has a misplaced wildcard")?;
     name::check_filter_size(filter)?;
+    Reason::InvalidFilter
+        .unless(!name::is_of_system(filter), "the figures below $SYS are not stored; subscribe to them")?;
     let identity = Identity::new(broker.services.clone(), actor, String::new());
     identity.authorize_filter(filter, false)?;
     let readable_topic = |name: &str| {
@@ -90,7 +92,9 @@ pub(super) async fn list(broker: &Broker, actor: &Actor, filter: &str) -> Result
         {
             let last = Last::new(&message.content.payload, message.published_ms);
             if fits(&all, &message.content.name) {
-                all.entry(message.content.name).or_insert(last).is_retained = true
+                let newest = all.entry(message.content.name).or_insert(last);
+                newest.is_retained =
+                    newest.bytes == message.content.payload.len() && message.content.payload.starts_with(&newest.start);
             } else {
                 is_complete = false
             }

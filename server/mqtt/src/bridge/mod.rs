@@ -2,6 +2,7 @@
 
 mod bridges;
 mod dial;
+mod past;
 mod runner;
 
 pub(crate) use bridges::Bridges;

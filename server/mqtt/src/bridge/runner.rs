@@ -16,7 +16,10 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::dial::{Accepted, dial};
+use super::{
+    dial::{Accepted, dial},
+    past::Past,
+};
 use crate::{
     broker::Broker,
     connection::{BridgeState, Connection, Dialed},
@@ -32,8 +35,6 @@ use crate::{
     socket::Socket,
 };
 
-/// Mosquitto drops the messages at QoS 2 beyond this number, and cannot say so before MQTT 5.
-const WINDOW: usize = 20;
 /// After a connection that has lasted this long, the pauses begin again with the shortest.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
 const FAREWELL_WITHIN: Duration = Duration::from_secs(3);
@@ -116,7 +117,7 @@ impl Runner {
 
     async fn keep_connected(&self, duty: &mut Duty, state: &Arc<Mutex<BridgeState>>) -> Option<()> {
         let (services, [shortest, longest]) = (&self.broker.services, self.config.pauses);
-        while let Err(refusal) = self.prepare().await {
+        while let Err(refusal) = self.prepare(state).await {
             state.lock().problem = Some(format!("its session cannot be stored: {}", refusal.text));
             self.unless_ended(duty, sleep(shortest)).await?;
         }
@@ -151,12 +152,18 @@ impl Runner {
     }
 
     /// Stores the subscriptions before the first connection, so that messages wait from now on.
-    async fn prepare(&self) -> Result {
+    async fn prepare(&self, state: &Mutex<BridgeState>) -> Result {
         let mut socket = Socket::new(Box::new(tokio::io::empty()), self.broker.services.clone());
         let mut connection = self.open(&mut socket, None).await?;
+        let past = Past::of(&self.broker.sessions, &self.config);
+        if past.has_moved {
+            connection.resend_retained();
+        }
         let prepared = connection.become_bridge(&self.config, None).await;
         connection.close(Ok(())).await;
-        prepared
+        prepared?;
+        state.lock().former_filters.clone_from(&past.filters);
+        Past::store(&self.broker.sessions, &self.config.name, Some(&past)).await
     }
 
     /// Opens the session as if the other broker had sent its limits in CONNECT.
@@ -176,7 +183,8 @@ impl Runner {
         let policy = Policy {
             qos_min: 1,
             queues_qos0: config.queues_qos0 || qos_max == Some(0),
-            window: Some(WINDOW),
+            window: config.window,
+            queues_retained: true,
             renaming: Renaming::Bridge(config.topics.clone()),
             qos_max,
             ..Policy::default()
@@ -197,7 +205,10 @@ impl Runner {
                 tracing::info!("the MQTT bridge {} is connected to {address}", self.config.name);
                 {
                     let mut state = state.lock();
-                    (state.address, state.problem, state.has_subscribed) = (Some(address), None, false);
+                    (state.address, state.has_subscribed) = (Some(address), false);
+                    if !state.is_stuck {
+                        state.problem = None;
+                    }
                 }
                 let signal = connection.signal();
                 let mut running = Box::pin(async {
@@ -277,6 +288,7 @@ impl Runner {
         if let Ok(Ok(Accepted { mut socket, .. })) =
             timeout(FAREWELL_WITHIN, dial(services, &self.config, connect)).await
         {
+            let _ = Past::store(&self.broker.sessions, name, None).await;
             socket.out.leave();
             socket.close().await;
         } else {

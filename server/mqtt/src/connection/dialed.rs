@@ -15,6 +15,7 @@ use super::Connection;
 use crate::{
     identity::Identity,
     mosquitto::BridgeConfig,
+    name,
     packet::{Options, Outgoing, Publish, Welcome, property},
     refusal::Result,
 };
@@ -35,6 +36,9 @@ pub(crate) struct BridgeState {
     pub has_subscribed: bool,
     /// Why it is not connected, or which filter was refused.
     pub problem: Option<String>,
+    /// The last connection ended with a message in flight, so the problem lasts until that has arrived.
+    pub is_stuck: bool,
+    pub former_filters: Vec<String>,
     /// The digest and the number of each message that may come back, and the same in order with their times.
     echoes: BTreeSet<(u128, u64)>,
     sent: VecDeque<((u128, u64), Instant)>,
@@ -62,6 +66,12 @@ fn digest_of(name: &str, payload: &[u8]) -> u128 {
 }
 
 impl BridgeState {
+    fn note_progress(&mut self) {
+        if std::mem::take(&mut self.is_stuck) {
+            self.problem = None;
+        }
+    }
+
     fn forget_old_messages(&mut self) {
         while let Some(&(first, at)) = self.sent.front()
             && (self.sent.len() >= DIGESTS_MAX || at.elapsed() > ECHO_WITHIN)
@@ -131,6 +141,7 @@ impl Dialed {
     }
 
     pub(super) fn note_answer(&mut self, identity: &Identity, id: u16, has_failed: bool) {
+        self.state.lock().note_progress();
         let answered =
             self.unanswered.iter().position(|(own, _)| *own == id).and_then(|place| self.unanswered.remove(place));
         if let Some((_, name)) = answered.filter(|_| has_failed) {
@@ -141,6 +152,7 @@ impl Dialed {
     pub(super) fn note_subscribed(&mut self, id: u16, code: u8) {
         let (Some(filter), mut state) = (self.subscribing.remove(&id), self.state.lock()) else { return };
         if code >= 0x80 {
+            state.is_stuck = false;
             state.problem =
                 Some(format!("the other broker refuses the filter {filter} (0x{code:02X}); allow it there"));
         }
@@ -151,16 +163,17 @@ impl Dialed {
     pub(super) fn report_end(&self, result: &Result) {
         let mut state = self.state.lock();
         let address = state.address.take().unwrap_or_default();
-        state.problem = Some(match (result, self.unanswered.front()) {
-            (Err(refusal), _) => format!(
-                "the connection to {address} has ended: {}",
-                refusal.text.replace("the client", "the other broker")
-            ),
-            (_, Some((_, name))) => {
-                format!("{address} has closed the connection before it acknowledged a message to {name:.200}")
-            }
-            _ => format!("{address} has closed the connection"),
-        });
+        let cause = result
+            .as_ref()
+            .err()
+            .map(|refusal| format!(": {}", refusal.text.replace("the client", "the other broker")));
+        let flight = self.unanswered.front().map(|(_, name)| format!(" while a message to {name:.200} was in flight"));
+        state.is_stuck = flight.is_some();
+        state.problem = Some(format!(
+            "the connection to {address} has ended{}{}",
+            flight.unwrap_or_default(),
+            cause.unwrap_or_default()
+        ));
     }
 }
 
@@ -174,7 +187,6 @@ impl Connection<'_> {
     /// Gives a bridge's session the subscriptions of its `topic` lines, and no others.
     pub async fn become_bridge(&mut self, config: &BridgeConfig, dialed: Option<Box<Dialed>>) -> Result {
         self.dialed = dialed;
-        self.socket.out.bytes.clear();
         self.session.lifetime.expiry_s = if config.is_locally_clean { 0 } else { u32::MAX };
         let outgoing = config.topics.iter().filter(|topic| topic.goes_out);
         let wanted: Vec<_> =
@@ -182,23 +194,34 @@ impl Connection<'_> {
         let mut stale: Vec<_> =
             self.subscriber.outbox.lock().subscriptions.iter().map(|one| one.filter.clone()).collect();
         stale.retain(|filter| wanted.iter().all(|(own, _)| own != filter));
-        self.unsubscribe(1, stale).await?;
-        self.socket.out.bytes.clear();
         if let Some(dialed) = &self.dialed {
             self.silence_max = dialed.keep_alive * 2;
             if !dialed.has_session {
                 // The other broker may have lost its retained messages, too.
                 self.session.unreleased.clear();
-                let mut outbox = self.subscriber.outbox.lock();
-                outbox
-                    .subscriptions
-                    .iter_mut()
-                    .filter(|one| !one.is_shared())
-                    .for_each(|one| one.retained_cursor = Some(String::new()));
+                self.resend_retained();
             }
         }
         self.add_subscriptions(0, wanted).await?.into_iter().try_for_each(|granted| granted.map(drop))?;
+        // A filter that replaces another takes over its backlog.
+        for one in &mut self.subscriber.outbox.lock().subscriptions {
+            if stale.iter().any(|filter| name::overlap(filter, &one.filter)) {
+                one.starts.clear();
+            }
+        }
+        self.unsubscribe(1, stale).await?;
+        // CONNACK and UNSUBACK are for a client.
+        self.socket.out.bytes.clear();
         self.save().await
+    }
+
+    pub fn resend_retained(&mut self) {
+        let mut outbox = self.subscriber.outbox.lock();
+        outbox
+            .subscriptions
+            .iter_mut()
+            .filter(|one| !one.is_shared())
+            .for_each(|one| one.retained_cursor = Some(String::new()));
     }
 
     /// Sends the other broker a message that is in no log.
@@ -219,12 +242,19 @@ impl Connection<'_> {
         }
         let has_caught_up = || dialed.unanswered.is_empty() && self.subscriber.outbox.lock().has_caught_up();
         if dialed.subscribe_by.take_if(|at| *at <= now || has_caught_up()).is_some() {
-            for topic in dialed.config.topics.iter().filter(|topic| topic.comes_in) {
-                let (id, [_, filter]) = (self.outbound.next_id(), &topic.filters);
-                self.socket.out.subscribe(id, filter, Options(topic.qos).of_bridge(filter));
-                dialed.subscribing.insert(id, filter.clone());
+            let mut state = dialed.state.lock();
+            for (filter, qos) in dialed.config.remote_subscriptions() {
+                let id = self.outbound.next_id();
+                self.socket.out.subscribe(id, filter, Options(qos).of_bridge(filter));
+                dialed.subscribing.insert(id, filter.to_owned());
             }
-            dialed.state.lock().has_subscribed = dialed.subscribing.is_empty();
+            for filter in state.former_filters.iter().filter(|_| dialed.has_session) {
+                self.socket.out.unsubscribe(self.outbound.next_id(), filter);
+            }
+            if dialed.unanswered.is_empty() {
+                state.note_progress();
+            }
+            state.has_subscribed = dialed.subscribing.is_empty();
             dialed.retained = Some((BTreeSet::new(), now));
         }
     }

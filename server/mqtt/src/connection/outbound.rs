@@ -21,6 +21,8 @@ use crate::{
 
 /// The messages in flight to a client of MQTT 3.1.1, which cannot name a limit.
 const WINDOW: usize = 32;
+/// The same in Mosquitto, which acknowledges and drops further messages at QoS 2.
+const MOSQUITTO_WINDOW: usize = 20;
 const WINDOW_MAX: usize = 256;
 /// The messages in flight are all read again after a reconnect, so their size has a limit, too.
 const WINDOW_BYTES_MAX: usize = 1 << 20;
@@ -57,8 +59,9 @@ struct InFlight {
 impl Outbound {
     pub fn new(connect: &Connect, is_v5: bool, identity: &Identity) -> Self {
         let aliases_max = identity.limits().aliases_out_max.unwrap_or(identity.services.config.aliases_max);
+        let usual = if connect.is_bridge || identity.policy.is_some() { MOSQUITTO_WINDOW } else { WINDOW };
         let window =
-            WINDOW_MAX.min(if is_v5 { connect.receive_max.into() } else { identity.limits().window.unwrap_or(WINDOW) });
+            WINDOW_MAX.min(if is_v5 { connect.receive_max.into() } else { identity.limits().window.unwrap_or(usual) });
         Self {
             window,
             aliases_max: aliases_max.min(connect.aliases_max).into(),

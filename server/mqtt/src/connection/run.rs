@@ -146,13 +146,13 @@ impl<'a> Connection<'a> {
                 self.socket.out.ping_response();
                 self.device.iter().for_each(|device| device.note_contact());
             }
-            Packet::Pong | Packet::Subscribed { .. } if self.dialed.is_none() => {
+            Packet::Answer | Packet::Subscribed { .. } if self.dialed.is_none() => {
                 return Err(Reason::ProtocolError.because("a client must not send this packet"));
             }
             Packet::Subscribed { id, code } => {
                 self.dialed.iter_mut().for_each(|dialed| dialed.note_subscribed(id, code))
             }
-            Packet::Pong | Packet::Connect(_) | Packet::Disconnect { .. } => {}
+            Packet::Answer | Packet::Connect(_) | Packet::Disconnect { .. } => {}
         }
         Ok(None)
     }

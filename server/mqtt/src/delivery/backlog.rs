@@ -85,6 +85,7 @@ impl Hub {
         if subscriber.outbox.lock().subscriptions.iter().any(|one| one.options.qos() > 0) {
             reader.report_deleted(&event, format_args!("the client {:?}", subscriber.identity.client_id));
         }
+        let limits = subscriber.identity.limits();
         let mut sink = |read, position: Position, record: Option<&GuardedRecord<'_>>| {
             let mut outbox = subscriber.outbox.lock();
             let is_complete = additions.is_none_or(|then| then == outbox.additions);
@@ -100,7 +101,10 @@ impl Hub {
             let queued = queued.and_then(|record| self.queued(partition, position, record));
             let queued = queued.filter(|queued| {
                 outbox.terms(&subscriber.identity, queued).is_some_and(|terms| {
-                    terms.qos > 0 || position.offset >= connected_at || subscriber.identity.limits().queues_qos0
+                    terms.qos > 0
+                        || position.offset >= connected_at
+                        || limits.queues_qos0
+                        || (limits.queues_retained && terms.retain)
                 })
             });
             let is_taken = queued.is_none_or(|queued| outbox.push(&queued, self.memory.is_scarce()));

@@ -60,6 +60,9 @@ fn settings(global: &Section<'_>) -> Vec<(&'static str, i64, Option<String>)> {
             seconds(&line.word()).or_else(|| line.refuse("the value must be a number with s, h, d, w, m or y"))?;
         Some((if seconds == 0 { never } else { seconds.min(never) }, Some(line.place.clone())))
     });
+    global
+        .all("max_keepalive")
+        .for_each(|line| line.mark(Class::Applied, "clients before MQTT 5 keep their own value"));
     let all = [
         ("tidemark.mqtt.connections.max", limit("global_max_connections", 1, 10_000_000)),
         ("tidemark.mqtt.keep.alive.max.seconds", limit("max_keepalive", 1, 65_535)),

@@ -1,6 +1,6 @@
 //! A `connection` block. The bridges of `tidemark mqtt bridge add` are stored in the same form.
 
-use std::{fmt, time::Duration};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 use tidemark_client::{Security, TlsOptions};
 
@@ -31,6 +31,7 @@ pub struct BridgeConfig {
     pub(crate) packet_bytes_max: u32,
     pub(crate) sends_retained: bool,
     pub(crate) queues_qos0: bool,
+    pub(crate) window: Option<usize>,
     pub(crate) topics: Vec<BridgeTopic>,
     pub(crate) notifies_locally: bool,
     pub(crate) notifies_remotely: bool,
@@ -55,6 +56,14 @@ impl BridgeConfig {
             Some(finding) => Err(format!("`{}` is not applied: {}", finding.key, finding.note)),
             None => bridge.filter(|bridge| bridge.name == name).ok_or_else(|| "the name must be one word".to_owned()),
         }
+    }
+
+    /// Returns the filters and the QoS of the subscriptions at the other broker, which may send a copy for each that matches.
+    pub(crate) fn remote_subscriptions(&self) -> BTreeMap<&str, u8> {
+        let all = self.topics.iter().filter(|topic| topic.comes_in).map(|topic| (&*topic.filters[1], topic.qos));
+        all.clone()
+            .filter(|own| !all.clone().any(|other| other != *own && other.1 >= own.1 && name::covers(other.0, own.0)))
+            .collect()
     }
 
     pub(super) fn of(own: &Section<'_>, global: &Section<'_>) -> Option<Self> {
@@ -88,6 +97,8 @@ impl BridgeConfig {
                 .filter(|max| *max > 0)
                 .unwrap_or(u32::MAX),
             sends_retained: own.flag("bridge_outgoing_retain") != Some(false),
+            // The other broker probably has the same limit, or else Mosquitto's default.
+            window: global.number("max_inflight_messages", 0..=65_535).filter(|count| *count > 0),
             queues_qos0: global.is_set("queue_qos0_messages"),
             topics: own
                 .all("topic")

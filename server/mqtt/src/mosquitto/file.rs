@@ -67,8 +67,7 @@ impl Line {
     }
 
     pub fn finding(&self) -> Finding {
-        let unused =
-            || (Class::Harmless, "a later line replaces it, or it has no effect with the other settings".to_owned());
+        let unused = || (Class::Harmless, "it has no effect together with the other lines".to_owned());
         let (class, note) = self.outcome.borrow().clone().unwrap_or_else(unused);
         // A line without a key may be a part of a secret.
         let is_key =
@@ -134,7 +133,10 @@ impl<'a> Section<'a> {
     }
 
     pub fn line(&self, key: &str) -> Option<&'a Line> {
-        self.all(key).next_back()
+        let mut all = self.all(key);
+        let last = all.next_back()?;
+        all.for_each(|line| line.mark(Class::Harmless, format!("{} replaces it", last.place)));
+        Some(last)
     }
 
     pub fn text(&self, key: &str) -> Option<String> {

@@ -138,7 +138,8 @@ fn address<'a>(all: &Sections<'a>, own: &Section<'a>) -> Option<(Option<&'a Line
         return Some((None, "127.0.0.1".to_owned(), Some(DEFAULT_PORT)));
     }
     for line in &own.0 {
-        let guards = matches!(&*line.key, "acl_file" | "password_file" | "plugin" | "certfile" | "mount_point");
+        let guards = matches!(&*line.key, "acl_file" | "password_file" | "plugin" | "certfile" | "mount_point")
+            || (line.key == "require_certificate" && line.word() != "false");
         let note = "it comes before the first `listener`, so it belongs to none; move it down, or add `port 1883`";
         line.mark(if guards { Class::Refused } else { Class::Harmless }, note);
     }
@@ -259,6 +260,6 @@ fn policy(section: &Section<'_>, files: &mut Files, tls: Option<&ListenerTls>, i
         aliases_in_max: section.number("max_topic_alias", 0..=65_535).map(|count: u16| count.min(1024)),
         aliases_out_max: section.number("max_topic_alias_broker", 0..=65_535).map(|count: u16| count.min(1024)),
         renaming: mount.unwrap_or_default(),
-        is_from_sites: false,
+        ..Policy::default()
     }
 }

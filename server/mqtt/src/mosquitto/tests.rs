@@ -90,6 +90,8 @@ fn each_kind_of_hash_accepts_only_its_password() {
             [false, true, false, true]
         );
     }
+    let repeated = format!("a:{}\na:{}", file.0["sha512"].text, file.0["pbkdf2"].text);
+    assert_eq!(PasswordFile::parse(Path::new("f"), &repeated).unwrap().0["a"].text, file.0["pbkdf2"].text);
     assert!(PasswordFile::parse(Path::new("f"), "plain:secret").is_err());
 }
 

@@ -50,12 +50,12 @@ pub(crate) fn decode(packet: &Bytes, version: &mut Version) -> Result<Packet> {
             let (reason, properties) = decoder.reason(&[SESSION_EXPIRY, REASON_STRING, SERVER_REFERENCE])?;
             Packet::Disconnect { keeps_will: reason != 0, session_expiry_s: number(properties, SESSION_EXPIRY) }
         }
-        0xD0 => Packet::Pong,
+        0xB0 | 0xD0 => return Ok(Packet::Answer),
         0x90 => {
             let (id, _) = (decoder.fields.packet_id()?, decoder.properties(&[REASON_STRING])?);
             Packet::Subscribed { id, code: decoder.fields.byte()? }
         }
-        0x20 | 0xB0 | 0xF0 => return Err(ProtocolError.because("a client must not send this packet")),
+        0x20 | 0xF0 => return Err(ProtocolError.because("a client must not send this packet")),
         _ => return Err(Malformed.because("the packet has an unknown type or wrong flags")),
     };
     Malformed.unless(decoder.is_at_end(), "the packet has bytes after its last field").map(|()| decoded)

@@ -69,6 +69,12 @@ impl Encoder {
         self.packet(0x82, &[&id.to_be_bytes()], Some(&[]), &payload);
     }
 
+    pub fn unsubscribe(&mut self, id: u16, filter: &str) {
+        let mut payload = Vec::new();
+        put_binary(&mut payload, filter.as_bytes());
+        self.packet(0xA2, &[&id.to_be_bytes()], Some(&[]), &payload);
+    }
+
     pub fn ping(&mut self) {
         self.packet(0xC0, &[], None, &[]);
     }

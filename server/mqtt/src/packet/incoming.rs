@@ -31,8 +31,8 @@ pub(crate) enum Packet {
         filters: Vec<String>,
     },
     Ping,
-    /// PINGRESP, which only a bridge may get.
-    Pong,
+    /// PINGRESP or UNSUBACK, which only a bridge may get.
+    Answer,
     /// The SUBACK for a bridge's one filter.
     Subscribed {
         id: u16,

@@ -39,23 +39,18 @@ enum Kind {
 }
 
 impl PasswordFile {
-    /// Like Mosquitto, this skips a line that it cannot use, and a user's later lines.
+    /// Like Mosquitto, this skips a line that it cannot use, and takes a user's last line.
     pub fn parse(path: &Path, text: &str) -> Result<Self, String> {
         let (mut users, mut skipped) = (BTreeMap::new(), Vec::new());
         for (number, line) in lines(text) {
             let mut fields = line.split(':').map(str::trim);
-            match fields
-                .next()
-                .filter(|user| !users.contains_key(*user))
-                .zip(fields.next().and_then(PasswordHash::parse))
-            {
+            match fields.next().zip(fields.next().and_then(PasswordHash::parse)) {
                 Some((user, hash)) => _ = users.insert(user.to_owned(), Arc::new(hash)),
                 None => skipped.push(number),
             }
         }
         if let Some(first) = skipped.first() {
-            let cause =
-                format!("line {first}: the line has no hash or repeats a user; `mosquitto_passwd` writes valid lines");
+            let cause = format!("line {first}: the line has no hash ; `mosquitto_passwd` writes valid lines");
             if users.is_empty() {
                 return Err(cause);
             }

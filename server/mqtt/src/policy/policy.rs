@@ -34,6 +34,8 @@ pub struct Policy {
     pub(crate) qos_min: u8,
     /// Whether a session also gets the messages at QoS 0 for which it was away.
     pub(crate) queues_qos0: bool,
+    /// The same for retained messages alone, without which the two ends of a bridge would keep different values.
+    pub(crate) queues_retained: bool,
     pub(crate) refuses_retained: bool,
     /// The messages in flight to a client that cannot name a limit.
     pub(crate) window: Option<usize>,

@@ -5,12 +5,17 @@ use std::{
     io::Read,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
 };
 
 use tidemark_system::{Mutex, RwLock};
 
 const FILE_BYTES_MAX: u64 = 64 << 20;
+/// A shell empties a file long before a slow program fills it, so an empty one must stay so for this many looks.
+const EMPTY_LOOKS: u32 = 60;
 
 /// Gets the file's path for its warnings, and its text.
 type Parse<T> = fn(&Path, &str) -> Result<T, String>;
@@ -23,6 +28,8 @@ pub(crate) struct Watched<T> {
     content: RwLock<Arc<T>>,
     /// The stamp at the last read, and at the last look.
     stamps: Mutex<[Stamp; 2]>,
+    /// The number of looks for which the stamp has stayed the same.
+    calm_looks: AtomicU32,
     /// Why the content is not that of the file.
     pub problem: Mutex<Option<String>>,
 }
@@ -53,7 +60,14 @@ fn load<T>(path: &Path, parse: Parse<T>) -> Result<Arc<T>, String> {
 impl<T> Watched<T> {
     pub fn open(path: &Path, parse: Parse<T>) -> Result<Arc<Self>, String> {
         let (stamps, content) = (Mutex::new([stamp(path); 2]), RwLock::new(load(path, parse)?));
-        Ok(Arc::new(Self { path: path.to_owned(), parse, content, stamps, problem: Mutex::default() }))
+        Ok(Arc::new(Self {
+            path: path.to_owned(),
+            parse,
+            content,
+            stamps,
+            calm_looks: 0.into(),
+            problem: Mutex::default(),
+        }))
     }
 
     pub fn get(&self) -> Arc<T> {
@@ -63,7 +77,11 @@ impl<T> Watched<T> {
     /// Whether the file has changed, and has stayed the same since the last call. Half of a file could lack a `deny`.
     pub fn is_due(&self) -> bool {
         let (now, [read, seen]) = (stamp(&self.path), &mut *self.stamps.lock());
-        std::mem::replace(seen, now) == now && std::mem::replace(read, now) != now
+        let calm =
+            if std::mem::replace(seen, now) == now { self.calm_looks.load(Relaxed).saturating_add(1) } else { 0 };
+        self.calm_looks.store(calm, Relaxed);
+        let needed = if now.is_some_and(|(_, size, ..)| size == 0) { EMPTY_LOOKS } else { 1 };
+        calm >= needed && std::mem::replace(read, now) != now
     }
 
     /// The call blocks on the disk.

@@ -34,8 +34,10 @@ use crate::{
 const TOPIC: &str = MQTT_SESSIONS.name;
 const OWNER: &str = "o/";
 const STATE: &str = "s/";
-/// The table also has the bridges of `tidemark mqtt bridge add`, and what a core knows about the topics of its edges.
+/// The table also has the bridges of `tidemark mqtt bridge add`, the former settings of all bridges, and what a core
+/// knows about the topics of its edges.
 pub(crate) const BRIDGE_ROWS: &str = "g/";
+pub(crate) const BRIDGE_PAST_ROWS: &str = "u/";
 pub(crate) const SITE_ROWS: &str = "e/";
 /// A tombstone with this prefix, an epoch and a session's key asks the owner of that epoch to give the session up.
 const WANTED: &str = "w/";

@@ -45,9 +45,13 @@ pub(crate) async fn retained_page(broker: &Broker, topic: &str, behind: String) 
     let identity = Identity::of_broker(broker.services.clone(), "", Policy::default());
     let (mut cursor, mut page, mut bytes) = (Some(behind), FieldWriter::default(), 0);
     while cursor.is_some() && bytes < PAGE_BYTES {
-        if let Some(message) = broker.retained.step(&identity, "#", &mut cursor)
+        if let Some(mut message) = broker.retained.step(&identity, "#", &mut cursor)
             && identity.rules().target(&message.content.name).is_ok_and(|target| target.topic == topic)
         {
+            message.content.expiry_s = message.seconds_left(|| broker.services.cluster.now_ms());
+            if message.content.expiry_s == Some(0) {
+                continue;
+            }
             bytes += message.wire_size();
             if bytes > PAGE_BYTES && bytes > message.wire_size() {
                 break;

@@ -3,7 +3,11 @@
 //! Its positions are those of a consumer group. The link gives them to a new machine like any other group's, so that
 //! an edge does not repeat its core's commands.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::atomic::{AtomicI64, Ordering::Relaxed},
+    time::Duration,
+};
 
 use tidemark_client::{Consumer, ConsumerConfig, ConsumerEvent, Fetched, Isolation, OffsetReset, Record};
 use tidemark_server_gateway::digest;
@@ -37,6 +41,8 @@ pub(super) struct Relay<'a> {
     pub identity: Identity,
     pub group: &'static str,
     is_in_core: bool,
+    /// By how much the core's clock was ahead of this edge's, when it was last asked.
+    core_ahead_ms: AtomicI64,
 }
 
 fn unavailable(error: impl std::fmt::Display) -> Refusal {
@@ -47,7 +53,13 @@ impl<'a> Relay<'a> {
     pub fn new(sites: &'a Sites, is_in_core: bool) -> Self {
         let group = if is_in_core { "tidemark-mqtt-sites" } else { "tidemark-mqtt-from-core" };
         let policy = Policy { is_from_sites: is_in_core, ..Policy::default() };
-        Self { identity: Identity::of_broker(sites.broker.services.clone(), group, policy), sites, group, is_in_core }
+        Self {
+            identity: Identity::of_broker(sites.broker.services.clone(), group, policy),
+            sites,
+            group,
+            is_in_core,
+            core_ahead_ms: 0.into(),
+        }
     }
 
     fn origin(&self) -> &'static str {
@@ -178,6 +190,13 @@ impl<'a> Relay<'a> {
 
     /// Returns when each message is committed, or can never be. They may have about [`ROUND_BYTES`] together.
     pub async fn publish(&self, mut items: &[Item]) {
+        let cluster = &self.identity.services.cluster;
+        if !self.is_in_core
+            && items.iter().any(|(message, _)| message.content.expiry_s.is_some())
+            && let Some((core_ms, _)) = cluster.broker.ask_core().await
+        {
+            self.core_ahead_ms.store(core_ms.saturating_sub(cluster.now_ms()), Relaxed);
+        }
         while !items.is_empty() {
             let mut writes = Vec::new();
             for item in items {
@@ -195,7 +214,9 @@ impl<'a> Relay<'a> {
                         break;
                     }
                     // A rule with the topic `-` is how an operator leaves a part of the tree out.
-                    Err(refusal) if self.is_in_core && refusal.reason == Reason::NotAuthorized => {}
+                    Err(refusal) if self.is_in_core && refusal.reason == Reason::NotAuthorized => {
+                        (self.identity.services.metrics.discarded)(1)
+                    }
                     Err(refusal) => self
                         .report_lost(&format_args!("one to {:.200} was refused: {refusal}", items[0].0.content.name)),
                     Ok(()) => {}
@@ -207,10 +228,14 @@ impl<'a> Relay<'a> {
 
     async fn queue(&self, (message, ticket): &Item) -> Result<Option<Write>> {
         let (services, mut content) = (&self.identity.services, message.content.clone());
-        content.expiry_s = message.seconds_left(|| services.cluster.now_ms());
-        if content.expiry_s == Some(0) {
-            (services.metrics.dropped)(1);
-            return Ok(None);
+        // An edge's clock may be wrong, so a message ages only by the core's.
+        if !self.is_in_core {
+            content.expiry_s =
+                message.seconds_left(|| services.cluster.now_ms().saturating_add(self.core_ahead_ms.load(Relaxed)));
+            if content.expiry_s == Some(0) {
+                (services.metrics.dropped)(1);
+                return Ok(None);
+            }
         }
         let publisher = Publisher { sender: &message.sender, ..self.sites.broker.publisher(&self.identity) };
         match ticket {

@@ -30,7 +30,7 @@ pub(super) const MQTT: &[BrokerSetting] = &[
         .valid(Range(0, 65_535)).added_later(),
     setting("tidemark.mqtt.payload.bytes.max", Int, None,
         "The size of a message's payload, up to 16777216. It raises the defaults of `tidemark.mqtt.packet.bytes.max` and \
-         `message.max.bytes` as far as needed.")
+         `message.max.bytes` as far as needed, and that of `tidemark.mqtt.retained.bytes.max` to 16 such payloads.")
         .valid(Range(1, 16_777_216)).shown("what fits into a packet").added_later(),
     setting("tidemark.mqtt.login.required", String, Some("auto"),
         "Whether an MQTT client without credentials is refused: `true`, `false` or `auto`. With `auto`, it is unless \
