@@ -220,3 +220,17 @@ async fn each_repeated_subscription_gets_all_retained_messages() {
     reader.subscribe("#").await;
     assert_eq!(reader.payloads().await, ["a", "b", "c", "a", "b", "c"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_message_that_is_retained_after_a_subscription_behind_a_backlog_arrives_once() {
+    let site = Site::start().await;
+    drop(site.subscriber(0, "#").await);
+    site.publish(&[("a", "1"), ("a", "2"), ("a", "3")]).await;
+    site.broker.state().pause = Duration::from_secs(2);
+    let mut reader = site.connect("reader", 0).await;
+    reader.subscribe("#").await;
+    sleep(Duration::from_secs(1)).await;
+    let mut writer = site.connect("writer", CLEAN).await;
+    writer.send(0x33, &[&text("b"), &[0, 1], b"4"]).await;
+    assert_eq!(reader.payloads().await, ["1", "2", "3", "4"]);
+}

@@ -78,6 +78,7 @@ impl Connection<'_> {
             self.subscriber.outbox.lock().subscriptions.iter().filter(|one| one.is_shared()).cloned().collect();
         shared.iter().for_each(|one| broker.shared.join(&self.subscriber, one, self.outbound.window));
         broker.retained.include(&starts).await?;
+        self.subscriber.skip_absent_retained(&broker.retained);
         // The stored sessions also show whether a shared subscription still has a member.
         self.must_save |= self.is_persistent() || !shared.is_empty();
         of_system.iter().for_each(|filter| broker.sys.subscribe(&self.subscriber, filter.as_deref()));

@@ -234,6 +234,19 @@ impl Subscriber {
         }
     }
 
+    /// Ends the wait for retained messages behind a backlog, for each filter that matches none now. A later one comes from
+    /// the log, and would otherwise arrive twice.
+    pub fn skip_absent_retained(&self, retained: &Retained) {
+        let Outbox { subscriptions, barriers, .. } = &mut *self.outbox.lock();
+        for one in subscriptions.iter_mut().filter(|one| !barriers.is_empty() && one.retained_cursor.is_some()) {
+            let mut cursor = Some(String::new());
+            retained.step(&self.identity, &one.filter, &mut cursor);
+            if cursor.is_none() {
+                (one.retained_cursor, one.retained_repeats) = (None, 0);
+            }
+        }
+    }
+
     /// Passes on figures of the broker, which are in no log. With `filter`, they are the retained messages of that
     /// subscription. Returns false if the session has no subscription for such figures.
     pub fn offer_figures(&self, entries: &[Arc<Entry>], filter: Option<&str>) -> bool {
