@@ -55,7 +55,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
                 &file,
                 format!(
                     "listener {} 127.0.0.1\nallow_anonymous true\nlog_dest none\nset_tcp_nodelay true\n\
-                     max_queued_messages 0\n",
+                     max_queued_messages 0\nmax_inflight_messages 32\n",
                     address.port()
                 ),
             )?;

@@ -80,14 +80,20 @@ pub(super) fn mqtt_filter(acl: &Acl) -> Option<&str> {
 impl Rule {
     pub fn principal(&self) -> String {
         match &self.tenant {
-            // A device logs in as DEVICE@TENANT.
-            Some(id) => format!("Device:{}", self.user.strip_suffix(&format!("@{id}")).unwrap_or(&self.user)),
+            Some(id) => {
+                // The list shows Device:ID, and a device logs in as ID@TENANT.
+                let name = self.user.strip_prefix("Device:").unwrap_or(&self.user);
+                format!("Device:{}", name.strip_suffix(&format!("@{id}")).unwrap_or(name))
+            }
             None => format!("User:{}", self.user),
         }
     }
 
     /// Returns the ACLs, sorted. Each operation and each resource must contribute at least one.
     pub fn acls(&self, permission: AclPermission) -> Result<Vec<Acl>, Failure> {
+        if let Some(id) = self.tenant.as_ref().filter(|_| self.principal().contains('@')) {
+            return Err(Failure::new(format!("{} is no device of {id}", self.user)).next("name the device by its id"));
+        }
         let resources = self.resources();
         let Some(operations) = self.operations.as_ref().filter(|_| !resources.is_empty()) else {
             return Err(Failure::new("an operation and a resource are required").next(

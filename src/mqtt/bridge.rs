@@ -81,7 +81,7 @@ pub(crate) struct Add {
     /// Do both; may be repeated
     #[arg(long, value_name = "FILTER", group = "filters")]
     both: Vec<String>,
-    /// The highest QoS; with 0, nothing waits during an outage
+    /// The highest QoS; with 0, only retained messages wait during an outage
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(0..=2))]
     qos: u8,
     /// The text before each filter at this broker
@@ -163,6 +163,13 @@ fn print(as_json: bool, bridges: &[Value]) -> Result<(), Failure> {
 impl Add {
     async fn run(self) -> Result<(), Failure> {
         self.target.ask(ADD_BRIDGE, &self.name, &self.block()?).await?;
+        let inward = [&self.inward[..], &self.both].concat();
+        let mut pairs = inward.iter().flat_map(|one| inward.iter().map(move |other| (one, other)));
+        if let Some((one, other)) = pairs.find(|(one, other)| one < other && tidemark_mqtt::overlap(one, other)) {
+            output::note(&format!(
+                "warning: the other broker may send a message twice if it matches both {one} and {other}"
+            ));
+        }
         let (admin, began) = (self.target.admin().await?, Instant::now());
         let own = loop {
             let listed = mqtt::bridges(&admin).await?;

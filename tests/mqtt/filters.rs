@@ -65,7 +65,7 @@ fn a_filter_confines_the_devices_of_a_tenant() {
     let mut before = connect(0);
     retain(&mut before, "tele/two/a", "of-two");
     cli(&broker, "acl allow * read,write --mqtt tele/%u/# --tenant acme").success();
-    cli(&broker, "acl allow two@acme read --mqtt # --tenant acme").success();
+    cli(&broker, "acl allow Device:two@acme read --mqtt # --tenant acme").success();
     assert_eq!(before.end(), Some(0x87));
     let (mut one, mut reader, mut two) = (connect(0), connect(0).subscribed("#", 1), connect(1).subscribed("#", 1));
     assert_eq!(["tele/two/a", "tele/one/a"].map(|name| publish(&mut one, name)), [0x87, 0]);

@@ -30,6 +30,8 @@ pub fn distinguished_name(name: &X509Name<'_>) -> Option<String> {
 const OPENSSL_KEYWORDS: &[(&str, &str)] = &[
     ("1.2.840.113549.1.9.1", "emailAddress"),
     ("1.2.840.113549.1.9.2", "unstructuredName"),
+    ("1.2.840.113549.1.9.8", "unstructuredAddress"),
+    ("1.3.6.1.4.1.311.60.2.1.3", "jurisdictionC"),
     ("2.5.4.4", "SN"),
     ("2.5.4.5", "serialNumber"),
     ("2.5.4.9", "street"),
@@ -37,12 +39,14 @@ const OPENSSL_KEYWORDS: &[(&str, &str)] = &[
     ("2.5.4.13", "description"),
     ("2.5.4.15", "businessCategory"),
     ("2.5.4.17", "postalCode"),
+    ("2.5.4.20", "telephoneNumber"),
     ("2.5.4.41", "name"),
     ("2.5.4.42", "GN"),
     ("2.5.4.43", "initials"),
     ("2.5.4.44", "generationQualifier"),
     ("2.5.4.46", "dnQualifier"),
     ("2.5.4.65", "pseudonym"),
+    ("2.5.4.72", "role"),
     ("2.5.4.97", "organizationIdentifier"),
 ];
 

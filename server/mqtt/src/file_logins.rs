@@ -134,7 +134,12 @@ impl FileLogins {
             _ => return Err(Reason::NotAuthorized.because("the listener requires a login from its password file")),
         };
         let user = certified.filter(|user| !user.is_empty() && name::text(user.as_bytes()).is_some());
-        Ok((user.ok_or(Reason::BadLogin.because("the certificate has no name that could be a user's"))?, None))
+        Ok((
+            user.ok_or(
+                Reason::BadLogin.because("the certificate lacks a common name, or its subject has a rare attribute"),
+            )?,
+            None,
+        ))
     }
 
     async fn verify(&self, hash: Arc<PasswordHash>, password: Vec<u8>) -> Result<bool> {

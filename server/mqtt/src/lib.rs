@@ -57,7 +57,7 @@ mod totals;
 pub use admin::Request;
 pub use config::{MqttConfig, MqttOptions};
 pub use mosquitto::{BridgeConfig, Class, Finding, ListenerTls, MosquittoConfig, MosquittoListener};
-pub use name::is_filter;
+pub use name::{is_filter, overlap};
 pub use packet::HEADER_BYTES;
 pub use policy::Policy;
 pub use port::{serve, serve_with};

@@ -58,7 +58,7 @@ pub(crate) fn fixed_prefix(filter: &str) -> &str {
 }
 
 /// Whether some name matches both filters.
-pub(crate) fn overlap(one: &str, other: &str) -> bool {
+pub fn overlap(one: &str, other: &str) -> bool {
     if one.starts_with('$') != other.starts_with('$') {
         return false;
     }

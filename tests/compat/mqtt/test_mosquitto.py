@@ -246,7 +246,7 @@ def test_a_bridge_loses_and_echoes_nothing_while_both_ends_are_killed(start, tmp
 @pytest.mark.parametrize("programs", [("mosquitto", "tidemark"), ("tidemark", "mosquitto")])
 def test_a_burst_at_qos_2_stays_within_the_limit_of_mosquitto(start, programs):
     far = start(programs[1])
-    near = start(programs[0], f"connection b\naddress 127.0.0.1:{far.open_port}\ntopic # both 2")
+    near = start(programs[0], f"connection b\naddress 127.0.0.1:{far.open_port}\ntopic # {'out' if programs[0] == 'tidemark' else 'in'} 2\ntry_private false")
     tidemark, mosquitto = (near, far) if programs[0] == "tidemark" else (far, near)
     reader = subscribe(mosquitto.connect(), "a")
     publish(tidemark.connect(), [("a", "first")], retain=True)

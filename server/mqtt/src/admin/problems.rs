@@ -44,8 +44,8 @@ fn open_user_levels(services: &Services) -> Vec<String> {
         let filter = filter.replace('*', if topic == pattern { "+" } else { level.unwrap_or("LEVEL") });
         let host = if actor.address.is_unspecified() { String::new() } else { format!(" --host {}", actor.address) };
         Some(format!(
-            "{{user}} in --mqtt-map confines users such as {} only over MQTT, and the ACL on the topic {topic} opens the messages of \
-             others over HTTP and Kafka; run `tidemark acl allow '{}' {operations} --mqtt '{filter}'{host}`, and take the former ACL \
+            "{{user}} in --mqtt-map confines users such as {} only over MQTT, and an ACL that covers {topic} opens the messages of \
+             others over HTTP and Kafka; add one like `tidemark acl allow '{}' {operations} --mqtt '{filter}'{host}`, and take the former ACL \
              away with `tidemark acl remove`; or add Alter if the user may have them all",
             actor.principal,
             actor.user()

@@ -103,7 +103,7 @@ impl Parts {
         )?;
         Reason::Unspecified.unless(
             !principals.is_empty(),
-            "no client that is offline has this id; `tidemark mqtt clients` lists them",
+            "no client that is offline has this id and user; `tidemark mqtt clients` lists them",
         )?;
         for principal in &principals {
             self.broker.delete_session(principal, client_id).await?;

@@ -21,8 +21,8 @@ use crate::{
 
 /// The messages in flight to a client of MQTT 3.1.1, which cannot name a limit.
 const WINDOW: usize = 32;
-/// The same in Mosquitto, which acknowledges and drops further messages at QoS 2.
-const MOSQUITTO_WINDOW: usize = 20;
+/// Those of them at QoS 2. Any such client may be a bridge of Mosquitto, which acknowledges and drops further ones.
+const QOS2_WINDOW: usize = 20;
 const WINDOW_MAX: usize = 256;
 /// The messages in flight are all read again after a reconnect, so their size has a limit, too.
 const WINDOW_BYTES_MAX: usize = 1 << 20;
@@ -35,6 +35,7 @@ const ALIASED_BYTES_MAX: usize = 256;
 #[derive(Default)]
 pub(super) struct Outbound {
     pub window: usize,
+    limits_qos2: bool,
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
     /// What the last connection had in flight. A flight without a message continues with PUBREL.
@@ -59,11 +60,11 @@ struct InFlight {
 impl Outbound {
     pub fn new(connect: &Connect, is_v5: bool, identity: &Identity) -> Self {
         let aliases_max = identity.limits().aliases_out_max.unwrap_or(identity.services.config.aliases_max);
-        let usual = if connect.is_bridge || identity.policy.is_some() { MOSQUITTO_WINDOW } else { WINDOW };
-        let window =
-            WINDOW_MAX.min(if is_v5 { connect.receive_max.into() } else { identity.limits().window.unwrap_or(usual) });
+        let named = if is_v5 { Some(connect.receive_max.into()) } else { identity.limits().window };
+        let window = WINDOW_MAX.min(named.unwrap_or(WINDOW));
         Self {
             window,
+            limits_qos2: named.is_none(),
             aliases_max: aliases_max.min(connect.aliases_max).into(),
             may_have_more: true,
             ..Self::default()
@@ -154,7 +155,13 @@ impl Connection<'_> {
     pub(super) fn may_send(&self) -> bool {
         let Outbound { may_have_more, in_flight, window, in_flight_bytes, unsent_bytes, paused_until, .. } =
             &self.outbound;
-        let has_window = in_flight.len() < *window && *in_flight_bytes < WINDOW_BYTES_MAX;
+        let has_qos2_window = || {
+            in_flight.len() < QOS2_WINDOW
+                || in_flight.iter().filter(|one| one.flight.terms.qos == 2).count() < QOS2_WINDOW
+        };
+        let has_window = in_flight.len() < *window
+            && (!self.outbound.limits_qos2 || has_qos2_window())
+            && *in_flight_bytes < WINDOW_BYTES_MAX;
         *may_have_more
             && has_window
             && *unsent_bytes < TURN_BYTES
