@@ -166,6 +166,10 @@ impl LocalBroker for ThisBroker {
             .unwrap_or(0)
     }
 
+    fn is_restoring(&self) -> bool {
+        self.metadata.image().restore().is_loading()
+    }
+
     fn report_loss(&self, loss: Loss) {
         self.losses.add(loss);
     }

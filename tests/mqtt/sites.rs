@@ -108,3 +108,21 @@ fn the_clock_of_an_edge_does_not_decide_what_has_expired() {
         above.gets("fresh");
     }
 }
+
+#[test]
+fn a_core_is_restored_with_its_old_settings_and_continues_the_tree() {
+    let (options, home) =
+        (core(&format!("{MQTT} --mqtt-sites --set cluster.id=AAAAAAAAQACAAAAAAAAABw")), TempDir::new().unwrap());
+    let mut core = options.clone().start();
+    let edge = join(&core, "plant", MQTT);
+    client(&edge).publish("a", "1");
+    await_values(&core, "mqtt", "1");
+    core.terminate();
+    let core = core.restart();
+    cli(&core, &format!("backup create {}", home.path().display())).success();
+    drop(core);
+    client(&edge).publish("a", "2");
+    let core = options.start();
+    cli(&core, &format!("backup restore {}", home.path().display())).success();
+    await_values(&core, "mqtt", "1 2");
+}

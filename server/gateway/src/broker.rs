@@ -120,6 +120,11 @@ pub trait LocalBroker: Send + Sync {
         0
     }
 
+    /// Whether a backup is being restored, so that topics and groups are incomplete.
+    fn is_restoring(&self) -> bool {
+        false
+    }
+
     /// Reports a loss until an operator acknowledges it.
     fn report_loss(&self, _loss: Loss) {}
 

@@ -29,7 +29,8 @@ impl Duty {
         let services = &store.services;
         loop {
             let is_free = || !Self::is_elsewhere(store, name) && !services.is_stopping.load(Ordering::Relaxed);
-            if services.cluster.broker.is_upgraded() && is_free() && store.table.refresh().await.is_ok() && is_free() {
+            let is_ready = services.cluster.broker.is_upgraded() && !services.cluster.broker.is_restoring();
+            if is_ready && is_free() && store.table.refresh().await.is_ok() && is_free() {
                 let _opening = services.opening.read().await;
                 let mut claim = store.enter(PRINCIPAL, name).await;
                 if claim.acquire().await.is_ok() {

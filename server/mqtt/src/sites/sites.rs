@@ -9,7 +9,10 @@ use futures_util::FutureExt;
 use tidemark_system::Mutex;
 use tokio::sync::watch;
 
-use super::{relay::Relay, survey::Survey};
+use super::{
+    relay::Relay,
+    survey::{Survey, topics_by_site},
+};
 use crate::{broker::Broker, message::DOWN_TOPIC, session::Duty};
 
 pub(crate) struct Sites {
@@ -53,12 +56,18 @@ impl Sites {
     }
 
     async fn relay_from_edges(self: Arc<Self>) {
+        // A new core creates no topic yet, because a backup may be restored into it.
+        let local = &*self.broker.services.cluster.broker;
+        let (mut metadata, mut has_history) = (local.changes(), true);
+        while topics_by_site(local).is_empty() && metadata.changed().await.is_ok() {
+            has_history = local.is_restoring();
+        }
         loop {
             let mut duty = Duty::take(&self.broker.sessions, "sites").await;
             let (relay, (sender, topics)) = (Relay::new(&self, true), watch::channel(BTreeSet::new()));
             tokio::select! {
                 () = relay.run(topics, &mut duty) => {}
-                () = Survey { sites: &self, relay: &relay, topics: sender }.run() => {}
+                () = Survey { sites: &self, relay: &relay, topics: sender, has_history }.run() => {}
             }
             self.problems.lock().clear();
             duty.give_up().await;

@@ -19,7 +19,7 @@ use tidemark_client::{
         own_topics::is_state,
     },
 };
-use tidemark_server_gateway::{Reached, rows_under};
+use tidemark_server_gateway::{LocalBroker, Reached, rows_under};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until},
@@ -45,10 +45,23 @@ pub(super) struct Survey<'a> {
     pub sites: &'a Sites,
     pub relay: &'a Relay<'a>,
     pub topics: watch::Sender<BTreeSet<String>>,
+    /// Whether the copies may be older than the setting.
+    pub has_history: bool,
 }
 
 fn copies_in(row: &Value) -> BTreeSet<String> {
     serde_json::from_value(row["topics"].clone()).unwrap_or_default()
+}
+
+pub(super) fn topics_by_site(local: &dyn LocalBroker) -> BTreeMap<String, Vec<Uuid>> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for (topic, view) in local.topics_under("").into_iter().filter(|(topic, _)| !is_state(topic)) {
+        let parts = topic.strip_prefix(DOWN_PREFIX).unwrap_or(&topic).split_once('.');
+        if let Some((site, _)) = parts.filter(|(site, _)| local.has_edge(site)) {
+            all.entry(site.to_owned()).or_default().push(view.id);
+        }
+    }
+    all
 }
 
 impl Survey<'_> {
@@ -59,10 +72,10 @@ impl Survey<'_> {
             sleep(OFFLINE_PAUSE).await;
         }
         self.sites.report("", None);
-        let (mut metadata, mut visits) =
-            (self.relay.identity.services.cluster.broker.changes(), FuturesUnordered::new());
+        let local = &*self.relay.identity.services.cluster.broker;
+        let (mut metadata, mut visits) = (local.changes(), FuturesUnordered::new());
         // Each site has the topics with which it was asked, and its next time unless it is being asked.
-        let (mut asked, mut current) = (BTreeMap::<String, (Vec<Uuid>, Option<Instant>)>::new(), self.topics_by_site());
+        let (mut asked, mut current) = (BTreeMap::<String, (Vec<Uuid>, Option<Instant>)>::new(), topics_by_site(local));
         let mut look_at = Instant::now();
         loop {
             for (site, ids) in &current {
@@ -77,7 +90,7 @@ impl Survey<'_> {
                 () = sleep_until(look_at) => {
                     look_at = Instant::now() + LOOK_INTERVAL;
                     if metadata.borrow_and_update().has_changed() {
-                        current = self.topics_by_site();
+                        current = topics_by_site(local);
                         asked.keys().filter(|site| !current.contains_key(*site)).for_each(|site| self.sites.report(site, None));
                     }
                     for copy in self.sites.incomplete.lock().iter() {
@@ -86,21 +99,6 @@ impl Survey<'_> {
                 }
             }
         }
-    }
-
-    fn topics_by_site(&self) -> BTreeMap<String, Vec<Uuid>> {
-        let (local, mut all) = (&self.relay.identity.services.cluster.broker, BTreeMap::<_, Vec<_>>::new());
-        for (topic, view) in local.topics_under("").into_iter().filter(|(topic, _)| !is_state(topic)) {
-            if let Some((site, _)) = topic
-                .strip_prefix(DOWN_PREFIX)
-                .unwrap_or(&topic)
-                .split_once('.')
-                .filter(|(site, _)| local.has_edge(site))
-            {
-                all.entry(site.to_owned()).or_default().push(view.id);
-            }
-        }
-        all
     }
 
     fn row(&self, site: &str) -> Option<Value> {
@@ -130,7 +128,11 @@ impl Survey<'_> {
         table.create().await?;
         table.refresh().await?;
         if self.row("").is_none() {
-            for site in self.topics_by_site().into_keys().filter(|site| self.row(site).is_none()).collect::<Vec<_>>() {
+            for site in topics_by_site(&*cluster.broker)
+                .into_keys()
+                .filter(|site| self.has_history && self.row(site).is_none())
+                .collect::<Vec<_>>()
+            {
                 let (copies, mut row) = (cluster.broker.topics_under(&format!("{site}.")), json!({}));
                 let asked: Vec<_> = copies
                     .iter()
