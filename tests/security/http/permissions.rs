@@ -20,7 +20,15 @@ const PUBLIC_PATHS: [&str; 10] = [
     "/console/style.css",
     "/console/{folder}/{file}",
 ];
-const GUARDED_LISTS: [&str; 4] = ["/v1/tenants", "/v1/admin/cluster", "/v1/admin/edges", "/v1/admin/groups:describe"];
+const GUARDED_LISTS: [&str; 7] = [
+    "/v1/tenants",
+    "/v1/admin/mqtt:clients",
+    "/v1/admin/mqtt:bridges",
+    "/v1/admin/mqtt:topics",
+    "/v1/admin/cluster",
+    "/v1/admin/edges",
+    "/v1/admin/groups:describe",
+];
 const POLL: &str = "GET /consumers/g/instances/a/records?timeout=30000";
 const DELETE: &str = "DELETE /consumers/g/instances/a";
 

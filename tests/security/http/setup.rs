@@ -36,6 +36,7 @@ pub fn start() -> SecureBroker {
         "sasl.oauthbearer.expected.audience=kafka",
         "connection.failed.authentication.delay.ms=0",
         "offsets.topic.num.partitions=1",
+        "tidemark.mqtt.listeners=127.0.0.1:0",
         &format!("tidemark.http.report.secrets=t:{SECRET}"),
         "tidemark.http.trusted.proxies=127.0.0.1",
     ];

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde_json::json;
-use tidemark_client::wire::mqtt::*;
+use tidemark_client::{KafkaError, wire::mqtt::*};
 use tidemark_server_gateway::Actor;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -48,7 +48,11 @@ impl Parts {
         let _ = respond.send(match self.handle(&actor, &request).await {
             Ok(body) => ManageMqttResponse { body, ..Default::default() },
             Err(refusal) => ManageMqttResponse {
-                error_code: if refusal.reason == Reason::Unavailable { BROKER_NOT_AVAILABLE } else { INVALID_REQUEST },
+                error_code: match refusal.reason {
+                    Reason::Unavailable => BROKER_NOT_AVAILABLE,
+                    Reason::NotAuthorized => KafkaError::TOPIC_AUTHORIZATION_FAILED,
+                    _ => INVALID_REQUEST,
+                },
                 error_message: Some(format!("{:.2000}", refusal.text)),
                 ..Default::default()
             },
