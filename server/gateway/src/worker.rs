@@ -79,17 +79,6 @@ impl LocalCluster {
 }
 
 impl Access {
-    /// Creates a share group at the end of a topic, unless it exists or the caller may not read both.
-    ///
-    /// # Errors
-    /// A leader or the coordinator does not respond.
-    pub async fn open_queue(&self, group: &str, topic: &str) -> Result<(), tidemark_client::ClientError> {
-        if self.may_work(group, topic) {
-            self.cluster.open_queue(group, topic).await?;
-        }
-        Ok(())
-    }
-
     fn may_work(&self, group: &str, topic: &str) -> bool {
         self.authorize(Permission::ReadGroup(group)) && self.may(Permission::Read(topic))
     }
