@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 use tidemark_client::{
     Admin, ClientError,
-    wire::mqtt::{BRIDGES, CLIENTS, ManageMqttRequest, NO_PORT},
+    wire::mqtt::{BRIDGES, CLIENTS, ManageMqttRequest},
 };
 use tokio::time::timeout;
 
@@ -14,11 +14,6 @@ use crate::error::{Result, refused};
 
 /// A broker takes up to two seconds to count the backlogs.
 const LIST_WITHIN: Duration = Duration::from_secs(10);
-
-fn lacks_mqtt(error: &ClientError) -> bool {
-    matches!(error, ClientError::UnsupportedVersion { .. })
-        || error.kafka_error().is_some_and(|error| error.code == NO_PORT)
-}
 
 fn no_port() -> crate::OperationError {
     refused("no broker of this release has a port for MQTT".to_owned(), "start one with --mqtt or --mosquitto-config")
@@ -38,7 +33,7 @@ pub async fn ask_any(admin: &Admin, request: &ManageMqttRequest) -> Result<Value
     let mut failure = no_port();
     for broker in admin.describe_cluster().await?.brokers {
         match ask(admin, broker.id, request).await {
-            Err(error) if lacks_mqtt(&error) => {}
+            Err(error) if error.lacks_mqtt() => {}
             Err(error @ ClientError::Connect { .. }) => failure = error.into(),
             answered => return Ok(answered?),
         }
@@ -54,7 +49,7 @@ async fn ask_all(admin: &Admin, request: &ManageMqttRequest) -> Result<(Vec<Valu
     for (answer, broker) in join_all(asked).await.into_iter().zip(&brokers) {
         match answer {
             Ok(Ok(answer)) => answers.push(answer),
-            Ok(Err(error)) if lacks_mqtt(&error) => {}
+            Ok(Err(error)) if error.lacks_mqtt() => {}
             failed => {
                 silent.push(broker.id);
                 let late = || refused(format!("broker {} does not answer", broker.id), "try again");

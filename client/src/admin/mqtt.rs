@@ -9,8 +9,15 @@ use super::{
 use crate::{
     error::{ClientError, Subject},
     mirror_link::version_served,
-    wire::mqtt::ManageMqttRequest,
+    wire::mqtt::{ManageMqttRequest, NO_PORT},
 };
+
+impl ClientError {
+    /// Whether [`Admin::manage_mqtt`] has failed because the broker lacks that request, or a port for MQTT.
+    pub fn lacks_mqtt(&self) -> bool {
+        matches!(self, Self::UnsupportedVersion { .. }) || self.kafka_error().is_some_and(|error| error.code == NO_PORT)
+    }
+}
 
 impl Admin {
     /// Sends one request to a broker, or to any, and returns the body of its response.

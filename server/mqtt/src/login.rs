@@ -146,7 +146,7 @@ pub(crate) fn negotiate(
         (property::SERVER_KEEP_ALIVE, connect.keep_alive_s, asked_s),
         (property::RECEIVE_MAXIMUM, config.receive_max, u16::MAX),
         (property::TOPIC_ALIAS_MAXIMUM, socket.aliases_max, 0),
-        (property::MAXIMUM_QOS, policy.and_then(|policy| policy.qos_max).unwrap_or(2).into(), 2),
+        (property::MAXIMUM_QOS, policy.map_or(2, Policy::highest_qos).into(), 2),
         (property::RETAIN_AVAILABLE, policy.is_none_or(|policy| !policy.refuses_retained).into(), 1),
     ] {
         if value != implied {

@@ -62,13 +62,8 @@ impl Bridge {
         let Some(state) = runner.state.lock().clone() else { return ("waiting", None) };
         let state = state.lock();
         let word = match (&state.address, &state.problem) {
-            (Some(_), _) => {
-                if state.has_subscribed {
-                    "connected"
-                } else {
-                    "catching-up"
-                }
-            }
+            (Some(_), _) if state.has_subscribed => "connected",
+            (Some(_), _) => "catching-up",
             (None, None) => "connecting",
             (None, Some(_)) => "disconnected",
         };

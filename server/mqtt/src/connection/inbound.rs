@@ -58,8 +58,7 @@ struct Uncommitted {
 
 /// Applies the limits of a listener, and gives a message its name in the log.
 pub(super) fn adapt(limits: &Policy, publish: &mut Publish) -> Result {
-    Reason::QosNotSupported
-        .unless(publish.qos <= limits.qos_max.unwrap_or(2), "the QoS is above the listener's max_qos")?;
+    Reason::QosNotSupported.unless(publish.qos <= limits.highest_qos(), "the QoS is above the listener's max_qos")?;
     Reason::RetainNotSupported
         .unless(!(publish.retain && limits.refuses_retained), "the broker has `retain_available false`")?;
     let has_name = limits.renaming.inward(&mut publish.name);

@@ -35,8 +35,8 @@ impl Connection<'_> {
         let (limits, mut of_system) = (self.subscriber.identity.limits(), Vec::new());
         for (mut filter, options) in filters {
             limits.renaming.inward_filter(&mut filter);
-            let options = if self.is_bridge { options.of_bridge(&filter) } else { options }
-                .with_qos_up_to(limits.qos_max.unwrap_or(2));
+            let options =
+                if self.is_bridge { options.of_bridge(&filter) } else { options }.with_qos_up_to(limits.highest_qos());
             // After a failure, a message of a shared subscription goes to another member, which QoS 2 does not allow.
             let options = options.with_qos_up_to(if name::shared_filter(&filter).is_some() { 1 } else { 2 });
             let since_ms = broker.services.cluster.now_ms();

@@ -50,9 +50,8 @@ impl Subscription {
     /// Adds what this subscription asks for. Overlapping subscriptions give one copy of a message.
     pub(super) fn extend(&self, mut terms: Terms, message: &Message, identity: &Identity) -> Terms {
         let limits = identity.limits();
-        terms.qos = terms
-            .qos
-            .max(self.options.qos().min(message.content.qos.max(limits.qos_min)).min(limits.qos_max.unwrap_or(2)));
+        terms.qos =
+            terms.qos.max(self.options.qos().min(message.content.qos.max(limits.qos_min)).min(limits.highest_qos()));
         terms.retain |= message.content.retain && self.options.retain_as_published();
         terms.subscription_ids.extend((self.id > 0).then_some(self.id));
         terms

@@ -1,4 +1,4 @@
-//! The packets of MQTT 3.1, 3.1.1 and 5 . This module does no I/O.
+//! The packets of MQTT 3.1, 3.1.1 and 5. This module does no I/O.
 
 mod decode;
 mod dialing;

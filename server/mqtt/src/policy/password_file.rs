@@ -50,7 +50,7 @@ impl PasswordFile {
             }
         }
         if let Some(first) = skipped.first() {
-            let cause = format!("line {first}: the line has no hash ; `mosquitto_passwd` writes valid lines");
+            let cause = format!("line {first}: the line has no hash; `mosquitto_passwd` writes valid lines");
             if users.is_empty() {
                 return Err(cause);
             }

@@ -47,6 +47,10 @@ pub struct Policy {
 }
 
 impl Policy {
+    pub(crate) fn highest_qos(&self) -> u8 {
+        self.qos_max.unwrap_or(2)
+    }
+
     /// Whether an ACL file or a mount point keeps some messages from clients that have logged in.
     pub fn limits_topics(&self) -> bool {
         self.acls.is_some() || !matches!(self.renaming, Renaming::None)

@@ -11,11 +11,11 @@ use std::{
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use serde_json::{Value, json};
 use tidemark_client::{
-    Admin, ClientError,
+    Admin,
     admin::OffsetSpec,
     wire::{
         edge::DOWN_PREFIX,
-        mqtt::{DEFAULT_TOPIC, ManageMqttRequest, NO_PORT, RETAINED, SITE},
+        mqtt::{DEFAULT_TOPIC, ManageMqttRequest, RETAINED, SITE},
         own_topics::is_state,
     },
 };
@@ -116,8 +116,10 @@ impl Survey<'_> {
         }
         self.topics.send_if_modified(|all| {
             let former: BTreeSet<_> = all.extract_if(prefix..format!("{site}/"), |_| true).collect();
-            all.extend(copies_in(row));
-            former != copies_in(row)
+            let copies = copies_in(row);
+            let has_changed = former != copies;
+            all.extend(copies);
+            has_changed
         });
         Ok(())
     }
@@ -197,8 +199,7 @@ impl Survey<'_> {
         let answer = match &edge {
             Some(edge) => match edge.manage_mqtt(None, &ManageMqttRequest::new(SITE, "", "")).await {
                 Ok(body) => serde_json::from_slice(&body).ok(),
-                Err(ClientError::UnsupportedVersion { .. }) => None,
-                Err(error) if error.kafka_error().is_some_and(|error| error.code == NO_PORT) => None,
+                Err(error) if error.lacks_mqtt() => None,
                 Err(error) => return Err(error.into()),
             },
             None => None,
