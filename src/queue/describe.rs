@@ -15,7 +15,7 @@ Examples:
   tidemark queue describe workers
   tidemark queue describe workers --json
 
-WAITING records can be delivered, IN PROGRESS ones are locked, and DELAYED ones wait for their next attempt. DEAD records \
+WAITING records wait for a worker or for their key, IN PROGRESS ones are locked, and DELAYED ones wait for a time. DEAD records \
 were rejected, have used up their attempts or have expired, and are not redriven. REMOVED records left the log while \
 they were unfinished. OLDEST is the age of the first unfinished record. The exit code is 1 if a partition's leader does \
 not answer.

@@ -7,7 +7,7 @@ use serde_json::json;
 use tidemark_client::{
     Admin, ClientError, KafkaError,
     admin::{ConfigChange, ConfigOp, ConfigResource, NewTopic},
-    wire::queue::{DEAD_LETTER_SETTINGS, DEAD_LETTER_TOPIC, TAKES_DEAD_LETTERS},
+    wire::queue::{DEAD_LETTER_SETTINGS, DEAD_LETTER_TOPIC, ORDERED_KEYS, TAKES_DEAD_LETTERS},
 };
 
 use super::{
@@ -23,6 +23,7 @@ Examples:
   tidemark queue set workers --retry-delay 1s --max-attempts 5 --dead-letters dlq.jobs
   tidemark queue set workers --from earliest        Kafka's share consumers also get the records that exist already
   tidemark queue set workers --max-age 1d           older records expire instead of being delivered
+  tidemark queue set workers --ordered-keys         each key has one record in progress at a time
   tidemark queue set workers --dead-letters none
 
 A queue is a share group, and it need not exist yet. Changes apply to running workers. --dead-letters creates its topic, \
@@ -79,6 +80,9 @@ pub(crate) struct QueueOptions {
     /// Whether records of open and aborted transactions are delivered
     #[arg(long, value_name = "LEVEL", value_parser = ["read_committed", "read_uncommitted"])]
     isolation: Option<String>,
+    /// Whether a record waits until the earlier ones with its key are finished
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    ordered_keys: Option<bool>,
 }
 
 fn age_max(text: &str) -> Result<String, String> {
@@ -133,6 +137,7 @@ impl QueueOptions {
             (IN_PROGRESS, self.max_in_progress.map(|count| count.to_string())),
             ("share.auto.offset.reset", self.from),
             ("share.isolation.level", self.isolation),
+            (ORDERED_KEYS, self.ordered_keys.map(|is_on| is_on.to_string())),
         ];
         values.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
     }

@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 use tidemark_client::{
     Admin, ClientError,
     admin::{ConfigEntry, ConfigSource},
-    wire::queue::DEAD_LETTER_TOPIC,
+    wire::queue::{DEAD_LETTER_TOPIC, ORDERED_KEYS},
 };
 
 pub(super) const ATTEMPTS: &str = "share.delivery.count.limit";
@@ -58,7 +58,8 @@ impl Settings {
             "" => "no dead letters".to_owned(),
             topic => format!("dead letters in {topic}"),
         };
-        format!("{} attempts; lock {}; {delay}{age}; {letters}", self.text(ATTEMPTS), span(ms(LOCK)))
+        let order = if self.text(ORDERED_KEYS).eq_ignore_ascii_case("true") { "; keys keep their order" } else { "" };
+        format!("{} attempts; lock {}; {delay}{age}{order}; {letters}", self.text(ATTEMPTS), span(ms(LOCK)))
     }
 }
 

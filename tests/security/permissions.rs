@@ -19,6 +19,9 @@ use tidemark_client::wire::{
         DescribeQueueRequest, ReceiveRecordsRequest, RedriveRecordsRequest, SettleRecordsRequest,
         UpdateQueueStateRequest,
     },
+    queue_links::{
+        AcceptInTransactionRequest, AcquireRecordsRequest, PeekRecordsRequest, UpdateQueueTransactionRequest,
+    },
     retries::{CompareStampsRequest, DescribeRetentionRequest, SkipSequenceRequest},
     route::{AlterRouteRequest, DescribeRoutesRequest},
     share::TopicPartitions,
@@ -105,6 +108,22 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
         })
         .needs(READ, queue)
         .needs(READ, COPY),
+        case::<PeekRecordsRequest>(move |request, _| {
+            (request.group_id, request.topic_id, request.cursors) = (queue.1.into(), copy_id, vec![Default::default()])
+        })
+        .needs(READ, queue)
+        .needs(READ, COPY),
+        case::<AcquireRecordsRequest>(move |AcquireRecordsRequest { receive, .. }, _| {
+            (receive.group_id, receive.topic, receive.lock_ms) = (queue.1.into(), copy(), -1)
+        })
+        .needs(READ, queue)
+        .needs(READ, COPY),
+        case::<AcceptInTransactionRequest>(move |request, _| request.transaction.group_id = queue.1.into())
+            .needs(CLUSTER_ACTION, CLUSTER)
+            .needs(READ, queue),
+        case::<UpdateQueueTransactionRequest>(move |request, _| request.transaction.group_id = queue.1.into())
+            .needs(CLUSTER_ACTION, CLUSTER)
+            .needs(READ, queue),
         case::<DescribeQueueRequest>(move |request, _| {
             *request = DescribeQueueRequest { group_id: queue.1.into(), creates: true, topics: vec![copy()] }
         })

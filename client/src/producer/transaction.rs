@@ -13,6 +13,7 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
+use tidemark_wire::queue_links::QueueTransaction;
 
 use super::{Acks, Producer, ProducerConfig, accumulator::Place, batch::Identity};
 use crate::{
@@ -225,10 +226,26 @@ impl Producer {
             consumer.mark_in_transaction();
             Ok(())
         };
-        sent.await.inspect_err(|error: &ProduceError| {
-            if let Some(open) = &mut self.shared().accumulator().transaction {
-                open.failure.get_or_insert_with(|| error.clone());
-            }
+        sent.await.inspect_err(|error| self.fail_transaction(error))
+    }
+
+    /// Keeps the open transaction from committing.
+    pub(crate) fn fail_transaction(&self, error: &ProduceError) {
+        if let Some(open) = &mut self.shared().accumulator().transaction {
+            open.failure.get_or_insert_with(|| error.clone());
+        }
+    }
+
+    /// Makes a share group part of the open transaction.
+    pub(crate) async fn add_share_group(&self, group: &str) -> Result<QueueTransaction, ProduceError> {
+        let (transactional, identity) = (self.transactional()?, self.enter()?);
+        transactional.add_group(identity, group).await?;
+        Ok(QueueTransaction {
+            transactional_id: transactional.id.clone(),
+            producer_id: identity.id,
+            producer_epoch: identity.epoch,
+            group_id: group.to_owned(),
+            ..Default::default()
         })
     }
 

@@ -22,6 +22,7 @@
 mod consumer;
 mod heartbeat;
 mod lost_originals;
+mod peek;
 #[allow(clippy::module_inception)]
 mod queue;
 mod receipt;
@@ -29,8 +30,10 @@ mod receive;
 mod record;
 mod redrive;
 mod session;
+mod transaction;
 
 pub use consumer::{ShareConsumer, ShareConsumerConfig};
+pub use peek::Peek;
 pub use queue::{Queue, Settled};
 pub use receipt::Receipt;
 pub use receive::ReceiveOptions;

@@ -38,6 +38,7 @@ pub struct Queue {
     pub(super) client: Client,
     pub(super) group: String,
     pub(super) topic: Arc<str>,
+    pub(super) needs_committed: bool,
 }
 
 /// The result for one receipt.
@@ -63,7 +64,24 @@ pub(super) fn milliseconds(duration: Duration) -> i32 {
 impl Queue {
     /// Sends no request.
     pub fn new(client: Client, group: &str, topic: &str) -> Self {
-        Self { client, group: group.to_owned(), topic: topic.into() }
+        Self { client, group: group.to_owned(), topic: topic.into(), needs_committed: false }
+    }
+
+    /// Makes the leaders leave out the records of open and aborted transactions, whatever the group's setting is. They then do
+    /// so for all workers. This needs level 2 of the cluster.
+    #[must_use]
+    pub fn committed(self) -> Self {
+        Self { needs_committed: true, ..self }
+    }
+
+    /// Returns the share group.
+    pub fn group(&self) -> &str {
+        &self.group
+    }
+
+    /// Returns the topic.
+    pub fn topic(&self) -> &str {
+        &self.topic
     }
 
     pub(super) fn check(&self, code: i16, message: Option<String>) -> Result<(), ClientError> {
@@ -141,7 +159,8 @@ impl Queue {
         self.apply(receipts, RETURN, None).map(drop).boxed()
     }
 
-    pub(super) async fn apply(
+    /// Like [`Self::settle`], with any type of acknowledgement that [`SettleRecordsRequest`] has.
+    pub async fn apply(
         &self,
         receipts: &[Receipt],
         action: i8,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemark_wire::{
     queue::{ENTRIES_MAX, FROM_DEFAULT, RETURN, ReceiveRecordsRequest},
+    queue_links::AcquireRecordsRequest,
     share::{FetchedPartition, GAP, RELEASE, TopicPartitions},
 };
 use tokio::time::{Instant, timeout};
@@ -17,7 +18,7 @@ use super::{
 use crate::{ClientError, KafkaError, admin::OffsetSpec, cluster::Purpose, error::Subject, reader::AcquiredRecords};
 
 /// A wait ends after this time, so that new partitions join the next one.
-const WAIT_MAX: Duration = Duration::from_secs(5);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long a silent leader may hold up the records of another.
 const SILENCE_MAX: Duration = Duration::from_millis(500);
 
@@ -41,7 +42,7 @@ impl Default for ReceiveOptions {
     }
 }
 
-type Received = Vec<(Receipt, QueueRecord)>;
+pub(super) type Received = Vec<(Receipt, QueueRecord)>;
 /// The leaders that have records, each with its partitions.
 type Ready = Vec<(i32, TopicPartitions)>;
 
@@ -89,16 +90,21 @@ impl Queue {
     async fn ask(
         &self,
         leader: i32,
-        request: &ReceiveRecordsRequest,
+        request: ReceiveRecordsRequest,
+        only: &[i64],
     ) -> Result<(Duration, Vec<FetchedPartition>), ClientError> {
         if let (..0, Some(partition)) = (leader, request.topic.partitions.first()) {
             check(|| Subject::Partition(self.topic.to_string(), *partition), KafkaError::LEADER_NOT_AVAILABLE, None)?;
         }
         // Giving up on a request that acquires would cost its records an attempt.
         let patience = if request.max_records == 0 { SILENT_AFTER } else { RESPONSE_WAIT };
-        let response = self
-            .call(leader, Purpose::Fetch, request, patience + Duration::from_millis(request.max_wait_ms as u64))
-            .await?;
+        let patience = patience + Duration::from_millis(request.max_wait_ms as u64);
+        let response = if self.needs_committed {
+            let request = AcquireRecordsRequest { receive: request, offsets: only.to_vec() };
+            self.call(leader, Purpose::Fetch, &request, patience).await?.received
+        } else {
+            self.call(leader, Purpose::Fetch, &request, patience).await?
+        };
         self.check(response.error_code, response.error_message)?;
         let (mut found, mut failure) = (Vec::new(), Ok(()));
         for one in response.topics.into_iter().flat_map(|topic| topic.partitions) {
@@ -124,7 +130,7 @@ impl Queue {
         for (leader, topic) in leaders.clone() {
             let request = ReceiveRecordsRequest { max_wait_ms, ..self.request(topic, from) };
             asked.push(async move {
-                self.ask(leader, &request).await.map(|(_, found)| (!found.is_empty()).then_some(leader))
+                self.ask(leader, request, &[]).await.map(|(_, found)| (!found.is_empty()).then_some(leader))
             });
         }
         loop {
@@ -150,6 +156,16 @@ impl Queue {
             // This also gives all partitions of a new group their start offsets.
             leaders = self.find_ready(leaders, options.from, Instant::now()).await?;
         }
+        self.acquire(leaders, options, &[]).await
+    }
+
+    /// With offsets in `only`, there must be one partition.
+    pub(super) async fn acquire(
+        &self,
+        leaders: Ready,
+        options: &ReceiveOptions,
+        only: &[i64],
+    ) -> Result<Received, ClientError> {
         let (mut received, mut bytes_left) = (Received::new(), options.bytes_max.max(1));
         for (leader, topic) in leaders {
             let wanted = options.records_max.min(ENTRIES_MAX).saturating_sub(received.len());
@@ -162,7 +178,7 @@ impl Queue {
             let lock_ms = options.lock.map_or(-1, milliseconds);
             let request =
                 ReceiveRecordsRequest { token, max_records, max_bytes, lock_ms, ..self.request(topic, options.from) };
-            let (lock, partitions) = match self.ask(leader, &request).await {
+            let (lock, partitions) = match self.ask(leader, request, only).await {
                 Err(_) if !received.is_empty() => break,
                 found => found?,
             };

@@ -26,6 +26,7 @@ mod own_message;
 pub mod own_topics;
 pub mod progress;
 pub mod queue;
+pub mod queue_links;
 mod response;
 pub mod retries;
 pub mod route;

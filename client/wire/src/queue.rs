@@ -37,9 +37,17 @@ pub const TOPIC_HEADER: &str = "__dlq.errors.topic";
 pub const OFFSET_HEADER: &str = "__dlq.errors.offset";
 /// The header that identifies a dead letter, as `QUEUE_ID:NUMBER`. A letter that is written twice has the same value.
 pub const ID_HEADER: &str = "__tidemark.dlq.id";
+/// The header that names the time of a record's first delivery to a queue. [`delivery_time`] reads it.
+pub const DELIVER_AT_HEADER: &str = "tidemark-deliver-at";
+/// The header that makes a record keep the order of its key in every queue.
+pub const ORDERED_HEADER: &str = "tidemark-ordered";
+/// The group setting that does so for all records with a key.
+pub const ORDERED_KEYS: &str = "tidemark.share.ordered.keys";
 
 /// A type of acknowledgement for a record that no worker has seen. The attempt does not count.
 pub const RETURN: i8 = 100;
+/// A type of acknowledgement for a record that has passed its own lifetime. Release 0.1.1 refuses it.
+pub const EXPIRE: i8 = 101;
 /// The lock durations that a request may choose, in milliseconds.
 pub const LOCKS_MS: RangeInclusive<i32> = 1000..=12 * 3_600_000;
 /// The longest delay of a released record, in milliseconds.
@@ -176,7 +184,7 @@ fields! {
         waiting: i64,
         /// The locked records.
         in_progress: i64,
-        /// The records that wait for their next attempt.
+        /// The records that wait for their next attempt, or for the time of their first.
         delayed: i64,
         /// The dead letters that have not reached their topic yet.
         unwritten_letters: i64,
@@ -184,7 +192,7 @@ fields! {
         oldest_ms: i64,
         /// The finished records.
         counts: QueueCounts,
-        /// Why dead letters cannot be written.
+        /// Why the unwritten letters wait. Without any, why later records do.
         problem: Option<String>,
     }
 
@@ -302,6 +310,18 @@ pub const VERSIONS: [(i16, i16, i16); 5] = [
     (RedriveRecordsRequest::KEY, 0, 0),
     (UpdateQueueStateRequest::KEY, 0, 0),
 ];
+
+/// Reads milliseconds or seconds since 1970, or a time with a zone as in RFC 3339. Returns milliseconds.
+pub fn delivery_time(header: &[u8]) -> Option<i64> {
+    /// As seconds, this is the year 2286.
+    const SECONDS_END: i64 = 10_000_000_000;
+    let text = str::from_utf8(header).ok()?.trim();
+    match text.parse::<f64>().ok().filter(|number| number.is_finite()) {
+        Some(seconds) if (seconds as i64) < SECONDS_END => Some((seconds * 1000.0) as i64),
+        Some(ms) => jiff::Timestamp::from_millisecond(ms as i64).ok().map(jiff::Timestamp::as_millisecond),
+        None => text.parse().ok().map(jiff::Timestamp::as_millisecond),
+    }
+}
 
 impl QueueCounts {
     /// The names of the counts, in the order of [`Self::values`].

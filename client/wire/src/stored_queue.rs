@@ -173,6 +173,23 @@ impl StoredQueue {
         self.set_unfinished(common);
     }
 
+    /// Whether a record is finished.
+    pub fn is_finished(&self, offset: i64) -> bool {
+        let next = self.unfinished.get(self.unfinished.partition_point(|one| one.offsets.end <= offset));
+        offset < next.map_or(self.next_offset, |next| next.offsets.start)
+    }
+
+    /// Counts ascending offsets as accepted, unless they are finished.
+    pub fn accept(&mut self, offsets: &[i64]) {
+        let mut other = Self::default();
+        for &offset in offsets {
+            self.counts.accepted += i64::from(!self.is_finished(offset));
+            let offsets = std::mem::replace(&mut other.next_offset, offset + 1)..offset;
+            other.unfinished.extend((!offsets.is_empty()).then(|| Unfinished { offsets, ..Unfinished::default() }));
+        }
+        self.advance(&other);
+    }
+
     /// Moves the state to another log. `places` returns where that has the records of a range, and its other records count
     /// as finished.
     pub fn translate(&mut self, places: impl Fn(&Range<i64>) -> Vec<Range<i64>>) {

@@ -80,6 +80,9 @@ impl Groups {
             // The group may have been deleted.
             if let Some(entry) = self.by_id.get_mut(&id) {
                 entry.offsets.end_transaction(producer_id, committed);
+                if let GroupKind::Share(group) = &mut entry.group {
+                    group.end_transaction(producer_id, committed);
+                }
             }
         }
     }

@@ -43,6 +43,9 @@ impl LoadState {
             if let Some((_, offsets)) = self.by_id.get_mut(&group) {
                 offsets.end_transaction(producer_id, committed);
             }
+            if let Some(share) = self.shares.get_mut(&group) {
+                share.end_transaction(producer_id, committed);
+            }
         }
     }
 
@@ -77,7 +80,10 @@ impl LoadState {
             }
             RecordKey::ShareGroup { group, key } => {
                 let entry = self.shares.entry(group.clone()).or_insert_with(|| share::Group::new(&group));
-                entry.load(key, value)?;
+                entry.load(key, value, producer_id)?;
+                if let Some(producer_id) = producer_id {
+                    self.in_transaction.entry(producer_id).or_default().insert(group.clone());
+                }
                 if entry.is_unused() {
                     self.shares.remove(&group);
                 }
@@ -106,7 +112,7 @@ impl LoadState {
             };
             groups.insert(&id, GroupEntry::new(GroupKind::Classic(group), offsets, true));
         }
-        for (id, group) in self.shares {
+        for (id, group) in self.shares.into_iter().filter(|(_, group)| !group.is_unused()) {
             groups.insert(&id, GroupEntry::new(GroupKind::Share(group), GroupOffsets::default(), true));
         }
         for (producer_id, ids) in self.in_transaction {

@@ -8,6 +8,7 @@ use super::{
     classic::StoreId,
     error::GroupError,
     record::{OffsetCommitValue, RecordError, RecordKey},
+    share::AcceptedKey,
 };
 use crate::coordinator::RecordBytes;
 
@@ -26,6 +27,8 @@ pub(super) enum GroupWrite {
         offsets: Vec<(String, i32, OffsetCommitValue)>,
         done: ResultSender,
     },
+    /// Offsets of a share group that a producer's transaction accepts.
+    Accepted { group_id: Arc<str>, key: AcceptedKey, producer_id: i64, done: ResultSender },
     /// The end of a producer's transaction.
     Marker { producer_id: i64, committed: bool, done: ResultSender },
     /// Tombstones of offsets of a group, and of the group itself.

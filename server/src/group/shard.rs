@@ -333,6 +333,10 @@ impl StateMachine for GroupShard {
                 }
                 let _ = done.send(Ok(()));
             }
+            GroupWrite::Accepted { group_id, key, producer_id, done } => {
+                self.accepted_written(&group_id, key, Some(producer_id));
+                let _ = done.send(Ok(()));
+            }
             GroupWrite::Marker { producer_id, committed, done } => {
                 self.groups.end_transaction(producer_id, committed);
                 let _ = done.send(Ok(()));
@@ -357,6 +361,10 @@ impl StateMachine for GroupShard {
                 if let Some(entry) = self.groups.get_mut(&group_id) {
                     offsets.iter().for_each(|(topic, partition, _)| entry.offsets.roll_back(topic, *partition));
                 }
+                let _ = done.send(Err(error));
+            }
+            GroupWrite::Accepted { group_id, key, done, .. } => {
+                self.accepted_written(&group_id, key, None);
                 let _ = done.send(Err(error));
             }
             GroupWrite::Marker { done, .. } => drop(done.send(Err(error))),

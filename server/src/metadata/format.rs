@@ -40,6 +40,9 @@ pub enum Format {
     ShareGroup,
     /// The versions of the rows in the topics of MQTT and of devices.
     DeviceState,
+    /// The versions of what AMQP and STOMP need: the offsets that a transaction accepts, the rows of subscriptions, and the
+    /// streams of unstored messages between brokers.
+    Messaging,
 }
 
 /// The kinds, their versions, and the first level.
@@ -75,6 +78,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::InternalFrame, 1..=6, 0),
     (Format::ShareGroup, 0..=0, 1),
     (Format::DeviceState, 0..=0, 1),
+    (Format::Messaging, 0..=0, 2),
 ];
 
 impl Format {

@@ -1,6 +1,7 @@
-//! Reads the log for a share partition, and acquires what it finds. Most batches need only their header. One is decoded
-//! if compaction has left gaps in it, or if only some of its records have expired.
+//! Reads the log for a share partition, and acquires what it finds. After `examine`, most batches need only their header.
+//! One is decoded if compaction has left gaps in it, or if only some of its records have expired.
 
+use bytes::Bytes;
 use tidemark_record::{BatchDecoder, BatchHeader, RecordHead, TimestampType, inflate::INFLATED_BYTES_MAX};
 use tidemark_wire::{queue::QueueStatus, share::AcquiredRange};
 
@@ -17,7 +18,7 @@ use crate::{
 /// The most reads of the log in one acquisition.
 const READS_MAX: usize = 1000;
 /// The most offsets that one read looks at, beyond the end of its last batch.
-const READ_OFFSETS_MAX: i64 = 2000;
+pub(super) const READ_OFFSETS_MAX: i64 = 2000;
 
 /// The records that a fetch has acquired in one partition.
 #[derive(Debug, Default)]
@@ -29,6 +30,8 @@ pub(crate) struct Acquisition {
     sent_until: i64,
     /// The offset at which the next read begins.
     read_until: i64,
+    /// Each read looks twice as far as the one before it, because records that must wait may be in the way.
+    reads: u32,
 }
 
 impl SharePartition {
@@ -67,30 +70,57 @@ impl SharePartition {
     ) -> Result<bool, QueueError> {
         let (states, end_offset) = (&mut guarded.states, self.end_offset(at));
         states.follow_log_start(self.partition.log_start_offset());
-        let Some(mut wanted) = states.first_available(&(found.read_until..end_offset), at) else { return Ok(false) };
-        let count = if demand.records > 0 { demand.records.min(READ_OFFSETS_MAX) } else { READ_OFFSETS_MAX };
-        wanted.end = wanted.end.min(wanted.start + count);
-        let batches = match self.partition.list_batches(wanted.clone(), at.settings.read_committed) {
+        let Some(next) = demand.first_wanted(found.read_until) else { return Ok(false) };
+        let from = next.min(states.next_offset).max(found.read_until);
+        let Some(start) = states.first_available(&(from..end_offset), at).map(|offsets| offsets.start) else {
+            return Ok(false);
+        };
+        // After a load or a redrive, the unfinished records come first.
+        let earlier = Some(states.first_unexamined().max(self.partition.log_start_offset()))
+            .filter(|first| *first < states.next_offset.min(end_offset));
+        let count = match demand.records {
+            records @ 1.. if earlier.is_none() => READ_OFFSETS_MAX.min(records << found.reads.min(11)),
+            _ => READ_OFFSETS_MAX,
+        };
+        let start = earlier.unwrap_or(start);
+        let wanted = start..end_offset.min(start + count);
+        let mut batches = match self.partition.list_batches(wanted.clone(), self.reads_committed(at.settings)) {
             // Retention has just moved the log start.
             Err(FetchError::OffsetOutOfRange { log_start_offset, .. }) if wanted.start < log_start_offset => {
                 return Ok(true);
             }
             listed => listed?,
         };
-        let expiry_ms =
-            at.settings.age_max_ms.and_then(|age_ms| self.queues.partitions.expiry_ms()?.checked_sub(age_ms));
-        let mut spans = Spans { all: Vec::new(), next_offset: wanted.start, expiry_ms: expiry_ms.unwrap_or(0) };
+        if earlier.is_some() && !has_missed() {
+            if batches.is_empty() {
+                states.examined(&[], wanted.end);
+            }
+            return Ok(self.examine(guarded, &batches, at).map(|()| true)?);
+        }
         let mut bytes = 0;
-        for batch in &batches {
+        batches.retain(|batch| {
             let is_first = bytes == 0 && !demand.has_acquired;
             bytes += batch.slice.len();
-            if (bytes > demand.bytes && !is_first) || !spans.add(batch, count)? {
+            bytes <= demand.bytes || is_first
+        });
+        self.examine(guarded, &batches, at)?;
+        let states = &mut guarded.states;
+        let expiry_ms =
+            at.settings.age_max_ms.and_then(|age_ms| self.queues.partitions.expiry_ms()?.checked_sub(age_ms));
+        let mut spans = Spans {
+            all: Vec::new(),
+            next_offset: wanted.start,
+            end: states.first_unexamined(),
+            expiry_ms: expiry_ms.unwrap_or(0),
+        };
+        for batch in &batches {
+            if !spans.add(batch, count)? {
                 break;
             }
         }
         if has_missed() {
             return Ok(false);
-        } else if batches.is_empty() {
+        } else if bytes == 0 {
             guarded.empty = wanted.start..end_offset;
         }
         let goes_on = states.offer(&spans.all, demand, &mut found.ranges, at) && !spans.all.is_empty();
@@ -103,7 +133,7 @@ impl SharePartition {
                 found.records.push(slice);
             }
         }
-        found.read_until = spans.next_offset;
+        (found.read_until, found.reads) = (spans.next_offset, found.reads + 1);
         Ok(goes_on)
     }
 
@@ -125,6 +155,8 @@ impl SharePartition {
 struct Spans {
     all: Vec<Span>,
     next_offset: i64,
+    /// The records from here on are not examined yet.
+    end: i64,
     /// A record with an earlier timestamp has expired.
     expiry_ms: i64,
 }
@@ -135,7 +167,9 @@ impl Spans {
         let header = &batch.header;
         self.extend(header, header.base_offset, Content::Nothing);
         let mut rest = self.content(header.max_timestamp);
-        if header.is_control() || batch.is_aborted || header.records_count == 0 {
+        if header.is_control() || batch.is_aborted {
+            rest = Content::Hidden;
+        } else if header.records_count == 0 {
             rest = Content::Nothing;
         } else if header.records_count <= header.last_offset_delta || self.content(header.base_timestamp) != rest {
             // What cannot be decoded is delivered, so that it fails where somebody sees it.
@@ -168,6 +202,7 @@ impl Spans {
     }
 
     fn extend(&mut self, header: &BatchHeader, end: i64, content: Content) {
+        let end = end.min(self.end);
         match self.all.last_mut() {
             _ if end <= self.next_offset => return,
             Some(last) if last.content == content && last.offsets.end > header.base_offset => last.offsets.end = end,
@@ -183,11 +218,11 @@ impl Spans {
 
 /// Reads a batch. Returns `None` if it does not have the codec that its header names.
 pub(super) fn decoder(batch: &StoredBatch) -> Result<Option<BatchDecoder>, FetchError> {
-    let (bytes, count) = (batch.slice.read()?, batch.header.records_count);
-    Ok(batch
-        .header
-        .compression()
-        .and_then(|codec| BatchDecoder::new(codec, &bytes, count, 4 * INFLATED_BYTES_MAX).ok()))
+    Ok(decoder_of(&batch.header, &batch.slice.read()?))
+}
+
+pub(super) fn decoder_of(header: &BatchHeader, bytes: &Bytes) -> Option<BatchDecoder> {
+    BatchDecoder::new(header.compression()?, bytes, header.records_count, 4 * INFLATED_BYTES_MAX).ok()
 }
 
 /// Passes the records below an offset, and describes the next one.

@@ -172,7 +172,7 @@ impl SharePartition {
         let cause = match letters.cause {
             Cause::Rejected => "A worker rejected the record.",
             Cause::Exhausted => "The record used up its attempts.",
-            Cause::Expired => "The record passed the maximum age.",
+            Cause::Expired => "The record passed the maximum age or its own lifetime.",
         };
         let loss = if record.is_some() { "" } else { " It has left the log, or cannot be decoded." };
         let added = [

@@ -6,7 +6,11 @@
 use tidemark_wire::queue::{CREATE, LOAD, QueueState, UpdateQueueStateRequest};
 use tokio::time::sleep;
 
-use super::{QueueError, SharePartition, states::RecordStates, task::pause};
+use super::{
+    QueueError, SharePartition,
+    states::{RecordStates, Returns},
+    task::pause,
+};
 use crate::{os::cached::when_cached, partition::OffsetSpec};
 
 impl SharePartition {
@@ -50,7 +54,7 @@ impl SharePartition {
 
     /// Returns `None` while a new leader does not know its high watermark.
     fn look_up(&self, start: OffsetSpec) -> Option<i64> {
-        let read_committed = self.queues.groups.share_settings(&self.group_id).read_committed;
+        let read_committed = self.reads_committed(&self.queues.groups.share_settings(&self.group_id));
         let find = |spec| self.partition.offset_for(spec, read_committed, -1).ok().map(|found| found.offset);
         let end_offset = find(OffsetSpec::Latest)?;
         find(start).map(|offset| if offset < 0 { end_offset } else { offset })
@@ -89,7 +93,9 @@ impl SharePartition {
             states.truncate(end_offset);
             self.queues.count(&before, &states.counts);
         }
-        self.guarded.lock().states = states;
+        states.returns = Returns::new(stored.owner as u64);
+        let mut guarded = self.guarded.lock();
+        (guarded.states, guarded.owner) = (states, stored.owner);
         Ok(())
     }
 }

@@ -13,7 +13,9 @@
 mod acquire;
 mod dead_letters;
 mod error;
+mod examine;
 mod load;
+mod peek;
 mod poll;
 mod queues;
 mod services;
@@ -21,9 +23,11 @@ mod sessions;
 mod share_partition;
 mod states;
 mod task;
+mod transaction;
 
 pub(crate) use acquire::Acquisition;
 pub(crate) use error::QueueError;
+pub(crate) use peek::peek;
 pub(crate) use poll::Poll;
 pub(crate) use queues::Queues;
 pub(crate) use services::{DeadLetterLimits, QueueServices};

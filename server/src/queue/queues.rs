@@ -15,7 +15,7 @@ use tidemark_wire::{
 };
 use tokio::sync::watch;
 
-use super::{PendingStore, QueueError, QueueServices, SharePartition, sessions::Sessions};
+use super::{PendingStore, QueueError, QueueServices, SharePartition, sessions::Sessions, states::ASIDE_MAX};
 use crate::{
     group::{GroupCoordinator, PartitionId},
     metrics::{Counter, Gauge, Registry},
@@ -156,6 +156,11 @@ impl Queues {
 impl HealthSource for Queues {
     fn problems(&self) -> Vec<BrokerProblem> {
         let stuck = self.statuses().filter_map(|(queue, status)| {
+            if status.unwritten_letters == 0 {
+                // A long backlog of one key is no problem.
+                let problem = status.problem.filter(|_| status.delayed > ASIDE_MAX / 2)?;
+                return Some(format!("the queue {:?} is held up in {}: {problem}", queue.group_id, queue.topic));
+            }
             Some(format!(
                 "the queue {:?} cannot write its dead letters, and stops when too many wait: {}",
                 queue.group_id,

@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use tidemark_wire::queue::{QueueState, UpdateQueueStateRequest};
+use tidemark_wire::{
+    queue::{QueueState, UpdateQueueStateRequest},
+    queue_links::UpdateQueueTransactionRequest,
+};
 
 use super::QueueError;
 
@@ -19,6 +22,12 @@ pub(crate) struct DeadLetterLimits {
 pub(crate) trait QueueServices: Send + Sync {
     /// Sends a request to the group's coordinator, once.
     fn update_state(&self, request: UpdateQueueStateRequest) -> BoxFuture<'_, Result<QueueState, QueueError>>;
+
+    /// Sends a request to the group's coordinator, once. Returns whether the transaction has committed.
+    fn update_transaction<'a>(
+        &'a self,
+        request: &'a UpdateQueueTransactionRequest,
+    ) -> BoxFuture<'a, Result<bool, QueueError>>;
 
     /// Checks that a topic takes a group's dead letters from `source`, and creates it if the broker's settings allow that.
     fn prepare_dead_letters<'a>(

@@ -1,7 +1,14 @@
 //! One partition in one share group, while this broker leads it. This file guards the states and wakes whoever waits for
 //! a change; `task` loads and stores them.
 
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::{
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use tidemark_system::Mutex;
 use tidemark_wire::{
@@ -17,7 +24,10 @@ use super::{
     Holder, QueueError, Queues,
     states::{Moment, RecordStates},
 };
-use crate::{group::PartitionId, partition::Partition};
+use crate::{
+    group::{PartitionId, ShareSettings},
+    partition::Partition,
+};
 
 /// How long a request waits for the coordinator. This is enough for an election.
 const COORDINATOR_WAIT: Duration = Duration::from_secs(10);
@@ -37,6 +47,10 @@ pub(super) struct Progress {
 #[derive(Debug, Default)]
 pub(super) struct Guarded {
     pub states: RecordStates,
+    /// The number under which the state was loaded.
+    pub owner: i64,
+    /// Whether the log has named a record whose time cannot be read.
+    pub has_warned: bool,
     /// Offsets up to the log end in which a read has found no batch.
     pub empty: Range<i64>,
     /// Why dead letters cannot be written.
@@ -65,6 +79,9 @@ pub(crate) struct SharePartition {
     pub(super) wakes_timer: Notify,
     pub(super) wakes_store: Notify,
     pub(super) wakes_letters: Notify,
+    pub(super) wakes_peeks: Notify,
+    /// A worker needs committed records, whatever the group's setting is.
+    needs_committed: AtomicBool,
 }
 
 /// A change that must be committed before it is confirmed.
@@ -110,6 +127,8 @@ impl SharePartition {
             wakes_timer: Notify::new(),
             wakes_store: Notify::new(),
             wakes_letters: Notify::new(),
+            wakes_peeks: Notify::new(),
+            needs_committed: AtomicBool::new(false),
         }
     }
 
@@ -139,12 +158,28 @@ impl SharePartition {
     pub(super) fn end(&self, error: QueueError) {
         self.progress.send_modify(|progress| progress.ended = progress.ended.or(Some(error)));
         self.wakes_fetch.notify_waiters();
+        self.wakes_peeks.notify_waiters();
         self.wakes_timer.notify_one();
+    }
+
+    /// Leaves out the records of open and aborted transactions from now on, for all workers.
+    pub fn read_only_committed(&self) {
+        if !self.needs_committed.swap(true, Ordering::Relaxed) {
+            self.wakes_timer.notify_one();
+        }
+    }
+
+    pub(super) fn reads_committed(&self, settings: &ShareSettings) -> bool {
+        settings.read_committed || self.needs_committed.load(Ordering::Relaxed)
     }
 
     /// Returns the offset after the last record that the group may read.
     pub(super) fn end_offset(&self, at: Moment<'_>) -> i64 {
-        if at.settings.read_committed { self.partition.last_stable_offset() } else { self.partition.high_watermark() }
+        if self.reads_committed(at.settings) {
+            self.partition.last_stable_offset()
+        } else {
+            self.partition.high_watermark()
+        }
     }
 
     /// Runs a closure on the states, and then wakes those who have something to do.
@@ -157,17 +192,27 @@ impl SharePartition {
     /// Does nothing during the load.
     fn locked(&self, act: &mut dyn FnMut(&mut Guarded, Moment<'_>)) -> Result<(), QueueError> {
         self.check_current()?;
-        if self.progress.borrow().stored < 0 {
+        let stored_sequence = self.progress.borrow().stored;
+        if stored_sequence < 0 {
             return Ok(());
         }
         let settings = &*self.queues.groups.share_settings(&self.group_id);
         // A dead letter of a dead letter would be delivered again, without end.
         let writes_letters = settings.dead_letter_topic.as_ref().is_some_and(|name| *name != self.topic);
         let guarded = &mut *self.guarded.lock();
-        let (at, before) =
-            (Moment { now_ms: self.now_ms(), settings, writes_letters }, (guarded.states.sequence, guarded.checks));
+        let at = Moment {
+            now_ms: self.now_ms(),
+            wall_ms: self.queues.clock.wall_ms(),
+            stored_sequence,
+            settings,
+            writes_letters,
+        };
+        let (before, epoch) = ((guarded.states.sequence, guarded.checks), guarded.states.returns.epoch);
         guarded.states.tick(at);
         act(guarded, at);
+        if guarded.states.returns.epoch != epoch {
+            self.wakes_peeks.notify_waiters();
+        }
         if (guarded.states.sequence, guarded.checks) != before {
             self.wakes_store.notify_one();
         }
@@ -267,7 +312,11 @@ impl SharePartition {
     pub(super) fn status(&self) -> Result<QueueStatus, QueueError> {
         self.with(|guarded, at| {
             guarded.states.follow_log_start(self.partition.log_start_offset());
-            QueueStatus { problem: guarded.problem.clone(), ..guarded.states.status(self.end_offset(at)) }
+            let status = guarded.states.status(self.end_offset(at));
+            QueueStatus {
+                problem: if status.unwritten_letters > 0 { guarded.problem.clone() } else { status.problem },
+                ..status
+            }
         })
     }
 }

@@ -47,9 +47,11 @@ impl QueueState {
                     match status {
                         Ok(status) => {
                             let count = status.unwritten_letters;
-                            let unwritten =
-                                |why| format!("{count} dead letters of {topic}-{partition} are not written yet: {why}");
-                            state.problems.extend(status.problem.as_ref().map(unwritten));
+                            let explained = |why| match count {
+                                0 => format!("{topic}-{partition}: {why}"),
+                                _ => format!("{count} dead letters of {topic}-{partition} are not written yet: {why}"),
+                            };
+                            state.problems.extend(status.problem.as_ref().map(explained));
                             state.partitions.push((topic.clone(), status));
                         }
                         Err(ClientError::UnsupportedVersion { .. }) => {

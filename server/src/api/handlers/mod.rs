@@ -1,5 +1,7 @@
 //! The request handlers: one file for each Kafka API. `dispatch` has the table that calls them.
 
+pub(super) mod accept_in_transaction;
+pub(super) mod acquire_records;
 pub(super) mod add_offsets_to_txn;
 pub(super) mod add_partitions_to_txn;
 pub(super) mod add_raft_voter;
@@ -79,6 +81,7 @@ pub(super) mod offset_fetch;
 pub(super) mod offset_for_leader_epoch;
 pub(super) mod open_stream;
 pub(super) mod pause_commits;
+pub(super) mod peek_records;
 pub(super) mod produce;
 pub(super) mod receive_records;
 pub(super) mod redrive_records;
@@ -99,4 +102,5 @@ pub(super) mod txn_offset_commit;
 pub(super) mod unregister_broker;
 pub(super) mod update_features;
 pub(super) mod update_queue_state;
+pub(super) mod update_queue_transaction;
 pub(super) mod write_txn_markers;

@@ -22,14 +22,16 @@ pub(in crate::api) static REQUEST: Shape = ReceiveRecordsRequest::SHAPE;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: ReceiveRecordsRequest) -> HandlerAction {
     let context = context.clone();
-    HandlerAction::now_or_exclusive(
-        async move { PartitionResults::fetched(&context, receive(&context, request).await) },
-    )
+    HandlerAction::now_or_exclusive(async move {
+        PartitionResults::fetched(&context, receive(&context, request, None).await)
+    })
 }
 
-async fn receive(
+/// `named` has the offsets of an AcquireRecords request.
+pub(super) async fn receive(
     context: &RequestContext,
     request: ReceiveRecordsRequest,
+    named: Option<Vec<i64>>,
 ) -> Result<(PartitionResults, i32), ShareError> {
     let group_id = &request.group_id;
     share::authorize(context, Operation::Read, group_id)?;
@@ -46,6 +48,7 @@ async fn receive(
         request.max_records.into(),
         ShareFetch::bytes_max(context, request.max_bytes),
     );
+    let demand = Demand { needs_committed: named.is_some(), only: named.unwrap_or_default(), ..demand };
     let (mut ids, mut seen, mut results) = (share::ids(&[request.topic]), HashSet::new(), PartitionResults::default());
     ids.retain(|id| seen.insert(*id));
     let deadline = ShareFetch::deadline(request.max_wait_ms);

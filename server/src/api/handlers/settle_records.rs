@@ -1,7 +1,7 @@
 //! SettleRecords, one of Tidemark's own requests: acknowledges records that ReceiveRecords has acquired.
 
 use tidemark_wire::{
-    queue::{DELAY_MS_MAX, ENTRIES_MAX, RETURN, SettleRecordsRequest, SettleRecordsResponse},
+    queue::{DELAY_MS_MAX, ENTRIES_MAX, EXPIRE, RETURN, SettleRecordsRequest, SettleRecordsResponse},
     shape::Shape,
     share::{GAP, RENEW},
 };
@@ -29,7 +29,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: SettleRecordsReq
 async fn settle(context: &RequestContext, request: SettleRecordsRequest) -> Result<SettleRecordsResponse, ShareError> {
     let SettleRecordsRequest { group_id, topic_id, partition, action, duration_ms, locks } = request;
     let queue = share::open_one(context, &group_id, (topic_id, partition)).await?;
-    if !matches!(action, GAP..=RENEW | RETURN) || locks.len() > ENTRIES_MAX || duration_ms > DELAY_MS_MAX {
+    if !matches!(action, GAP..=RENEW | RETURN | EXPIRE) || locks.len() > ENTRIES_MAX || duration_ms > DELAY_MS_MAX {
         return Err(ShareError::invalid(
             "the request has an unknown action, over 10,000 records, or a delay of over 7 days",
         ));

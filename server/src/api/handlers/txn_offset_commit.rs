@@ -60,9 +60,9 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 /// The first version whose clients know that a coordinator may be loading (KAFKA-7296).
 const LOADING_SINCE: i16 = 2;
 /// The first version that supports TRANSACTION_ABORTABLE (KIP-890).
-const ABORTABLE_SINCE: i16 = 4;
+pub(super) const ABORTABLE_SINCE: i16 = 4;
 /// The first version whose partition is added by the broker.
-const ADDING_SINCE: i16 = 5;
+pub(super) const ADDING_SINCE: i16 = 5;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitRequest) -> HandlerAction {
     let authorized = context.authorize_transaction(Operation::Write, &request.transactional_id);
@@ -108,7 +108,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitR
 
 /// Verifies the group's offsets partition with the transaction coordinator, unless the transaction is already open
 /// there.
-async fn verified(
+pub(super) async fn verified(
     broker: &Arc<BrokerServices>,
     writer: &Writer,
     group: &str,

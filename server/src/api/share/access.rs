@@ -13,7 +13,7 @@ use crate::{
     },
     group::{GroupError, PartitionId},
     metadata::Operation,
-    metadata::{SHARE_VERSION, topic_config::ShareStart},
+    metadata::{Format, SHARE_VERSION, topic_config::ShareStart},
     partition::OffsetSpec,
     queue::{PendingStore, QueueError, SharePartition},
 };
@@ -89,6 +89,14 @@ pub(in crate::api) fn authorize(
         _ => "share groups are disabled; run `kafka-features upgrade --feature share.version=1`",
     };
     Err(ShareError::new(ResponseError::UnsupportedVersion, why))
+}
+
+/// Checks Read on a group, and that the cluster serves the requests of [`tidemark_wire::queue_links`].
+pub(in crate::api) fn authorize_for_links(context: &RequestContext, group_id: &str) -> Result<(), ShareError> {
+    authorize(context, Operation::Read, group_id)?;
+    let why = "the request needs level 2 of the cluster; run `tidemark cluster upgrade`";
+    let is_served = context.broker.controller.image().allows(Format::Messaging, 0);
+    if is_served { Ok(()) } else { Err(ShareError::new(ResponseError::UnsupportedVersion, why)) }
 }
 
 /// Returns where a group begins in a partition that it has not read. `default` applies if the group has not chosen.

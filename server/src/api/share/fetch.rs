@@ -54,6 +54,9 @@ impl ShareFetch<'_> {
                 }
             }
         }
+        if self.demand.needs_committed {
+            poll.0.iter().for_each(|queue| queue.read_only_committed());
+        }
         if context.throttle_ms(QuotaKind::Fetch) > 0 {
             return;
         } else if self.min_bytes > 1 {

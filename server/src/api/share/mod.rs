@@ -8,7 +8,7 @@ pub(super) mod letter_owner;
 mod results;
 mod services;
 
-pub(super) use access::{ShareError, authorize, ids, open, open_one, start_of};
+pub(super) use access::{ShareError, authorize, authorize_for_links, ids, open, open_one, start_of};
 pub(super) use acknowledgements::{MEMBER_ID_LEN_MAX, acknowledge, session};
 pub(super) use fetch::ShareFetch;
 pub(super) use leaders::ask_leaders;

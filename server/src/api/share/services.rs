@@ -14,7 +14,10 @@ use kafka_protocol::{
         produce_request::{PartitionProduceData, TopicProduceData},
     },
 };
-use tidemark_wire::queue::{DEAD_LETTER_SETTINGS, QueueState, UpdateQueueStateRequest};
+use tidemark_wire::{
+    queue::{DEAD_LETTER_SETTINGS, QueueState, UpdateQueueStateRequest},
+    queue_links::UpdateQueueTransactionRequest,
+};
 use tokio::{sync::watch, time::timeout};
 
 use super::{leaders::inform_new_leaders, letter_owner};
@@ -24,6 +27,7 @@ use crate::{
         between_brokers::ask,
         error_code::ErrorCode,
         forwarded::without_address,
+        handlers::update_queue_transaction,
         internal_topic::{automatic, coordinated_by},
         partition_lookup::leader_of,
         topic::text,
@@ -69,13 +73,25 @@ async fn create(broker: &Arc<BrokerServices>, name: &str, settings: &[(&str, &st
     }
 }
 
+fn coordinator_of(broker: &Arc<BrokerServices>, group_id: &str) -> i32 {
+    let shard = coordinated_by(broker, OFFSETS_TOPIC, group_id);
+    leader_of(broker, broker.controller.image().topic(OFFSETS_TOPIC), shard).id.0
+}
+
+fn of_coordinator(error: ResponseError) -> QueueError {
+    match error {
+        ResponseError::FencedStateEpoch => QueueError::Fenced,
+        ResponseError::GroupIdNotFound | ResponseError::InvalidGroupId => QueueError::NotFound,
+        _ => QueueError::CoordinatorNotAvailable,
+    }
+}
+
 impl QueueServices for Services {
     fn update_state(&self, request: UpdateQueueStateRequest) -> BoxFuture<'_, Result<QueueState, QueueError>> {
         async move {
             let broker = self.0.upgrade().ok_or(QueueError::NotLeader)?;
             create(&broker, OFFSETS_TOPIC, &[]).await;
-            let shard = coordinated_by(&broker, OFFSETS_TOPIC, &request.group_id);
-            let leader = leader_of(&broker, broker.controller.image().topic(OFFSETS_TOPIC), shard).id.0;
+            let leader = coordinator_of(&broker, &request.group_id);
             let updated = match leader {
                 ..0 => Err(ResponseError::CoordinatorNotAvailable),
                 _ if leader == broker.node_id => {
@@ -88,11 +104,28 @@ impl QueueServices for Services {
                     _ => Err(ResponseError::CoordinatorNotAvailable),
                 },
             };
-            updated.map_err(|error| match error {
-                ResponseError::FencedStateEpoch => QueueError::Fenced,
-                ResponseError::GroupIdNotFound | ResponseError::InvalidGroupId => QueueError::NotFound,
-                _ => QueueError::CoordinatorNotAvailable,
-            })
+            updated.map_err(of_coordinator)
+        }
+        .boxed()
+    }
+
+    fn update_transaction<'a>(
+        &'a self,
+        request: &'a UpdateQueueTransactionRequest,
+    ) -> BoxFuture<'a, Result<bool, QueueError>> {
+        async move {
+            let broker = self.0.upgrade().ok_or(QueueError::NotLeader)?;
+            let (code, is_committed) = match coordinator_of(&broker, &request.transaction.group_id) {
+                ..0 => return Err(QueueError::CoordinatorNotAvailable),
+                leader if leader == broker.node_id => update_queue_transaction::update(&broker, request)
+                    .await
+                    .map_or_else(|error| (error.error_code, false), |result| (0, result)),
+                leader => match timeout(WAIT, Box::pin(ask(&broker, leader, request, 0))).await {
+                    Ok(Ok(response)) => (response.error_code, response.is_committed),
+                    _ => return Err(QueueError::CoordinatorNotAvailable),
+                },
+            };
+            ResponseError::try_from_code(code).map(of_coordinator).map_or(Ok(is_committed), Err)
         }
         .boxed()
     }

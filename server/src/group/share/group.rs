@@ -1,11 +1,15 @@
 //! A share group, and the states of its partitions. `members` has the membership.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use tidemark_wire::queue::{CHECK, CREATE, LOAD, QueueState, STORE, UpdateQueueStateRequest};
 use uuid::Uuid;
 
-use super::{members::ShareMember, record::ShareKey};
+use super::{
+    accepted::{Accepted, AcceptedKey},
+    members::ShareMember,
+    record::ShareKey,
+};
 use crate::group::{GroupError, ListedGroup, consumer::Topics};
 
 /// A topic id and a partition.
@@ -40,6 +44,7 @@ pub(in crate::group) struct Group {
     /// The members, sorted by id.
     pub(super) members: Vec<ShareMember>,
     pub(super) states: HashMap<PartitionId, QueueState>,
+    pub(super) accepted: BTreeMap<AcceptedKey, Accepted>,
     /// The version of [`Topics`] for which the members' targets were computed.
     pub(super) assigned_for: Option<u64>,
     /// The records of the group and of its members that have changed and are not appended yet.
@@ -81,7 +86,9 @@ impl Group {
         let taken =
             |state: QueueState| QueueState { owner: sent.owner, sequence: 0, leader_epoch: sent.leader_epoch, ..state };
         match (request.action, self.states.get(&(request.topic_id, request.partition))) {
-            (LOAD | CREATE, Some(stored)) => Ok(Some(taken(stored.clone()))),
+            (LOAD | CREATE, Some(stored)) => {
+                Ok(Some(taken(self.for_leader((request.topic_id, request.partition), stored)?)))
+            }
             (LOAD, None) => Err(GroupError::GroupIdNotFound),
             (CREATE, None) => {
                 // The leader may know a topic or a partition before this broker does.
@@ -134,7 +141,7 @@ impl Group {
 
     /// A share group never expires once it has a record.
     pub fn is_unused(&self) -> bool {
-        self.epoch == 0 && self.members.is_empty() && self.states.is_empty()
+        self.epoch == 0 && self.members.is_empty() && self.states.is_empty() && self.accepted.is_empty()
     }
 
     pub fn check_delete(&self) -> Result<(), GroupError> {

@@ -4,6 +4,7 @@
 //! A change is applied when it is appended, and answered when it is committed. If its outcome is unknown, the whole
 //! shard is loaded again.
 
+mod accepted;
 mod assign;
 mod group;
 mod members;
@@ -12,6 +13,7 @@ mod requests;
 mod settings;
 mod transfer;
 
+pub(super) use accepted::AcceptedKey;
 pub(super) use group::Group;
 pub(crate) use group::{PartitionId, StoredStart};
 pub(crate) use members::{ShareHeartbeat, ShareMember};

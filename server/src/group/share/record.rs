@@ -3,6 +3,7 @@
 use tidemark_wire::queue::QueueState;
 
 use super::{
+    accepted::{Accepted, AcceptedKey, Stage},
     group::{FirstSight, Group, PartitionId},
     members::ShareMember,
 };
@@ -11,6 +12,7 @@ use crate::coordinator::{Reader, RecordBytes, RecordError, Writer};
 const GROUP: i16 = 30_000;
 const MEMBER: i16 = 30_001;
 const STATE: i16 = 30_002;
+const ACCEPTED: i16 = 30_003;
 const VERSION: i16 = 0;
 const WHAT: &str = "a record of a share group";
 
@@ -20,6 +22,7 @@ pub enum ShareKey {
     Group,
     Member(String),
     State(PartitionId),
+    Accepted(AcceptedKey),
 }
 
 impl ShareKey {
@@ -29,6 +32,7 @@ impl ShareKey {
             GROUP => (reader.string()?, Self::Group),
             MEMBER => (reader.string()?, Self::Member(reader.string()?)),
             STATE => (reader.string()?, Self::State((reader.uuid()?, reader.i32()?))),
+            ACCEPTED => (reader.string()?, Self::Accepted(((reader.uuid()?, reader.i32()?), reader.i64()?))),
             _ => return Ok(None),
         }))
     }
@@ -38,16 +42,20 @@ impl ShareKey {
             Self::Group => GROUP,
             Self::Member(_) => MEMBER,
             Self::State(_) => STATE,
+            Self::Accepted(_) => ACCEPTED,
         };
         let mut writer = Writer::new(key_type, false);
         writer.string(Some(group_id), "the group id")?;
         match self {
             Self::Group => {}
             Self::Member(id) => writer.string(Some(id), "the member id")?,
-            Self::State((topic_id, partition)) => {
+            Self::State((topic_id, partition)) | Self::Accepted(((topic_id, partition), _)) => {
                 writer.uuid(*topic_id);
                 writer.i32(*partition);
             }
+        }
+        if let Self::Accepted((_, number)) = self {
+            writer.i64(*number);
         }
         Ok(writer.out)
     }
@@ -69,8 +77,18 @@ impl Group {
         }
         for (id, state) in states {
             records.push((ShareKey::State(*id).encode(&self.id)?, state.as_ref().map(encode_state).transpose()?));
+            for key in self.superseded(*id, state.as_ref()) {
+                records.push((ShareKey::Accepted(key).encode(&self.id)?, None));
+            }
         }
         Ok(records)
+    }
+
+    pub(super) fn accepted_record(&self, key: AcceptedKey, offsets: &[i64]) -> Result<RecordBytes, RecordError> {
+        let mut writer = Writer::new(VERSION, true);
+        writer.count(offsets.len(), WHAT)?;
+        offsets.iter().for_each(|offset| writer.i64(*offset));
+        Ok((ShareKey::Accepted(key).encode(&self.id)?, Some(writer.out)))
     }
 
     /// Returns the tombstones for all records of a group without members.
@@ -92,8 +110,8 @@ impl Group {
         Ok(writer.out)
     }
 
-    /// Applies a record from the log.
-    pub fn load(&mut self, key: ShareKey, value: Option<&[u8]>) -> Result<(), RecordError> {
+    /// Applies a record from the log, which may be in a producer's transaction.
+    pub fn load(&mut self, key: ShareKey, value: Option<&[u8]>, producer_id: Option<i64>) -> Result<(), RecordError> {
         let mut reader = value.map(|value| Reader::of_value(value, WHAT, VERSION, 0)).transpose()?.map(|read| read.0);
         match (key, reader.as_mut()) {
             (ShareKey::Group, None) => (self.epoch, self.topics) = (0, Vec::new()),
@@ -109,6 +127,14 @@ impl Group {
                 (Ok(place), None) => drop(self.members.remove(place)),
                 (Err(_), None) => {}
             },
+            (ShareKey::Accepted(key), None) => drop(self.accepted.remove(&key)),
+            (ShareKey::Accepted(key), Some(reader)) => {
+                let stage = Stage::Open { producer_id: producer_id.ok_or_else(|| reader.malformed())? };
+                self.accepted.insert(
+                    key,
+                    Accepted { offsets: reader.array(Reader::i64)?.unwrap_or_default(), stage, waiting: None },
+                );
+            }
             (ShareKey::State(id), None) => drop(self.states.remove(&id)),
             (ShareKey::State(id), Some(reader)) => drop(self.states.insert(id, decode_state(reader)?)),
         }
@@ -172,6 +198,9 @@ fn decode_state(reader: &mut Reader<'_>) -> Result<QueueState, RecordError> {
 
 #[test]
 fn the_table_of_formats_lists_the_versions_that_are_read() {
-    let is_read = |version| Group::new("g").load(ShareKey::Group, Some(&[0, version, 0, 0, 0, 1, 1])).is_ok();
+    let is_read = |version| Group::new("g").load(ShareKey::Group, Some(&[0, version, 0, 0, 0, 1, 1]), None).is_ok();
     crate::metadata::Format::ShareGroup.assert_lists(is_read);
+    let is_read =
+        |version| Group::new("g").load(ShareKey::Accepted(Default::default()), Some(&[0, version, 1]), Some(7)).is_ok();
+    crate::metadata::Format::Messaging.assert_lists(is_read);
 }

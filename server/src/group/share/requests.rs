@@ -57,6 +57,9 @@ impl GroupShard {
             self.log.append(at.now.wall_ms, &records, GroupWrite::Consumers { done })?;
             group.unwritten.clear();
             for (id, state) in states {
+                for key in group.superseded(id, state.as_ref()) {
+                    group.accepted.remove(&key);
+                }
                 match state {
                     Some(state) => group.states.insert(id, state),
                     None => group.states.remove(&id),

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use tidemark_wire::queue::DEAD_LETTER_TOPIC;
+use tidemark_wire::queue::{DEAD_LETTER_TOPIC, ORDERED_KEYS};
 
 use crate::metadata::{
     ConfigOwner, Image,
@@ -86,6 +86,7 @@ pub(crate) struct ShareSettings {
     pub start: Option<ShareStart>,
     pub read_committed: bool,
     pub may_renew: bool,
+    pub orders_keys: bool,
     pub retry_delay_ms: f64,
     pub retry_multiplier: f64,
     pub retry_delay_max_ms: f64,
@@ -111,6 +112,7 @@ impl ShareSettings {
             numbers: ShareNumbers::of_values(array::from_fn(bounded)),
             start: own.get("share.auto.offset.reset").and_then(|value| ShareStart::parse(value)),
             read_committed: text("share.isolation.level") == "read_committed",
+            orders_keys: text(ORDERED_KEYS).eq_ignore_ascii_case("true"),
             may_renew: text("share.renew.acknowledge.enable").eq_ignore_ascii_case("true"),
             retry_delay_ms: number("tidemark.share.retry.delay.ms"),
             retry_multiplier: number("tidemark.share.retry.multiplier"),

@@ -8,8 +8,8 @@ use tidemark_wire::{
 use super::group::PartitionId;
 use crate::group::{GroupCoordinator, GroupError};
 
-/// Returns the state as the next leader would load it.
-fn decoded(state: &QueueState) -> Result<StoredQueue, GroupError> {
+/// Decodes a state, and applies its reset.
+pub(super) fn decoded(state: &QueueState) -> Result<StoredQueue, GroupError> {
     let stored =
         if state.records.is_empty() { Some(StoredQueue::default()) } else { StoredQueue::decode(&state.records) };
     let stored = stored.ok_or(GroupError::Unknown)?;
@@ -20,15 +20,22 @@ fn decoded(state: &QueueState) -> Result<StoredQueue, GroupError> {
 }
 
 impl GroupCoordinator {
+    /// Checks that this broker is still the coordinator. One that was replaced has old states.
+    pub(super) async fn confirm_shard(&self, id: &str) -> Result<(), GroupError> {
+        let unconfirmed = self.shards.unconfirmed(self.shards.partition_for(id).into_iter().collect()).await;
+        if unconfirmed.is_empty() { Ok(()) } else { Err(GroupError::NotCoordinator) }
+    }
+
     /// Returns the states, sorted by partition.
     pub(crate) async fn export_queue(&self, id: &str) -> Result<Vec<(PartitionId, StoredQueue)>, GroupError> {
-        // A coordinator that was replaced has old states.
-        if !self.shards.unconfirmed(self.shards.partition_for(id).into_iter().collect()).await.is_empty() {
-            return Err(GroupError::NotCoordinator);
-        }
-        let mut states = self.read_share(id, |group| Vec::from_iter(group.states.clone()))?;
-        states.sort_by_key(|(id, _)| *id);
-        states.iter().map(|(id, state)| Ok((*id, decoded(state)?))).collect()
+        self.confirm_shard(id).await?;
+        self.read_share(id, |group| {
+            group
+                .starts()
+                .iter()
+                .map(|one| Ok((one.id, group.with_accepted(one.id, &group.states[&one.id])?)))
+                .collect()
+        })?
     }
 
     /// Replaces the state of a partition in a group without members, or advances it in any group.

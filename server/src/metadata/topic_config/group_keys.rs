@@ -76,6 +76,7 @@ pub static GROUP_KEYS: &[TopicKey] = &[
     number("streams.num.standby.replicas", "group.streams.num.standby.replicas", "0", Constraint::Range(0, 2), "copies of each task's state"),
     number("streams.session.timeout.ms", "group.streams.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT),
     own("tidemark.share.dead.letters.owner", String, "", Constraint::Any, "the address and the principal that chose the dead letters; the broker sets it"),
+    own("tidemark.share.ordered.keys", Boolean, "false", Constraint::Any, "whether only the first unfinished record of each key is delivered"),
     own("tidemark.share.record.age.max.ms", Long, "-1", Constraint::Min(-1), "the age at which a record expires, or -1"),
     own("tidemark.share.retry.delay.max.ms", Int, "900000", DELAYS, "the value up to which the delay grows"),
     own("tidemark.share.retry.delay.ms", Int, "0", DELAYS, "how long a record waits after its first failed attempt"),

@@ -9,10 +9,13 @@
 //!                     Available ◀─ Delayed
 //! ```
 //!
+//! A record that must wait for its time or for its key is set aside as Scheduled or Behind, and later becomes Available.
 //! Only unfinished records take memory, as ranges of offsets. Their number is limited, and their distance is not.
 
+mod holds;
 mod offer;
 mod redrive;
+mod returns;
 mod settle;
 #[allow(clippy::module_inception)]
 mod states;
@@ -21,8 +24,10 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
+pub(super) use holds::Conditions;
 pub(crate) use offer::Demand;
-pub(super) use offer::{Content, Span};
+pub(super) use offer::{ASIDE_MAX, Content, Span};
 pub(super) use redrive::LostOriginals;
+pub(super) use returns::Returns;
 pub(crate) use states::Holder;
 pub(super) use states::{Cause, Letters, Moment, RecordStates};

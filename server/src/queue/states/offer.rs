@@ -8,6 +8,8 @@ use super::states::{Cause, Holder, Letters, Moment, RecordStates, Run, State, le
 
 /// How far a fetch may pass its own limit and that of the locks to complete a batch. This bounds the stored state.
 const ROUNDING_MAX: i64 = 10_000;
+/// How many records a partition sets aside. This bounds their memory, and keeps the stored state within one batch.
+pub const ASIDE_MAX: i64 = 100_000;
 
 /// What a fetch still wants, from all its partitions.
 #[derive(Debug, Clone)]
@@ -21,6 +23,9 @@ pub(crate) struct Demand {
     /// An acquired range ends with the batch in which it reaches this length.
     pub range_len: i64,
     pub has_acquired: bool,
+    pub needs_committed: bool,
+    /// The ascending offsets that a selector has chosen. Without any, all are wanted.
+    pub only: Vec<i64>,
 }
 
 /// What the log has at some offsets.
@@ -29,7 +34,9 @@ pub enum Content {
     Records,
     /// Records that have passed the group's maximum age.
     Old,
-    /// A gap, a marker, or aborted records.
+    /// A marker, or aborted records.
+    Hidden,
+    /// A gap.
     Nothing,
 }
 
@@ -44,7 +51,26 @@ pub struct Span {
 impl Demand {
     /// Asks for exactly this many records. With 0, a fetch only finishes what is not to be delivered.
     pub fn exact(holder: Holder, lock_ms: i32, records: i64, bytes: usize) -> Self {
-        Self { holder, lock_ms, records, bytes, is_exact: true, range_len: i64::MAX, has_acquired: false }
+        Self {
+            holder,
+            lock_ms,
+            records,
+            bytes,
+            is_exact: true,
+            range_len: i64::MAX,
+            has_acquired: false,
+            needs_committed: false,
+            only: Vec::new(),
+        }
+    }
+
+    /// Returns the first offset from this one on that the fetch would take.
+    pub fn first_wanted(&self, from: i64) -> Option<i64> {
+        if self.only.is_empty() {
+            Some(from)
+        } else {
+            self.only.get(self.only.partition_point(|offset| *offset < from)).copied()
+        }
     }
 
     /// Takes the first records of a run, and returns their number.
@@ -83,10 +109,57 @@ impl RecordStates {
         let mut runs = runs.iter().take_while(|run| run.offsets.start < offsets.end);
         let run = match runs.find(|run| run.state == State::Available && (has_room || run.is_in_flight())) {
             Some(run) => run.within(offsets),
+            None if self.summary.aside >= ASIDE_MAX
+                && self.holds.first_in(self.next_offset..self.next_offset + 1).is_some() =>
+            {
+                return None;
+            }
             None if has_room && offsets.start <= self.next_offset => Run::available(self.next_offset..offsets.end),
             None => return None,
         };
         (!run.offsets.is_empty()).then_some(run)
+    }
+
+    /// Lists the available records in a range, whether or not a lock is free.
+    pub fn waiting(&self, offsets: Range<i64>, with_behind: bool) -> impl Iterator<Item = AcquiredRange> {
+        let runs = self.runs_from(offsets.start).iter().take_while(move |run| run.offsets.start < offsets.end);
+        runs.filter(move |run| run.state == State::Available || (with_behind && run.state == State::Behind))
+            .cloned()
+            .chain([Run::available(self.next_offset..i64::MAX)])
+            .map(move |run| run.within(&offsets))
+            .filter(|run| !run.offsets.is_empty())
+            .map(|run| AcquiredRange {
+                first_offset: run.offsets.start,
+                last_offset: run.offsets.end - 1,
+                delivery_count: run.failures + 1,
+            })
+    }
+
+    /// Shortens a run to its first records that are alike for a fetch. Returns their state if it must pass over them.
+    fn passed_over(&self, run: &mut Run, demand: &Demand) -> Option<State> {
+        let Range { start, end } = &mut run.offsets;
+        if let Some(wanted) = demand.first_wanted(*start).filter(|_| !demand.only.is_empty()) {
+            *end = wanted.clamp(*start + 1, *end);
+            if wanted > *start {
+                return Some(State::Available);
+            }
+        }
+        let (held, state) = self.holds.first_in(*start..*end)?;
+        *end = held.max(*start + 1);
+        (held == *start).then_some(state)
+    }
+
+    /// Gives offsets in a span a run, or finishes them.
+    fn put(&mut self, span: &Span, offsets: &Range<i64>, run: Option<Run>) {
+        if offsets.start < self.next_offset {
+            return self.replace(offsets, run);
+        }
+        (self.next_offset, self.batch_epoch) = (offsets.end, Some(span.batch_epoch).filter(|epoch| *epoch >= 0));
+        if let Some(run) = run
+            && !self.runs.last_mut().is_some_and(|last| last.join(&run))
+        {
+            self.runs.push(run);
+        }
     }
 
     /// Acquires the available records in consecutive spans, and finishes the offsets that are not to be delivered.
@@ -116,6 +189,20 @@ impl RecordStates {
             let needs_room = is_new || !run.is_in_flight();
             let room = if needs_room { self.room(at) } else { i64::MAX };
             let content = if span.content == Content::Old && run.is_redriven { Content::Records } else { span.content };
+            if content == Content::Records && demand.first_wanted(run.offsets.start).is_none() {
+                return false;
+            }
+            if content == Content::Records
+                && let Some(state) = self.passed_over(&mut run, demand)
+            {
+                if is_new {
+                    let count @ 1.. = len(&run.offsets).min(ASIDE_MAX - self.summary.aside) else { return false };
+                    (run.offsets.end, self.summary.aside) = (run.offsets.start + count, self.summary.aside + count);
+                }
+                rest.start = run.offsets.end;
+                self.put(span, &run.offsets.clone(), Some(Run { state, ..run }));
+                continue;
+            }
             let stays = content == Content::Records || (content == Content::Old && at.writes_letters);
             let count = match content {
                 Content::Records => demand.take(&run, room, at.settings.numbers.attempts_max),
@@ -133,22 +220,18 @@ impl RecordStates {
                     Letters { offsets: run.offsets.clone(), attempts: run.failures, cause: Cause::Expired },
                     at,
                 ),
-                // A record that was delivered once has been compacted away since.
+                // A record that was delivered or set aside has been compacted away since.
                 Content::Nothing if !is_new => self.counts.removed += count,
-                Content::Nothing => self.counts.skipped += count,
+                Content::Nothing | Content::Hidden => self.counts.skipped += count,
             }
-            self.sequence += i64::from(content == Content::Nothing);
+            if matches!(content, Content::Nothing | Content::Hidden) {
+                self.sequence += 1;
+                self.drop_holds(run.offsets.clone());
+            }
             rest.start = run.offsets.end;
             run.state =
                 State::Locked { holder: demand.holder.clone(), until_ms: at.now_ms + demand.lock_ms as u64 + 1 };
-            if !is_new {
-                self.replace(&run.offsets.clone(), Some(run).filter(|_| content == Content::Records));
-                continue;
-            }
-            (self.next_offset, self.batch_epoch) = (rest.start, Some(span.batch_epoch).filter(|epoch| *epoch >= 0));
-            if content == Content::Records && !self.runs.last_mut().is_some_and(|last| last.join(&run)) {
-                self.runs.push(run);
-            }
+            self.put(span, &run.offsets.clone(), Some(run).filter(|_| content == Content::Records));
         }
         true
     }

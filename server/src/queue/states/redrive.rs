@@ -64,7 +64,9 @@ impl RecordStates {
                     // After a reset, the record may be waiting already.
                     if offset < self.next_offset && self.run_at(offset).is_none() {
                         let offsets = offset..offset + 1;
-                        self.replace(&offsets, Some(Run { is_redriven: true, ..Run::available(offsets.clone()) }));
+                        let run = self.returned(Run { is_redriven: true, ..Run::available(offsets.clone()) });
+                        self.replace(&offsets, Some(run));
+                        self.holds.examined_until = self.holds.examined_until.min(offset);
                     }
                     self.counts.redriven += 1;
                     result.redriven += 1;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use tidemark_wire::{
-    queue::{FINISHED, HeldLock, LOCK_LOST, RETURN, SETTLED},
+    queue::{EXPIRE, FINISHED, HeldLock, LOCK_LOST, RETURN, SETTLED},
     share::{ACCEPT, AcknowledgedRange, REJECT, RELEASE, RENEW},
 };
 
@@ -102,7 +102,11 @@ impl RecordStates {
                 *until_ms = at.now_ms + duration_ms.unwrap_or(at.settings.numbers.lock_ms as u64) + 1;
                 Some(run)
             }
-            (RETURN, _) => Some(Run { state: State::Available, ..run }),
+            (RETURN, _) => Some(self.returned(run)),
+            (EXPIRE, _) => {
+                self.count_dead(Letters { offsets: run.offsets, attempts: run.failures, cause: Cause::Expired }, at);
+                None
+            }
             (RELEASE, _) => self.fail(run, duration_ms, at),
             (REJECT, _) => {
                 self.count_dead(
@@ -114,10 +118,27 @@ impl RecordStates {
             _ => {
                 *if action == ACCEPT { &mut self.counts.accepted } else { &mut self.counts.skipped } += len(&offsets);
                 self.sequence += 1;
+                self.drop_holds(offsets.clone());
                 None
             }
         };
         self.replace(&offsets, left);
+    }
+
+    /// Passes all these locks to another token, for which they never expire, or passes none.
+    pub fn pass_locks(&mut self, locks: &[HeldLock], to: i64) -> Result<(), QueueError> {
+        let held = |&HeldLock { offset, token }: &HeldLock| {
+            let run = self.run_at(offset).filter(|run| run.is_held_by(&Holder::Token(token)))?;
+            Some(Run {
+                state: State::Locked { holder: Holder::Token(to), until_ms: u64::MAX },
+                ..run.within(&(offset..offset + 1))
+            })
+        };
+        for run in locks.iter().map(held).collect::<Option<Vec<_>>>().ok_or(QueueError::NotLocked)? {
+            self.replace(&run.offsets.clone(), Some(run));
+        }
+        self.tidy();
+        Ok(())
     }
 
     /// Releases the records of a member whose session has ended.

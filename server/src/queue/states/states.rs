@@ -4,8 +4,11 @@ use std::{collections::VecDeque, ops::Range, sync::Arc};
 
 use tidemark_wire::queue::{QueueCounts, QueueStatus};
 
-use super::{LostOriginals, settle::Receipt};
+use super::{ASIDE_MAX, LostOriginals, Returns, holds::Holds, settle::Receipt};
 use crate::group::ShareSettings;
+
+const FULL: &str = "100,000 records wait for their time, for their key or for a matching selector, which is the limit of a \
+                    partition; the next such record holds up those behind it, so add workers or partitions";
 
 /// The owner of a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +23,10 @@ pub(crate) enum Holder {
 pub struct Moment<'a> {
     /// Monotonic milliseconds.
     pub now_ms: u64,
+    /// Milliseconds since 1970.
+    pub wall_ms: i64,
+    /// The sequence number of the last state that the coordinator has committed.
+    pub stored_sequence: i64,
     pub settings: &'a ShareSettings,
     pub writes_letters: bool,
 }
@@ -27,8 +34,23 @@ pub struct Moment<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum State {
     Available,
-    Delayed { until_ms: u64 },
-    Locked { holder: Holder, until_ms: u64 },
+    Delayed {
+        until_ms: u64,
+    },
+    Locked {
+        holder: Holder,
+        until_ms: u64,
+    },
+    /// The record names a later time.
+    Scheduled,
+    /// It is another record's turn among those of the key.
+    Behind,
+}
+
+impl State {
+    pub fn is_held(&self) -> bool {
+        matches!(self, Self::Scheduled | Self::Behind)
+    }
 }
 
 /// Consecutive unfinished records that are alike.
@@ -63,6 +85,8 @@ pub struct Letters {
 pub(super) struct Summary {
     /// The records that count against the limit of locks.
     pub in_flight: i64,
+    /// The other records, without the redriven ones.
+    pub aside: i64,
     pub has_available: bool,
     pub due_ms: Option<u64>,
 }
@@ -89,6 +113,8 @@ pub struct RecordStates {
     pub sequence: i64,
     pub(super) receipts: VecDeque<Receipt>,
     pub(super) summary: Summary,
+    pub(super) holds: Holds,
+    pub returns: Returns,
 }
 
 pub(super) fn len(offsets: &Range<i64>) -> i64 {
@@ -100,9 +126,9 @@ impl Run {
         Self { offsets, failures: 0, is_redriven: false, state: State::Available }
     }
 
-    /// Redriven records wait outside the limit of locks until their first attempt, as new records do.
+    /// Records wait outside the limit of locks until their first attempt, and while they are held.
     pub fn is_in_flight(&self) -> bool {
-        !(self.is_redriven && self.failures == 0 && self.state == State::Available)
+        !(self.state.is_held() || (self.failures == 0 && self.state == State::Available))
     }
 
     pub fn within(&self, offsets: &Range<i64>) -> Self {
@@ -132,7 +158,7 @@ impl RecordStates {
 
     /// Returns when [`Self::tick`] has something to do.
     pub fn due_ms(&self) -> u64 {
-        self.summary.due_ms.unwrap_or(u64::MAX)
+        self.summary.due_ms.unwrap_or(u64::MAX).min(self.holds.due_ms())
     }
 
     fn place_of(&self, offset: i64) -> usize {
@@ -175,9 +201,14 @@ impl RecordStates {
         }
         let mut summary = Summary { in_flight: self.unwritten_letters(), ..Summary::default() };
         for run in &self.runs {
-            summary.in_flight += if run.is_in_flight() { len(&run.offsets) } else { 0 };
+            if run.is_in_flight() {
+                summary.in_flight += len(&run.offsets);
+            } else if !run.is_redriven {
+                summary.aside += len(&run.offsets);
+            }
             match run.state {
                 State::Available => summary.has_available = true,
+                State::Scheduled | State::Behind => {}
                 State::Delayed { until_ms } | State::Locked { until_ms, .. } => {
                     summary.due_ms = Some(summary.due_ms.map_or(until_ms, |due_ms| due_ms.min(until_ms)));
                 }
@@ -195,15 +226,22 @@ impl RecordStates {
             return None;
         }
         let state = match delay_ms.unwrap_or_else(|| at.settings.delay_ms(failures)) {
-            0 => State::Available,
+            0 => return Some(self.returned(Run { failures, ..run })),
             // The clock is read in whole milliseconds, and a delay must not fall short.
             delay_ms => State::Delayed { until_ms: at.now_ms + delay_ms + 1 },
         };
         Some(Run { failures, state, ..run })
     }
 
+    /// Makes a run available again.
+    pub(super) fn returned(&mut self, run: Run) -> Run {
+        self.returns.note(run.offsets.start);
+        Run { state: State::Available, ..run }
+    }
+
     pub(super) fn count_dead(&mut self, letters: Letters, at: Moment<'_>) {
         self.sequence += 1;
+        self.drop_holds(letters.offsets.clone());
         *match letters.cause {
             Cause::Rejected => &mut self.counts.rejected,
             Cause::Exhausted => &mut self.counts.exhausted,
@@ -221,12 +259,13 @@ impl RecordStates {
         }
     }
 
-    /// Ends the locks and the delays whose time has come.
+    /// Ends the locks, the delays and the holds whose time has come.
     pub fn tick(&mut self, at: Moment<'_>) {
+        self.tick_holds(at);
         if at.now_ms >= self.due_ms() {
             self.change_all(&mut |states, run| match run.state {
                 State::Locked { until_ms, .. } if until_ms <= at.now_ms => states.fail(run, None, at),
-                State::Delayed { until_ms } if until_ms <= at.now_ms => Some(Run { state: State::Available, ..run }),
+                State::Delayed { until_ms } if until_ms <= at.now_ms => Some(states.returned(run)),
                 _ => Some(run),
             });
         }
@@ -252,6 +291,7 @@ impl RecordStates {
             }
             states.counts.removed += len(&run.offsets) - len(&kept.offsets).max(0);
             states.sequence += 1;
+            states.drop_holds(run.offsets.start..kept.offsets.start.min(run.offsets.end));
             (!kept.offsets.is_empty()).then_some(kept)
         });
     }
@@ -269,12 +309,13 @@ impl RecordStates {
             waiting: (end_offset - self.next_offset).max(0),
             unwritten_letters: self.unwritten_letters(),
             counts: self.counts.clone(),
+            problem: (self.summary.aside >= ASIDE_MAX && self.next_offset < end_offset).then(|| FULL.to_owned()),
             ..QueueStatus::default()
         };
         for run in &self.runs {
             *match run.state {
-                State::Available => &mut status.waiting,
-                State::Delayed { .. } => &mut status.delayed,
+                State::Available | State::Behind => &mut status.waiting,
+                State::Delayed { .. } | State::Scheduled => &mut status.delayed,
                 State::Locked { .. } => &mut status.in_progress,
             } += len(&run.offsets);
         }

@@ -21,13 +21,13 @@ struct Entry {
     holder: Option<i64>,
     /// The end of the lock or of the delay.
     until_ms: u64,
-    is_redriven: bool,
 }
 
 struct World {
     random: Random,
     settings: ShareSettings,
     now_ms: u64,
+    stored_sequence: i64,
     log: Vec<Content>,
     log_start: i64,
     states: RecordStates,
@@ -55,6 +55,7 @@ impl World {
             random,
             settings,
             now_ms: 0,
+            stored_sequence: 0,
             log,
             log_start: 0,
             states: RecordStates::new(seed),
@@ -67,11 +68,20 @@ impl World {
     }
 
     fn run<T>(&mut self, step: impl FnOnce(&mut RecordStates, Moment<'_>) -> T) -> T {
-        step(&mut self.states, Moment { now_ms: self.now_ms, settings: &self.settings, writes_letters: true })
+        step(
+            &mut self.states,
+            Moment {
+                now_ms: self.now_ms,
+                wall_ms: self.now_ms as i64,
+                stored_sequence: self.stored_sequence,
+                settings: &self.settings,
+                writes_letters: true,
+            },
+        )
     }
 
     fn in_flight(&self) -> usize {
-        let counts = |entry: &&Entry| !entry.is_redriven || entry.failures > 0 || entry.holder.is_some();
+        let counts = |entry: &&Entry| entry.failures > 0 || entry.holder.is_some();
         self.model.values().filter(counts).count() + self.dying.len()
     }
 
@@ -95,7 +105,7 @@ impl World {
         for offset in before..self.states.next_offset {
             match self.log[(offset / BATCH) as usize] {
                 Content::Records => drop(self.model.insert(offset, Entry::default())),
-                Content::Nothing => self.counts.skipped += 1,
+                Content::Hidden | Content::Nothing => self.counts.skipped += 1,
                 Content::Old => {
                     self.counts.expired += 1;
                     self.dying.push(offset);
@@ -135,7 +145,6 @@ impl World {
                     failures: entry.failures + 1,
                     holder: None,
                     until_ms: self.now_ms + delay_ms + delay_ms.min(1),
-                    ..entry
                 };
             }
             _ => {
@@ -217,9 +226,7 @@ impl World {
             15 => {
                 self.states.redrive(&self.letters, self.log_start);
                 for letter in self.letters[self.redriven..].iter().filter(|letter| letter.offset >= self.log_start) {
-                    assert!(
-                        self.model.insert(letter.offset, Entry { is_redriven: true, ..Entry::default() }).is_none()
-                    );
+                    assert!(self.model.insert(letter.offset, Entry::default()).is_none());
                     self.counts.redriven += 1;
                 }
                 self.redriven = self.letters.len();
@@ -310,4 +317,63 @@ fn a_wrong_clock_never_lengthens_a_delay() {
         [0, 50_400, 90_000].map(|wall_ms| RecordStates::decode(&stored, 5, wall_ms).unwrap().due_ms()),
         [1005, 605, u64::MAX]
     );
+}
+
+/// Fetches, some of which name offsets, meet keys, times, retries and new leaders that have lost the last changes.
+#[test]
+fn keys_keep_their_order_and_no_record_comes_early() {
+    const END: i64 = 120;
+    for seed in 0..100 {
+        let mut world = World::new(seed);
+        let random = world.random.clone();
+        let log: Vec<_> = (0..END)
+            .map(|_| match random.below(6) {
+                0 => Conditions::default(),
+                1 => Conditions { key: None, due_wall_ms: Some(random.below(400) as i64) },
+                key => Conditions { key: Some(key), due_wall_ms: None },
+            })
+            .collect();
+        let (mut stored, mut locks, mut last) = (world.states.encode(0, 0), Vec::new(), BTreeMap::new());
+        for token in 0..6000 {
+            world.pass(random.below(2));
+            match random.below(50) {
+                0 => {
+                    (world.states, world.stored_sequence) = (RecordStates::decode(&stored, world.now_ms, 0).unwrap(), 0)
+                }
+                1..15 => {
+                    (stored, world.stored_sequence) = (world.states.encode(world.now_ms, 0), world.states.sequence)
+                }
+                15..35 if !locks.is_empty() => {
+                    let lock = locks.swap_remove(random.below(locks.len() as u64) as usize);
+                    let action = [ACCEPT, ACCEPT, RELEASE, RETURN, REJECT][random.below(5) as usize];
+                    world.run(|states, at| states.settle(&[lock], action, None, at)).unwrap();
+                }
+                _ => {
+                    world.states.letters_written(world.states.unwritten_letters());
+                    let found: Vec<_> =
+                        (world.states.first_unexamined()..END).map(|offset| (offset, log[offset as usize])).collect();
+                    world.states.examined(&found, END);
+                    let only: Vec<_> = (0..END * (token % 2)).filter(|_| random.one_in(9)).collect();
+                    let mut demand = Demand { only, ..Demand::exact(Holder::Token(token), LOCK_MS as i32, 3, 1) };
+                    let (span, mut acquired) =
+                        (Span { offsets: 0..END, content: Content::Records, batch_epoch: 0 }, Vec::new());
+                    world.run(|states, at| states.offer(&[span], &mut demand, &mut acquired, at));
+                    for offset in acquired.iter().flat_map(|range| range.first_offset..=range.last_offset) {
+                        let Conditions { key, due_wall_ms } = log[offset as usize];
+                        assert!(
+                            due_wall_ms <= Some(world.now_ms as i64) && demand.first_wanted(offset) == Some(offset)
+                        );
+                        let waits_for =
+                            |earlier: i64| log[earlier as usize].key == key && world.states.run_at(earlier).is_some();
+                        assert!(
+                            key.is_none() || (!(0..offset).any(waits_for) && last.insert(key, offset) <= Some(offset)),
+                            "seed {seed}"
+                        );
+                        locks.push(HeldLock { offset, token });
+                    }
+                }
+            }
+        }
+        assert_eq!(world.states.start_offset(), END, "seed {seed}");
+    }
 }
