@@ -12,7 +12,7 @@ use crate::{
     config::DevicesConfig,
     error::{DeviceError, Result},
     password::Passwords,
-    registry::{Adapter, Client, Registry, Subject, Tenant},
+    registry::{Adapter, AdapterType, Client, Registry, Subject, Tenant},
 };
 
 /// The devices as one broker serves them.
@@ -67,7 +67,12 @@ impl Devices {
 
     /// Whether any tenant takes messages without a login.
     pub fn has_open_tenant(&self, adapter: Adapter) -> bool {
-        self.registry.login_index().open.contains(&adapter)
+        self.registry.login_index().open.contains(&AdapterType::of(adapter))
+    }
+
+    /// Like [`Self::has_open_tenant`], for `hono-amqp`.
+    pub fn has_open_tenant_for_amqp(&self) -> bool {
+        self.registry.login_index().open.contains(&AdapterType::Amqp)
     }
 
     /// Counts a connection. One that `replaces` another is also admitted at the limit.

@@ -1,6 +1,6 @@
 //! Turns what a device sends into Hono's Kafka records.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
@@ -35,6 +35,8 @@ const NOT_COPIED: [&str; 7] = [
 
 /// What a record counts against a quota besides its payload, its address and its content type.
 const RECORD_BYTES: usize = 150;
+/// What an event about a wait counts against it.
+const NOTIFICATION_BYTES: usize = 250;
 
 /// The commit of a message, and the time before which its connection should not be read because of a quota.
 pub type Uploaded = (BoxFuture<'static, Result>, Option<Instant>);
@@ -194,6 +196,22 @@ impl Devices {
             let (write, _) = self.append(client, subject, self.record(client, subject, upload)?, 0).await?;
             Ok(write.await.map(drop)?)
         })
+    }
+
+    /// Tells the applications that a device takes commands until further notice, or no longer. Returns how long the device
+    /// must pause for its tenant's quota.
+    ///
+    /// # Errors
+    /// The commit was not confirmed.
+    pub async fn announce_wait(&self, client: &Client, subject: &Subject, waits: bool) -> Result<Duration> {
+        let (pause, ttd) = (self.charge(client, &subject.tenant, NOTIFICATION_BYTES), if waits { "-1" } else { "0" });
+        let upload = Upload {
+            address: EVENT,
+            content_type: EMPTY_NOTIFICATION,
+            headers: vec![("ttd", ttd.to_owned())],
+            ..Upload::default()
+        };
+        self.notify(client, subject, upload).await.map(|()| pause)
     }
 
     /// Only the registry makes a `Subject`, and with it grants the topics of its tenant.

@@ -59,8 +59,29 @@ impl Access {
     /// See [`AppendRefusal`].
     pub async fn permit(&self, topic: String, bytes: usize) -> Result<Permit, AppendRefusal> {
         self.take_turn(bytes).await;
+        self.permit_charged(topic).await
+    }
+
+    /// Like [`Self::permit`], after the caller's own [`Self::take_turn`].
+    ///
+    /// # Errors
+    /// See [`AppendRefusal`].
+    pub async fn permit_charged(&self, topic: String) -> Result<Permit, AppendRefusal> {
         self.authorize_append(&topic)?;
         self.find_or_create(topic, false).await
+    }
+
+    /// Returns a topic that the caller may use. A missing one is created with these partitions, if a producer of this caller
+    /// could create it.
+    ///
+    /// # Errors
+    /// [`AppendRefusal::NotCreated`].
+    pub async fn find_or_create_with(&self, topic: &str, partitions: i32) -> Result<TopicView, AppendRefusal> {
+        if let Some(view) = self.cluster.broker.topic(topic) {
+            return Ok(view);
+        }
+        let created = self.cluster.create_by(Some(&self.actor), topic, Some(partitions)).await;
+        created.map_err(|cause| AppendRefusal::NotCreated { topic: topic.to_owned(), cause })
     }
 
     /// Like [`Self::permit`], for one message that a permission of the protocol's own allows. With `creates`, a missing
@@ -73,7 +94,8 @@ impl Access {
         self.find_or_create(topic, creates).await
     }
 
-    async fn take_turn(&self, bytes: usize) {
+    /// Waits until [`Self::paused_until`], and charges `bytes`.
+    pub async fn take_turn(&self, bytes: usize) {
         if let Some(end) = self.paused_until(Traffic::Produce) {
             sleep_until(end).await;
         }
@@ -84,7 +106,7 @@ impl Access {
         let view = match self.cluster.broker.topic(&topic) {
             Some(view) => Ok(view),
             None if self.confinement().is_some() => self.cluster.create(&topic, None, &[]).await,
-            None => self.cluster.create_by((!creates).then_some(&self.actor), &topic).await,
+            None => self.cluster.create_by((!creates).then_some(&self.actor), &topic, None).await,
         };
         match view {
             Ok(view) => Ok(Permit { topic, view }),
@@ -107,6 +129,11 @@ impl Permit {
 }
 
 impl Admitted {
+    /// Returns the record, for a transaction's own producer.
+    pub fn into_record(self) -> ProducerRecord {
+        self.0
+    }
+
     /// Returns the topic and the partition in which an append with a stamp looks for the record.
     pub fn place(&self) -> (&str, i32) {
         (&self.0.topic, self.0.partition.unwrap_or(0))

@@ -104,6 +104,30 @@ pub trait LocalBroker: Send + Sync {
     fn auto_creation(&self) -> AutoCreation;
     /// Whether the cluster's feature level allows the records of MQTT and of devices.
     fn is_upgraded(&self) -> bool;
+    /// Whether that level also allows AMQP and STOMP.
+    fn has_messaging(&self) -> bool {
+        true
+    }
+    /// Returns how often a queue delivers a record.
+    fn attempts_max(&self, _group: &str) -> i32 {
+        5
+    }
+    /// Returns how long a topic keeps its records, unless it has no such limit.
+    fn retention_ms(&self, _topic: &str) -> Option<i64> {
+        None
+    }
+    /// Whether a topic is a mirrored copy, which takes no other records.
+    fn is_read_only(&self, _topic: &str) -> bool {
+        false
+    }
+    /// Returns the ids of the other brokers that are up.
+    fn peers(&self) -> Vec<i32> {
+        Vec::new()
+    }
+    /// Opens a stream for unstored messages to another broker.
+    fn connect_router(&self, _broker: i32) -> BoxFuture<'static, Option<Box<dyn crate::ByteStream>>> {
+        Box::pin(async { None })
+    }
     /// Subscribes to the changes of the metadata.
     fn changes(&self) -> watch::Receiver<i64>;
     /// Looks up a topic.

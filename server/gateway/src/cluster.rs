@@ -92,12 +92,10 @@ impl LocalCluster {
         let mut config = broker.client_config(None);
         config.retry.timeout = patience;
         let client = Client::connect_once(config).await?;
-        let producing =
-            ProducerConfig { delivery_timeout: patience, request_bytes_max: RECORD_BYTES_MAX, ..Default::default() };
         Ok(Arc::new(Self {
             idempotent: IdempotentWriter::new(client.clone(), patience),
             fencing: IdempotentWriter::new(client.clone(), patience).only_fencing(),
-            producer: Producer::new(client.clone(), producing).isolate_invalid_records(),
+            producer: Producer::new(client.clone(), producing(patience)).isolate_invalid_records(),
             shares: Mutex::default(),
             creating: Default::default(),
             patience,
@@ -105,6 +103,11 @@ impl LocalCluster {
             client,
             stopped,
         }))
+    }
+
+    /// Returns the settings of the shared producer, for one that runs transactions.
+    pub fn producer_config(&self) -> ProducerConfig {
+        producing(self.patience)
     }
 
     /// Returns the milliseconds since 1970.
@@ -174,7 +177,7 @@ impl LocalCluster {
     /// # Errors
     /// The caller may not create it, or `auto.create.topics.enable` is off.
     pub fn create_for<'a>(&'a self, actor: &'a Actor, topic: &'a str) -> BoxFuture<'a, Result<TopicView, ClientError>> {
-        self.create_by(Some(actor), topic)
+        self.create_by(Some(actor), topic, None)
     }
 
     /// Without a caller, only the settings decide.
@@ -182,6 +185,7 @@ impl LocalCluster {
         &'a self,
         actor: Option<&'a Actor>,
         topic: &'a str,
+        partitions: Option<i32>,
     ) -> BoxFuture<'a, Result<TopicView, ClientError>> {
         let create = async move {
             let replicas = match self.broker.auto_creation() {
@@ -190,7 +194,7 @@ impl LocalCluster {
                 AutoCreation::On => Some(self.replicas()),
             };
             let client = Client::connect_once(self.broker.client_config(actor)).await?;
-            create(&client, NewTopic { replication_factor: replicas, ..NewTopic::new(topic) }).await
+            create(&client, NewTopic { replication_factor: replicas, partitions, ..NewTopic::new(topic) }).await
         };
         self.create_with(topic, actor.map_or("", |actor| &actor.principal), create).boxed()
     }
@@ -262,6 +266,10 @@ impl LocalCluster {
         let mut changes = self.broker.changes();
         while self.broker.topic(topic).is_none() && changes.changed().await.is_ok() {}
     }
+}
+
+fn producing(patience: Duration) -> ProducerConfig {
+    ProducerConfig { delivery_timeout: patience, request_bytes_max: RECORD_BYTES_MAX, ..Default::default() }
 }
 
 async fn create(client: &Client, topic: NewTopic) -> Result<(), ClientError> {

@@ -24,6 +24,18 @@ pub type Sink<'a> = dyn FnMut(PartitionId, Position, Option<&GuardedRecord<'_>>)
 /// What has happened in one partition.
 pub struct Event(BatchEvent);
 
+impl Event {
+    /// Returns the number of offsets that were gone when the follower came to them.
+    pub fn missed(&self) -> i64 {
+        match &self.0 {
+            BatchEvent::Missed(missed) if missed.cause != MissCause::Recreated => {
+                missed.offsets.end - missed.offsets.start
+            }
+            _ => 0,
+        }
+    }
+}
+
 /// Reads the committed records of some partitions.
 pub struct Follower {
     protocol: Arc<Protocol>,

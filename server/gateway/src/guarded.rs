@@ -37,6 +37,12 @@ impl<'a> GuardedRecord<'a> {
         Self { value: record.value.take(), topic, partition, record }
     }
 
+    /// Shows the value to a protocol that selects by it or converts it. The protocol then checks Read and charges
+    /// the quota for each caller to which it sends the result.
+    pub fn unguarded(&self) -> Option<&[u8]> {
+        self.value.as_deref()
+    }
+
     /// Copies the value, because a slice would keep a whole response in memory. A null value is empty.
     pub fn value(&self) -> Guarded {
         Guarded::new(self.topic, Bytes::copy_from_slice(self.value.as_deref().unwrap_or_default()))

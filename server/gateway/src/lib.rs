@@ -6,6 +6,7 @@
 //! | a protocol needs | it uses |
 //! | --- | --- |
 //! | connections, also over WebSocket | [`Protocol::listen`] |
+//! | a small task for each of them | [`Buffered`], [`Flags`] and [`Timer`] |
 //! | logins | [`log_in`] |
 //! | appends | [`Access::permit`], then [`LocalCluster::append`] |
 //! | the records of a topic | [`Follower`] |
@@ -16,6 +17,7 @@
 mod access;
 mod append;
 mod broker;
+mod buffered;
 mod cluster;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
@@ -30,12 +32,14 @@ mod protocol;
 mod table;
 #[cfg(test)]
 mod tests;
+mod wakeups;
 mod websocket;
 mod worker;
 
 pub use access::Access;
 pub use append::{Admitted, AppendRefusal, Permit};
 pub use broker::{Actor, AutoCreation, LocalBroker, Metric, Permission, Reached, TopicView};
+pub use buffered::Buffered;
 pub use cluster::{LocalCluster, PendingWrite, digest};
 pub use follower::{Event, Follower, PartitionId, Sink};
 pub use guarded::{Guarded, GuardedRecord, Withheld};
@@ -49,5 +53,6 @@ pub use memory_budget::{FREE_BYTES, MemoryBudget, OutOfMemory, Reservation};
 pub use pending::Pending;
 pub use protocol::Protocol;
 pub use table::{StateTable, rows_under};
+pub use wakeups::{Flags, Timer};
 pub use websocket::WebSocketRules;
-pub use worker::{Consumers, Lease, Worker};
+pub use worker::{Consumers, Ending, Lease, Orders, Worker};

@@ -1,11 +1,8 @@
-//! Wakes a connection's task and tells it why. It is much smaller than a channel.
+//! Why a connection's task is woken.
 
-use std::{
-    sync::atomic::{AtomicI64, AtomicU8, Ordering},
-    task::Context,
-};
+use std::{ops::Deref, sync::atomic::AtomicI64};
 
-use futures_util::task::AtomicWaker;
+use tidemark_server_gateway::Flags;
 
 /// There may be something to send.
 pub(crate) const WORK: u8 = 1;
@@ -19,22 +16,15 @@ pub(crate) const USER_REMOVED: u8 = 16;
 
 #[derive(Default)]
 pub(crate) struct Signal {
-    flags: AtomicU8,
+    flags: Flags,
     /// The epoch of the connection's claim, once it has one.
     pub epoch: AtomicI64,
-    waker: AtomicWaker,
 }
 
-impl Signal {
-    pub fn raise(&self, flag: u8) {
-        if self.flags.fetch_or(flag, Ordering::AcqRel) == 0 {
-            self.waker.wake();
-        }
-    }
+impl Deref for Signal {
+    type Target = Flags;
 
-    /// Returns and clears the flags.
-    pub fn take(&self, context: &Context<'_>) -> u8 {
-        self.waker.register(context.waker());
-        self.flags.swap(0, Ordering::AcqRel)
+    fn deref(&self) -> &Flags {
+        &self.flags
     }
 }

@@ -2,19 +2,11 @@
 
 use std::{
     future::poll_fn,
-    mem::MaybeUninit,
-    pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
-    time::Duration,
 };
 
-use bytes::BytesMut;
-use tidemark_server_gateway::{ByteStream, Reservation};
-use tokio::{
-    io::{AsyncRead, AsyncWrite, ReadBuf},
-    time::timeout,
-};
+use tidemark_server_gateway::{Buffered, ByteStream, Reservation};
 
 use crate::{
     packet::{self, Encoder, Packet, Publish, Welcome},
@@ -28,14 +20,10 @@ const ALIAS_BYTES_MAX: usize = 128 << 10;
 const HEAD_BYTES: usize = 66 << 10;
 /// A client that has not logged in cannot use a higher limit for packets.
 const CONNECT_BYTES_MAX: usize = 1 << 20;
-const READ_BYTES: usize = 16 << 10;
-/// How long a client has to read its last packets and to close its side.
-const LINGER: Duration = Duration::from_secs(1);
 
 pub(crate) struct Socket {
-    stream: Box<dyn ByteStream>,
+    pub stream: Buffered,
     services: Arc<Services>,
-    input: BytesMut,
     /// The bytes of an oversized PUBLISH that were removed from the input.
     skipped: usize,
     /// The name of the PUBLISH for which the connection ends.
@@ -48,15 +36,11 @@ pub(crate) struct Socket {
     /// The name of each alias from 1 on, or an empty one.
     aliases: Vec<String>,
     pub out: Encoder,
-    /// The part of the output that the stream has taken.
-    written: usize,
-    /// A write has failed. The client may have sent more before it left, so reading goes on.
-    pub is_broken: bool,
 }
 
 impl Socket {
     pub fn new(stream: Box<dyn ByteStream>, services: Arc<Services>) -> Self {
-        let (input, reservation, out) = Default::default();
+        let (reservation, out) = Default::default();
         Self {
             packet_bytes_max: services.config.packet_bytes_max,
             aliases: Vec::new(),
@@ -64,32 +48,30 @@ impl Socket {
             aliases_max: services.config.aliases_max,
             skipped: 0,
             refused_name: None,
-            stream,
+            stream: Buffered::new(stream),
             services,
-            input,
             reservation,
             out,
-            written: 0,
-            is_broken: false,
         }
     }
 
     /// Returns the length of the next packet if all of it has arrived. Memory is taken only for bytes that have.
     pub fn complete_len(&mut self) -> Result<Option<usize>> {
-        let Some(len) = packet::packet_len(&self.input)? else { return Ok(None) };
+        let Some(len) = packet::packet_len(&self.stream.input)? else { return Ok(None) };
         if len > self.packet_bytes_max as usize {
-            if !(self.drops_refused && self.input[0] >> 4 == 3) {
-                self.refused_name = published_name(&self.input);
+            if !(self.drops_refused && self.stream.input[0] >> 4 == 3) {
+                self.refused_name = published_name(&self.stream.input);
                 return Err(self.too_large(len));
-            } else if (HEAD_BYTES..len - self.skipped).contains(&self.input.len()) {
-                self.skipped += self.input.len() - HEAD_BYTES;
-                self.input.truncate(HEAD_BYTES);
+            } else if (HEAD_BYTES..len - self.skipped).contains(&self.stream.input.len()) {
+                self.skipped += self.stream.input.len() - HEAD_BYTES;
+                self.stream.input.truncate(HEAD_BYTES);
             }
         }
         let len = len - self.skipped;
-        let is_complete = len <= self.input.len();
-        let reserved =
-            self.reservation.resize(&self.services.large_packets, if is_complete { 0 } else { self.input.len() });
+        let is_complete = len <= self.stream.input.len();
+        let reserved = self
+            .reservation
+            .resize(&self.services.large_packets, if is_complete { 0 } else { self.stream.input.len() });
         Reason::Busy.unless(reserved.is_ok(), "too many large packets are arriving at once; try again")?;
         Ok(is_complete.then_some(len))
     }
@@ -138,22 +120,22 @@ impl Socket {
 
     fn take(&mut self, len: usize) -> bytes::Bytes {
         self.services.totals.received.packets.add(1);
-        if len == self.input.len() { std::mem::take(&mut self.input) } else { self.input.split_to(len) }.freeze()
+        self.stream.take(len)
     }
 
     /// Reads CONNECT, and adapts the output to it. Returns `None` if the client leaves first.
     pub async fn read_connect(&mut self) -> Result<Option<Box<packet::Connect>>> {
         while poll_fn(|context| self.poll_read(context)).await {
-            match self.input[0] {
+            match self.stream.input[0] {
                 0x10 => {}
                 0x16 => return Err(Reason::Malformed.because("the client uses TLS, but this port does not")),
                 _ => return Err(Reason::ProtocolError.because("the first packet is not CONNECT")),
             }
-            let announced = packet::packet_len(&self.input)?.unwrap_or(0);
+            let announced = packet::packet_len(&self.stream.input)?.unwrap_or(0);
             let len = Reason::PacketTooLarge
                 .unless(announced <= CONNECT_BYTES_MAX, "CONNECT has more than 1 MiB")
                 .and_then(|()| self.complete_len())
-                .inspect_err(|_| _ = packet::decode(&self.input.split().freeze(), &mut self.out.version))?;
+                .inspect_err(|_| _ = packet::decode(&self.stream.input.split().freeze(), &mut self.out.version))?;
             if let Some(len) = len
                 && let Packet::Connect(connect) = packet::decode(&self.take(len), &mut self.out.version)?
             {
@@ -169,7 +151,8 @@ impl Socket {
     pub async fn read_welcome(&mut self) -> Result<Option<Welcome>> {
         poll_fn(|context| self.poll_flush(context)).await;
         while poll_fn(|context| self.poll_read(context)).await {
-            Reason::ProtocolError.unless(self.input[0] == 0x20, "the answer is not CONNACK; the port may need TLS")?;
+            Reason::ProtocolError
+                .unless(self.stream.input[0] == 0x20, "the answer is not CONNACK; the port may need TLS")?;
             if let Some(len) = self.complete_len()? {
                 return Welcome::decode(&self.take(len)).map(Some);
             }
@@ -178,34 +161,18 @@ impl Socket {
     }
 
     /// Reads some bytes. Returns false at the end of the stream.
-    #[inline(never)]
     pub fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<bool> {
-        let mut space = [MaybeUninit::uninit(); READ_BYTES];
-        let mut space = ReadBuf::uninit(&mut space);
-        let is_read = ready!(Pin::new(&mut self.stream).poll_read(context, &mut space)).is_ok();
-        self.input.extend_from_slice(space.filled());
-        self.services.totals.received.bytes.add(space.filled().len());
-        Poll::Ready(is_read && !space.filled().is_empty())
+        let len = ready!(self.stream.poll_read(context));
+        self.services.totals.received.bytes.add(len);
+        Poll::Ready(len > 0)
     }
 
     /// Sends the output, or discards it if the stream is broken.
     pub fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        while !self.out.bytes.is_empty() && !self.is_broken {
-            let (stream, rest) = (Pin::new(&mut self.stream), &self.out.bytes[self.written..]);
-            if rest.is_empty() {
-                self.is_broken = ready!(stream.poll_flush(context)).is_err();
-                break;
-            }
-            match ready!(stream.poll_write(context, rest)) {
-                Ok(len @ 1..) => self.written += len,
-                _ => self.is_broken = true,
-            }
-        }
-        if self.written > 0 {
-            self.services.totals.sent.bytes.add(self.written);
+        if let len @ 1.. = ready!(self.stream.poll_flush(context, &mut self.out.bytes)) {
+            self.services.totals.sent.bytes.add(len);
             self.services.totals.sent.packets.add(std::mem::take(&mut self.out.count) as usize);
         }
-        (self.out.bytes, self.written) = (Vec::new(), 0);
         Poll::Ready(())
     }
 
@@ -227,16 +194,10 @@ impl Socket {
         }
     }
 
-    /// Sends the last packets. Closing with unread input would reset the connection, and the client would lose them.
+    /// Sends the last packets.
     pub async fn close(mut self) {
-        let _ = timeout(LINGER, async {
-            poll_fn(|context| self.poll_flush(context)).await;
-            let _ = poll_fn(|context| Pin::new(&mut self.stream).poll_shutdown(context)).await;
-            while poll_fn(|context| self.poll_read(context)).await {
-                self.input.clear();
-            }
-        })
-        .await;
+        let _ = poll_fn(|context| Poll::Ready(self.poll_flush(context))).await;
+        self.stream.close(&mut self.out.bytes).await;
     }
 }
 

@@ -1,16 +1,16 @@
-//! The one timer of a connection. It is moved only to earlier times, so most packets do not touch it.
+//! The timer of a connection, which also watches its keep alive.
 
-use std::{pin::Pin, task::Context, time::Duration};
+use std::{task::Context, time::Duration};
 
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::time::Instant;
 
 use crate::refusal::{Reason, Result};
 
-pub(crate) struct Timer(Pin<Box<Sleep>>);
+pub(crate) struct Timer(tidemark_server_gateway::Timer);
 
 impl Timer {
     pub fn new(first: Duration) -> Self {
-        Self(Box::pin(sleep(first)))
+        Self(tidemark_server_gateway::Timer::new(first))
     }
 
     /// Returns the time if the timer has fired, which can be before `next`. The caller must then poll again. At
@@ -21,16 +21,9 @@ impl Timer {
         next: Instant,
         silent_at: Instant,
     ) -> Result<Option<Instant>> {
-        if next < self.0.deadline() {
-            self.0.as_mut().reset(next);
-        }
-        if self.0.as_mut().poll(context).is_pending() {
-            return Ok(None);
-        }
-        self.0.as_mut().reset(silent_at);
-        let now = Instant::now();
+        let now = self.0.poll_until(context, next, silent_at);
         Reason::KeepAliveTimeout
-            .unless(now < silent_at, "the client was silent for 1.5 times its keep alive")
-            .map(|()| Some(now))
+            .unless(now < Some(silent_at), "the client was silent for 1.5 times its keep alive")
+            .map(|()| now)
     }
 }

@@ -7,6 +7,7 @@ mod claim;
 mod clock;
 mod command;
 mod courier;
+mod end;
 mod finished;
 mod intake;
 mod progress;
@@ -16,5 +17,6 @@ mod waits;
 
 pub use command::Command;
 pub(crate) use command::{FAILURE_NOTIFICATION, correlation_id, header, response_record};
+pub use end::CommandEnd;
 pub(crate) use router::Router;
 pub use waits::{Offer, Wait};

@@ -14,7 +14,7 @@ use tokio::{sync::oneshot, time::Instant};
 use super::{Command, claim::Outcome};
 use crate::{
     listeners::Listeners,
-    registry::{Adapter, Client, Subject, Tenant},
+    registry::{AdapterType, Client, Subject, Tenant},
     schema::{items, text},
 };
 
@@ -119,7 +119,7 @@ impl Waits {
             .get(&waiter.keys[0])
             .into_iter()
             .flatten()
-            .filter(|older| older.client.adapter == Adapter::Http && older.keys == waiter.keys)
+            .filter(|older| older.client.adapter == AdapterType::Http && older.keys == waiter.keys)
         {
             older.change(&mut |inbox| inbox.is_closed = true);
         }
@@ -155,7 +155,7 @@ impl Waiter {
     }
 
     pub fn reserve(&self) -> bool {
-        !std::mem::replace(&mut self.inbox.lock().is_reserved, self.client.adapter == Adapter::Http)
+        !std::mem::replace(&mut self.inbox.lock().is_reserved, self.client.adapter == AdapterType::Http)
     }
 
     pub fn offer(&self, offer: Offer) {

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::{
     devices::Devices,
     error::{Cause, DeviceError, Result},
-    registry::{Adapter, CREDENTIALS, Client, Proof, Tenant, WRONG_LOGIN, fingerprint},
+    registry::{Adapter, AdapterType, CREDENTIALS, Client, Proof, Tenant, WRONG_LOGIN, fingerprint},
     schema::{is_enabled, is_in_force, items},
 };
 
@@ -34,6 +34,14 @@ pub struct LoginAttempt<'a> {
     pub client_id: &'a str,
 }
 
+pub(super) struct Attempt<'a> {
+    pub adapter: AdapterType,
+    pub address: IpAddr,
+    credential: Credential,
+    handshake: Option<&'a Unverified>,
+    client_id: &'a str,
+}
+
 /// The text goes only into the audit log.
 pub(super) fn wrong(text: &str) -> DeviceError {
     Cause::Unauthorized.because(text)
@@ -45,8 +53,32 @@ impl Devices {
     /// # Errors
     /// The credentials are wrong, or cannot be checked at the moment.
     pub fn log_in<'a>(&'a self, attempt: LoginAttempt<'a>) -> BoxFuture<'a, Result<Client>> {
+        let LoginAttempt { adapter, address, credential, handshake, client_id } = attempt;
+        self.admit(Attempt { adapter: AdapterType::of(adapter), address, credential, handshake, client_id })
+    }
+
+    /// Like [`Self::log_in`], for `hono-amqp`.
+    ///
+    /// # Errors
+    /// As [`Self::log_in`].
+    pub fn log_in_with_amqp<'a>(
+        &'a self,
+        credential: Credential,
+        handshake: &'a Unverified,
+        address: IpAddr,
+    ) -> BoxFuture<'a, Result<Client>> {
+        self.admit(Attempt {
+            adapter: AdapterType::Amqp,
+            address,
+            credential,
+            handshake: Some(handshake),
+            client_id: "",
+        })
+    }
+
+    fn admit<'a>(&'a self, attempt: Attempt<'a>) -> BoxFuture<'a, Result<Client>> {
         Box::pin(async move {
-            let (began, version, &LoginAttempt { adapter, address, .. }) =
+            let (began, version, &Attempt { adapter, address, .. }) =
                 (Instant::now(), self.registry.version(), &attempt);
             let (mut result, mut claimed) = (Err(wrong("")), String::new());
             for is_first in [true, false] {
@@ -76,7 +108,7 @@ impl Devices {
     }
 
     /// `claimed` gets the name for the audit log.
-    async fn prove(&self, attempt: &LoginAttempt<'_>, claimed: &mut String) -> Result<Option<Proof>> {
+    async fn prove(&self, attempt: &Attempt<'_>, claimed: &mut String) -> Result<Option<Proof>> {
         let certified = match attempt.handshake.filter(|handshake| !handshake.chain.is_empty()) {
             Some(handshake) => Some(Box::pin(self.check_certificate(handshake, attempt, claimed)).await),
             None => None,

@@ -6,7 +6,7 @@ use serde_json::Value;
 use tidemark_server_gateway::Unverified;
 use tidemark_tls::{Summary, leads_to};
 
-use super::{LoginAttempt, attempt::wrong};
+use super::attempt::{Attempt, wrong};
 use crate::{
     devices::Devices,
     error::{Cause, Result},
@@ -22,7 +22,7 @@ impl Devices {
     pub(super) async fn check_certificate(
         &self,
         handshake: &Unverified,
-        attempt: &LoginAttempt<'_>,
+        attempt: &Attempt<'_>,
         claimed: &mut String,
     ) -> Result<Proof> {
         let chain: Vec<_> = handshake.chain.iter().take(CHAIN_MAX).map_while(|der| Summary::of(der)).collect();

@@ -6,7 +6,7 @@ use serde_json::Value;
 use tidemark_server_gateway::digest;
 use tokio::{sync::Notify, time::timeout};
 
-use super::{Adapter, CREDENTIALS, DEVICE, Registry, Tenant, View};
+use super::{AdapterType, CREDENTIALS, DEVICE, Registry, Tenant, View};
 use crate::{
     error::{Cause, DeviceError, Result},
     schema::{is_enabled, is_in_force, items, text, time_ms},
@@ -20,7 +20,7 @@ const RECHECK_MS: i64 = 600_000;
 /// The other end of a connection or of a request.
 #[derive(Debug, Clone)]
 pub struct Client {
-    pub(crate) adapter: Adapter,
+    pub(crate) adapter: AdapterType,
     /// Its address.
     pub address: IpAddr,
     /// It is `None` without a login.
@@ -66,7 +66,7 @@ impl Client {
     }
 }
 
-fn check_adapter(tenant: &Tenant, adapter: Adapter) -> Result {
+fn check_adapter(tenant: &Tenant, adapter: AdapterType) -> Result {
     if let Some(edge) = tenant.edge() {
         return Err(Cause::Forbidden.because(format!("the devices of this tenant log in at the edge {edge}")));
     }

@@ -15,5 +15,6 @@ pub use access::{Client, Subject};
 pub(crate) use access::{Proof, WRONG_LOGIN, fingerprint};
 pub(crate) use edit::NewDevice;
 pub(crate) use store::{Registry, View, encode};
+pub(crate) use tenant::AdapterType;
 pub(crate) use tenant::{AUTH_ID, CREDENTIALS, DEVICE, SEALED_KEY, TENANT};
 pub use tenant::{Adapter, Tenant};

@@ -31,9 +31,25 @@ pub enum Adapter {
     Mqtt,
 }
 
-impl Adapter {
-    pub(crate) fn name(self) -> &'static str {
-        if self == Self::Http { "hono-http" } else { "hono-mqtt" }
+/// All protocols for devices. Released programs match on [`Adapter`], so that cannot get another variant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AdapterType {
+    Http,
+    Mqtt,
+    Amqp,
+}
+
+impl AdapterType {
+    pub fn of(adapter: Adapter) -> Self {
+        if adapter == Adapter::Http { Self::Http } else { Self::Mqtt }
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Http => "hono-http",
+            Self::Mqtt => "hono-mqtt",
+            Self::Amqp => "hono-amqp",
+        }
     }
 }
 
@@ -77,21 +93,24 @@ impl Tenant {
         self.spec()[section][name].as_u64()
     }
 
-    pub(crate) fn adapter(&self, adapter: Adapter) -> &Value {
+    pub(crate) fn adapter(&self, adapter: AdapterType) -> &Value {
         items(&self.spec()["adapters"]).iter().find(|one| one["type"] == adapter.name()).unwrap_or(&Value::Null)
     }
 
-    pub(crate) fn allows(&self, adapter: Adapter) -> bool {
+    pub(crate) fn allows(&self, adapter: AdapterType) -> bool {
         is_enabled(self.spec()) && (self.spec()["adapters"].is_null() || self.adapter(adapter)["enabled"] == true)
     }
 
-    pub(crate) fn is_open(&self, adapter: Adapter) -> bool {
+    pub(crate) fn is_open(&self, adapter: AdapterType) -> bool {
         self.adapter(adapter)["device-authentication-required"] == false
     }
 
     /// Returns how many seconds a device may wait for a command over HTTP.
     pub fn wait_max_s(&self) -> u64 {
-        self.adapter(Adapter::Http)["ext"]["max-ttd"].as_u64().or(self.limit("ext", "max-ttd")).unwrap_or(WAIT_MAX_S)
+        self.adapter(AdapterType::Http)["ext"]["max-ttd"]
+            .as_u64()
+            .or(self.limit("ext", "max-ttd"))
+            .unwrap_or(WAIT_MAX_S)
     }
 
     /// Whether its devices get an ordinary MQTT broker instead of Hono's topics.

@@ -166,7 +166,7 @@ impl Connection<'_> {
             && has_window
             && *unsent_bytes < TURN_BYTES
             && paused_until.is_none()
-            && !self.socket.is_broken
+            && !self.socket.stream.is_broken
             && self.ending.is_none()
     }
 

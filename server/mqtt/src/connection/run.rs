@@ -263,7 +263,7 @@ impl<'a> Connection<'a> {
             let (services, identity) = (&broker.services, &subscriber.identity);
             if let Err(refusal) = broker.close(claim, session).await {
                 // The output would confirm what is not stored.
-                socket.is_broken |= must_save;
+                socket.stream.is_broken |= must_save;
                 if refusal.reason != Reason::TakenOver {
                     services.warn(format_args!("the session of {identity} keeps its earlier state: {refusal}"));
                 }

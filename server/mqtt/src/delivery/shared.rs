@@ -4,8 +4,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures_util::FutureExt;
-use tidemark_client::admin::OffsetSpec;
-use tidemark_server_gateway::{Access, Consumers, GuardedRecord, Lease, Worker};
+use tidemark_client::{admin::OffsetSpec, queue::Queue};
+use tidemark_server_gateway::{Consumers, Ending, GuardedRecord, Lease, Worker};
 use tidemark_system::Mutex;
 use tokio::{sync::watch, task::JoinHandle};
 
@@ -13,6 +13,9 @@ use super::{Delivery, Entry, Subscriber, Subscription, Terms};
 use crate::{
     identity::Identity, name, permission::Wish, refusal::Result, rules, rules::Target, services::Services, signal::WORK,
 };
+
+/// A member that has stopped reading holds no more than this.
+const LEASES_MAX: usize = 32;
 
 pub(crate) struct SharedSubscriptions {
     services: Arc<Services>,
@@ -31,12 +34,6 @@ struct Member {
     window: usize,
 }
 
-impl AsRef<Access> for Member {
-    fn as_ref(&self) -> &Access {
-        &self.subscriber.identity
-    }
-}
-
 /// What a group wants from one topic.
 struct Share {
     founder: Arc<Subscriber>,
@@ -49,20 +46,21 @@ impl Consumers for Share {
     type Member = Member;
     type Message = Entry;
 
-    fn select(&self, record: &GuardedRecord<'_>) -> Option<Entry> {
-        let entry =
-            Entry::of_record(&self.founder.identity.services, self.founder.identity.own_rules.as_ref(), record)?;
-        (!entry.target.is_confined && name::matches(&self.filter, &entry.message.content.name)).then_some(entry)
+    fn key(member: &Member) -> usize {
+        Arc::as_ptr(&member.subscriber).addr()
     }
 
-    fn admits(&self, member: &Member, group: &str, topic: &str) -> bool {
-        let identity = &member.subscriber.identity;
-        identity.may_join(group)
-            && self.owners.iter().all(|owner| identity.may_read(Wish::ReadAll(&self.filter), topic, owner.as_deref()))
+    fn select(&self, record: &GuardedRecord<'_>, _: i16) -> std::result::Result<Entry, Ending> {
+        Entry::of_record(&self.founder.identity.services, self.founder.identity.own_rules.as_ref(), record)
+            .filter(|entry| !entry.target.is_confined && name::matches(&self.filter, &entry.message.content.name))
+            .ok_or(Ending::Accepted)
     }
 
-    fn window(&self, member: &Member) -> usize {
-        member.window
+    fn room(&self, member: &Member, leases: usize, queue: &Queue) -> usize {
+        let (identity, room) = (&member.subscriber.identity, member.window.min(LEASES_MAX).saturating_sub(leases));
+        let may_read =
+            |owner: &Option<String>| identity.may_read(Wish::ReadAll(&self.filter), queue.topic(), owner.as_deref());
+        if room > 0 && identity.may_join(queue.group()) && self.owners.iter().all(may_read) { room } else { 0 }
     }
 
     fn deliver(&self, member: &Member, entry: Entry, lease: Lease) {
@@ -154,7 +152,8 @@ async fn serve(founder: Arc<Subscriber>, mut first: Subscription, mut members: w
                     owners: targets.map(|target| target.owner).collect(),
                 };
                 let (group, from) = ([identity.scope(), &first.filter].concat(), OffsetSpec::Timestamp(first.since_ms));
-                let worker = Worker::new(services.protocol.clone(), group, topic.clone(), from, share, members.clone());
+                let queue = Queue::new(services.cluster.client.clone(), &group, &topic);
+                let worker = Worker::new(services.protocol.clone(), queue, Some(from), share, members.clone());
                 workers.push((topic, services.cluster.spawn(worker.run().boxed())));
             }
         }

@@ -5,7 +5,7 @@ use std::{
     task::{Context, Poll},
 };
 
-use tidemark_devices::{EMPTY_NOTIFICATION, Subject, Upload, Wait};
+use tidemark_devices::{Subject, Wait};
 use tokio::time::Instant;
 
 use super::{DeviceConnection, topics::Filter};
@@ -18,8 +18,6 @@ use crate::{
 };
 
 const SUBSCRIPTIONS_MAX: usize = 1000;
-/// What an event about a subscription counts against a quota.
-const NOTIFICATION_BYTES: usize = 250;
 
 pub(super) struct Subscription {
     pub filter: String,
@@ -58,7 +56,7 @@ impl DeviceConnection<'_> {
         )?;
         let wait = is_for_commands.then(|| self.login.devices.wait(&self.login.client, &subject, device == "+"));
         if is_for_commands {
-            self.announce(&subject, "-1").await?;
+            self.announce(&subject, true).await?;
         }
         let qos = qos.min(is_for_commands.into());
         self.subscriptions.reserve_exact(1);
@@ -66,19 +64,10 @@ impl DeviceConnection<'_> {
         Ok(qos)
     }
 
-    /// Tells the applications for how many seconds the device takes commands. -1 means until further notice.
-    async fn announce(&mut self, subject: &Subject, ttd: &str) -> Result {
-        let (devices, client) = (&self.login.devices, &self.login.client);
-        self.paused_until = Some(devices.charge(client, &subject.tenant, NOTIFICATION_BYTES))
-            .filter(|pause| !pause.is_zero())
-            .map(|pause| Instant::now() + pause);
-        let upload = Upload {
-            address: "event",
-            content_type: EMPTY_NOTIFICATION,
-            headers: vec![("ttd", ttd.to_owned())],
-            ..Upload::default()
-        };
-        Ok(devices.notify(client, subject, upload).await?)
+    async fn announce(&mut self, subject: &Subject, waits: bool) -> Result {
+        let pause = self.login.devices.announce_wait(&self.login.client, subject, waits).await?;
+        self.paused_until = (!pause.is_zero()).then(|| Instant::now() + pause);
+        Ok(())
     }
 
     /// Ends the subscriptions with these filters, or all.
@@ -88,7 +77,7 @@ impl DeviceConnection<'_> {
         let absent: Vec<_> =
             ended.filter_map(|one| one.wait).filter_map(|(wait, subject)| wait.end().then_some(subject)).collect();
         for subject in absent {
-            if let Err(refusal) = self.announce(&subject, "0").await {
+            if let Err(refusal) = self.announce(&subject, false).await {
                 return self
                     .broker
                     .services

@@ -138,7 +138,7 @@ impl<'a> DeviceConnection<'a> {
             let has_room = |own: &Self| own.paused_until.is_none() && own.uncommitted.len() < UNCOMMITTED_MAX;
             self.heard_at = if has_room(self) { self.heard_at } else { Instant::now() };
             let _ = self.poll_commits(context)?;
-            let is_flushed = self.socket.poll_flush(context).is_ready() && !self.socket.is_broken;
+            let is_flushed = self.socket.poll_flush(context).is_ready() && !self.socket.stream.is_broken;
             if is_flushed {
                 self.confirm(0, false);
             }
