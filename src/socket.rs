@@ -1,4 +1,4 @@
-//! TCP connections and ports for the edge link, its services, and MQTT.
+//! TCP connections and ports for the edge link, its services, MQTT, AMQP and STOMP.
 
 use std::{
     io,
@@ -25,6 +25,17 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// A socket that is reset if it is closed before its shutdown, also by the end of the process. A download that the link
 /// has cut short would otherwise look complete.
 struct Socket(TcpStream);
+
+/// Lets the kernel end an idle connection a minute after its other machine has vanished.
+pub(crate) fn probe_when_idle(stream: &Stream) {
+    if let Stream::Tcp(socket) = stream {
+        // The connection also works without these options.
+        let _ = sockopt::set_socket_keepalive(socket, true)
+            .and(sockopt::set_tcp_keepidle(socket, Duration::from_secs(30)))
+            .and(sockopt::set_tcp_keepintvl(socket, Duration::from_secs(10)))
+            .and(sockopt::set_tcp_keepcnt(socket, 3));
+    }
+}
 
 /// Prepares a connection for the link.
 pub(crate) fn wire(stream: Stream) -> Wire {

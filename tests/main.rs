@@ -8,6 +8,7 @@
     reason = "tests use the real clock, disk and network"
 )]
 
+mod amqp;
 mod architecture;
 mod assembly;
 mod bridge;

@@ -21,9 +21,12 @@ use tokio::sync::{mpsc, watch};
 
 use super::{
     Machine, Settings,
+    amqp::{EmbeddedAmqp, start_router},
     bound::{self, BoundPorts},
     connector::LocalClients,
-    devices, health,
+    devices,
+    gateway_ports::GatewayPorts,
+    health,
     http::{self, StartingPort},
     http_host,
     link::EmbeddedLink,
@@ -87,6 +90,7 @@ pub async fn assemble(
     config.controller.ordered_topic = has_mqtt.then_some(DEFAULT_TOPIC);
     let device_http: Vec<_> = optional.extract_if(.., |(port, _)| port.kind == PortKind::DeviceHttp).collect();
     let link = EmbeddedLink::resolve(&settings, &config, &machine)?;
+    let amqp = EmbeddedAmqp::resolve(&settings, &mut optional, &bridge)?;
     let mqtt = EmbeddedMqtt::resolve(&settings, optional, file, &bridge, &machine)?;
     let of_devices = settings.interpret(devices::config)?;
     let (listeners, kafka): (Vec<_>, Vec<_>) = kafka.into_iter().unzip();
@@ -106,16 +110,12 @@ pub async fn assemble(
     let devices = (DeviceService::new(Arc::new(this), of_devices), node.device_requests());
     let probe = Arc::new(Probe::new(node.local_state(), clients.clone(), config.metrics_names_max));
     probe.state.add_health_source(Arc::downgrade(&devices.0) as _);
-    let mut host = LinkHost::new(&node, &config, (clients.clone(), machine), probe.clone(), Arc::downgrade(&devices.0));
+    let gateway = GatewayPorts { node: &node, config: &config, clients: &clients, stopped: &stopped };
+    let router = start_router(devices.0.broker().clone(), &gateway);
+    let parts = (Arc::downgrade(&devices.0), Arc::downgrade(&router));
+    let mut host = LinkHost::new(&node, &config, (clients.clone(), machine), probe.clone(), parts);
     host.applier = config.link.is_managed.then(|| Arc::new(SiteApplier { broker: node.local_link(), has_mqtt }) as _);
-    // The link ends this wait. In a cluster, it runs on one broker only.
-    if host.has_joined()
-        && !config.link.start_wait.is_zero()
-        && probe.state.image().brokers().count() == 1
-        && probe.state.set_awaits_takeover(true)
-    {
-        host.start_wait = config.link.start_wait;
-    }
+    await_takeover(&mut host, &config);
     if let Err(failure) = link.check_role(&settings, host.has_joined()) {
         return node.run(async {}.boxed()).await.map_err(ended).and(Err(failure));
     }
@@ -131,9 +131,10 @@ pub async fn assemble(
         link = join(link, served.boxed()).map(drop).boxed();
     }
     if let Some((mqtt, requests)) = mqtt {
-        link = join(link, mqtt.start(requests, &node, &config, &clients, devices.0.clone(), stopped.clone()).await?)
-            .map(drop)
-            .boxed();
+        link = join(link, mqtt.start(requests, &gateway, devices.0.clone()).await?).map(drop).boxed();
+    }
+    if let Some(amqp) = amqp {
+        link = join(link, amqp.start(&gateway, devices.0.clone(), router).await?).map(drop).boxed();
     }
     let http = match http {
         Some(starting) => starting.close().await.zip(http_address),
@@ -158,6 +159,18 @@ pub async fn assemble(
     }))
 }
 
+/// Lets groups wait at the start until the link ends that wait. In a cluster, the link runs on one broker only.
+fn await_takeover(host: &mut LinkHost, config: &Config) {
+    let state = &host.probe.state;
+    if host.has_joined()
+        && !config.link.start_wait.is_zero()
+        && state.image().brokers().count() == 1
+        && state.set_awaits_takeover(true)
+    {
+        host.start_wait = config.link.start_wait;
+    }
+}
+
 /// Adds the settings that follow from a `mosquitto.conf` or from other settings.
 fn complete(settings: &mut Settings) -> Result<MosquittoConfig, Failure> {
     mosquitto::read(settings).and_then(|file| raise_limits(settings).map(|()| file))
@@ -180,6 +193,7 @@ pub(crate) fn check(settings: &mut Settings, findings: &mut Vec<Finding>) -> Res
     EmbeddedLink::resolve(settings, &config, &machine)?;
     let mut optional = bound::bind(&config, &*machine.network)?.optional;
     optional.retain(|(port, _)| port.kind != PortKind::DeviceHttp);
+    EmbeddedAmqp::resolve(settings, &mut optional, &bridge)?;
     EmbeddedMqtt::resolve(settings, optional, file, &bridge, &machine)?;
     settings.report(&config);
     match config.unknown.len() {
@@ -207,7 +221,7 @@ impl Assembly {
         self.edges
     }
 
-    /// Returns the ports for MQTT and devices, each with the name of its kind.
+    /// Returns the ports for MQTT, AMQP, STOMP and devices, each with the name of its kind.
     pub fn optional_ports(&self) -> &[(&'static str, SocketAddr)] {
         &self.optional_ports
     }

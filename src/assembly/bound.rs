@@ -6,7 +6,7 @@ use std::{
 };
 
 use tidemark_server::{
-    config::{Config, ListenerConfig, OptionalPort, PortKind},
+    config::{Config, ListenerConfig, OptionalPort},
     os::network::Listener,
 };
 
@@ -20,7 +20,7 @@ pub(super) struct BoundPorts {
     pub kafka: Vec<(Listener, SocketAddr)>,
     pub http: Option<(Listener, SocketAddr)>,
     pub raft: Option<Listener>,
-    /// The ports for MQTT and devices, with their bound addresses. They refuse connections until [`listen`] is called.
+    /// The ports of other protocols, with their bound addresses. They refuse connections until [`listen`] is called.
     pub optional: Vec<(OptionalPort, Listener)>,
 }
 
@@ -52,7 +52,7 @@ fn open_optional(
     open(
         how,
         port.address,
-        if port.kind == PortKind::Mqtt { "MQTT" } else { "devices" },
+        &if port.kind.is_for_devices() { "devices".to_owned() } else { port.kind.name().to_uppercase() },
         &port.line.as_ref().map_or_else(
             || format!("--{}", port.kind.name()),
             |line| format!("{line}, or move Tidemark's own with --http or --listen"),

@@ -8,12 +8,13 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
+use tidemark_amqp::Router;
 use tidemark_client::{
     Admin, ClientConfig,
     wire::{Secret, broker::kind, health::Loss, stored_queue::StoredQueue},
 };
 use tidemark_devices::DeviceService;
-use tidemark_link::{BrokerView, Caller, ClusterView, Host, Limits, TopicView, Wire, settings::Applier};
+use tidemark_link::{BrokerView, Caller, ClusterView, Host, Limits, RightsOfEdge, TopicView, Wire, settings::Applier};
 use tidemark_mirror::CommandLedger;
 use tidemark_operations::health::ClusterState;
 use tidemark_server::{
@@ -41,6 +42,8 @@ pub(super) struct LinkHost {
     pub probe: Arc<Probe>,
     /// The devices hold the link, because they ask it for the core's time.
     pub devices: Weak<DeviceService>,
+    /// The router holds the link in the same way.
+    pub router: Weak<Router>,
     pub continues_copies: bool,
     pub start_wait: std::time::Duration,
     /// The second client that the check needs.
@@ -58,7 +61,7 @@ impl LinkHost {
         config: &Config,
         (clients, machine): (LocalClients, Machine),
         probe: Arc<Probe>,
-        devices: Weak<DeviceService>,
+        (devices, router): (Weak<DeviceService>, Weak<Router>),
     ) -> Self {
         let own = config
             .controller
@@ -73,6 +76,7 @@ impl LinkHost {
             machine,
             probe,
             devices,
+            router,
             continues_copies: config.link.continues_copies,
             start_wait: Default::default(),
             forwarding: Default::default(),
@@ -283,6 +287,24 @@ impl Host for LinkHost {
             drop(turn);
         });
         Ok(Box::new(other))
+    }
+
+    fn until_messages_wanted(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if let Some(router) = self.router.upgrade() {
+                router.until_active().await
+            } else {
+                std::future::pending().await
+            }
+        })
+    }
+
+    fn carry_messages(&self, wire: Wire, rights: Option<RightsOfEdge>) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if let Some(router) = self.router.upgrade() {
+                router.serve_site(Box::new(wire), rights).await;
+            }
+        })
     }
 
     fn commands(&self) -> Option<Arc<dyn CommandLedger>> {

@@ -1,4 +1,4 @@
-//! The broker as MQTT and the devices see it.
+//! The broker as MQTT, AMQP and the devices see it.
 
 use std::{
     net::{IpAddr, Ipv4Addr},
@@ -26,7 +26,7 @@ use tidemark_server::{
     os::{clock::Clock, thread},
     tasks::{self, TaskKind},
 };
-use tidemark_server_gateway::{Actor, AutoCreation, LocalBroker, Metric, Permission, Reached, TopicView};
+use tidemark_server_gateway::{Actor, AutoCreation, ByteStream, LocalBroker, Metric, Permission, Reached, TopicView};
 use tokio::{sync::watch, task::JoinHandle};
 
 use super::{connector::LocalClients, health::GatewayLosses, http::client_config};
@@ -135,6 +135,31 @@ impl LocalBroker for ThisBroker {
 
     fn is_upgraded(&self) -> bool {
         self.metadata.image().allows(Format::DeviceState, 0)
+    }
+
+    fn has_messaging(&self) -> bool {
+        self.metadata.image().allows(Format::Messaging, 0)
+    }
+
+    fn attempts_max(&self, group: &str) -> i32 {
+        self.access.attempts_max(group)
+    }
+
+    fn retention_ms(&self, topic: &str) -> Option<i64> {
+        self.access.retention_ms(topic)
+    }
+
+    fn is_read_only(&self, topic: &str) -> bool {
+        self.metadata.image().topic(topic).is_some_and(|topic| topic.is_read_only())
+    }
+
+    fn peers(&self) -> Vec<i32> {
+        self.metadata.image().brokers().filter(|one| one.id != self.id && !one.fenced).map(|one| one.id).collect()
+    }
+
+    fn connect_router(&self, broker: i32) -> BoxFuture<'static, Option<Box<dyn ByteStream>>> {
+        let brokers = self.clients.brokers.clone();
+        Box::pin(async move { Some(Box::new(brokers.connect_router(broker).await.ok()?) as _) })
     }
 
     fn changes(&self) -> watch::Receiver<i64> {

@@ -7,12 +7,14 @@
 //! broker has caught up, and `named_metrics` has the series of topics and groups. `mosquitto` adds the ports of a
 //! `mosquitto.conf`.
 
+mod amqp;
 #[allow(clippy::module_inception)]
 mod assembly;
 pub(crate) mod bound;
 mod bridge;
 mod connector;
 mod devices;
+mod gateway_ports;
 mod health;
 pub(crate) mod http;
 pub(crate) mod http_host;

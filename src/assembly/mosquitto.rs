@@ -143,8 +143,13 @@ fn check_other_ports(settings: &Settings, config: &Config, limits_topics: bool) 
     if let Some(address) = config.http_listener {
         ports.push(("HTTP", address, gateway("tidemark.http.login.required", &security.http, &security.http_ways_in)?));
     }
-    for port in security.optional_ports.iter().filter(|port| port.kind == PortKind::Mqtt) {
-        ports.push(("--mqtt", port.address, gateway("tidemark.mqtt.login.required", &port.security, &port.ways_in)?));
+    for port in security.optional_ports.iter().filter(|port| !port.kind.is_for_devices()) {
+        let (what, key) = if port.kind.has_links() {
+            ("AMQP or STOMP", super::amqp::LOGIN_REQUIRED)
+        } else {
+            ("--mqtt", "tidemark.mqtt.login.required")
+        };
+        ports.push((what, port.address, gateway(key, &port.security, &port.ways_in)?));
     }
     let has_peer_tls = security.peers.as_ref().is_some_and(|tls| tls.is_required);
     ports.extend(config.cluster.iter().map(|cluster| ("other brokers", cluster.raft_listener, has_peer_tls)));

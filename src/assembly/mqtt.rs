@@ -1,22 +1,25 @@
 //! Reads the settings of MQTT, and runs it.
 
-use std::{io, net::Ipv4Addr, sync::Arc, time::Duration};
+use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
-use tidemark_bridge_http::{AllowedOrigin, BridgeConfig};
+use tidemark_bridge_http::BridgeConfig;
 use tidemark_devices::DeviceService;
 use tidemark_mqtt::{HEADER_BYTES, Incoming, MosquittoConfig, MosquittoListener, MqttConfig, MqttOptions, Rules};
 use tidemark_server::{
     api::MqttRequest,
-    config::{self, Config, ConfigError, OptionalPort, PortKind, mqtt_connections_max},
+    config::{self, ConfigError, OptionalPort, PortKind, mqtt_connections_max},
     node::Node,
-    os::network::{Listener, Stream},
+    os::network::Listener,
     tasks::{self, TaskKind},
 };
-use tidemark_server_gateway::{Actor, ByteStream, Logins, Port, Tls, Unverified, WebSocketRules};
+use tidemark_server_gateway::{Actor, Port, Unverified, WebSocketRules};
 use tokio::sync::{mpsc, watch};
 
-use super::{MOSQUITTO_CONFIG, Machine, Settings, bound, bridge, connector::LocalClients, devices, http_host};
+use super::{
+    MOSQUITTO_CONFIG, Machine, Settings, bridge,
+    gateway_ports::{GatewayPorts, origins},
+};
 use crate::{
     failure::Failure,
     mqtt_rules::{MAP, parse_rules},
@@ -114,8 +117,6 @@ impl EmbeddedMqtt {
         if ports.is_empty() && !has_users {
             return Ok(None);
         }
-        let origin =
-            |allowed: &AllowedOrigin| if let AllowedOrigin::One(one) = allowed { one.clone() } else { "*".to_owned() };
         settings.interpret(|settings| {
             let sys_interval = Duration::from_secs(settings.value("tidemark.mqtt.sys.interval.seconds")?);
             let options = MqttOptions {
@@ -130,27 +131,24 @@ impl EmbeddedMqtt {
                 bridges,
             };
             let login_required = bridge::login_required(settings, "tidemark.mqtt.login.required")?;
-            let origins = http.allowed_origins.iter().map(origin).collect();
+            let origins = origins(http);
             Ok(Some(Self { config: read(settings)?, options, login_required, ports, listeners, origins }))
         })
     }
 
-    /// The result resolves when the connections have stored their sessions after `stopped`.
+    /// The result resolves when the connections have stored their sessions after the stop.
     pub async fn start(
         self,
         mut requests: mpsc::UnboundedReceiver<Box<MqttRequest>>,
-        node: &Node,
-        broker: &Config,
-        clients: &LocalClients,
+        gateway: &GatewayPorts<'_>,
         devices: Arc<DeviceService>,
-        stopped: watch::Receiver<bool>,
     ) -> Result<BoxFuture<'static, ()>, Failure> {
         let mut all = Vec::new();
         let mut add = |incoming: Incoming, of_file: Option<&MosquittoListener>| {
-            let (mut stopped, own) = (stopped.clone(), of_file.map_or(&[][..], |one| &one.origins));
+            let own = of_file.map_or(&[][..], |one| &one.origins);
             let allows_own_host = of_file.is_some_and(|one| one.is_for_browsers) && own.is_empty();
             all.push(Port {
-                incoming: incoming.take_until(async move { drop(stopped.wait_for(|stopped| *stopped).await) }).boxed(),
+                incoming: incoming.take_until(gateway.until_stopped()).boxed(),
                 websocket: WebSocketRules {
                     origins: [&self.origins, own].concat(),
                     allows_own_host,
@@ -171,27 +169,14 @@ impl EmbeddedMqtt {
             add(socket::unix(listener.host.as_ref()).await.map_err(failure)?.map(begin).boxed(), Some(listener));
         }
         for (port, listener) in self.ports {
-            let listener = bound::listen(&port, listener)?;
             let of_file = self.listeners.iter().find(|one| port.line.as_ref() == Some(&one.place));
-            let (tls, logins) = if port.kind == PortKind::Mqtt && port.line.is_none() {
-                let admission = Arc::new(node.mqtt_admission(&port, clients.environment.random().clone()));
-                http_host::admission(
-                    admission,
-                    (port.security.tls, &port.ways_in),
-                    broker,
-                    clients.clone(),
-                    self.login_required,
-                )
-            } else {
-                (devices::tls(&port), Arc::new(Unverified::default()) as _)
-            };
-            add(incoming(listener, tls, logins), of_file);
+            add(gateway.listen(port, listener, self.login_required)?, of_file);
         }
         let cluster = devices.cluster().await.map_err(Failure::new)?;
         let requests = stream::poll_fn(move |context| requests.poll_recv(context)).map(|own| {
             (Actor { principal: own.principal.as_str().into(), address: own.address }, own.request, own.respond)
         });
-        let (rules, following) = follow_rules(node, broker.storage.node_id, self.config.rules.clone());
+        let (rules, following) = follow_rules(gateway.node, gateway.config.storage.node_id, self.config.rules.clone());
         let config = MqttConfig { rules: rules.borrow().clone(), ..self.config };
         let serving = tidemark_mqtt::serve_with(
             cluster,
@@ -205,22 +190,4 @@ impl EmbeddedMqtt {
             .map(drop)
             .boxed())
     }
-}
-
-fn incoming(listener: Listener, tls: Option<Arc<dyn Tls>>, logins: Arc<dyn Logins>) -> Incoming {
-    let begin = move |(stream, address)| {
-        let (tls, logins) = (tls.clone(), logins.clone());
-        let handshake = async move {
-            match (tls, stream) {
-                (None, stream) => Ok((Box::new(stream) as Box<dyn ByteStream>, logins)),
-                (Some(tls), Stream::Tcp(socket)) => {
-                    let (accepted, own) = tls.accept_with_logins(socket, address).await?;
-                    Ok((accepted.stream, own.unwrap_or(logins)))
-                }
-                (Some(_), _) => Err(io::ErrorKind::Unsupported.into()),
-            }
-        };
-        (address, handshake.boxed())
-    };
-    socket::accepted(listener).map(begin).boxed()
 }

@@ -76,9 +76,9 @@ pub(crate) struct Produce {
     #[arg(long, short = 'H', value_name = "NAME=VALUE", value_parser = key_value)]
     header: Vec<(String, String)>,
     /// Keep the records from queues until this much time has passed since the command began, such as 10m
-#[arg(long, value_name = "SPAN", value_parser = crate::time::span)]
-delay: Option<std::time::Duration>,
-/// Write to this partition [default: by the key's hash, as Kafka's clients do]
+    #[arg(long, value_name = "SPAN", value_parser = time::span)]
+    delay: Option<std::time::Duration>,
+    /// Write to this partition [default: by the key's hash, as Kafka's clients do]
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
     /// Timestamp of every record: a date, milliseconds since 1970, or -1h [default: now]
@@ -190,7 +190,12 @@ impl Produce {
             csv: self.csv.then(|| self.csv_options.0.clone()),
             key_separator: self.key_separator.clone().map(|separator| separator.0),
             null_value: self.null_value.clone(),
-            headers: self.header.iter().map(|(name, value)| Header::new(name, value.clone())).chain(self.delay.map(deliver_at)).collect(),
+            headers: self
+                .header
+                .iter()
+                .map(|(name, value)| Header::new(name, value.clone()))
+                .chain(self.delay.map(deliver_at))
+                .collect(),
             partition: self.partition,
             timestamp_ms: self.timestamp,
             ..LineFormat::default()
@@ -228,8 +233,8 @@ async fn send_all(
 }
 
 fn deliver_at(delay: std::time::Duration) -> Header {
-let due_ms = crate::time::now_ms().saturating_add(delay.as_millis() as i64);
-Header::new(tidemark_client::wire::queue::DELIVER_AT_HEADER, due_ms.to_string())
+    let due_ms = time::now_ms().saturating_add(delay.as_millis() as i64);
+    Header::new(tidemark_client::wire::queue::DELIVER_AT_HEADER, due_ms.to_string())
 }
 
 /// Bytes of a record's key, value and headers.

@@ -63,6 +63,18 @@ pub(crate) struct Server {
     /// Take the listeners, passwords, ACLs and bridges of a mosquitto.conf
     #[arg(long, value_name = "FILE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub mosquitto_config: Option<String>,
+    /// Where AMQP 1.0 and JMS clients connect, such as 127.0.0.1:5672; may be repeated
+    #[arg(long, value_name = "HOST:PORT")]
+    pub amqp: Vec<String>,
+    /// Where STOMP clients connect, such as 127.0.0.1:61613; may be repeated
+    #[arg(long, value_name = "HOST:PORT")]
+    pub stomp: Vec<String>,
+    /// The topic for an address of AMQP or STOMP, such as 'orders/new orders' or 'jms/* jms.*'; may be repeated
+    #[arg(long, value_name = "RULE")]
+    pub amqp_map: Vec<String>,
+    /// Where registered devices connect with AMQP 1.0; may be repeated
+    #[arg(long, value_name = "HOST:PORT")]
+    pub device_amqp: Vec<String>,
     /// Where registered devices connect with MQTT; may be repeated
     #[arg(long, value_name = "HOST:PORT")]
     pub device_mqtt: Vec<String>,

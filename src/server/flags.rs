@@ -61,6 +61,10 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
         ("tidemark.mqtt.listeners", &server.mqtt),
         ("tidemark.mqtt.map", &server.mqtt_map),
         ("tidemark.devices.mqtt.listeners", &server.device_mqtt),
+        ("tidemark.devices.amqp.listeners", &server.device_amqp),
+        ("tidemark.amqp.listeners", &server.amqp),
+        ("tidemark.stomp.listeners", &server.stomp),
+        ("tidemark.amqp.map", &server.amqp_map),
         ("tidemark.devices.http.listeners", &server.device_http),
     ] {
         flag(key, (!entries.is_empty()).then(|| entries.join(",")));

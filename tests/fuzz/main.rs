@@ -13,6 +13,10 @@
     reason = "tests use the real clock, disk and network"
 )]
 
+mod amqp;
+#[allow(dead_code, reason = "the fuzzer only builds frames")]
+#[path = "../amqp/client.rs"]
+mod amqp_client;
 mod link;
 mod mqtt;
 mod mutation;

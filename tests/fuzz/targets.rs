@@ -25,7 +25,7 @@ use tidemark_server::{
     transport::fuzz_peer_bytes,
 };
 
-use crate::{link, mqtt, tables};
+use crate::{amqp, link, mqtt, tables};
 
 /// A function to fuzz.
 pub struct Target {
@@ -50,6 +50,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "mqtt-packets", feed: tidemark_mqtt::fuzz::packets, good: mqtt::connections },
     Target { name: "mqtt-rows", feed: tidemark_mqtt::fuzz::rows, good: mqtt::rows },
     Target { name: "mqtt-files", feed: tidemark_mqtt::fuzz::files, good: mqtt::files },
+    Target { name: "amqp-frames", feed: tidemark_amqp::fuzz::amqp_frames, good: amqp::frames },
+    Target { name: "stomp-frames", feed: tidemark_amqp::fuzz::stomp_frames, good: amqp::stomp_frames },
     Target { name: "link-hello", feed: tidemark_link::fuzz::hello, good: link::hellos },
     Target { name: "link-header", feed: tidemark_link::fuzz::stream_header, good: link::stream_headers },
     Target { name: "link-frames", feed: tidemark_link::fuzz::frames, good: link::frames },

@@ -6,4 +6,5 @@ mod dead_letters;
 mod http;
 mod losses;
 mod members;
+mod order;
 pub mod worker;

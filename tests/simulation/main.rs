@@ -16,6 +16,10 @@
 )]
 
 mod admin;
+mod amqp;
+#[allow(dead_code, reason = "the suite amqp uses the rest")]
+#[path = "../amqp/client.rs"]
+mod amqp_client;
 mod client;
 mod ending;
 mod faults;

@@ -16,6 +16,7 @@ use turmoil::net::{TcpListener, TcpStream};
 pub const KAFKA_PORT: u16 = 9092;
 pub const RAFT_PORT: u16 = 9093;
 pub const MQTT_PORT: u16 = 1883;
+pub const AMQP_PORT: u16 = 5672;
 const BUFFER_BYTES: usize = 32 << 10;
 
 /// The network of every host.

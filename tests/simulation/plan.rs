@@ -79,6 +79,11 @@ impl Plan {
         }
     }
 
+    /// This draws no random number, so that older seeds keep their faults.
+    pub fn has_amqp(&self) -> bool {
+        !self.has_mqtt && self.has_syncfs
+    }
+
     pub fn core(&self) -> Vec<i32> {
         (1..=self.brokers).collect()
     }

@@ -103,6 +103,9 @@ async fn work(apps: Rc<Apps>, stage: Rc<Cell<Stage>>) -> turmoil::Result {
     join_all(plan.keys.iter().map(async |key| client().create(*key).await)).await;
     let queue = if apps.random.one_in(2) { Some(client().create_queue().await) } else { None };
     let mut clients = vec![client().commit_offsets(PLAIN).boxed_local()];
+    if plan.has_amqp() {
+        clients.push(client().move_over_amqp().await.boxed_local());
+    }
     if plan.has_mqtt {
         clients.push(client().subscribe_over_mqtt().await.boxed_local());
     }

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use turmoil::Sim;
 
 use crate::{
-    network::{KAFKA_PORT, MQTT_PORT, RAFT_PORT, Simulated, address_of, host_of},
+    network::{AMQP_PORT, KAFKA_PORT, MQTT_PORT, RAFT_PORT, Simulated, address_of, host_of},
     plan::{EDGE, Plan},
     threads,
     trace::{self, Moment},
@@ -75,6 +75,10 @@ fn settings(plan: &Plan, id: i32) -> Settings {
         set("controller.quorum.voters", &voters.join(","));
         set("tidemark.raft.listener", &address_of(id, RAFT_PORT));
         set("default.replication.factor", &3);
+        if plan.has_amqp() {
+            set("tidemark.amqp.listeners", &address_of(id, AMQP_PORT));
+            set("group.share.delivery.count.limit", "10");
+        }
         if plan.has_mqtt {
             set("tidemark.mqtt.listeners", &address_of(id, MQTT_PORT));
         }

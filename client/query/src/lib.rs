@@ -24,7 +24,7 @@ pub use avro::{AvroSchema, SchemaError, SchemaLocation, SchemaSource};
 pub use clauses::Clauses;
 pub use filter::RecordFilter;
 pub use follower::{FollowError, Follower, WINDOW_BYTES_MAX};
-pub use language::{COLUMNS_MAX, NESTING_MAX, QueryError, TEXT_BYTES_MAX, Type};
+pub use language::{COLUMNS_MAX, NESTING_MAX, QueryError, Selector, TEXT_BYTES_MAX, Type};
 pub use payload::{Decoder, bundle_proto};
 pub use query::{Query, Selected};
 pub use row::Row;

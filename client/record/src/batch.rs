@@ -231,6 +231,11 @@ pub fn increment_sequence(sequence: i32, increment: i32) -> i32 {
     if sum > i64::from(i32::MAX) { (sum - i64::from(i32::MAX) - 1) as i32 } else { sum as i32 }
 }
 
+/// Continues a CRC-32C, which begins with 0, over further bytes.
+pub fn extend_checksum(so_far: u32, bytes: &[u8]) -> u32 {
+    crc32c::crc32c_append(so_far, bytes)
+}
+
 /// CRC-32C over bytes 21..end.
 pub fn checksum(batch: &[u8]) -> u32 {
     crc32c::crc32c(batch.get(CRC_START..).unwrap_or_default())

@@ -92,6 +92,17 @@ pub fn is_label(text: &str) -> bool {
     (1..=63).contains(&text.len()) && text.bytes().all(is_allowed) && !text.starts_with('-')
 }
 
+/// What the rule of one service allows one edge.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ServiceRights {
+    /// The edge is among the providers.
+    pub provides: bool,
+    /// The edge is among the consumers.
+    pub consumes: bool,
+    /// The core is among the providers.
+    pub reaches_core: bool,
+}
+
 /// The topic setting with the priority on the link: `normal`, `high`, or [`INHERITED_PRIORITY`].
 pub const PRIORITY: &str = "tidemark.link.priority";
 /// The priority that a mirror gives to the copy of a topic with high priority. It counts as high.

@@ -182,6 +182,8 @@ pub const CLAIMS: OwnTopic = table("__tidemark_claims", "the states of commands"
 pub const MQTT_SESSIONS: OwnTopic = table("__tidemark_mqtt_sessions", "the sessions of MQTT");
 /// The retained messages of MQTT.
 pub const MQTT_RETAINED: OwnTopic = table("__tidemark_mqtt_retained", "the retained messages of MQTT");
+/// The named subscriptions of AMQP and STOMP.
+pub const SUBSCRIPTIONS: OwnTopic = table("__tidemark_amqp", "the subscriptions of AMQP and STOMP");
 
 const ALL: &[OwnTopic] = &[
     METADATA,
@@ -199,6 +201,7 @@ const ALL: &[OwnTopic] = &[
     CLAIMS,
     MQTT_SESSIONS,
     MQTT_RETAINED,
+    SUBSCRIPTIONS,
 ];
 
 impl OwnTopic {

@@ -1,12 +1,12 @@
 //! Everything that the link needs from its broker and its machine.
 
-use std::{io, net::IpAddr, sync::Arc};
+use std::{collections::BTreeMap, io, net::IpAddr, sync::Arc};
 
 use futures_util::{future::BoxFuture, stream::BoxStream};
 use serde::{Deserialize, Serialize};
 use tidemark_client::{
     ClientConfig, Stream,
-    wire::{Secret, health::Loss},
+    wire::{Secret, edge::ServiceRights, health::Loss},
 };
 use tidemark_mirror::CommandLedger;
 use tokio::sync::watch;
@@ -17,6 +17,9 @@ use crate::settings::Applier;
 pub type Wire = Box<dyn Stream>;
 /// The connections that a port accepts, each with the address of its peer.
 pub type Incoming = BoxStream<'static, (Wire, IpAddr)>;
+
+/// What an edge may do with each service, now and after each change.
+pub type RightsOfEdge = BoxStream<'static, BTreeMap<String, ServiceRights>>;
 
 /// Who asks for something.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,6 +176,16 @@ pub trait Host: Send + Sync {
     /// The site runs too many queries, or none at all.
     fn open_query(&self, _caller: &Caller) -> io::Result<Wire> {
         Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Resolves when this site has a use for a stream of unstored messages to its core.
+    fn until_messages_wanted(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::pending())
+    }
+
+    /// Serves such a stream until it ends. It leads to an edge if there are rights, and otherwise to the core.
+    fn carry_messages(&self, _wire: Wire, _rights: Option<RightsOfEdge>) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
     }
 
     /// Returns what knows the finished commands of this site's devices.

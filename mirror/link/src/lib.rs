@@ -41,7 +41,7 @@ mod token;
 pub use config::{Exposed, KAFKA, LinkConfig, check_service};
 pub use edge_role::Visitor;
 pub use error::{ErrorKind, LinkError};
-pub use host::{BrokerView, Caller, ClusterView, Host, Incoming, Limits, TopicView, Wire};
+pub use host::{BrokerView, Caller, ClusterView, Host, Incoming, Limits, RightsOfEdge, TopicView, Wire};
 pub use link::{Link, LinkPorts};
 pub use message::{Change, Health, Invitation, Rule};
 pub use operator::Operator;

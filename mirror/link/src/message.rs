@@ -146,6 +146,8 @@ pub(crate) struct Notice {
     pub is_replaceable: bool,
     /// The core's documents may be older than the site's settings, so a site that has settings keeps them.
     pub is_restored: bool,
+    /// Whether the core takes [`Request::Messages`].
+    pub carries_messages: bool,
     pub now_ms: i64,
 }
 
@@ -224,6 +226,8 @@ pub(crate) enum Request {
     Label(String, Labels),
     /// An operator asks for the documents.
     Documents,
+    /// An edge opens the stream for unstored messages.
+    Messages,
 }
 
 /// All sites in a range of names, each with the digest of what it has from the documents of the core above.

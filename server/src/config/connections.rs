@@ -53,8 +53,16 @@ pub fn http_connections_max(settings: &Settings<'_>) -> Result<usize, ConfigErro
 /// # Errors
 /// The value is invalid.
 pub fn mqtt_connections_max(settings: &Settings<'_>) -> Result<usize, ConfigError> {
+    connections_max(settings, "tidemark.mqtt.connections.max")
+}
+
+/// Like [`mqtt_connections_max`], for the setting of any such protocol.
+///
+/// # Errors
+/// The value is invalid.
+pub fn connections_max(settings: &Settings<'_>, key: &'static str) -> Result<usize, ConfigError> {
     let default = || (descriptors::limit() / 4 * 3).min(memory::total_bytes() / (32 << 10)).clamp(1, 10_000_000);
-    Ok(settings.if_set("tidemark.mqtt.connections.max")?.unwrap_or_else(|| default() as usize))
+    Ok(settings.if_set(key)?.unwrap_or_else(|| default() as usize))
 }
 
 /// Requests get a quarter of the memory. The rest is left to the page cache, which serves reads.

@@ -21,7 +21,7 @@ mod unapplied;
 
 pub use cluster::{ClusterConfig, Voter};
 pub use config::Config;
-pub use connections::{http_connections_max, mqtt_connections_max};
+pub use connections::{connections_max, http_connections_max, mqtt_connections_max};
 pub use error::ConfigError;
 pub use link::LinkSettings;
 pub use mirror::MirrorSettings;

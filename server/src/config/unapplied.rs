@@ -115,7 +115,10 @@ fn is_read_later(setting: &BrokerSetting, settings: &Settings<'_>, config: &Conf
     let has = |kind| config.security.optional_ports.iter().any(|port| port.kind == kind);
     let has_mqtt =
         has(PortKind::Mqtt) || has(PortKind::DeviceMqtt) || !settings.text("tidemark.mqtt.mosquitto.config").is_empty();
+    let has_links = config.security.optional_ports.iter().any(|port| port.kind.has_links());
     setting.topic_key.is_some()
+        || (has_links
+            && (setting.name.starts_with("tidemark.amqp.") || setting.name == "tidemark.http.allowed.origins"))
         || setting.name == CORDONED
         || setting.name.ends_with(".throttled.rate")
         || (setting.name.starts_with("tidemark.http.") && (config.http_listener.is_some() || has(PortKind::DeviceHttp)))

@@ -8,8 +8,8 @@ use super::Node;
 use crate::{
     api::{BrokerServices, DeviceRequest, MqttRequest},
     auth::Principal,
-    config::OptionalPort,
-    metadata::{Operation, ResourceType},
+    config::{OptionalPort, PortKind},
+    metadata::{Operation, ResourceType, topic_config},
     net::HttpAdmission,
     os::random::Random,
     quota::{ClientQuotas, QuotaKind},
@@ -39,9 +39,14 @@ impl Node {
         requests
     }
 
-    /// Returns the rules by which MQTT clients are admitted to a port.
+    /// Returns the rules by which users are admitted to a port for MQTT, AMQP or STOMP.
     pub fn mqtt_admission(&self, port: &OptionalPort, random: Random) -> HttpAdmission {
-        HttpAdmission::new(port.ways_in.clone(), &port.security.logins, self.broker.clone(), random).for_mqtt()
+        let admission = HttpAdmission::new(port.ways_in.clone(), &port.security.logins, self.broker.clone(), random);
+        match port.kind {
+            PortKind::Amqp => admission.named(["AMQP password", "AMQP token"]),
+            PortKind::Stomp => admission.named(["STOMP password", "STOMP token"]),
+            _ => admission.for_mqtt(),
+        }
     }
 }
 
@@ -74,6 +79,19 @@ impl LocalAccess {
         authorizer
             .permissions(image.acls(), &Principal::parse(principal)?, address)
             .by_filters(operation, topic, applies)
+    }
+
+    /// Returns how often a queue delivers a record.
+    pub fn attempts_max(&self, group: &str) -> i32 {
+        self.0.groups.share_settings(group).numbers.attempts_max
+    }
+
+    /// Returns how long a topic keeps its records, unless it has no such limit.
+    pub fn retention_ms(&self, topic: &str) -> Option<i64> {
+        let image = self.0.controller.image();
+        let (own, defaults) = (&image.topic(topic)?.configs, self.0.controller.broker_defaults());
+        let settings = topic_config::TopicSettings::resolve(own, image.broker_configs(-1), defaults);
+        (settings.deletes && settings.retention_ms >= 0).then_some(settings.retention_ms)
     }
 
     /// Whether any quota applies to a client.

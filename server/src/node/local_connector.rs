@@ -41,6 +41,8 @@ const TARGET_BRIDGE: u8 = 1;
 /// Only the edge link uses these two, and it waits for level 1 of `tidemark.version`.
 const TARGET_LINK: u8 = 2;
 const TARGET_FORWARDED_PORT: u8 = 3;
+/// The router of unstored messages waits for level 2.
+const TARGET_ROUTER: u8 = 4;
 
 /// A connection for the HTTP bridge, with the principal and the address of the original client.
 pub type BridgeStream = (Box<dyn Wire>, Principal, IpAddr);
@@ -56,6 +58,7 @@ pub struct LocalConnector {
     pub(super) to_broker: mpsc::Sender<TrustedConnection>,
     pub(super) to_bridge: mpsc::Sender<BridgeStream>,
     pub(super) to_link: Arc<OnceLock<mpsc::Sender<Stream>>>,
+    pub(super) to_router: Arc<OnceLock<mpsc::Sender<Stream>>>,
 }
 
 impl LocalConnector {
@@ -127,6 +130,21 @@ impl LocalConnector {
         self.open(node_id, TARGET_LINK, Principal::broker(), Ipv6Addr::LOCALHOST.into(), Vec::new()).await
     }
 
+    /// Opens a connection to the router of unstored messages in another broker.
+    ///
+    /// # Errors
+    /// The broker is unknown or unreachable.
+    pub async fn connect_router(&self, node_id: i32) -> io::Result<Box<dyn Wire>> {
+        self.open(node_id, TARGET_ROUTER, Principal::broker(), Ipv6Addr::LOCALHOST.into(), Vec::new()).await
+    }
+
+    /// Begins to accept such connections. Later calls return a closed receiver.
+    pub fn router_streams(&self) -> mpsc::Receiver<Stream> {
+        let (sender, streams) = mpsc::channel(1);
+        self.to_router.get_or_init(|| sender);
+        streams
+    }
+
     async fn open(
         &self,
         node_id: i32,
@@ -171,10 +189,12 @@ impl LocalConnector {
 
     async fn deliver(&self, target: u8, connection: TrustedConnection) -> io::Result<()> {
         let is_delivered = match target {
-            TARGET_LINK => match self.to_link.get() {
-                Some(link) => link.send(connection.stream).await.is_ok(),
-                None => false,
-            },
+            TARGET_LINK | TARGET_ROUTER => {
+                match if target == TARGET_LINK { &self.to_link } else { &self.to_router }.get() {
+                    Some(part) => part.send(connection.stream).await.is_ok(),
+                    None => false,
+                }
+            }
             TARGET_BROKER | TARGET_FORWARDED_PORT => self.to_broker.send(connection).await.is_ok(),
             TARGET_BRIDGE => {
                 let TrustedConnection { stream, principal, client, .. } = connection;

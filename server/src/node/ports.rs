@@ -73,6 +73,7 @@ impl Ports {
             to_broker,
             to_bridge,
             to_link: Arc::default(),
+            to_router: Arc::default(),
         };
         if let Some(cluster) = cluster {
             cluster.accept_tunnels(connector.clone());

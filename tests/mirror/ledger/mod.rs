@@ -4,6 +4,7 @@
 //! A new protocol joins with a row in `writers::WAYS_IN` or `readers::WAYS_OUT`. `LEDGER_ROUNDS` says how often each
 //! condition occurs (default: once), and `LEDGER_SEED` sets their order.
 
+mod amqp;
 mod book;
 mod devices;
 mod machines;

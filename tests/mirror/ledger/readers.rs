@@ -15,6 +15,7 @@ use rdkafka::{
 use serde_json::{Value, json};
 
 use super::{
+    amqp,
     book::{Book, Received},
     devices,
     queue::{self, QUEUE},
@@ -46,6 +47,7 @@ pub const WAYS_OUT: &[(&str, Open)] = &[
     (DOWNLOADS, downloads),
     (EXPORT, export),
     (ROUTE, route),
+    (amqp::AMQP, |_| Box::new(amqp::receive)),
     (QUEUE, |_| Box::new(queue::worker())),
     (devices::MQTT, |_| Box::new(devices::listener(devices::MQTT, devices::resume))),
 ];

@@ -29,13 +29,16 @@ pub struct Door {
     pub http: SocketAddr,
     pub mqtt: SocketAddr,
     pub devices: SocketAddr,
+    /// It is missing if a released program takes part.
+    pub amqp: Option<SocketAddr>,
     pub topic: &'static str,
 }
 
 impl Door {
     fn of(broker: &Broker, side: usize) -> Self {
         let [http, mqtt, devices] = ["http", "mqtt", "device-mqtt"].map(|name| broker.port(name));
-        Self { kafka: broker.kafka(), http, mqtt, devices, topic: TOPICS[side] }
+        let amqp = broker.printed().contains(" amqp=").then(|| broker.port("amqp"));
+        Self { kafka: broker.kafka(), amqp, http, mqtt, devices, topic: TOPICS[side] }
     }
 
     /// Returns the settings of a librdkafka client that notices failures and new partitions quickly.
@@ -74,13 +77,17 @@ impl Site {
             let options = BrokerOptions::new(programs[side])
                 .data(home.path().join(format!("data-{side}")))
                 .listen((Ipv4Addr::LOCALHOST, ports[side]).into());
-            with_ports(options)
-                .set("tidemark.mqtt.map", &format!("ledger/# {}", TOPICS[side]))
-                .environment(WALL_CLOCK, clock_file(side))
-                .set("log.retention.check.interval.ms", "200")
-                .set("group.initial.rebalance.delay.ms", "0")
-                .set("group.max.session.timeout.ms", "45000")
-                .set("auto.create.topics.enable", "false")
+            with_ports(if programs == [crate::program::BINARY; 2] {
+                options.set("tidemark.amqp.listeners", "127.0.0.1:0")
+            } else {
+                options
+            })
+            .set("tidemark.mqtt.map", &format!("ledger/# {}", TOPICS[side]))
+            .environment(WALL_CLOCK, clock_file(side))
+            .set("log.retention.check.interval.ms", "200")
+            .set("group.initial.rebalance.delay.ms", "0")
+            .set("group.max.session.timeout.ms", "45000")
+            .set("auto.create.topics.enable", "false")
         });
         let (edge_front, edge_port) = (network.front(CORE), SocketAddr::from((Ipv4Addr::LOCALHOST, ports[2])));
         edge_front.set_target(edge_port);
@@ -118,6 +125,11 @@ impl Site {
 
     pub fn broker(&self, side: usize) -> &Broker {
         self.brokers[side].as_ref().unwrap()
+    }
+
+    /// Whether the brokers have a way in or out.
+    pub fn has(&self, way: &str) -> bool {
+        way != super::amqp::AMQP || self.door(CORE).amqp.is_some()
     }
 
     pub fn door(&self, side: usize) -> Door {

@@ -136,7 +136,11 @@ impl Trial {
 
     /// Waits until every way in has had another success.
     pub fn await_writes(&self) {
-        let before: Vec<_> = WAYS_IN.iter().map(|(way, ..)| (way, self.book.open().count(way))).collect();
+        let before: Vec<_> = WAYS_IN
+            .iter()
+            .filter(|(way, ..)| self.site.has(way))
+            .map(|(way, ..)| (way, self.book.open().count(way)))
+            .collect();
         for (way, count) in before {
             until(&format!("a write succeeds: {way}"), || self.book.open().count(way) > count);
         }
@@ -195,7 +199,7 @@ impl Trial {
         self.writers.stop();
         let [from, to] = [EDGE, CORE].map(|side| self.site.door(side).kafka.to_string());
         let compared = await_equal(&from, &to, "t");
-        for reader in [KAFKA, ROUTE, QUEUE, MQTT] {
+        for reader in [KAFKA, ROUTE, QUEUE, MQTT, super::amqp::AMQP] {
             self.book.receive(reader, |own| own.add_losses(&compared["gaps"]));
         }
         cli(self.site.broker(CORE), &format!("mirror promote copy.t --from {from} --to {to}")).success();
@@ -253,7 +257,7 @@ pub fn balance(mut trial: Trial, rounds: u64) {
     let book = trial.book.clone();
     trial.writers.stop();
 
-    let names = || WAYS_OUT.iter().map(|(name, _)| *name).chain([COMMANDS]);
+    let names = || WAYS_OUT.iter().map(|(name, _)| *name).filter(|name| trial.site.has(name)).chain([COMMANDS]);
     assert!(book.open().count(COMMANDS) > 0);
     let (ended, is_complete) = (Instant::now(), |name| book.open().unexplained(name).is_empty());
     while !names().all(is_complete) && ended.elapsed() < TIMEOUT * rounds as u32 {

@@ -10,7 +10,7 @@ use rdkafka::{
 use serde_json::{Value, json};
 use tidemark_system::Mutex;
 
-use super::{book::Book, devices, request::request, site::Door};
+use super::{amqp, book::Book, devices, request::request, site::Door};
 use crate::mirror::clocks::DAY_MS;
 
 pub type Write = fn(&Book, &Door) -> Option<Vec<u64>>;
@@ -23,6 +23,7 @@ pub const WAYS_IN: &[(&str, u64, Write)] = &[
     ("uploads", 1000, upload),
     ("REST", 100, rest),
     (devices::MQTT, 100, devices::publish),
+    (amqp::AMQP, 200, amqp::send),
 ];
 
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -87,7 +87,7 @@ fn compare(row: &Row<'_>, one: &Value<'_>, other: &Value<'_>) -> Option<Ordering
     order
 }
 
-fn any(truths: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+pub(super) fn any(truths: impl Iterator<Item = Option<bool>>) -> Option<bool> {
     let mut result = Some(false);
     for truth in truths {
         match truth {
@@ -99,7 +99,7 @@ fn any(truths: impl Iterator<Item = Option<bool>>) -> Option<bool> {
     result
 }
 
-fn all(truths: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+pub(super) fn all(truths: impl Iterator<Item = Option<bool>>) -> Option<bool> {
     any(truths.map(|truth| truth.map(|truth| !truth))).map(|truth| !truth)
 }
 

@@ -72,7 +72,7 @@ impl Grouping<'_> {
 
     fn is_same(&self, selected: &Expression, group: &Expression) -> bool {
         let words = |clause: usize, of: &Expression| {
-            let all = tokens(&self.texts[clause][of.at.clone()]).unwrap_or_default();
+            let all = tokens(&self.texts[clause][of.at.clone()], false).unwrap_or_default();
             all.into_iter().map(|(token, _)| token).collect::<Vec<_>>()
         };
         match (&selected.operator, &group.operator) {

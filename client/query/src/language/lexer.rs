@@ -22,8 +22,9 @@ pub(super) enum Token<'a> {
 }
 
 /// Returns the tokens with their bytes. The last is [`Token::End`].
-pub(super) fn tokens(text: &str) -> Result<Vec<(Token<'_>, Range<usize>)>, Mistake> {
+pub(super) fn tokens(text: &str, is_selector: bool) -> Result<Vec<(Token<'_>, Range<usize>)>, Mistake> {
     let (mut tokens, mut end) = (Vec::new(), 0);
+    let is_in_word = |c| is_in_word(c) || (is_selector && c == '$');
     loop {
         let rest = text[end..].trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
         let start = text.len() - rest.len();

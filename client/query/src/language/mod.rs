@@ -1,5 +1,6 @@
 //! The language of `where` and `select`: `lexer` and `parser` turn text into an `expression`, which checks the types of its
 //! operands, and `evaluate` computes it for a record. `grouping` prepares the columns of a summary.
+//! `selector` is the dialect of JMS.
 
 mod error;
 mod evaluate;
@@ -8,6 +9,7 @@ mod grouping;
 mod keys;
 mod lexer;
 mod parser;
+mod selector;
 #[cfg(test)]
 mod tests;
 
@@ -17,3 +19,4 @@ pub use expression::{NESTING_MAX, Type};
 pub(crate) use grouping::Grouping;
 pub use parser::{COLUMNS_MAX, TEXT_BYTES_MAX};
 pub(crate) use parser::{Names, Parser};
+pub use selector::Selector;

@@ -48,6 +48,8 @@ pub(crate) struct Names {
     /// The path of each array in `UNNEST`.
     pub arrays: Vec<(Field, Vec<Step>, usize)>,
     pub has_aggregate: bool,
+    /// Whether the text is a JMS selector, in which each name is a property.
+    pub is_selector: bool,
 }
 
 pub(crate) struct Parser<'a> {
@@ -102,7 +104,7 @@ impl<'a> Parser<'a> {
                 format!("the text has {} bytes, and at most {TEXT_BYTES_MAX} are allowed", text.len()),
             );
         }
-        Ok(Self { text, tokens: tokens(text)?, next: 0, depth: 0, names, allows_aggregate: false })
+        Ok(Self { text, tokens: tokens(text, names.is_selector)?, next: 0, depth: 0, names, allows_aggregate: false })
     }
 
     fn column(&mut self, earlier: &[Selected]) -> Parsed<Selected> {
@@ -259,6 +261,7 @@ impl<'a> Parser<'a> {
     }
 
     fn number(&mut self, start: usize, digits: &str) -> Parsed {
+        let digits = &*if self.names.is_selector { super::selector::decimal(digits) } else { digits.to_owned() };
         let Some(number) = parse_number(digits) else {
             return self.expected("this is not a number; text and dates belong in single quotes");
         };
@@ -279,9 +282,13 @@ impl<'a> Parser<'a> {
                 return self.require(")").map(|()| inner);
             }
             Token::Text(text) => Value::Text(text.into()),
-            _ if self.is_next("CASE") => return self.case(),
+            _ if self.is_next("CASE") && !self.names.is_selector => return self.case(),
             _ if self.is_next("NULL") => Value::Null,
             _ if self.is_next("TRUE") || self.is_next("FALSE") => Value::Boolean(self.is_next("TRUE")),
+            Token::Word(_) | Token::Name(_) if self.names.is_selector => {
+                let name = self.name("")?;
+                return self.build(start, Operator::Path(Field::Value, vec![Step::Member(name)], 0), Vec::new());
+            }
             Token::Word(name) if self.tokens[self.next + 1].0 == Token::Symbol("(") => return self.call(name),
             Token::Word(name) => return self.field(name),
             Token::Name(name) => return self.field(&name),

@@ -8,6 +8,8 @@ use std::{
     time::Duration,
 };
 
+use futures_util::{StreamExt, stream::unfold};
+use tidemark_client::wire::edge::ServiceRights;
 use tokio::io::{AsyncRead, ReadBuf, ReadHalf};
 
 use super::{
@@ -17,7 +19,7 @@ use super::{
 use crate::{
     config::{CORE, KAFKA, check_service},
     error::{ErrorKind, Result, refused, temporary, within},
-    host::Wire,
+    host::{RightsOfEdge, Wire},
     message::{Opened, Request, Rule, ServiceRequest, ask, encode},
     rows,
 };
@@ -74,6 +76,29 @@ impl Core {
     pub(super) async fn withdrawal(&self, service: &str, consumer: &str) {
         let mut changes = self.registry.subscribe();
         while self.providers(service, Some(consumer)).is_ok() && changes.changed().await.is_ok() {}
+    }
+
+    /// Returns what the rules allow an edge, now and after each change of them.
+    pub(super) fn follow_rights(&self, edge: &str) -> RightsOfEdge {
+        unfold((self.registry.subscribe(), edge.to_owned(), None), |(mut changes, edge, mut known)| async move {
+            let has_changed = |rows: &_| {
+                let rules = Vec::from_iter(rows::range(rows, RULE).map(|(key, row)| (key.to_owned(), row.clone())));
+                known.replace(rules) != known
+            };
+            let rules: Vec<(String, Rule)> = rows::under(&*changes.wait_for(has_changed).await.ok()?, RULE);
+            let rights = rules.into_iter().map(|(name, Rule { providers, consumers })| {
+                (
+                    name,
+                    ServiceRights {
+                        provides: names(&providers, &edge),
+                        consumes: names(&consumers, &edge),
+                        reaches_core: names(&providers, CORE),
+                    },
+                )
+            });
+            Some((rights.filter(|(_, own)| own.provides || own.consumes).collect(), (changes, edge, known)))
+        })
+        .boxed()
     }
 
     /// Returns the brokers through which a site's service can be reached now.

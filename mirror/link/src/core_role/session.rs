@@ -27,7 +27,8 @@ use crate::{
     error::{Result, printable, refused, temporary, within},
     host::{Caller, Wire},
     message::{
-        Notice, Opened, Report, Request, SMALL_BYTES_MAX, ServiceRequest, answer, answer_packed, encode, receive, send,
+        Notice, Opened, Reply, Report, Request, SMALL_BYTES_MAX, ServiceRequest, answer, answer_packed, encode,
+        receive, send,
     },
     mux::{Mux, Side},
     rows,
@@ -54,6 +55,7 @@ pub(super) struct Session {
     pong: watch::Sender<u64>,
     /// It is held while losses are recorded, which limits how often an edge changes the metadata.
     recording: tokio::sync::Mutex<()>,
+    messages: tokio::sync::Mutex<()>,
     /// A hash of what the notice is made from, and the signal that it has changed.
     sources: AtomicU64,
     changed: Notify,
@@ -80,6 +82,7 @@ impl Core {
             caller,
             mux,
             presence: Mutex::new(presence),
+            messages: Default::default(),
             ping,
             pong,
             recording,
@@ -165,6 +168,7 @@ impl Core {
             down: self.site.host.fingerprint(DOWN_TO_ALL_PREFIX),
             stops_copies: !self.site.host.continues_copies(),
             compresses: self.site.host.compresses(),
+            carries_messages: true,
             is_replaceable: self.brokers().len() > 1,
             is_restored: self.site.host.has_unconfirmed_restore(),
             ..Notice::default()
@@ -293,7 +297,11 @@ impl Core {
         }
     }
 
-    async fn serve_stream(&self, Session { name, caller, recording, presence, .. }: &Session, mut wire: Wire) {
+    async fn serve_stream(
+        &self,
+        Session { name, messages, caller, recording, presence, .. }: &Session,
+        mut wire: Wire,
+    ) {
         let request = read_request(&mut wire).await;
         let (is_packed, hello) = (request.as_ref().is_ok_and(Request::is_packed), || presence.lock().hello.clone());
         let outcome = match request {
@@ -315,6 +323,15 @@ impl Core {
                 tokio::join!(Box::pin(self.take_sites(name, sites)), sleep(PAUSE / 5))
                     .0
                     .map(|()| Opened::with(Vec::new()))
+            }
+            Ok(Request::Messages) => {
+                // An edge has one such stream, so that the limits of a stream are those of the edge.
+                if let Ok(_only) = messages.try_lock()
+                    && send(&mut wire, encode(&Reply::default())).await.is_ok()
+                {
+                    self.site.host.carry_messages(wire, Some(self.follow_rights(name))).await;
+                }
+                return;
             }
             Ok(Request::TimeAndSecret) => self
                 .site

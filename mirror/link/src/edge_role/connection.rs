@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tidemark_client::wire::edge::DOWN_PREFIX;
 use tokio::{
     io::{ReadHalf, WriteHalf},
-    sync::watch,
+    sync::{Notify, watch},
     time::{Instant, timeout},
 };
 
@@ -42,16 +42,30 @@ impl Edge {
         self.compresses.send_replace(None);
         *self.link.lock() = Some((mux.clone(), address));
         let ((reader, writer), (answers, to_send)) = (tokio::io::split(first), watch::channel(Answers::default()));
+        let is_carried = Notify::new();
 
         tokio::select! {
             biased;
             ended = self.serve_streams(&mux) => ended,
-            ended = self.read_notices((reader, &mux), membership, &answers) => ended,
+            ended = self.read_notices((reader, &mux), membership, (&answers, &is_carried)) => ended,
+            () = self.carry_messages(&is_carried) => Ok(()),
             ended = self.send_reports(writer, to_send) => ended,
             () = self.follow_own_topics() => Ok(()),
             () = self.keep_sending_losses() => Ok(()),
             () = self.keep_sending_sites() => Ok(()),
             () = self.await_token() => Ok(()),
+        }
+    }
+
+    /// Keeps the stream for unstored messages open, once both sides have a use for it. This never returns.
+    async fn carry_messages(&self, is_carried: &Notify) {
+        is_carried.notified().await;
+        self.site.host.until_messages_wanted().await;
+        loop {
+            if let Ok(opened) = Box::pin(self.open(&Request::Messages)).await {
+                self.site.host.carry_messages(opened.wire, None).await;
+            }
+            tokio::time::sleep(HEALTH_INTERVAL).await;
         }
     }
 
@@ -78,7 +92,7 @@ impl Edge {
         self: &Arc<Self>,
         (mut reader, mux): (ReadHalf<Wire>, &Mux),
         mut own: Membership,
-        answers: &watch::Sender<Answers>,
+        (answers, is_carried): (&watch::Sender<Answers>, &Notify),
     ) -> Result<()> {
         let mut last: Option<Notice> = None;
         loop {
@@ -91,6 +105,9 @@ impl Edge {
             mux.expect_answers(
                 notice.is_replaceable.then(|| (self.site.config.timeout / UNANSWERED.0).max(UNANSWERED.1)),
             );
+            if notice.carries_messages {
+                is_carried.notify_one();
+            }
             let new = self.after_notice(&own, &notice)?;
             self.replace(&own, &new).await?;
             if (&new.key, &new.core_pin) != (&own.key, &own.core_pin) {

@@ -22,11 +22,28 @@ pub enum PortKind {
     DeviceMqtt,
     /// HTTP for registered devices.
     DeviceHttp,
+    /// AMQP 1.0 for the broker's users.
+    Amqp,
+    /// STOMP for the broker's users.
+    Stomp,
+    /// AMQP 1.0 for registered devices.
+    DeviceAmqp,
 }
 
 impl PortKind {
     /// The ports that are closed by default.
-    pub(crate) const OPTIONAL: [Self; 3] = [Self::Mqtt, Self::DeviceMqtt, Self::DeviceHttp];
+    pub(crate) const OPTIONAL: [Self; 6] =
+        [Self::Mqtt, Self::DeviceMqtt, Self::DeviceHttp, Self::Amqp, Self::Stomp, Self::DeviceAmqp];
+
+    /// Whether the registry of devices decides who is admitted.
+    pub fn is_for_devices(self) -> bool {
+        matches!(self, Self::DeviceMqtt | Self::DeviceHttp | Self::DeviceAmqp)
+    }
+
+    /// Whether the port has the links of AMQP, which STOMP shares.
+    pub fn has_links(self) -> bool {
+        matches!(self, Self::Amqp | Self::Stomp | Self::DeviceAmqp)
+    }
 
     /// Returns the name in `listener.name.NAME.*`.
     pub fn name(self) -> &'static str {
@@ -40,6 +57,9 @@ impl PortKind {
             Self::Mqtt => ("mqtt", "tidemark.mqtt.listeners", "mqtt"),
             Self::DeviceMqtt => ("device-mqtt", "tidemark.devices.mqtt.listeners", "mqtt"),
             Self::DeviceHttp => ("device-http", "tidemark.devices.http.listeners", "http"),
+            Self::Amqp => ("amqp", "tidemark.amqp.listeners", "amqp"),
+            Self::Stomp => ("stomp", "tidemark.stomp.listeners", "stomp"),
+            Self::DeviceAmqp => ("device-amqp", "tidemark.devices.amqp.listeners", "amqp"),
         }
     }
 }
@@ -71,7 +91,7 @@ pub(super) fn optional_ports(
         for text in settings.list(kind.words().1) {
             let (address, security) = port(settings, kind, text, listeners, allow_plaintext)?;
             let ways_in =
-                if kind == PortKind::Mqtt { ways_in(settings, kind, listeners, &security)? } else { Vec::new() };
+                if kind.is_for_devices() { Vec::new() } else { ways_in(settings, kind, listeners, &security)? };
             ports.push(OptionalPort { ways_in, kind, address, security, line: None, is_ipv6_only: false });
         }
     }
@@ -113,7 +133,7 @@ fn port(
         _ => (inherits_tls || stores::has_keystore(&scope.prefixed_only()), text),
     };
     let address = settings.address(key, address.trim_end_matches('/'), has_tls || allow_plaintext)?;
-    if matches!(kind, PortKind::DeviceMqtt | PortKind::DeviceHttp) {
+    if kind.is_for_devices() {
         tls::refuse_client_auth(&scope)?;
         return Ok((
             address,

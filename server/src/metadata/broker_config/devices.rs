@@ -1,4 +1,4 @@
-//! The settings of MQTT and of devices.
+//! The settings of MQTT, of AMQP and STOMP, and of devices.
 
 use super::setting::{BrokerSetting, setting};
 use crate::metadata::topic_config::{
@@ -68,7 +68,37 @@ pub(super) const MQTT: &[BrokerSetting] = &[
 ];
 
 #[rustfmt::skip]
+pub(super) const AMQP: &[BrokerSetting] = &[
+    setting("tidemark.amqp.listeners", String, Some(""),
+        "The addresses on which the broker accepts AMQP 1.0, separated by commas. `amqps://` or `amqp://` before one \
+         chooses the protocol. Without either, the rule of the HTTP port applies.")
+        .flag("--amqp HOST:PORT").added_later(),
+    setting("tidemark.stomp.listeners", String, Some(""),
+        "The same for STOMP, with `stomps://` or `stomp://`.")
+        .flag("--stomp HOST:PORT").added_later(),
+    setting("tidemark.amqp.map", String, Some(""),
+        "The rules that give [addresses](amqp.md#addresses) other names, separated by commas. All brokers need the \
+         same rules.")
+        .flag("--amqp-map RULE").added_later(),
+    setting("tidemark.amqp.login.required", String, Some("auto"),
+        "Whether a client must log in. `auto` means the same as for HTTP.")
+        .valid(OneOf(&["auto", "true", "false"])).added_later(),
+    setting("tidemark.amqp.connections.max", Int, None,
+        "The number of connections on all these ports. The default is found as that of MQTT is.")
+        .valid(Range(1, 10_000_000)).added_later(),
+    setting("tidemark.amqp.message.bytes.max", Int, Some("1048576"),
+        "The size of a message. Its record must also fit into the topic's `max.message.bytes`.")
+        .valid(Range(1024, 16_777_216)).added_later(),
+    setting("tidemark.amqp.idle.timeout.ms", Int, Some("60000"),
+        "How long an AMQP client may send nothing, not even a heartbeat. 0 means for ever.")
+        .valid(Min(0)).added_later(),
+];
+
+#[rustfmt::skip]
 pub(super) const DEVICES: &[BrokerSetting] = &[
+    setting("tidemark.devices.amqp.listeners", String, Some(""),
+        "The addresses on which registered devices connect with AMQP, in the form of `tidemark.amqp.listeners`.")
+        .flag("--device-amqp HOST:PORT").added_later(),
     setting("tidemark.devices.mqtt.listeners", String, Some(""),
         "The addresses on which registered devices connect with MQTT, in the form of `tidemark.mqtt.listeners`.")
         .flag("--device-mqtt HOST:PORT"),

@@ -3,7 +3,7 @@
 use super::{
     cluster::{CLUSTER, LINK, MIRROR},
     coordinators::{GROUPS, QUEUES, TRANSACTIONS},
-    devices::{DEVICES, MQTT},
+    devices::{AMQP, DEVICES, MQTT},
     harmless::HARMLESS,
     network::{HTTP, NETWORK},
     security::{ACLS, PLACEHOLDERS, SASL, TLS},
@@ -17,6 +17,7 @@ pub(super) const SECTIONS: &[(&str, &[BrokerSetting])] = &[
     ("network", NETWORK),
     ("http", HTTP),
     ("mqtt", MQTT),
+    ("amqp", AMQP),
     ("devices", DEVICES),
     ("tls", TLS),
     ("sasl", SASL),

@@ -89,6 +89,11 @@ impl HttpAdmission {
         Self { mechanisms: ["MQTT password", "MQTT token"], ..self }
     }
 
+    /// Gives a password and a token other names in the audit log.
+    pub(crate) fn named(self, mechanisms: [&'static str; 2]) -> Self {
+        Self { mechanisms, ..self }
+    }
+
     /// Checks the certificate of a connection, if it has one, against each truststore and its mapping rules.
     pub fn certificate(&self, stream: &Stream, address: IpAddr) -> Option<ClientCertificate> {
         let stream = stream.tls()?;

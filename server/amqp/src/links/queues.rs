@@ -1,0 +1,113 @@
+//! The receivers of queues. Those of one queue share a worker, unless they have selectors.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+};
+
+use tidemark_client::{Traffic, admin::OffsetSpec, queue::Queue};
+use tidemark_server_gateway::{Consumers, Ending, GuardedRecord, Lease, LocalCluster, Orders, Worker};
+use tidemark_system::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, watch};
+
+use super::Client;
+use crate::{
+    fault::Result,
+    message::{Filter, Restored},
+    outlet::{Delivery, Outlet, Ticket, instant_of},
+};
+
+/// The workers by their group, their topic and their tenant.
+pub(super) type Workers = Mutex<BTreeMap<(String, String, Option<String>), Weak<QueueWorker>>>;
+type Member = (Arc<Client>, Arc<Outlet>);
+
+/// A worker, which runs while a link or an unsettled message has this.
+pub(super) struct QueueWorker {
+    pub queue: Queue,
+    pub orders: Orders,
+    members: watch::Sender<Vec<Member>>,
+    _reader: Option<OwnedSemaphorePermit>,
+}
+
+struct Receivers {
+    cluster: Arc<LocalCluster>,
+    group: String,
+    filter: Filter,
+    /// What becomes of an acquired record that the filter does not take.
+    unwanted: Ending,
+}
+
+impl Receivers {
+    fn restore(&self, record: &GuardedRecord<'_>, attempt: i16) -> std::result::Result<Restored, Ending> {
+        let message = Restored::of(record, attempt - 1, 0, self.filter.hono.is_some());
+        match (self.filter.takes_record(&record.record, &message), message.has_expired(self.cluster.now_ms())) {
+            (true, false) => Ok(message),
+            // Expired records would pile up in a queue whose receivers all have selectors.
+            (is_taken, true) if is_taken || self.unwanted == Ending::Returned => Err(Ending::Expired),
+            _ => Err(self.unwanted),
+        }
+    }
+}
+
+impl Consumers for Receivers {
+    type Member = Member;
+    type Message = (Restored, i16);
+
+    fn key((_, outlet): &Member) -> usize {
+        Arc::as_ptr(outlet).addr()
+    }
+
+    fn wants(&self, record: &GuardedRecord<'_>, attempt: i16) -> bool {
+        !matches!(self.restore(record, attempt), Err(Ending::Returned))
+    }
+
+    fn select(&self, record: &GuardedRecord<'_>, attempt: i16) -> std::result::Result<Self::Message, Ending> {
+        Ok((self.restore(record, attempt)?, attempt))
+    }
+
+    /// The connection checks the permissions before it sends a message, and closes a link that has lost them.
+    fn room(&self, (client, outlet): &Member, _: usize, _: &Queue) -> usize {
+        if client.access.paused_until(Traffic::Fetch).is_some() { 0 } else { outlet.inbox.lock().room() }
+    }
+
+    fn deliver(&self, (_, outlet): &Member, (message, attempt): Self::Message, lease: Lease) {
+        let is_suspect = attempt > 1 && 2 * i32::from(attempt - 1) >= self.cluster.broker.attempts_max(&self.group);
+        let expires = message.expires_ms.map(|ms| instant_of(ms, self.cluster.now_ms()));
+        outlet.push(Delivery::new(message.bytes, Ticket::Leased(lease, is_suspect), expires));
+    }
+}
+
+impl QueueWorker {
+    /// Adds a receiver. The filter of a subscription is that of its whole group.
+    pub fn join(client: &Arc<Client>, queue: Queue, outlet: &Arc<Outlet>, is_subscription: bool) -> Result<Arc<Self>> {
+        let (services, filter) = (&client.services, &outlet.filter);
+        let (is_selective, mut workers) =
+            (!is_subscription && (filter.selector.is_some() || filter.not_from.is_some()), services.workers.lock());
+        let key = (
+            queue.group().to_owned(),
+            queue.topic().to_owned(),
+            filter.hono.as_ref().map(|scope| scope.tenant.clone()),
+        );
+        let member = (client.clone(), outlet.clone());
+        if let Some(known) = workers.get(&key).filter(|_| !is_selective).and_then(Weak::upgrade) {
+            known.members.send_modify(|members| members.push(member));
+            return Ok(known);
+        }
+        let (_reader, (members, followed)) =
+            (is_selective.then(|| services.own_reader()).transpose()?, watch::channel(vec![member]));
+        let unwanted = if is_selective { Ending::Returned } else { Ending::Skipped };
+        let receivers =
+            Receivers { cluster: services.cluster.clone(), group: key.0.clone(), filter: filter.clone(), unwanted };
+        let from = is_subscription.then(|| OffsetSpec::Timestamp(services.cluster.now_ms()));
+        let worker = Worker::new(services.protocol.clone(), queue.clone(), from, receivers, followed);
+        let own = Arc::new(Self { queue, orders: worker.orders(), members, _reader });
+        services.cluster.spawn(Box::pin(if is_selective { worker.selective() } else { worker }.run()));
+        workers.retain(|_, other| other.strong_count() > 0);
+        workers.extend((!is_selective).then(|| (key, Arc::downgrade(&own))));
+        Ok(own)
+    }
+
+    pub fn leave(&self, outlet: &Arc<Outlet>) {
+        self.members.send_modify(|members| members.retain(|(_, other)| !Arc::ptr_eq(other, outlet)));
+    }
+}

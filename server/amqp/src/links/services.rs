@@ -1,0 +1,153 @@
+//! What all connections of a broker share.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use tidemark_devices::DeviceService;
+use tidemark_server_gateway::{Flags, LocalCluster, MemoryBudget, Metric, Protocol};
+use tidemark_system::Mutex;
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    task::JoinHandle,
+    time::sleep,
+};
+
+use super::{feeds::Feeds, producers::Producers, queues::Workers, subscriptions::Subscriptions};
+use crate::{
+    address::AddressRules,
+    fault::{LIMIT, Result},
+    router::Router,
+};
+
+/// The flag that says that users or permissions may have changed.
+pub(crate) const RECHECK: u8 = 2;
+pub(crate) const STOPPING: u8 = 4;
+const RECHECK_PAUSE: Duration = Duration::from_millis(250);
+/// The memory for large messages that are arriving, and as much again for open transactions.
+const BUDGET_BYTES: usize = 128 << 20;
+/// Each replay, browser, selector on a queue and subscriber that has fallen behind reads the log by itself.
+const OWN_READERS_MAX: usize = 1000;
+
+/// The values of `tidemark.amqp.*`, which also apply to STOMP.
+#[derive(Debug, Clone)]
+pub struct AmqpConfig {
+    /// Other names for addresses.
+    pub rules: AddressRules,
+    /// The most connections on all ports.
+    pub connections_max: usize,
+    /// The size limit of an encoded message.
+    pub message_bytes_max: usize,
+    /// A connection ends after this much silence.
+    pub silence_max: Duration,
+}
+
+pub(crate) struct Services {
+    pub config: AmqpConfig,
+    pub cluster: Arc<LocalCluster>,
+    pub protocol: Arc<Protocol>,
+    pub router: Arc<Router>,
+    pub devices: Arc<DeviceService>,
+    pub arriving: MemoryBudget,
+    pub(super) uncommitted: MemoryBudget,
+    /// The flags of each client, by their address.
+    pub(super) clients: Mutex<BTreeMap<usize, Arc<Flags>>>,
+    pub(super) workers: Workers,
+    pub(super) feeds: Feeds,
+    pub(super) producers: Producers,
+    pub(super) subscriptions: OnceLock<Subscriptions>,
+    own_readers: Arc<Semaphore>,
+    pub accepted: Metric,
+    pub refused: Metric,
+    pub(super) delivered: Metric,
+    pub(super) dropped: Metric,
+}
+
+/// A task that ends when this is dropped.
+pub(super) struct Task(pub JoinHandle<()>);
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Services {
+    pub fn new(
+        cluster: Arc<LocalCluster>,
+        devices: Arc<DeviceService>,
+        router: Arc<Router>,
+        config: AmqpConfig,
+    ) -> Arc<Self> {
+        let (metric, (clients, workers, feeds, subscriptions)) =
+            (|name, help| cluster.broker.metric(name, help), Default::default());
+        let protocol = Protocol::new(
+            cluster.clone(),
+            "AMQP/STOMP",
+            metric("tidemark_amqp_connections", "open connections of AMQP and STOMP"),
+            metric(
+                "tidemark_amqp_connections_closed_total",
+                "connections of AMQP and STOMP that the broker has refused or closed",
+            ),
+            metric(
+                "tidemark_amqp_missed_offsets_total",
+                "offsets that were gone before a subscriber or a replay had read them",
+            ),
+        );
+        Arc::new(Self {
+            protocol: Arc::new(protocol),
+            arriving: MemoryBudget::new(BUDGET_BYTES).exempting(128 << 10),
+            uncommitted: MemoryBudget::new(BUDGET_BYTES).exempting(4 << 10),
+            producers: Producers::new(),
+            own_readers: Arc::new(Semaphore::new(OWN_READERS_MAX)),
+            accepted: metric(
+                "tidemark_amqp_messages_accepted_total",
+                "messages that were committed, or that a receiver has accepted directly",
+            ),
+            refused: metric("tidemark_amqp_messages_refused_total", "messages of senders with any other outcome"),
+            delivered: metric("tidemark_amqp_messages_delivered_total", "messages that were sent to receivers"),
+            dropped: metric(
+                "tidemark_amqp_messages_dropped_total",
+                "deliveries outside queues that were rejected or have used up their attempts",
+            ),
+            config,
+            cluster,
+            router,
+            devices,
+            clients,
+            workers,
+            feeds,
+            subscriptions,
+        })
+    }
+
+    pub fn warn(&self, message: fmt::Arguments<'_>) {
+        self.protocol.warn(message);
+    }
+
+    pub(super) fn own_reader(&self) -> Result<OwnedSemaphorePermit> {
+        let cause =
+            "the broker serves 1,000 replays, browsers, selectors on queues and slow subscribers, which is its limit";
+        self.own_readers.clone().try_acquire_owned().map_err(|_| LIMIT.because(cause))
+    }
+
+    /// Returns whether there is any client.
+    pub fn tell_all(&self, flag: u8) -> bool {
+        self.clients.lock().values().map(|flags| flags.raise(flag)).count() > 0
+    }
+
+    /// Does the work that belongs to no connection.
+    pub async fn keep_up(self: Arc<Self>) {
+        let mut changes = self.cluster.broker.changes();
+        let recheck = async {
+            while changes.changed().await.is_ok() {
+                self.tell_all(RECHECK);
+                sleep(RECHECK_PAUSE).await;
+            }
+        };
+        tokio::join!(biased; recheck, self.producers.abort_former(&self.cluster), self.delete_abandoned_subscriptions());
+    }
+}

@@ -1,0 +1,193 @@
+//! Durable and shared subscriptions. Each is a share group, and a row leads from its name to that group.
+//!
+//! The row is written before the group is created, and deleted after it. The group's name follows from the row, so two
+//! brokers that create the same subscription agree.
+
+use std::{sync::Arc, time::Duration};
+
+use serde::{Deserialize, Serialize};
+use tidemark_client::{KafkaError, admin::OffsetSpec, queue::Queue, wire::own_topics::SUBSCRIPTIONS};
+use tidemark_server_gateway::{Permission, StateTable, digest, rows_under};
+use tokio::{sync::Mutex, time::sleep};
+
+use super::{Client, Services};
+use crate::{
+    address::is_in_name,
+    fault::{INVALID, LIMIT, LOCKED, NOT_FOUND, Result},
+    router::Registration,
+};
+
+/// The keys of durable subscriptions and of the others begin with these.
+const PREFIXES: (&str, &str) = ("d/", "v/");
+const TABLE_BYTES_MAX: usize = 32 << 20;
+/// A subscription that is not durable outlasts the crash of its last broker by once or twice this time.
+const SWEEP_EVERY: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone)]
+pub(crate) struct SubscriptionName {
+    pub name: String,
+    pub is_durable: bool,
+    pub is_shared: bool,
+    /// Whether it belongs to all containers of its user.
+    pub is_global: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub topic: String,
+    pub selector: String,
+    pub no_local: bool,
+    pub is_shared: bool,
+    pub(super) group: String,
+}
+
+pub(super) struct Subscriptions {
+    table: StateTable,
+    /// This broker creates and deletes one at a time.
+    changing: Mutex<()>,
+}
+
+/// A subscription that a link uses.
+pub(super) struct Subscription {
+    key: String,
+    pub row: Row,
+    held: Registration,
+}
+
+impl SubscriptionName {
+    fn key(&self, client: &Client) -> String {
+        let parts = serde_json::json!([
+            *client.access.actor.principal,
+            (!self.is_global).then_some(&client.access.client_id),
+            self.name
+        ]);
+        format!("{}{parts}", if self.is_durable { PREFIXES.0 } else { PREFIXES.1 })
+    }
+
+    pub async fn find(&self, client: &Client) -> Result<Row> {
+        let missing = || NOT_FOUND.because(format!("this client has no subscription named {}", self.name));
+        client.services.stored_subscription(&self.key(client)).await?.ok_or_else(missing)
+    }
+
+    /// Deletes a subscription that no link uses.
+    pub async fn delete(&self, client: &Client) -> Result {
+        client.services.unsubscribe(&self.key(client), &self.find(client).await?.group).await
+    }
+
+    /// Continues the subscription, or begins it at the topic's end. Another topic or filter replaces it.
+    pub(super) async fn open(
+        &self,
+        client: &Client,
+        topic: &str,
+        selector: &str,
+        no_local: bool,
+    ) -> Result<Subscription> {
+        INVALID.unless(self.name.len() <= 1024, "the subscription's name has more than 1,024 bytes")?;
+        let (services, key, selector) = (&client.services, self.key(client), selector.trim().to_owned());
+        let mark = digest(&[key.as_bytes(), selector.as_bytes(), &[no_local.into(), self.is_shared.into()]]) as u64;
+        let group = format!("{topic}.{:.64}.{mark:016x}", self.name.replace(|c| !is_in_name(c), "_"));
+        client.authorize(Permission::ReadGroup(&group))?;
+        let (row, stored) = (
+            Row { topic: topic.to_owned(), selector, no_local, is_shared: self.is_shared, group },
+            services.stored_subscription(&key).await?,
+        );
+        let replaced = stored.filter(|stored| *stored != row);
+        let held = if self.is_shared && replaced.is_none() {
+            services.router.hold(&key)
+        } else {
+            services.hold_alone(&key).await?
+        };
+        let Subscriptions { table, changing } = services.subscriptions();
+        let _changing = changing.lock().await;
+        if let Some(old) = replaced {
+            services.delete_subscription(&key, &old.group).await?;
+        }
+        if services.stored_subscription(&key).await?.is_none() {
+            LIMIT.unless(
+                table.bytes() < TABLE_BYTES_MAX,
+                "the names of all subscriptions have reached 32 MiB; delete unused ones",
+            )?;
+            table.create().await?;
+            table.put(key.clone(), Some(serde_json::to_vec(&row).unwrap_or_default().into())).await?.await?;
+        }
+        Queue::new(services.cluster.client.clone(), &row.group, topic)
+            .committed()
+            .open(Some(OffsetSpec::Latest))
+            .await?;
+        Ok(Subscription { key, row, held })
+    }
+}
+
+impl Subscription {
+    /// Ends the use. A durable subscription stays unless `deletes` is set, and any other ends with its last link.
+    pub async fn close(self, services: &Services, deletes: bool) -> Result {
+        let Self { key, row, held } = self;
+        drop(held);
+        match key.starts_with(PREFIXES.0) {
+            true if deletes => services.unsubscribe(&key, &row.group).await,
+            true => Ok(()),
+            false => services.delete_if_unused(&key, &row.group).await,
+        }
+    }
+}
+
+impl Services {
+    fn subscriptions(&self) -> &Subscriptions {
+        self.subscriptions.get_or_init(|| Subscriptions {
+            table: StateTable::start(self.cluster.clone(), SUBSCRIPTIONS.name, Box::new(drop), Box::new(|_, _, _| ())),
+            changing: Mutex::new(()),
+        })
+    }
+
+    async fn stored_subscription(&self, key: &str) -> Result<Option<Row>> {
+        let table = &self.subscriptions().table;
+        table.refresh().await?;
+        Ok(table.rows().get(key).and_then(|row| serde_json::from_slice(row).ok()))
+    }
+
+    async fn hold_alone(&self, key: &str) -> Result<Registration> {
+        self.router.hold_alone(key).await.ok_or_else(|| LOCKED.because("another receiver uses the subscription"))
+    }
+
+    async fn unsubscribe(&self, key: &str, group: &str) -> Result {
+        let (_held, _changing) = (self.hold_alone(key).await?, self.subscriptions().changing.lock().await);
+        self.delete_subscription(key, group).await
+    }
+
+    async fn delete_if_unused(&self, key: &str, group: &str) -> Result {
+        let _changing = self.subscriptions().changing.lock().await;
+        if self.router.may_be_held(key) { Ok(()) } else { self.delete_subscription(key, group).await }
+    }
+
+    async fn delete_subscription(&self, key: &str, group: &str) -> Result {
+        match self.cluster.client.admin().delete_groups(&[group]).await.pop() {
+            Some((_, Err(error)))
+                if error.kafka_error().is_none_or(|error| error.code != KafkaError::GROUP_ID_NOT_FOUND) =>
+            {
+                Err(error.into())
+            }
+            _ => Ok(self.subscriptions().table.put(key.to_owned(), None).await?.await.map(drop)?),
+        }
+    }
+
+    /// Deletes the subscriptions that should have ended with their last link. This never returns.
+    pub(super) async fn delete_abandoned_subscriptions(self: &Arc<Self>) {
+        self.cluster.until_exists(SUBSCRIPTIONS.name).await;
+        let (table, mut earlier) = (&self.subscriptions().table, std::collections::BTreeMap::new());
+        loop {
+            sleep(SWEEP_EVERY).await;
+            let rows = Vec::from_iter(
+                rows_under(&table.rows(), PREFIXES.1).map(|(rest, row)| ([PREFIXES.1, rest].concat(), row.clone())),
+            );
+            let unused = rows.into_iter().filter(|(key, _)| !self.router.may_be_held(key)).collect();
+            for (key, row) in std::mem::replace(&mut earlier, unused) {
+                if let Ok(Row { group, .. }) = serde_json::from_slice(&row)
+                    && earlier.get(&key) == Some(&row)
+                {
+                    // The next round tries again.
+                    let _ = Box::pin(self.delete_if_unused(&key, &group)).await;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Transactions move messages from queue to queue while brokers and clients are killed.
+
+use std::{
+    net::SocketAddr,
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
+    time::Duration,
+};
+
+use harness::{block_on, eventually};
+use tidemark_system::{Mutex, Random};
+use tokio::time::{sleep, timeout};
+
+use super::setup::*;
+
+/// Moves messages until the queue is empty, the broker fails, or the client dies in a commit.
+async fn work(port: SocketAddr, random: &Random, moved: &AtomicUsize) -> Result {
+    let mut client = log_in(port, "", "").await?;
+    let (from, to) = (client.receiver("from", 0).await?, client.sender("to").await?);
+    while let deliveries @ [_, ..] = &client.drain(from, random.between(1, 200) as u32).await?[..] {
+        client.begin_move(deliveries, to).await?;
+        let patience = if random.one_in(12) { Duration::from_millis(random.below(20)) } else { client.patience };
+        moved.fetch_add(deliveries.len(), Relaxed);
+        timeout(patience, client.discharge(random.one_in(20))).await.map_err(|_| "the client is killed")??;
+    }
+    Ok(())
+}
+
+fn move_under_kills(count: usize, kills: usize) {
+    let (mut cluster, random) = (three(), Random::seeded(1));
+    for line in [
+        "topic create from -p 3 --replication-factor 3",
+        "topic create to -p 2 --replication-factor 3",
+        "queue set from --max-attempts 10",
+    ] {
+        cli(cluster.broker(1), line).success();
+    }
+    block_on(async {
+        connect(cluster.broker(1)).await.send_all("from", (0..count).map(|number| text(&number.to_string()))).await
+    })
+    .unwrap();
+    let (ports, moved, is_done) =
+        (Mutex::new([1, 2, 3].map(|id| cluster.broker(id).port("amqp"))), AtomicUsize::new(0), AtomicBool::new(false));
+    std::thread::scope(|scope| {
+        let worker = async |place: usize| {
+            while !is_done.load(Relaxed) {
+                let port = ports.lock()[place % 3];
+                let _ = work(port, &random, &moved).await;
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        scope.spawn(move || block_on(futures_util::future::join_all((0..4).map(&worker))));
+        let faults = scope.spawn(|| {
+            for round in 1..=kills {
+                eventually("the messages move", Duration::from_secs(180), || {
+                    (moved.load(Relaxed) >= count * round / (kills + 2)).then_some(())
+                });
+                cluster.kill(round % 3 + 1);
+                cluster.start_again(&[round % 3 + 1]);
+                ports.lock()[round % 3] = cluster.broker(round % 3 + 1).port("amqp");
+            }
+            eventually("the queue is empty", Duration::from_secs(300), || {
+                std::thread::sleep(Duration::from_millis(500));
+                (counts(cluster.broker(1), "from", ["accepted"]) == [count as i64]).then_some(())
+            });
+        });
+        let result = faults.join();
+        is_done.store(true, Relaxed);
+        result.unwrap();
+    });
+    let read = || {
+        cli(cluster.broker(1), "consume to --read-committed").out.lines().map(|line| line.parse().unwrap()).collect()
+    };
+    let mut arrived = eventually("all have arrived", Duration::from_secs(60), || {
+        Some(read()).filter(|all: &Vec<usize>| all.len() >= count)
+    });
+    arrived.sort_unstable();
+    assert!(arrived.iter().copied().eq(0..count), "{} have arrived, and some twice", arrived.len());
+}
+
+#[test]
+#[ignore = "it takes minutes, so the stage amqp runs it"]
+fn a_hundred_thousand_messages_move_exactly_once() {
+    move_under_kills(100_000, 6);
+}
+
+#[tokio::test]
+async fn a_commit_survives_a_power_cut_and_fails_without_its_locks() -> Result {
+    let broker = start();
+    let mut client = listen(&broker, "from", 0).await;
+    client.send_all("from", ["a", "b", "c"].map(text)).await?;
+    let to = client.sender("to").await?;
+    for is_reset in [true, false] {
+        let deliveries = client.drain(0, 2).await?;
+        client.begin_move(&deliveries, to).await?;
+        if is_reset {
+            cli(&broker, "group delete from").success();
+            assert_fails(client.discharge(false).await, "transaction:rollback");
+        }
+    }
+    client.discharge(false).await?;
+    let broker = crate::mqtt::setup::power_cut(broker);
+    assert_eq!(connect(&broker).await.replay("to").await?, ["a", "b"]);
+    assert_eq!(bodies(&listen(&broker, "from", 0).await.drain(0, 9).await?), ["c"]);
+    Ok(())
+}

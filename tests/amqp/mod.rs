@@ -1,0 +1,10 @@
+//! AMQP and STOMP with what only Tidemark has. `tests/compat/amqp` runs other projects' clients, also against Artemis.
+
+pub mod client;
+mod frames;
+mod hono;
+mod kills;
+mod permissions;
+mod records;
+mod routing;
+pub mod setup;
