@@ -52,7 +52,7 @@ async fn a_device_sends_and_answers_and_an_application_learns_of_the_delivery() 
     assert_eq!([response.property(CORRELATION_ID), response.get("status")], [Value::Unsigned(7), Value::Signed(200)]);
     assert!(other.drain(0, 9).await?.is_empty());
 
-    cli(&broker, "device remove acme pump").success();
+    cli(&broker, "device delete acme pump").success();
     assert_fails(device.receive().await, "unauthorized");
     assert_eq!(events.receive().await?.get("ttd"), Value::Signed(0));
     Ok(())

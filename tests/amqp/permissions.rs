@@ -13,7 +13,7 @@ const PASSWORD: &str = "a-long-password";
 async fn acls_decide_about_each_link_and_each_message() -> Result {
     let broker = SecureBroker::start("tidemark.amqp.listeners=amqp://127.0.0.1:0\ntidemark.amqp.login.required=true");
     ["ann", "bob"].iter().for_each(|user| broker.add_user(user, PASSWORD));
-    for line in ["topic create t", "acl allow ann write t", "acl allow bob read t"] {
+    for line in ["topic create t", "tenant add acme", "acl allow ann write t", "acl allow bob read t"] {
         broker.run(line).success();
     }
     let port = broker.port("amqp");

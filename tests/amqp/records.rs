@@ -94,7 +94,7 @@ async fn a_slow_subscriber_misses_nothing_and_holds_up_nobody() -> Result {
         assert!(answer(&mut fast, ACCEPTED).await.body() == *body);
     }
     assert!(bodies(&slow.drain(0, 99).await?) == sent);
-    cli(&broker, "topic delete t --yes").success();
+    cli(&broker, "topic delete t").success();
     cli(&broker, "topic create t -p 2").success();
     cli(&broker, "produce t -p 1 new").success();
     assert_eq!(fast.receive().await?.body(), "new");
@@ -131,9 +131,9 @@ async fn a_durable_subscription_has_one_receiver_in_the_cluster_and_outlasts_its
     let link = second.attach(true, Field::Raw(&durable)).await?;
     second.flow(link, 9, false).await;
     assert_eq!(bodies(&[second.receive().await?, second.receive().await?]), ["1", "2"]);
-    assert!(cli(cluster.broker(2), "group list").out.contains("t.link."));
+    until("the group is listed", || cli(cluster.broker(2), "group list").out.contains("t.link."));
     second.frame(code::DETACH, &[Field::UInt(link), Field::Bool(true)]);
     assert_eq!(second.end().await, "closed closed");
-    assert!(!cli(cluster.broker(2), "group list").out.contains("t.link."));
+    assert!(!cli(cluster.broker(2), "group list").success().contains("t.link."));
     Ok(())
 }

@@ -77,7 +77,11 @@ impl Fault {
     fn of_cluster(error: &dyn fmt::Display, cause: Option<&KafkaError>, is_temporary: bool) -> Self {
         match cause.map(|cause| cause.code) {
             _ if is_temporary => UNAVAILABLE,
-            Some(KafkaError::MESSAGE_TOO_LARGE) => TOO_LARGE,
+            Some(KafkaError::MESSAGE_TOO_LARGE) => {
+                return TOO_LARGE.because(format!(
+                    "{error}; raise the topic's max.message.bytes, in which a map or a list counts twice"
+                ));
+            }
             _ => NOT_ALLOWED,
         }
         .because(error)

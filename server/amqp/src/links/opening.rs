@@ -155,7 +155,7 @@ impl Receiver {
     /// Events are a queue. The others follow their topic, unless receivers of telemetry share a name.
     async fn open_hono(&mut self, kind: &str, tenant: &str, wish: &Wish) -> Result<Source> {
         let services = self.client.services.clone();
-        let (topic, exists) = services.devices.devices().await?.topic_for_applications(kind, tenant).await?;
+        let (topic, exists) = services.hono_topic(kind, tenant).await?;
         let name =
             wish.hono_name.as_deref().filter(|_| kind != "command_response").or((kind == "event").then_some("amqp"));
         // All tenants may share one topic.

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use tidemark_client::wire::own_topics::{CORE_DEVICES, DEVICES};
 use tidemark_devices::DeviceService;
 use tidemark_server_gateway::{Flags, LocalCluster, MemoryBudget, Metric, Protocol};
 use tidemark_system::Mutex;
@@ -19,7 +20,7 @@ use tokio::{
 use super::{feeds::Feeds, producers::Producers, queues::Workers, subscriptions::Subscriptions};
 use crate::{
     address::AddressRules,
-    fault::{LIMIT, Result},
+    fault::{LIMIT, NOT_FOUND, Result},
     router::Router,
 };
 
@@ -132,6 +133,14 @@ impl Services {
         let cause =
             "the broker serves 1,000 replays, browsers, selectors on queues and slow subscribers, which is its limit";
         self.own_readers.clone().try_acquire_owned().map_err(|_| LIMIT.because(cause))
+    }
+
+    /// Returns the topic behind one of Hono's addresses, and whether its tenant exists.
+    pub(super) async fn hono_topic(&self, kind: &str, tenant: &str) -> Result<(String, bool)> {
+        let hint = "the cluster has no tenants, and this is one of Hono's addresses; --amqp-map can give it a topic";
+        NOT_FOUND
+            .unless([DEVICES, CORE_DEVICES].iter().any(|own| self.cluster.broker.topic(own.name).is_some()), hint)?;
+        Ok(self.devices.devices().await?.topic_for_applications(kind, tenant).await?)
     }
 
     /// Returns whether there is any client.
