@@ -26,7 +26,7 @@ def test_the_chart_is_valid_and_has_the_version_of_the_program():
 @pytest.mark.parametrize("values", ["replicas=1", f"{SECURE},external.type=NodePort"])
 def test_the_broker_accepts_the_rendered_settings(values, tmp_path):
     run(DEPLOY / "helm/certificates", tmp_path, "core default")
-    more = """--set mqtt=true,deviceMqtt=true,deviceHttp=true,edges.enabled=true --set-json 'settings={"log.retention.ms":604800000}'"""
+    more = """--set mqtt=true,amqp=true,stomp=true,deviceAmqp=true,deviceMqtt=true,deviceHttp=true,edges.enabled=true --set-json 'settings={"log.retention.ms":604800000}'"""
     text = rendered(f"--set {values} {more}")["ConfigMap"]["data"]["server.properties"]
     for kind in ["tls", "peer"]:
         text = text.replace(f"/run/{kind}/tls", f"{tmp_path}/{kind}").replace(

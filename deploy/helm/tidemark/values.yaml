@@ -36,6 +36,10 @@ auth:
 mqtt: false
 deviceMqtt: false
 deviceHttp: false
+# These open the ports 5672, 61613 and 5673.
+amqp: false
+stomp: false
+deviceAmqp: false
 
 # The Service with the release's name has the Kafka port for the first connection, HTTP, and the ports above.
 service:

@@ -21,6 +21,9 @@ kafka: 9092
 http: 8080
 {{ if .Values.mqtt }}mqtt: 1883{{ end }}
 {{ if .Values.deviceMqtt }}device-mqtt: 1884{{ end }}
+{{ if .Values.amqp }}amqp: 5672{{ end }}
+{{ if .Values.stomp }}stomp: 61613{{ end }}
+{{ if .Values.deviceAmqp }}device-amqp: 5673{{ end }}
 {{ if .Values.deviceHttp }}device-http: 8081{{ end }}
 {{- end }}
 

@@ -30,6 +30,9 @@ tidemark.raft.advertised: {{ $host }}:9093
 tidemark.http.listener: ":8080"
 {{ if .Values.mqtt }}tidemark.mqtt.listeners: ":1883"{{ end }}
 {{ if .Values.deviceMqtt }}tidemark.devices.mqtt.listeners: ":1884"{{ end }}
+{{ if .Values.amqp }}tidemark.amqp.listeners: ":5672"{{ end }}
+{{ if .Values.stomp }}tidemark.stomp.listeners: ":61613"{{ end }}
+{{ if .Values.deviceAmqp }}tidemark.devices.amqp.listeners: ":5673"{{ end }}
 {{ if .Values.deviceHttp }}tidemark.devices.http.listeners: ":8081"{{ end }}
 {{- if .Values.edges.enabled }}
 tidemark.edge.listener: ":7443"
