@@ -141,6 +141,13 @@ impl LocalBroker for ThisBroker {
         self.metadata.image().allows(Format::Messaging, 0)
     }
 
+    fn leader_epochs(&self, topic: &str) -> i64 {
+        self.metadata
+            .image()
+            .topic(topic)
+            .map_or(0, |topic| topic.partitions.iter().map(|one| i64::from(one.leader_epoch)).sum())
+    }
+
     fn attempts_max(&self, group: &str) -> i32 {
         self.access.attempts_max(group)
     }

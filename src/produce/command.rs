@@ -141,6 +141,9 @@ impl Produce {
         if let Some(failure) = if is_message { deliveries.failure_of_message() } else { deliveries.failure() } {
             return Err(failure);
         }
+        if let Some(delay) = self.delay.filter(|_| stopped_by.is_none() && deliveries.records() > 0) {
+            retention.check_delay(delay).await?;
+        }
         let resume = match self.csv {
             true => "the rows before it were written; correct it, and continue with --data-line and its number",
             false => "correct it and continue from there: the lines before it were written",

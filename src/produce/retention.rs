@@ -1,9 +1,11 @@
 //! Warns about records older than the topic's retention time, which the broker accepts and then soon deletes.
 
+use std::time::Duration;
+
 use tidemark_client::{Client, RecordPosition};
 use tokio::sync::OnceCell;
 
-use crate::{output, time};
+use crate::{failure::Failure, output, time};
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -37,6 +39,18 @@ impl Retention {
         }
         self.warned = true;
         output::note(&warning(&self.topic, oldest_ms, retention_ms));
+    }
+
+    /// Fails if the records would leave the topic before a queue delivers them.
+    pub(super) async fn check_delay(&self, delay: Duration) -> Result<(), Failure> {
+        let topic = &self.topic;
+        match self.client.retention_ms(topic, 0).await {
+            Ok(Some(kept_ms)) if delay.as_millis() >= kept_ms as u128 => Err(Failure::new(format!(
+                "the records are written, but topic {topic} deletes them before their delay ends"
+            ))
+            .next(format!("`tidemark topic config set {topic} retention.ms=-1` keeps them"))),
+            _ => Ok(()),
+        }
     }
 }
 

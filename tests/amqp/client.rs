@@ -38,6 +38,10 @@ pub fn message(body: &str, properties: &[(usize, Field<'_>)], application: &[(&s
     .concat()
 }
 
+pub fn with_ttl(ms: u32, message: &[u8]) -> Vec<u8> {
+    [&Field::Composite(code::HEADER, &[Field::Null, Field::Null, Field::UInt(ms)]).to_vec(), message].concat()
+}
+
 pub fn text(body: &str) -> Vec<u8> {
     message(body, &[], &[])
 }

@@ -37,6 +37,7 @@ async fn a_device_sends_and_answers_and_an_application_learns_of_the_delivery() 
     let commands = app.sender("command/acme").await?;
     assert_fails(app.send(commands, &to("command/acme/pump")).await, "released");
     assert_fails(app.send(commands, &to("command/other/pump")).await, "hono:bad-request");
+    app.send(commands, &with_ttl(3_600_000, &to("command/acme/valve"))).await?;
     device.receiver("command", 9).await?;
     assert_eq!(
         (events.receive().await?.body(), events.receive().await?.get("ttd")),

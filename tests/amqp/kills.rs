@@ -94,12 +94,36 @@ async fn a_commit_survives_a_power_cut_and_fails_without_its_locks() -> Result {
         client.begin_move(&deliveries, to).await?;
         if is_reset {
             cli(&broker, "group delete from").success();
-            assert_fails(client.discharge(false).await, "transaction:rollback");
+            assert_fails(client.discharge(false).await, "rolled back");
         }
     }
     client.discharge(false).await?;
     let broker = crate::mqtt::setup::power_cut(broker);
     assert_eq!(connect(&broker).await.replay("to").await?, ["a", "b"]);
     assert_eq!(bodies(&listen(&broker, "from", 0).await.drain(0, 9).await?), ["c"]);
+    Ok(())
+}
+
+/// At least two of the three leaders are not the queue's coordinator.
+#[tokio::test]
+async fn prefetched_messages_stay_locked_and_commit_with_each_new_leader() -> Result {
+    let cluster = three();
+    let mut client = listen(cluster.broker(1), "from", 0).await;
+    client.send_all("from", ["a", "b", "c"].map(text)).await?;
+    let (to, prefetched) = (client.sender("to").await?, client.drain(0, 9).await?);
+    for (place, leader) in [1, 2, 3].into_iter().enumerate() {
+        harness::until("the new leader has the locks", || {
+            cli(
+                cluster.broker(1),
+                &format!("partition move from 0 --to {leader},{},{}", leader % 3 + 1, (leader + 1) % 3 + 1),
+            );
+            cli(cluster.broker(1), "partition elect from 0");
+            cluster.leader("from") == leader && counts(cluster.broker(1), "from", ["in_progress"]) == [3 - place as i64]
+        });
+        client.begin_move(&prefetched[place..=place], to).await?;
+        client.discharge(false).await?;
+    }
+    assert!(client.drain(0, 9).await?.is_empty());
+    assert_eq!(client.replay("to").await?, ["a", "b", "c"]);
     Ok(())
 }

@@ -22,7 +22,7 @@ async fn acls_decide_about_each_link_and_each_message() -> Result {
     }
     let (mut ann, mut bob) = (log_in(port, "ann", PASSWORD).await?, log_in(port, "bob", PASSWORD).await?);
     let relay = bob.sender("").await?;
-    for address in ["t", "direct/t", "broadcast/t", "__tidemark_amqp", "command/acme"] {
+    for address in ["t", "direct/t", "broadcast/t", "command/acme"] {
         assert_fails(bob.sender(address).await, "needs Write");
         assert_fails(bob.send(relay, &message("", &[(TO, Field::String(address))], &[])).await, "needs Write");
     }
@@ -36,6 +36,7 @@ async fn acls_decide_about_each_link_and_each_message() -> Result {
     for address in ["/topic/t", "t?from=earliest", "telemetry/acme"] {
         assert_fails(ann.receiver(address, 0).await, "Read on the topic");
     }
+    assert_fails(bob.receiver("/topic/__tidemark_amqp", 0).await, "reserved");
     let node = bob.receiver("", 0).await? as usize;
     assert_fails(ann.receiver(bob.links[node].address.as_ref().unwrap(), 0).await, "only the connection");
 

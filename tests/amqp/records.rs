@@ -56,6 +56,8 @@ async fn a_message_that_crashes_its_receiver_does_not_take_the_others_along() ->
     assert_eq!(counts(&broker, "t", ["expired", "exhausted", "accepted"]), [1, 1, 2]);
     let letter = letters.receive().await?;
     assert!(letter.bytes.ends_with(&expired) && letter.get("x-opt-header-__dlq.errors.topic") == Value::String("t"));
+    cli(&broker, "queue redrive t").success();
+    assert_eq!(bodies(&listen(&broker, "t", 0).await.drain(0, 9).await?), ["old", "poison"]);
     Ok(())
 }
 
@@ -115,6 +117,7 @@ async fn a_replay_shows_delayed_messages_at_once_and_says_what_is_gone() -> Resu
         ("later now".to_owned(), Value::Signed(1))
     );
     assert_eq!(bodies(&listen(&broker, "t", 0).await.drain(0, 9).await?), ["now"]);
+    assert!(cli(&broker, "produce t late --delay 9d").err.contains("before their delay ends"));
     assert_fails(client.receiver("t?from=9", 0).await, "beyond the end");
     assert_fails(client.receiver("missing?from=earliest", 0).await, "does not exist");
     Ok(())

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use harness::Broker;
+use rustix::process::Signal;
 
 use super::setup::*;
 use crate::edge::sites::{await_state, core, invite, join};
@@ -14,8 +15,7 @@ const REJECTED: Field<'_> = Field::Composite(
 
 /// Returns the outcome of a message that waits for a receiver only briefly.
 async fn try_once(from: &Broker, address: &str) -> Result {
-    let header = Field::Composite(code::HEADER, &[Field::Null, Field::Null, Field::UInt(300)]).to_vec();
-    connect(from).await.send_all(address, [[header, text("probe")].concat()]).await
+    connect(from).await.send_all(address, [with_ttl(300, &text("probe"))]).await
 }
 
 /// Asks until the news of the service has spread, and checks its reply.
@@ -106,5 +106,35 @@ async fn the_rules_of_services_decide_at_each_hop() -> Result {
     let _top = top.restart();
     service.receiver("broadcast/stock", 9).await?;
     call(&shop, "broadcast/stock", &mut service).await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_stuck_site_takes_no_message_from_a_healthy_one_and_delivers_none_too_late() -> Result {
+    let top = core(PORTS).start();
+    cli(&top, "edge service set s --providers *").success();
+    let (a, b) = (join(&top, "a", PORTS), join(&top, "b", PORTS));
+    let (mut healthy, mut stuck) = (listen(&a, "direct/s", 99).await, listen(&b, "direct/s", 0).await);
+    stuck.receiver("broadcast/s", 0).await?;
+    for (client, name) in [(&mut healthy, "direct/s.a"), (&mut stuck, "direct/s.b")] {
+        client.receiver(name, 9).await?;
+        call(&top, name, client).await;
+    }
+    let mut sender = connect(&top).await;
+    let served = async {
+        for _ in 0..10 {
+            answer(&mut healthy, ACCEPTED).await;
+        }
+    };
+    tokio::join!(sender.send_all("direct/s", vec![text("x"); 10]), served).0?;
+    sender.patience = Duration::from_secs(25);
+    assert_fails(sender.send_all("broadcast/s", [text("x")]).await, "modified");
+
+    a.signal(Signal::STOP);
+    let thawed = async {
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        a.signal(Signal::CONT);
+    };
+    assert_fails(tokio::join!(try_once(&top, "direct/s.a"), thawed).0, "released");
     Ok(())
 }

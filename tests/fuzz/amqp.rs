@@ -25,8 +25,19 @@ pub fn frames() -> Vec<Vec<u8>> {
         attach[5] = Field::Raw(&source);
         Field::Composite(code::ATTACH, &attach).write_frame(0, &[], &mut out);
         // This is a message between routers.
-        Field::Composite(2, &[Field::String("direct/a"), Field::UByte(1), Field::ULong(1), Field::UByte(1), FAILED])
-            .write_frame(0, &message, &mut out);
+        Field::Composite(
+            2,
+            &[
+                Field::String("direct/a"),
+                Field::UByte(1),
+                Field::ULong(1),
+                Field::UByte(1),
+                FAILED,
+                Field::Long(9),
+                Field::Long(9),
+            ],
+        )
+        .write_frame(0, &message, &mut out);
         out
     };
     [message("text", &properties, &application), structured.map(Field::to_vec).concat()].map(stream).into()

@@ -223,6 +223,7 @@ impl ShareConsumer {
                     partition,
                     record,
                     delivery_count,
+                    is_redriven: false,
                     locked_until,
                     topic_id,
                     leader,

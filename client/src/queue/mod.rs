@@ -29,6 +29,7 @@ mod receipt;
 mod receive;
 mod record;
 mod redrive;
+mod regain;
 mod session;
 mod transaction;
 
@@ -39,4 +40,7 @@ pub use receipt::Receipt;
 pub use receive::ReceiveOptions;
 pub use record::{Acknowledgement, QueueRecord};
 pub use redrive::RedriveReport;
-pub use tidemark_wire::queue::{QueueCounts, QueueStatus};
+pub use tidemark_wire::{
+    queue::{QueueCounts, QueueStatus},
+    queue_links::Attempt,
+};

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tidemark_wire::{
-    queue_links::{PeekCursor, PeekRecordsRequest, PeekRecordsResponse},
+    queue_links::{Attempt, PeekCursor, PeekRecordsRequest, PeekRecordsResponse},
     share::TopicPartitions,
 };
 use tokio::time::sleep;
@@ -33,11 +33,11 @@ pub struct Peek {
     limited: Vec<i32>,
 }
 
-/// Records of one partition, each with the number of its next attempt.
+/// Records of one partition, each with its next attempt.
 struct Seen {
     leader: i32,
     id: (Uuid, i32),
-    records: Vec<(Record, i16)>,
+    records: Vec<(Record, Attempt)>,
 }
 
 impl Peek {
@@ -92,15 +92,19 @@ impl Peek {
                 ((topic_id, cursor.partition), AcquiredRecords::decode(&self.queue.topic, found, &mut { BYTES_MAX }));
             cursor.offset = decoded.unread.first().map_or(cursor.offset, |(first, _)| *first);
             self.cursors.insert(id, cursor);
-            Seen { leader, id, records: decoded.records }
+            Seen {
+                leader,
+                id,
+                records: decoded.records.into_iter().map(|(record, count)| (record, Attempt::decode(count))).collect(),
+            }
         }))
     }
 
-    /// Returns a partition and its next records, each with the number of its next attempt. Returns `None` at the end.
+    /// Returns a partition and its next records, each with its next attempt. Returns `None` at the end.
     ///
     /// # Errors
     /// No leader has further records, and one has failed or refused.
-    pub async fn next(&mut self) -> Result<Option<(i32, Vec<(Record, i16)>)>, ClientError> {
+    pub async fn next(&mut self) -> Result<Option<(i32, Vec<(Record, Attempt)>)>, ClientError> {
         Ok(self.advance(RECORDS_MAX).await?.map(|seen| (seen.id.1, seen.records)))
     }
 
@@ -123,7 +127,7 @@ impl Peek {
     pub async fn receive(
         &mut self,
         options: &ReceiveOptions,
-        is_wanted: &(dyn Fn(i32, Record, i16) -> bool + Sync),
+        is_wanted: &(dyn Fn(i32, Record, Attempt) -> bool + Sync),
     ) -> Result<Received, ClientError> {
         let (mut count, mut missed) = (options.records_max.clamp(1, RECORDS_MAX), BTreeMap::new());
         self.limited.clear();
@@ -135,7 +139,7 @@ impl Peek {
             let offsets: Vec<_> = wanted.take(RECORDS_MAX).collect();
             let Some(last) = offsets.last() else { continue };
             let leaders = vec![(leader, TopicPartitions { topic_id, partitions: vec![partition] })];
-            let received = self.queue.acquire(leaders, options, &offsets).await;
+            let received = self.queue.acquire(leaders, options, &offsets, None).await;
             // The next look shows whether the others are still available.
             let taken = offsets
                 .iter()

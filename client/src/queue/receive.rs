@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemark_wire::{
     queue::{ENTRIES_MAX, FROM_DEFAULT, RETURN, ReceiveRecordsRequest},
-    queue_links::AcquireRecordsRequest,
+    queue_links::{AcquireRecordsRequest, Attempt},
     share::{FetchedPartition, GAP, RELEASE, TopicPartitions},
 };
 use tokio::time::{Instant, timeout};
@@ -156,7 +156,7 @@ impl Queue {
             // This also gives all partitions of a new group their start offsets.
             leaders = self.find_ready(leaders, options.from, Instant::now()).await?;
         }
-        self.acquire(leaders, options, &[]).await
+        self.acquire(leaders, options, &[], None).await
     }
 
     /// With offsets in `only`, there must be one partition.
@@ -165,6 +165,7 @@ impl Queue {
         leaders: Ready,
         options: &ReceiveOptions,
         only: &[i64],
+        token: Option<i64>,
     ) -> Result<Received, ClientError> {
         let (mut received, mut bytes_left) = (Received::new(), options.bytes_max.max(1));
         for (leader, topic) in leaders {
@@ -172,8 +173,11 @@ impl Queue {
             if wanted == 0 || bytes_left == 0 {
                 break;
             }
-            let (topic_id, token, asked) =
-                (topic.topic_id, self.client.environment().random().u64() as i64, Instant::now());
+            let (topic_id, token, asked) = (
+                topic.topic_id,
+                token.unwrap_or_else(|| self.client.environment().random().u64() as i64),
+                Instant::now(),
+            );
             let (max_records, max_bytes) = (wanted as i32, bytes_left.try_into().unwrap_or(i32::MAX));
             let lock_ms = options.lock.map_or(-1, milliseconds);
             let request =
@@ -192,7 +196,8 @@ impl Queue {
                     // If this fails, the locks expire.
                     self.apply(&receipts, action, None).await;
                 }
-                received.extend(found.records.into_iter().map(|(record, delivery_count)| {
+                received.extend(found.records.into_iter().map(|(record, count)| {
+                    let Attempt { number: delivery_count, is_redriven } = Attempt::decode(count);
                     (
                         receipt(record.offset),
                         QueueRecord {
@@ -201,6 +206,7 @@ impl Queue {
                             record,
                             delivery_count,
                             locked_until,
+                            is_redriven,
                             topic_id,
                             leader,
                         },

@@ -19,6 +19,8 @@ pub struct QueueRecord {
     pub record: Record,
     /// The number of this attempt, counted from 1.
     pub delivery_count: i16,
+    /// Whether the record was dead before. Only a [committed](super::Queue::committed) queue tells that.
+    pub is_redriven: bool,
     /// The lock lasts at least until then, unless the partition's leader changes.
     pub locked_until: Instant,
     pub(super) topic_id: Uuid,

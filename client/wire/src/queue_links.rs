@@ -17,6 +17,27 @@ use crate::{
     share::FetchedPartition,
 };
 
+/// The delivery count in the responses of this module.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Attempt {
+    /// The number of the attempt, counted from 1.
+    pub number: i16,
+    /// An operator has asked for the record, so its lifetime no longer counts. The count is then negative.
+    pub is_redriven: bool,
+}
+
+impl Attempt {
+    /// Returns the delivery count.
+    pub fn encode(self) -> i16 {
+        if self.is_redriven { -self.number } else { self.number }
+    }
+
+    /// Reads a delivery count.
+    pub fn decode(count: i16) -> Self {
+        Self { number: count.saturating_abs(), is_redriven: count < 0 }
+    }
+}
+
 fields! {
     /// Reads the waiting records of the first partition that has some. It needs Read on the group and on the topic.
     PeekRecordsRequest {

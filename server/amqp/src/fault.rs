@@ -23,7 +23,9 @@ pub(crate) const UNSUPPORTED: Condition = Condition("amqp:not-implemented");
 pub(crate) const LIMIT: Condition = Condition("amqp:resource-limit-exceeded");
 pub(crate) const LOCKED: Condition = Condition("amqp:resource-locked");
 pub(crate) const TOO_LARGE: Condition = Condition("amqp:link:message-size-exceeded");
-pub(crate) const ROLLED_BACK: Condition = Condition("amqp:transaction:rollback");
+/// Qpid JMS tells its application that a commit is in doubt if the error is `amqp:transaction:rollback`.
+pub(crate) const ROLLED_BACK: Condition = Condition("amqp:precondition-failed");
+pub(crate) const INTERNAL: Condition = Condition("amqp:internal-error");
 pub(crate) const NO_TRANSACTION: Condition = Condition("amqp:transaction:unknown-id");
 pub(crate) const BAD_REQUEST: Condition = Condition("hono:bad-request");
 /// The result is unknown, or a later attempt may succeed. This ends the connection, so that the client tries again.
@@ -127,7 +129,7 @@ impl Outcome {
             Self::Rejected(fault) => Err(fault),
             Self::Released => Err(NOT_FOUND.because("no receiver has taken the message")),
             Self::Failed => {
-                Err(NOT_FOUND.because("the receiver has failed, and may or may not have processed the message"))
+                Err(NOT_FOUND.because("a receiver has failed or is too slow, and may or may not have the message"))
             }
         }
     }

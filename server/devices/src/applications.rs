@@ -41,9 +41,8 @@ impl Devices {
         let (topic, router) = (self.config.topics.name(COMMAND, tenant), self.router.clone());
         access.authorize_append(&topic)?;
         let tenant = self.registry.tenant(tenant).ok_or_else(|| Cause::NotFound.because("there is no such tenant"))?;
-        let (mut command, validity) = Command::read(&record, &tenant);
+        let (Command { lifetime_ms, .. }, validity) = Command::read(&record, &tenant);
         validity?;
-        command.payload = Default::default();
         let view = self.cluster.create(&topic, None, COMMAND_SETTINGS).await?;
         let record = ProducerRecord {
             key: record.key,
@@ -54,7 +53,8 @@ impl Devices {
         let write = self.cluster.append(access.permit_charged(topic).await?.admit(record)).await?;
         Ok(Box::pin(async move {
             match write.await {
-                Ok(position) => router.end_of(&command, view, position).await,
+                Ok(_) if lifetime_ms.is_some() => CommandEnd::Delivered,
+                Ok(position) => router.end_of(view, position).await,
                 Err(error) if error.maybe_written() => CommandEnd::Unknown,
                 Err(_) => CommandEnd::NotDelivered,
             }

@@ -108,6 +108,10 @@ pub trait LocalBroker: Send + Sync {
     fn has_messaging(&self) -> bool {
         true
     }
+    /// Returns a number that changes when a partition of a topic gets a leader.
+    fn leader_epochs(&self, _topic: &str) -> i64 {
+        0
+    }
     /// Returns how often a queue delivers a record.
     fn attempts_max(&self, _group: &str) -> i32 {
         5

@@ -7,7 +7,10 @@ use kafka_protocol::{
     messages::{ApiKey, RequestHeader},
     protocol::{Decodable, Encodable, Request},
 };
-use tidemark_wire::queue::{DescribeQueueRequest, UpdateQueueStateRequest};
+use tidemark_wire::{
+    queue::{DescribeQueueRequest, UpdateQueueStateRequest},
+    queue_links::UpdateQueueTransactionRequest,
+};
 
 use super::{context::BrokerServices, forward::ForwardError, forwarded::handle_forwarded};
 
@@ -18,6 +21,7 @@ pub(super) const INTER_BROKER_APIS: &[i16] = &[
     ApiKey::Produce as i16,
     DescribeQueueRequest::KEY,
     UpdateQueueStateRequest::KEY,
+    UpdateQueueTransactionRequest::KEY,
 ];
 
 /// Encodes a request with its header, but without the length prefix.

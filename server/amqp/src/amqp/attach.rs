@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     connection::{Connection, LINKS_MAX, NODES_MAX},
-    fault::{ILLEGAL, LIMIT, NOT_ALLOWED, Outcome, Result, UNAVAILABLE, UNSUPPORTED},
+    fault::{ILLEGAL, LIMIT, NOT_ALLOWED, Outcome, Result, UNSUPPORTED},
     links::{Receiver, SubscriptionName, Wish},
     router::OwnNode,
     value::{Field, Items, Value, code},
@@ -46,7 +46,6 @@ impl Amqp {
         };
         let ((role, node, own), refusal) = match attached {
             Ok(attached) => (attached, None),
-            Err(fault) if fault.is(UNAVAILABLE) => return Err(fault),
             Err(fault) => ((Role::Detached, None, Vec::new()), Some(fault)),
         };
         let (mut answer, [name, _, _, _, _, source, target]) = ([Field::Null; 12], Field::copies(fields));

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     connection::Wire,
-    fault::{Outcome, ROLLED_BACK, Result, TOO_LARGE, UNAVAILABLE, UNSUPPORTED},
+    fault::{Outcome, ROLLED_BACK, Result, TOO_LARGE, UNSUPPORTED},
     links::Receiver,
     outlet::WORK,
     value::{Field, Value, code},
@@ -155,7 +155,7 @@ impl Amqp {
     }
 
     /// Gives each receiver its turn. The round after a full output begins with the next link.
-    pub fn deliver(&mut self, context: &Context<'_>, now: Instant, rechecks: bool) -> Result {
+    pub fn deliver(&mut self, context: &Context<'_>, now: Instant, rechecks: bool) {
         use std::ops::Bound::{Excluded, Included, Unbounded};
         let (Self { links, sessions, wire, events, turn, frame_bytes_max, .. }, mut failed) = (&mut *self, Vec::new());
         for range in [(Excluded(*turn), Unbounded), (Unbounded, Included(*turn))] {
@@ -197,11 +197,7 @@ impl Amqp {
                 }
             }
         }
-        for (place, fault) in failed {
-            UNAVAILABLE.unless(!fault.is(UNAVAILABLE), &fault.text)?;
-            self.fail_link(place, &fault);
-        }
-        Ok(())
+        failed.into_iter().for_each(|(place, fault)| self.fail_link(place, &fault));
     }
 
     pub fn disposition(&mut self, &Frame { channel, fields, .. }: &Frame<'_>) -> Result {

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     connection::{Connection, Wire},
-    fault::{Fault, ILLEGAL, LIMIT, Outcome, Result},
+    fault::{Fault, ILLEGAL, INTERNAL, LIMIT, Outcome, Result, UNAVAILABLE},
     links::Transaction,
     router::Registration,
     value::{Field, code},
@@ -148,6 +148,7 @@ impl Amqp {
         self.write_accepted();
         self.wire.client.warn("the broker refuses or closes a link", fault);
         drop(self.stop_link(place, false, false));
+        let fault = if fault.is(UNAVAILABLE) { &INTERNAL.because(fault) } else { fault };
         self.send(place.0, code::DETACH, &[Field::UInt(place.1), Field::Bool(true), Field::Raw(&fault.encode())]);
     }
 
@@ -253,6 +254,7 @@ impl Connection for Amqp {
             }
         }
         self.write_accepted();
-        self.deliver(context, now, rechecks)
+        self.deliver(context, now, rechecks);
+        Ok(())
     }
 }

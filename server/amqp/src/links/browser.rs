@@ -58,7 +58,7 @@ async fn browse(services: &Services, queue: Queue, outlet: &Outlet, has_seen_all
         };
         for (record, attempt) in records {
             let (record, now_ms) = (GuardedRecord::new(queue.topic(), partition, record), services.cluster.now_ms());
-            let message = Restored::of(&record, attempt - 1, 0, outlet.filter.hono.is_some());
+            let message = Restored::of_attempt(&record, attempt, outlet.filter.hono.is_some());
             if !message.has_expired(now_ms)
                 && message.due_ms <= Some(now_ms)
                 && outlet.filter.takes_record(&record.record, &message)

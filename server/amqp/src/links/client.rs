@@ -3,6 +3,7 @@
 use std::{fmt, net::IpAddr, sync::Arc};
 
 use futures_util::future::BoxFuture;
+use tidemark_client::wire::own_topics::{is_protected, is_reserved};
 use tidemark_server_gateway::{ANONYMOUS, Access, Actor, Flags, Logins, Permission, digest, log_in};
 use tokio::sync::oneshot;
 
@@ -105,6 +106,9 @@ impl Client {
     pub(super) fn authorize(&self, permission: Permission<'_>) -> Result {
         let (what, name) = match permission {
             _ if self.access.authorize(permission) => return Ok(()),
+            Permission::Read(name) | Permission::Write(name) if is_reserved(name) || is_protected(name) => {
+                return Err(DENIED.because(format!("{name} is reserved for the broker's own state")));
+            }
             Permission::Read(name) => ("Read on the topic", name),
             Permission::Write(name) => ("Write on the topic", name),
             Permission::ReadGroup(name) => ("Read on the group", name),

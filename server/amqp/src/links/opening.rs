@@ -127,6 +127,7 @@ impl Receiver {
             return Ok(Source::Routed {
                 _registration: router.register(address.clone(), self.outlet.clone()),
                 address,
+                stuck_at: None,
             });
         }
         let own = router.node(&address)?.filter(|node| Arc::ptr_eq(&node.store.flags, &self.client.flags));

@@ -5,7 +5,11 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use tidemark_client::{Traffic, admin::OffsetSpec, queue::Queue};
+use tidemark_client::{
+    Traffic,
+    admin::OffsetSpec,
+    queue::{Attempt, Queue},
+};
 use tidemark_server_gateway::{Consumers, Ending, GuardedRecord, Lease, LocalCluster, Orders, Worker};
 use tidemark_system::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, watch};
@@ -38,8 +42,8 @@ struct Receivers {
 }
 
 impl Receivers {
-    fn restore(&self, record: &GuardedRecord<'_>, attempt: i16) -> std::result::Result<Restored, Ending> {
-        let message = Restored::of(record, attempt - 1, 0, self.filter.hono.is_some());
+    fn restore(&self, record: &GuardedRecord<'_>, attempt: Attempt) -> std::result::Result<Restored, Ending> {
+        let message = Restored::of_attempt(record, attempt, self.filter.hono.is_some());
         match (self.filter.takes_record(&record.record, &message), message.has_expired(self.cluster.now_ms())) {
             (true, false) => Ok(message),
             // Expired records would pile up in a queue whose receivers all have selectors.
@@ -57,12 +61,12 @@ impl Consumers for Receivers {
         Arc::as_ptr(outlet).addr()
     }
 
-    fn wants(&self, record: &GuardedRecord<'_>, attempt: i16) -> bool {
+    fn wants(&self, record: &GuardedRecord<'_>, attempt: Attempt) -> bool {
         !matches!(self.restore(record, attempt), Err(Ending::Returned))
     }
 
-    fn select(&self, record: &GuardedRecord<'_>, attempt: i16) -> std::result::Result<Self::Message, Ending> {
-        Ok((self.restore(record, attempt)?, attempt))
+    fn select(&self, record: &GuardedRecord<'_>, attempt: Attempt) -> std::result::Result<Self::Message, Ending> {
+        Ok((self.restore(record, attempt)?, attempt.number))
     }
 
     /// The connection checks the permissions before it sends a message, and closes a link that has lost them.

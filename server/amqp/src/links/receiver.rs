@@ -1,6 +1,6 @@
 //! A client's receiver: its credit, its next message, and its end.
 
-use std::{sync::Arc, task::Context};
+use std::{sync::Arc, task::Context, time::Duration};
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::Traffic;
@@ -12,11 +12,15 @@ use super::{
     subscriptions::Subscription,
 };
 use crate::{
+    address::BROADCAST,
     fault::{Outcome, Result},
     message::Filter,
     outlet::{Delivery, KEPT_BYTES_MAX, Outlet, Ticket},
     router::Registration,
 };
+
+/// A receiver without credit holds up the senders of a broadcast for this long.
+const STUCK_AFTER: Duration = Duration::from_secs(5);
 
 pub(super) enum Source {
     /// The outlet is filled without the receiver's doing.
@@ -27,6 +31,8 @@ pub(super) enum Source {
     Routed {
         address: Arc<str>,
         _registration: Registration,
+        /// When a receiver that leaves a broadcast waiting without credit is given up, until it has some again.
+        stuck_at: Option<Instant>,
     },
     /// The messages of a temporary queue, which its receivers share.
     Node(Arc<Outlet>),
@@ -97,14 +103,14 @@ impl Receiver {
                 self.outlet.inbox.lock().has_suspect &= !is_suspect;
                 lease.end(ending);
             }
+            Ticket::Reported(report) if ending == Ending::Failed => report(Outcome::Failed),
             Ticket::Reported(report) => report(Outcome::Released),
             Ticket::Kept => self.wake_source(),
         }
     }
 
-    fn withdraw_all(&self) {
-        std::iter::from_fn(|| self.outlet.inbox.lock().remove(0))
-            .for_each(|delivery| self.withdraw(delivery, Ending::Returned));
+    fn withdraw_all(&self, ending: Ending) {
+        std::iter::from_fn(|| self.outlet.inbox.lock().remove(0)).for_each(|delivery| self.withdraw(delivery, ending));
     }
 
     /// Drops what has expired, and returns when to call this again. After an error, the link must be closed.
@@ -114,11 +120,20 @@ impl Receiver {
         }
         std::iter::from_fn(|| self.home().inbox.lock().tick(now))
             .for_each(|expired| self.withdraw(expired, Ending::Expired));
-        if matches!(self.source, Source::Queue(_)) && self.credit() == 0 {
-            self.withdraw_all();
+        let (has_credit, has_more, mut due) = (self.credit() > 0, self.has_more(), None);
+        match &mut self.source {
+            Source::Queue(_) if !has_credit => self.withdraw_all(Ending::Returned),
+            Source::Routed { stuck_at, .. } if has_credit => *stuck_at = None,
+            Source::Routed { stuck_at, address, .. } if has_more && address.starts_with(BROADCAST) => {
+                due = Some(*stuck_at.get_or_insert(now + STUCK_AFTER)).filter(|due| now < *due);
+                if due.is_none() {
+                    self.withdraw_all(Ending::Failed);
+                }
+            }
+            _ => {}
         }
         let inbox = self.home().inbox.lock();
-        inbox.failure.as_deref().cloned().map_or(Ok(inbox.due()), Err)
+        inbox.failure.as_deref().cloned().map_or(Ok(inbox.due().into_iter().chain(due).min()), Err)
     }
 
     /// Takes the next message if the credit and the quota allow it. After an error, the link must be closed.
@@ -182,7 +197,7 @@ impl Receiver {
             _ => Source::Outlet,
         };
         self.outlet.inbox.lock().is_closed = true;
-        self.withdraw_all();
+        self.withdraw_all(Ending::Returned);
         source
     }
 

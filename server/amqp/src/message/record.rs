@@ -5,6 +5,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 use bytes::Bytes;
 use tidemark_client::{
     Header, ProducerRecord, Record,
+    queue::Attempt,
     wire::queue::{DELIVER_AT_HEADER, ID_HEADER, ORDERED_HEADER, delivery_time},
 };
 use tidemark_server_gateway::GuardedRecord;
@@ -107,6 +108,12 @@ impl Restored {
         }
     }
 
+    /// Like [`Self::of`], for a record of a queue.
+    pub fn of_attempt(guarded: &GuardedRecord<'_>, attempt: Attempt, is_hono: bool) -> Self {
+        let message = Self::of(guarded, attempt.number - 1, 0, is_hono);
+        Self { expires_ms: message.expires_ms.filter(|_| !attempt.is_redriven), ..message }
+    }
+
     pub fn has_expired(&self, now_ms: i64) -> bool {
         self.expires_ms.is_some_and(|ms| ms <= now_ms)
     }
@@ -116,7 +123,11 @@ fn build(guarded: &GuardedRecord<'_>, is_hono: bool) -> Vec<u8> {
     let (record, mut draft) = (&guarded.record, Draft { is_durable: true, ..Draft::default() });
     draft.set(Property::CreationTime, Field::Timestamp(record.timestamp_ms));
     let names: Vec<_> = record.headers.iter().map(Header::name_lossy).collect();
-    for (name, Header { value, .. }) in names.iter().zip(&record.headers).filter(|(name, _)| *name != stored::NAME) {
+    for (name, Header { value, .. }) in names
+        .iter()
+        .zip(&record.headers)
+        .filter(|(name, _)| *name != stored::NAME && *name != tidemark_record::dedup::STAMP_HEADER)
+    {
         match name.strip_prefix(ESCAPE) {
             Some(name) => drop(draft.application.insert(name, value.as_deref().map_or(Field::Null, Field::of_bytes))),
             None => draft.add(name, value.as_deref()),

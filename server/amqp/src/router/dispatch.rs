@@ -14,7 +14,7 @@ use tokio::{
 
 use super::{
     Frame, Router,
-    frame::MESSAGE_BYTES_MAX,
+    frame::{MESSAGE_BYTES_MAX, Terms},
     nodes::gone,
     table::{ABOVE, BELOW, Role, SITE, Table, UP, service_of},
 };
@@ -30,6 +30,8 @@ const OUTCOME_WITHIN: Duration = Duration::from_secs(60);
 /// How long a message waits for a receiver to appear, and for a receiver's credit.
 const RECEIVER_WITHIN: Duration = Duration::from_secs(5);
 const CREDIT_WITHIN: Duration = Duration::from_secs(30);
+/// A message that has other ways does not wait for receivers that have taken nothing for this long.
+const STUCK_AFTER: Duration = Duration::from_secs(1);
 const SWEEP_EVERY: Duration = Duration::from_millis(250);
 /// The most unsettled messages on a stream.
 pub(super) const UNSETTLED_MAX: usize = 4096;
@@ -43,8 +45,7 @@ pub(super) struct Arrival {
     /// The neighbour, or 0 for a client.
     pub from: u64,
     pub is_from_peer: bool,
-    pub reach: u8,
-    pub hops: u8,
+    pub terms: Terms,
 }
 
 /// A message on its way. Its result is unknown if this is dropped.
@@ -86,7 +87,8 @@ impl Table {
     fn ways(&self, Transit { address, message, arrival, tried, .. }: &Transit) -> Vec<(Rank, Way)> {
         let name = address.rsplit_once('/').filter(|_| address.starts_with(REPLY)).map_or(&**address, |(name, _)| name);
         let mut ways = Vec::new();
-        for outlet in self.names.get(name).iter().filter(|_| arrival.reach & SITE != 0).flat_map(|entry| &entry.outlets)
+        for outlet in
+            self.names.get(name).iter().filter(|_| arrival.terms.reach & SITE != 0).flat_map(|entry| &entry.outlets)
         {
             if outlet.filter.takes(&message.bytes, message.origin) {
                 let inbox = outlet.inbox.lock();
@@ -102,10 +104,12 @@ impl Table {
             [Some(name), upwards.as_deref()].into_iter().filter_map(|name| self.names.get_key_value(name?))
         {
             let earlier = ways.len();
-            for (&id, &told) in entry.remote.iter().filter(|(id, _)| **id != arrival.from && arrival.hops < HOPS_MAX) {
+            for (&id, &told) in
+                entry.remote.iter().filter(|(id, _)| **id != arrival.from && arrival.terms.hops < HOPS_MAX)
+            {
                 let neighbour = &self.neighbours[&id];
                 let (reach, (unsettled, bytes)) = (
-                    neighbour.leads(name, told) & arrival.reach,
+                    neighbour.leads(name, told) & arrival.terms.reach,
                     neighbour.loads.get(address).copied().unwrap_or_default(),
                 );
                 let is_known =
@@ -134,7 +138,11 @@ impl Router {
             address,
             bytes,
             origin,
-            Arrival { from: 0, is_from_peer: false, reach: SITE | BELOW | ABOVE, hops: 0 },
+            Arrival {
+                from: 0,
+                is_from_peer: false,
+                terms: Terms { reach: SITE | BELOW | ABOVE, hops: 0, has_choice: false, left_ms: i64::MAX },
+            },
         )
     }
 
@@ -152,7 +160,8 @@ impl Router {
             .unless(due_ms.is_none() || address.starts_with(REPLY), "a message that is not stored cannot be delayed")?;
         let message =
             Restored { bytes: Reservation::default().hold(&self.budget, bytes.to_vec())?, origin, expires_ms, due_ms };
-        let expires = expires_ms.iter().map(|ms| instant_of(*ms, now_ms)).fold(since + CREDIT_WITHIN, Instant::min);
+        let by_message = expires_ms.filter(|_| arrival.from == 0).map(|ms| instant_of(ms, now_ms));
+        let expires = by_message.unwrap_or_else(|| instant_of(arrival.terms.left_ms, 0)).min(since + CREDIT_WITHIN);
         let begin = || {
             let (done, outcome) = oneshot::channel();
             let outcome = timeout_at(since + OUTCOME_WITHIN, outcome)
@@ -181,7 +190,7 @@ impl Router {
         }
         let copies = table.ways(&transit).into_iter().map(|(_, way)| {
             let (copy, outcome) = begin();
-            self.take_way(table, way, copy);
+            self.take_way(table, way, copy, false);
             outcome
         });
         Ok(join_all(copies.collect::<Vec<_>>()).map(of_broadcast).boxed())
@@ -206,30 +215,38 @@ impl Router {
         // A busy receiver nearby is better than one at another site, which may not even exist.
         let nearest = ways.iter().map(|(rank, _)| rank.direction).min();
         ways.retain(|(rank, _)| Some(rank.direction) == nearest);
-        let turn = table.names.get(&transit.address).map_or(0, |entry| entry.turn) % ways.len().max(1);
-        ways.rotate_left(turn);
-        let may_appear =
-            transit.tried.is_empty() && !transit.arrival.is_from_peer && now < transit.since + RECEIVER_WITHIN;
+        let (entry, count, has_choice) =
+            (table.names.get(&transit.address), ways.len(), transit.arrival.terms.has_choice);
+        let is_stuck = entry.is_some_and(|entry| entry.moved_at.unwrap_or(transit.since) + STUCK_AFTER <= now);
+        ways.rotate_left(entry.map_or(0, |entry| entry.turn) % count.max(1));
+        let may_appear = transit.tried.is_empty()
+            && !transit.arrival.is_from_peer
+            && !has_choice
+            && now < transit.since + RECEIVER_WITHIN;
         match ways.into_iter().min_by_key(|(rank, _)| *rank) {
+            // The stream by which it came has ended, and its sender was told.
+            _ if transit.arrival.from != 0 && transit.done.is_closed() => {}
             _ if now >= transit.expires => drop(transit.done.send(Outcome::Released)),
-            Some((Rank { is_busy: false, .. }, way)) => self.take_way(table, way, transit),
-            Some(_) => return Some((transit, true)),
-            None if may_appear && transit.arrival.reach != 0 => return Some((transit, false)),
-            None => drop(transit.done.send(Outcome::Released)),
+            Some((Rank { is_busy: false, .. }, way)) => self.take_way(table, way, transit, has_choice || count > 1),
+            Some(_) if !(has_choice && is_stuck) => return Some((transit, true)),
+            None if may_appear && transit.arrival.terms.reach != 0 => return Some((transit, false)),
+            _ => drop(transit.done.send(Outcome::Released)),
         }
         None
     }
 
-    fn take_way(self: &Arc<Self>, table: &mut Table, way: Way, mut transit: Transit) {
-        let (bytes, expires, Arrival { reach, hops, .. }) =
-            (transit.message.bytes.clone(), Some(transit.expires), transit.arrival);
-        table.names.get_mut(&transit.address).into_iter().for_each(|entry| entry.turn = entry.turn.wrapping_add(1));
+    fn take_way(self: &Arc<Self>, table: &mut Table, way: Way, mut transit: Transit, has_choice: bool) {
+        let (bytes, expires, now, terms) =
+            (transit.message.bytes.clone(), transit.expires, Instant::now(), transit.arrival.terms);
+        if let Some(entry) = table.names.get_mut(&transit.address) {
+            (entry.turn, entry.moved_at) = (entry.turn.wrapping_add(1), Some(now));
+        }
         transit.tried.push(way.clone());
         match way {
             Way::Outlet(outlet) => {
                 let router = self.clone();
                 let report = move |outcome| router.finish(&mut router.table.lock(), transit, outcome);
-                outlet.push(Delivery::new(bytes, Ticket::Reported(Box::new(report)), expires));
+                outlet.push(Delivery::new(bytes, Ticket::Reported(Box::new(report)), Some(expires)));
             }
             Way::Neighbour(id) => {
                 let Some(neighbour) = table.neighbours.get_mut(&id).filter(|one| one.unsettled.len() < UNSETTLED_MAX)
@@ -241,8 +258,13 @@ impl Router {
                 let _ = neighbour.frames.send(Frame::Message {
                     id: table.last_id,
                     address: transit.address.to_string(),
-                    reach,
-                    hops: hops + 1,
+                    stamp_ms: (now - neighbour.opened).as_millis() as i64,
+                    terms: Terms {
+                        hops: terms.hops + 1,
+                        has_choice,
+                        left_ms: (expires - now).as_millis() as i64,
+                        ..terms
+                    },
                     bytes,
                 });
                 neighbour.unsettled.insert(table.last_id, transit);

@@ -5,6 +5,7 @@
 
 mod dispatch;
 mod frame;
+mod lag;
 mod nodes;
 #[allow(clippy::module_inception)]
 mod router;

@@ -12,19 +12,22 @@ use tidemark_server_gateway::ByteStream;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, BufReader, ReadHalf, WriteHalf},
     sync::{Semaphore, mpsc},
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
     Frame, Router,
     dispatch::{Arrival, UNSETTLED_MAX},
     frame::MESSAGE_BYTES_MAX,
+    lag::Lag,
     table::{Neighbour, Role},
 };
 use crate::fault::Outcome;
 
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
+/// After a longer delay, a broker checks that the other clock has not stood still.
+const LATE_MS: i64 = 1000;
 const WRITE_BYTES: usize = 64 << 10;
 
 type Stream = Box<dyn ByteStream>;
@@ -119,6 +122,7 @@ impl Router {
     async fn serve(self: &Arc<Self>, role: Role, stream: Stream, rights: Option<Rights>) {
         let ((reader, writer), (frames, to_send), (answers, to_await)) =
             (tokio::io::split(stream), mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let (opened, _) = (Instant::now(), frames.send(Frame::Clock { stamp_ms: 0, asked_ms: None }));
         let listed = {
             let (table, (told, unsettled, loads)) = (&mut *self.table.lock(), Default::default());
             table.last_id += 1;
@@ -131,7 +135,9 @@ impl Router {
                     .for_each(|old| old.frames = mpsc::unbounded_channel().0);
                 table.listeners.push(table.last_id);
             }
-            table.neighbours.insert(table.last_id, Neighbour { role, frames, told, names: 0, unsettled, loads });
+            table
+                .neighbours
+                .insert(table.last_id, Neighbour { role, frames, opened, told, names: 0, unsettled, loads });
             if rights.is_none() {
                 table.announce_all(|_, _| true);
             }
@@ -141,7 +147,7 @@ impl Router {
         tokio::select! {
             biased;
             () = rights.for_each(|rights| async { self.table.lock().set_rights(id, rights) }) => {}
-            _ = self.read(id, reader, answers) => {}
+            _ = self.read(id, opened, reader, answers) => {}
             _ = write(writer, to_send, to_await) => {}
         }
     }
@@ -149,11 +155,19 @@ impl Router {
     async fn read(
         self: &Arc<Self>,
         from: u64,
+        opened: Instant,
         reader: ReadHalf<Stream>,
         answers: mpsc::UnboundedSender<Answer>,
     ) -> Option<()> {
         let (mut reader, places, mut has_warned) =
-            (BufReader::with_capacity(4096, reader), Arc::new(Semaphore::new(UNSETTLED_MAX)), false);
+            (BufReader::with_capacity(4096, reader), Arc::new(Semaphore::new(UNSETTLED_MAX + 2)), false);
+        let (mut lag, mut is_asking, now_ms) = (Lag::default(), true, move || opened.elapsed().as_millis() as i64);
+        // A neighbour that does not read its answers loses its stream.
+        let answer = |frame: Answer| {
+            let place = places.clone().try_acquire_owned().ok()?;
+            answers.send(frame.inspect(move |_| drop(place)).boxed()).ok()
+        };
+        let tell_time = |asked_ms| answer(async move { Frame::Clock { stamp_ms: now_ms(), asked_ms } }.boxed());
         loop {
             let len = (reader.read_u32().await.ok()? as usize)
                 .checked_sub(4)
@@ -173,17 +187,29 @@ impl Router {
                     }
                     self.resume(table, &name);
                 }
-                Frame::Message { id, address, reach, hops, bytes } => {
-                    let arrival = self.table.lock().neighbours.get(&from).map(|one| Arrival {
-                        from,
-                        is_from_peer: matches!(one.role, Role::Peer(_)),
-                        reach: one.may_reach(&address, reach),
-                        hops,
+                Frame::Clock { stamp_ms, asked_ms } => {
+                    lag.of(stamp_ms, now_ms());
+                    is_asking &= asked_ms.is_none();
+                    if let Some(asked_ms) = asked_ms {
+                        lag.correct(asked_ms, stamp_ms)
+                    } else {
+                        tell_time(Some(stamp_ms))?
+                    }
+                }
+                Frame::Message { id, address, stamp_ms, mut terms, bytes } => {
+                    let late_ms = lag.of(stamp_ms, now_ms());
+                    if late_ms >= LATE_MS.min(terms.left_ms) && !std::mem::replace(&mut is_asking, true) {
+                        tell_time(None)?;
+                    }
+                    let arrival = self.table.lock().neighbours.get(&from).map(|one| {
+                        (terms.reach, terms.left_ms) =
+                            (one.may_reach(&address, terms.reach), terms.left_ms.saturating_sub(late_ms));
+                        Arrival { from, is_from_peer: matches!(one.role, Role::Peer(_)), terms }
                     })?;
-                    let (place, sent) =
-                        (places.clone().try_acquire_owned().ok()?, self.pass_on(&address.into(), &bytes, 0, arrival));
-                    let outcome = sent.unwrap_or_else(|fault| async { Outcome::Rejected(fault) }.boxed());
-                    answers.send(outcome.map(move |outcome| (Frame::Outcome(id, outcome), place).0).boxed()).ok()?;
+                    let outcome = self
+                        .pass_on(&address.into(), &bytes, 0, arrival)
+                        .unwrap_or_else(|fault| async { Outcome::Rejected(fault) }.boxed());
+                    answer(outcome.map(move |outcome| Frame::Outcome(id, outcome)).boxed())?;
                 }
             }
         }

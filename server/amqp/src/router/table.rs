@@ -16,7 +16,7 @@ use std::{
 
 use tidemark_client::wire::edge::ServiceRights;
 use tidemark_server_gateway::digest;
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, time::Instant};
 
 use super::{Frame, Node, dispatch::Transit};
 use crate::{
@@ -43,6 +43,7 @@ pub(super) enum Role {
 
 pub(super) struct Neighbour {
     pub role: Role,
+    pub opened: Instant,
     pub frames: mpsc::UnboundedSender<Frame>,
     pub told: BTreeMap<String, u8>,
     pub names: usize,
@@ -61,6 +62,8 @@ pub(super) struct Entry {
     /// The form in which a name for replies is told.
     pub secret: Option<Box<str>>,
     pub turn: usize,
+    /// When a message to this name last went on.
+    pub moved_at: Option<Instant>,
 }
 
 #[derive(Default)]

@@ -46,6 +46,9 @@ pub(crate) fn to_message(frame: &Frame<'_>, reply_to: Option<&str>, now_ms: i64)
     draft.set(Property::CreationTime, Field::Timestamp(now_ms));
     for (name, value) in frame.headers.iter().rev().filter(|(name, _)| !OWN.contains(&&**name)) {
         match RENAMED.iter().find(|(own, property)| own == name || property == name) {
+            _ if name == "user-id" || name == "JMSXUserID" => {
+                draft.set(Property::UserId, Field::Binary(value.as_bytes()))
+            }
             _ if name == "x-opt-partition-key" => draft.annotations = vec![Field::Symbol(name), Field::String(value)],
             Some((own, property)) if own == name && (name != "timestamp" || value.parse::<i64>().is_ok()) => {
                 draft.add(property, Some(value.as_bytes()))

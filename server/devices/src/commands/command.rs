@@ -29,7 +29,7 @@ pub struct Command {
     pub content_type: String,
     /// The payload.
     pub payload: Bytes,
-    pub(super) lifetime_ms: Option<i64>,
+    pub(crate) lifetime_ms: Option<i64>,
     correlation_id: Option<String>,
     metadata: Vec<Header>,
 }

@@ -10,19 +10,19 @@ use tokio::{
 };
 
 use super::{
-    Command, Router,
+    Router,
     claim::{State, Step},
     progress::CommandId,
 };
 
-/// Some broker has delivered or refused a command this long after its lifetime, unless the cluster has failed.
+/// Some broker has delivered or refused a command without a lifetime by then, unless the cluster has failed.
 const END_WITHIN: Duration = Duration::from_secs(60);
 
 /// How a command has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CommandEnd {
-    /// The device has confirmed it, or it is on its way to the device's edge.
+    /// The device has confirmed it, or it is stored for a sleeping device or for the device's edge.
     Delivered,
     /// It was never sent to the device.
     NotDelivered,
@@ -31,7 +31,7 @@ pub enum CommandEnd {
 }
 
 impl Router {
-    pub(crate) async fn end_of(&self, command: &Command, topic: TopicView, position: RecordPosition) -> CommandEnd {
+    pub(crate) async fn end_of(&self, topic: TopicView, position: RecordPosition) -> CommandEnd {
         let RecordPosition { partition, offset: Some(offset), timestamp_ms } = position else {
             return CommandEnd::Unknown;
         };
@@ -40,7 +40,7 @@ impl Router {
             Arc::new(Notify::new()),
         );
         let _steps = self.steps.listen(id.key(), &wake);
-        let deadline = Instant::now() + END_WITHIN + Duration::from_millis(command.lifetime_ms.unwrap_or(0) as u64);
+        let deadline = Instant::now() + END_WITHIN;
         loop {
             let step = self.claims.rows().get(&id.key()).and_then(|row| Step::decode(row));
             match step {

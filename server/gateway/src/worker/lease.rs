@@ -28,7 +28,9 @@ pub enum Ending {
 }
 
 type Confirmation = Option<oneshot::Sender<Settled>>;
-pub(super) type Ended = (Ending, Receipt, Confirmation);
+/// A receipt, and the timestamp of its record.
+pub(super) type Lock = (Receipt, i64);
+pub(super) type Ended = (Ending, Lock, Confirmation);
 
 pub(super) enum Order {
     End(u64, Option<Ending>, Confirmation),
@@ -112,7 +114,7 @@ pub(super) async fn settle(queue: &Queue, mut ended: Vec<Ended>) {
     ended.sort_by_key(|(ending, ..)| *ending);
     for alike in ended.chunk_by_mut(|one, next| one.0 == next.0) {
         for part in alike.chunks_mut(ENTRIES_MAX) {
-            let receipts: Vec<_> = part.iter().map(|(_, receipt, _)| *receipt).collect();
+            let receipts: Vec<_> = part.iter().map(|(_, (receipt, _), _)| *receipt).collect();
             let results = queue.apply(&receipts, part[0].0 as i8, None).await;
             for ((.., confirmation), result) in part.iter_mut().zip(results) {
                 confirmation.take().zip(result.ok()).map(|(confirmation, settled)| confirmation.send(settled));

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    mem::take,
+    mem::{replace, take},
     sync::Arc,
     time::Duration,
 };
@@ -11,7 +11,7 @@ use futures_util::future::OptionFuture;
 use tidemark_client::{
     ClientError,
     admin::OffsetSpec,
-    queue::{Acknowledgement, Peek, Queue, Receipt, ReceiveOptions},
+    queue::{Acknowledgement, Attempt, Peek, Queue, ReceiveOptions},
 };
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -19,7 +19,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::lease::{Ended, Ending, Lease, Order, Orders, settle};
+use super::lease::{Ended, Ending, Lease, Lock, Order, Orders, settle};
 use crate::{GuardedRecord, LocalCluster, Protocol};
 
 /// The records of a broker that has failed reach other members after this time.
@@ -41,14 +41,14 @@ pub trait Consumers: Send + Sync + 'static {
     /// Returns a number that no other member has.
     fn key(member: &Self::Member) -> usize;
     /// Decides which records a [selective](Worker::selective) worker acquires.
-    fn wants(&self, _record: &GuardedRecord<'_>, _attempt: i16) -> bool {
+    fn wants(&self, _record: &GuardedRecord<'_>, _attempt: Attempt) -> bool {
         true
     }
-    /// Converts an acquired record. Its attempts count from 1.
+    /// Converts an acquired record.
     ///
     /// # Errors
     /// The record is not to be delivered, and ends in this way.
-    fn select(&self, record: &GuardedRecord<'_>, attempt: i16) -> Result<Self::Message, Ending>;
+    fn select(&self, record: &GuardedRecord<'_>, attempt: Attempt) -> Result<Self::Message, Ending>;
     /// Returns how many more records a member with so many leases takes. It takes none without the permissions.
     fn room(&self, member: &Self::Member, leases: usize, queue: &Queue) -> usize;
     /// Passes a message to a member, without waiting.
@@ -75,7 +75,7 @@ pub struct Worker<C: Consumers> {
     from: Option<OffsetSpec>,
     members: watch::Receiver<Vec<C::Member>>,
     /// The records for which no member has had room.
-    held: VecDeque<(Receipt, C::Message)>,
+    held: VecDeque<(Lock, C::Message)>,
     orders: Orders,
     inbox: mpsc::UnboundedReceiver<Order>,
     ledger: Ledger,
@@ -85,7 +85,7 @@ pub struct Worker<C: Consumers> {
 struct Ledger {
     turn: usize,
     /// The receipt and the member of each lease, by its number.
-    leases: BTreeMap<u64, (Receipt, usize)>,
+    leases: BTreeMap<u64, (Lock, usize)>,
     last_number: u64,
     leases_by_member: BTreeMap<usize, usize>,
     /// The records that go back. They do so before the next are acquired, and thus keep their order.
@@ -145,8 +145,15 @@ impl<C: Consumers> Worker<C> {
     pub async fn run(mut self) {
         let (mut waiting, mut settling) = (None::<JoinHandle<()>>, None::<JoinHandle<()>>);
         let (mut renewed_at, mut acquired_at) = (Instant::now(), Instant::now());
+        let broker = self.protocol.cluster.broker.clone();
+        let (mut metadata, mut epochs) = (broker.changes(), broker.leader_epochs(self.queue.topic()));
         while self.members.has_changed().is_ok() {
             self.take_orders();
+            if metadata.borrow_and_update().has_changed()
+                && replace(&mut epochs, broker.leader_epochs(self.queue.topic())) != epochs
+            {
+                Box::pin(self.regain()).await;
+            }
             self.hand_out();
             let is_leaving = !self.ledger.flushes.is_empty();
             if is_leaving || !self.ledger.returned.is_empty() || acquired_at.elapsed() >= HOLD_MAX {
@@ -174,10 +181,7 @@ impl<C: Consumers> Worker<C> {
             // The room may follow an order that has not been taken yet.
             if self.take_orders() && (room == 0 || !self.ledger.returned.is_empty()) {
                 continue;
-            } else if room > 0
-                && self.held.is_empty()
-                && self.protocol.cluster.broker.topic(self.queue.topic()).is_some()
-            {
+            } else if room > 0 && self.held.is_empty() && broker.topic(self.queue.topic()).is_some() {
                 let (has_more, now) = (self.acquire(room).await, Instant::now());
                 if waiting.is_none() && !matches!(has_more, Ok(true)) {
                     waiting = Some(self.wait(has_more.err()));
@@ -192,6 +196,7 @@ impl<C: Consumers> Worker<C> {
                 Some(_) = OptionFuture::from(settling.as_mut()) => settling = None,
                 Some(order) = self.inbox.recv() => self.ledger.take_order(order),
                 _ = self.members.changed() => {}
+                Ok(()) = metadata.changed(), if !self.ledger.leases.is_empty() => metadata.mark_changed(),
                 () = sleep(HOLD_MAX) => {}
             }
         }
@@ -242,9 +247,11 @@ impl<C: Consumers> Worker<C> {
         };
         let count = records.len();
         for (receipt, acquired) in records {
-            match consumers
-                .select(&GuardedRecord::new(topic, acquired.partition, acquired.record), acquired.delivery_count)
-            {
+            let (receipt, attempt) = (
+                (receipt, acquired.record.timestamp_ms),
+                Attempt { number: acquired.delivery_count, is_redriven: acquired.is_redriven },
+            );
+            match consumers.select(&GuardedRecord::new(topic, acquired.partition, acquired.record), attempt) {
                 Ok(message) => self.held.push_back((receipt, message)),
                 Err(ending) => self.ledger.finished.push((ending, receipt, None)),
             }
@@ -290,13 +297,24 @@ impl<C: Consumers> Worker<C> {
             self.consumers.deliver(
                 member,
                 message,
-                Lease { number: ledger.last_number, orders: Some(self.orders.clone()), receipt },
+                Lease { number: ledger.last_number, orders: Some(self.orders.clone()), receipt: receipt.0 },
             );
         }
     }
 
+    /// A new leader knows no locks. It may just have given this worker the records of its own leases.
+    async fn regain(&mut self) {
+        self.return_held();
+        settle(&self.queue, take(&mut self.ledger.returned)).await;
+        let Ledger { leases, finished, .. } = &self.ledger;
+        let locks: Vec<_> =
+            leases.values().map(|(lock, _)| *lock).chain(finished.iter().map(|(_, lock, _)| *lock)).collect();
+        // If this fails, the records are delivered again.
+        let _ = self.queue.regain(&locks, LOCK).await;
+    }
+
     async fn renew(&self) {
-        let receipts: Vec<_> = self.ledger.leases.values().map(|(receipt, _)| *receipt).collect();
+        let receipts: Vec<_> = self.ledger.leases.values().map(|((receipt, _), _)| *receipt).collect();
         for receipts in receipts.chunks(RECORDS_MAX) {
             let results = self.queue.settle(receipts, Acknowledgement::Renew, Some(LOCK)).await;
             if let Some(error) = results.into_iter().find_map(Result::err) {

@@ -4,7 +4,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures_util::FutureExt;
-use tidemark_client::{admin::OffsetSpec, queue::Queue};
+use tidemark_client::{
+    admin::OffsetSpec,
+    queue::{Attempt, Queue},
+};
 use tidemark_server_gateway::{Consumers, Ending, GuardedRecord, Lease, Worker};
 use tidemark_system::Mutex;
 use tokio::{sync::watch, task::JoinHandle};
@@ -50,7 +53,7 @@ impl Consumers for Share {
         Arc::as_ptr(&member.subscriber).addr()
     }
 
-    fn select(&self, record: &GuardedRecord<'_>, _: i16) -> std::result::Result<Entry, Ending> {
+    fn select(&self, record: &GuardedRecord<'_>, _: Attempt) -> std::result::Result<Entry, Ending> {
         Entry::of_record(&self.founder.identity.services, self.founder.identity.own_rules.as_ref(), record)
             .filter(|entry| !entry.target.is_confined && name::matches(&self.filter, &entry.message.content.name))
             .ok_or(Ending::Accepted)

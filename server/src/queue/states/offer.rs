@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use tidemark_wire::share::AcquiredRange;
+use tidemark_wire::{queue_links::Attempt, share::AcquiredRange};
 
 use super::states::{Cause, Holder, Letters, Moment, RecordStates, Run, State, len};
 
@@ -23,6 +23,7 @@ pub(crate) struct Demand {
     /// An acquired range ends with the batch in which it reaches this length.
     pub range_len: i64,
     pub has_acquired: bool,
+    /// Whether the request is AcquireRecords.
     pub needs_committed: bool,
     /// The ascending offsets that a selector has chosen. Without any, all are wanted.
     pub only: Vec<i64>,
@@ -131,7 +132,7 @@ impl RecordStates {
             .map(|run| AcquiredRange {
                 first_offset: run.offsets.start,
                 last_offset: run.offsets.end - 1,
-                delivery_count: run.failures + 1,
+                delivery_count: marked_count(&run),
             })
     }
 
@@ -215,13 +216,13 @@ impl RecordStates {
             run.offsets.end = run.offsets.start + count;
             self.summary.in_flight += if needs_room && stays { count } else { 0 };
             match content {
-                Content::Records => note(acquired, &run, demand.range_len),
+                Content::Records => note(acquired, &run, demand),
                 Content::Old => self.count_dead(
                     Letters { offsets: run.offsets.clone(), attempts: run.failures, cause: Cause::Expired },
                     at,
                 ),
-                // A record that was delivered or set aside has been compacted away since.
-                Content::Nothing if !is_new => self.counts.removed += count,
+                // A record that waited for another attempt has been compacted away.
+                Content::Nothing if run.failures > 0 || run.is_redriven => self.counts.removed += count,
                 Content::Nothing | Content::Hidden => self.counts.skipped += count,
             }
             if matches!(content, Content::Nothing | Content::Hidden) {
@@ -237,9 +238,17 @@ impl RecordStates {
     }
 }
 
-fn note(acquired: &mut Vec<AcquiredRange>, run: &Run, range_len: i64) {
-    let (first_offset, last_offset, delivery_count) = (run.offsets.start, run.offsets.end - 1, run.failures + 1);
-    match acquired.last_mut().filter(|last| first_offset - last.first_offset < range_len) {
+fn marked_count(run: &Run) -> i16 {
+    Attempt { number: run.failures + 1, is_redriven: run.is_redriven }.encode()
+}
+
+fn note(acquired: &mut Vec<AcquiredRange>, run: &Run, demand: &Demand) {
+    let (first_offset, last_offset, delivery_count) = (
+        run.offsets.start,
+        run.offsets.end - 1,
+        if demand.needs_committed { marked_count(run) } else { run.failures + 1 },
+    );
+    match acquired.last_mut().filter(|last| first_offset - last.first_offset < demand.range_len) {
         Some(last) if (last.last_offset + 1, last.delivery_count) == (first_offset, delivery_count) => {
             last.last_offset = last_offset
         }

@@ -8,7 +8,7 @@ use super::{ASIDE_MAX, LostOriginals, Returns, holds::Holds, settle::Receipt};
 use crate::group::ShareSettings;
 
 const FULL: &str = "100,000 records wait for their time, for their key or for a matching selector, which is the limit of a \
-                    partition; the next such record holds up those behind it, so add workers or partitions";
+                    partition; the next such record holds up those behind it, so give these records a topic of their own";
 
 /// The owner of a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,0 +1,47 @@
+//! Takes locks again after a change of leader. A worker with a thousand prefetched records would otherwise get all of
+//! them twice.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use tidemark_wire::{queue::ENTRIES_MAX, share::TopicPartitions};
+
+use super::{Queue, Receipt, ReceiveOptions, queue::RETRY_BRIEFLY};
+use crate::{ClientError, cluster::Creation};
+
+impl Queue {
+    /// Makes receipts valid again whose records are available. Each comes with its record's timestamp, because a log
+    /// that has lost its end has other records at these offsets. Only a [committed](Self::committed) queue does anything.
+    ///
+    /// # Errors
+    /// A leader has failed or refused.
+    pub async fn regain(&self, held: &[(Receipt, i64)], lock: Duration) -> Result<(), ClientError> {
+        let mut by_token = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for &(Receipt { topic_id, partition, offset, token }, timestamp_ms) in
+            held.iter().filter(|_| self.needs_committed)
+        {
+            by_token.entry((topic_id, partition, token)).or_default().insert(offset, timestamp_ms);
+        }
+        let options = ReceiveOptions { records_max: ENTRIES_MAX, lock: Some(lock), ..Default::default() };
+        for ((topic_id, partition, token), mut timestamps) in by_token {
+            while let offsets @ [_, ..] = &Vec::from_iter(timestamps.keys().copied())[..] {
+                let acquire = || async {
+                    let (leader, _) = self.client.cluster().leader(&self.topic, partition, Creation::Never).await?;
+                    self.acquire(
+                        vec![(leader, TopicPartitions { topic_id, partitions: vec![partition] })],
+                        &options,
+                        offsets,
+                        Some(token),
+                    )
+                    .await
+                };
+                let mut others = self.retry(RETRY_BRIEFLY, acquire).await?;
+                if others.is_empty() {
+                    break;
+                }
+                others.retain(|(receipt, got)| timestamps.remove(&receipt.offset) != Some(got.record.timestamp_ms));
+                self.give_back(&Vec::from_iter(others.iter().map(|(receipt, _)| *receipt))).await;
+            }
+        }
+        Ok(())
+    }
+}
