@@ -67,6 +67,8 @@ fn the_log_names_what_is_refused() {
 async fn the_ports_wait_for_the_upgrade_and_a_stop_costs_no_attempt() -> Result {
     let mut broker = with_ports(broker().at_level_0()).start();
     assert_fails(connect(&broker).await.sender("t").await, "cluster upgrade");
+    broker.terminate();
+    let mut broker = with_ports(crate::program::broker().data(broker.data())).start();
     cli(&broker, "cluster upgrade").success();
     let mut client = listen(&broker, "t", 1).await;
     client.send_all("t", [text("a")]).await?;

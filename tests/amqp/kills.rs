@@ -127,3 +127,26 @@ async fn prefetched_messages_stay_locked_and_commit_with_each_new_leader() -> Re
     assert_eq!(client.replay("to").await?, ["a", "b", "c"]);
     Ok(())
 }
+
+#[tokio::test]
+async fn the_crash_of_a_leader_repeats_no_prefetched_message() -> Result {
+    let (mut cluster, mut clients) = (three(), Vec::new());
+    for queue in ["a", "b", "c", "d", "e", "f"] {
+        let mut client = listen(cluster.broker(2), queue, 0).await;
+        harness::until("broker 1 leads", || {
+            cli(cluster.broker(2), &format!("partition move {queue} 0 --to 1,2,3"));
+            cli(cluster.broker(2), &format!("partition elect {queue} 0"));
+            cluster.leader(queue) == 1
+        });
+        client.send_all(queue, [text("before")]).await?;
+        client.flow(0, 9, false).await;
+        client.receive().await?;
+        clients.push((queue, client));
+    }
+    cluster.kill(1);
+    for (queue, mut client) in clients {
+        client.send_all(queue, [text("after")]).await?;
+        assert_eq!(bodies(&[client.receive().await?]), ["after"]);
+    }
+    Ok(())
+}

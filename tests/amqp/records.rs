@@ -134,6 +134,7 @@ async fn a_durable_subscription_has_one_receiver_in_the_cluster_and_outlasts_its
     let link = second.attach(true, Field::Raw(&durable)).await?;
     second.flow(link, 9, false).await;
     assert_eq!(bodies(&[second.receive().await?, second.receive().await?]), ["1", "2"]);
+    cluster.start_again(&[1]);
     until("the group is listed", || cli(cluster.broker(2), "group list").out.contains("t.link."));
     second.frame(code::DETACH, &[Field::UInt(link), Field::Bool(true)]);
     assert_eq!(second.end().await, "closed closed");

@@ -77,7 +77,7 @@ fn settings(plan: &Plan, id: i32) -> Settings {
         set("default.replication.factor", &3);
         if plan.has_amqp() {
             set("tidemark.amqp.listeners", &address_of(id, AMQP_PORT));
-            set("group.share.delivery.count.limit", "10");
+            set("group.share.delivery.count.limit", &10);
         }
         if plan.has_mqtt {
             set("tidemark.mqtt.listeners", &address_of(id, MQTT_PORT));

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tidemark_wire::{queue::ENTRIES_MAX, share::TopicPartitions};
 
-use super::{Queue, Receipt, ReceiveOptions, queue::RETRY_BRIEFLY};
+use super::{Queue, Receipt, ReceiveOptions, queue::RETRY_BRIEFLY, receive::Received};
 use crate::{ClientError, cluster::Creation};
 
 impl Queue {
@@ -43,5 +43,22 @@ impl Queue {
             }
         }
         Ok(())
+    }
+
+    /// Removes the received records that are `held` already, and regains those. After a crash, a new leader may offer
+    /// its records only when [`Self::regain`] has given up.
+    pub async fn remove_repeated(&self, received: &mut Received, held: &[(Receipt, i64)], lock: Duration) {
+        let identity = |receipt: &Receipt, time: i64| (receipt.topic_id, receipt.partition, receipt.offset, time);
+        let held: BTreeMap<_, _> =
+            held.iter().filter(|_| self.needs_committed).map(|old| (identity(&old.0, old.1), *old)).collect();
+        let mut repeated = (Vec::new(), Vec::new());
+        received.retain(|(new, got)| {
+            let old = held.get(&identity(new, got.record.timestamp_ms));
+            repeated.extend(old.map(|old| (*new, *old)));
+            old.is_none()
+        });
+        self.give_back(&repeated.0).await;
+        // If this fails, the records are received again.
+        let _ = self.regain(&repeated.1, lock).await;
     }
 }

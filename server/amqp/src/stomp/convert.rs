@@ -31,6 +31,9 @@ const OWN: [&str; 11] = [
     "destination-type",
 ];
 
+/// The headers for the sender's name, which the broker checks. An application's property must not pass for one.
+const USER: [&str; 3] = ["user-id", "JMSXUserID", "amqp-user"];
+
 /// `reply_to` replaces the frame's header of that name. A body with a length is binary, unless its type is textual.
 pub(crate) fn to_message(frame: &Frame<'_>, reply_to: Option<&str>, now_ms: i64) -> Result<Vec<u8>> {
     let repeats = frame.first_of(&["AMQ_SCHEDULED_CRON", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_REPEAT"]).is_some();
@@ -46,9 +49,7 @@ pub(crate) fn to_message(frame: &Frame<'_>, reply_to: Option<&str>, now_ms: i64)
     draft.set(Property::CreationTime, Field::Timestamp(now_ms));
     for (name, value) in frame.headers.iter().rev().filter(|(name, _)| !OWN.contains(&&**name)) {
         match RENAMED.iter().find(|(own, property)| own == name || property == name) {
-            _ if name == "user-id" || name == "JMSXUserID" => {
-                draft.set(Property::UserId, Field::Binary(value.as_bytes()))
-            }
+            _ if USER.contains(&&**name) => draft.set(Property::UserId, Field::Binary(value.as_bytes())),
             _ if name == "x-opt-partition-key" => draft.annotations = vec![Field::Symbol(name), Field::String(value)],
             Some((own, property)) if own == name && (name != "timestamp" || value.parse::<i64>().is_ok()) => {
                 draft.add(property, Some(value.as_bytes()))
@@ -80,7 +81,7 @@ pub(crate) fn write_message(message: &Message<'_>, first: &[(&str, &str)], versi
     headers.extend(matches!(body, Cow::Owned(_)).then_some(("content-type", Value::String("application/json"))));
     let others = message.delivery.pairs().chain(message.application.pairs());
     headers.extend(others.filter_map(|(name, value)| {
-        Some((name.text().filter(|name| !OWN.contains(name) && !name.is_empty())?, value))
+        Some((name.text().filter(|name| !OWN.contains(name) && !USER.contains(name) && !name.is_empty())?, value))
     }));
     // Some clients take the last of a repeated header.
     let mut seen = BTreeSet::new();
@@ -92,4 +93,18 @@ pub(crate) fn write_message(message: &Message<'_>, first: &[(&str, &str)], versi
         version,
         out,
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_application_property_does_not_pass_for_the_senders_name() {
+        let (mut draft, mut out) = (Draft::default(), Vec::new());
+        draft.application.extend([("user-id", Field::String("forged")), ("colour", Field::String("red"))]);
+        write_message(&Message::parse(&draft.encode()).unwrap(), &[], Version::V10, &mut out);
+        let frame = String::from_utf8(out).unwrap();
+        assert!(frame.contains("colour:red") && !frame.contains("forged"), "{frame}");
+    }
 }

@@ -87,6 +87,8 @@ struct Ledger {
     /// The receipt and the member of each lease, by its number.
     leases: BTreeMap<u64, (Lock, usize)>,
     last_number: u64,
+    /// The leases up to this number are older than a leader.
+    last_of_old_leaders: u64,
     leases_by_member: BTreeMap<usize, usize>,
     /// The records that go back. They do so before the next are acquired, and thus keep their order.
     returned: Vec<Ended>,
@@ -241,11 +243,16 @@ impl<C: Consumers> Worker<C> {
         let (consumers, searches) = (&self.consumers, take(&mut self.ledger.searches));
         let is_wanted =
             |partition, record, attempt| consumers.wants(&GuardedRecord::new(topic, partition, record), attempt);
-        let records = match &mut self.peek {
+        let mut records = match &mut self.peek {
             Some(peek) => Box::pin(peek.receive(&options, &is_wanted)).await?,
             None => self.queue.receive(&options).await?,
         };
+        let old =
+            Vec::from_iter(self.ledger.leases.range(..=self.ledger.last_of_old_leaders).map(|(_, (lock, _))| *lock));
         let count = records.len();
+        if !old.is_empty() {
+            Box::pin(self.queue.remove_repeated(&mut records, &old, LOCK)).await;
+        }
         for (receipt, acquired) in records {
             let (receipt, attempt) = (
                 (receipt, acquired.record.timestamp_ms),
@@ -304,6 +311,7 @@ impl<C: Consumers> Worker<C> {
 
     /// A new leader knows no locks. It may just have given this worker the records of its own leases.
     async fn regain(&mut self) {
+        self.ledger.last_of_old_leaders = self.ledger.last_number;
         self.return_held();
         settle(&self.queue, take(&mut self.ledger.returned)).await;
         let Ledger { leases, finished, .. } = &self.ledger;

@@ -11,7 +11,7 @@ fn unsafe_keys(lines: &str) -> Vec<String> {
     resolve(lines).unapplied.unsafe_to_ignore.iter().map(|error| error.key().to_owned()).collect()
 }
 
-const MQTT: &str = "tidemark.mqtt.listeners=127.0.0.1:0";
+const PORTS: &str = "tidemark.mqtt.listeners=127.0.0.1:0 | tidemark.amqp.listeners=127.0.0.1:0";
 const ACLS: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const ONE_NODE: &str = "listeners=PLAINTEXT://localhost:9092,CONTROLLER://:9093 | process.roles=broker,controller";
 const CLUSTER: &str = "controller.quorum.voters=1@localhost:9093 | \
@@ -90,7 +90,7 @@ fn every_applied_setting_is_read() {
             _ => "1",
         };
         let config =
-            resolve(&format!("{}={value} | {CLUSTER} | {ACLS} | tidemark.mirror.to=a:1 | {MQTT}", setting.name));
+            resolve(&format!("{}={value} | {CLUSTER} | {ACLS} | tidemark.mirror.to=a:1 | {PORTS}", setting.name));
         assert_eq!(config.unapplied.unused, [""; 0]);
     }
 }
