@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use futures_util::future::BoxFuture;
 use tidemark_wire::{queue::ENTRIES_MAX, share::TopicPartitions};
 
 use super::{Queue, Receipt, ReceiveOptions, queue::RETRY_BRIEFLY, receive::Received};
@@ -45,20 +46,30 @@ impl Queue {
         Ok(())
     }
 
-    /// Removes the received records that are `held` already, and regains those. After a crash, a new leader may offer
-    /// its records only when [`Self::regain`] has given up.
-    pub async fn remove_repeated(&self, received: &mut Received, held: &[(Receipt, i64)], lock: Duration) {
-        let identity = |receipt: &Receipt, time: i64| (receipt.topic_id, receipt.partition, receipt.offset, time);
+    /// Removes the received records that are `held` already, and regains those. A worker may not know of a new leader,
+    /// because the metadata has it only when there is an active controller.
+    pub fn remove_repeated(
+        &self,
+        received: &mut Received,
+        held: impl Iterator<Item = (Receipt, i64)>,
+        lock: Duration,
+    ) -> Option<BoxFuture<'_, ()>> {
+        let offsets = || received.iter().filter(|_| self.needs_committed).map(|(new, _)| new.offset);
+        let range = offsets().min()?..=offsets().max()?;
+        let identity = |receipt: &Receipt, time: i64| (receipt.partition, receipt.offset, receipt.topic_id, time);
         let held: BTreeMap<_, _> =
-            held.iter().filter(|_| self.needs_committed).map(|old| (identity(&old.0, old.1), *old)).collect();
+            held.filter(|old| range.contains(&old.0.offset)).map(|old| (identity(&old.0, old.1), old)).collect();
         let mut repeated = (Vec::new(), Vec::new());
         received.retain(|(new, got)| {
             let old = held.get(&identity(new, got.record.timestamp_ms));
             repeated.extend(old.map(|old| (*new, *old)));
             old.is_none()
         });
-        self.give_back(&repeated.0).await;
-        // If this fails, the records are received again.
-        let _ = self.regain(&repeated.1, lock).await;
+        let (new, old) = Some(repeated).filter(|(new, _)| !new.is_empty())?;
+        Some(Box::pin(async move {
+            self.give_back(&new).await;
+            // If this fails, the records are received again.
+            let _ = self.regain(&old, lock).await;
+        }))
     }
 }

@@ -87,8 +87,6 @@ struct Ledger {
     /// The receipt and the member of each lease, by its number.
     leases: BTreeMap<u64, (Lock, usize)>,
     last_number: u64,
-    /// The leases up to this number are older than a leader.
-    last_of_old_leaders: u64,
     leases_by_member: BTreeMap<usize, usize>,
     /// The records that go back. They do so before the next are acquired, and thus keep their order.
     returned: Vec<Ended>,
@@ -247,12 +245,10 @@ impl<C: Consumers> Worker<C> {
             Some(peek) => Box::pin(peek.receive(&options, &is_wanted)).await?,
             None => self.queue.receive(&options).await?,
         };
-        let old =
-            Vec::from_iter(self.ledger.leases.range(..=self.ledger.last_of_old_leaders).map(|(_, (lock, _))| *lock));
         let count = records.len();
-        if !old.is_empty() {
-            Box::pin(self.queue.remove_repeated(&mut records, &old, LOCK)).await;
-        }
+        let regaining =
+            self.queue.remove_repeated(&mut records, self.ledger.leases.values().map(|(lock, _)| *lock), LOCK);
+        OptionFuture::from(regaining).await;
         for (receipt, acquired) in records {
             let (receipt, attempt) = (
                 (receipt, acquired.record.timestamp_ms),
@@ -311,7 +307,6 @@ impl<C: Consumers> Worker<C> {
 
     /// A new leader knows no locks. It may just have given this worker the records of its own leases.
     async fn regain(&mut self) {
-        self.ledger.last_of_old_leaders = self.ledger.last_number;
         self.return_held();
         settle(&self.queue, take(&mut self.ledger.returned)).await;
         let Ledger { leases, finished, .. } = &self.ledger;
