@@ -103,7 +103,12 @@ impl Disk for RealDisk {
             // Do not stat subdirectories, so that a damaged one does not break the listing.
             let is_dir = entry.file_type()?.is_dir();
             let name = entry.file_name().to_string_lossy().into_owned();
-            entries.push(DirEntry { name, is_dir, len: if is_dir { 0 } else { entry.metadata()?.len() } });
+            let len = if is_dir { Ok(0) } else { entry.metadata().map(|metadata| metadata.len()) };
+            match len {
+                // Another thread has renamed or removed the file since it was listed.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                len => entries.push(DirEntry { name, is_dir, len: len? }),
+            }
         }
         entries.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(entries)
@@ -282,6 +287,21 @@ fn retry<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    #[allow(clippy::disallowed_methods, reason = "this is the real disk")]
+    fn a_listing_succeeds_while_a_file_is_renamed() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = ["a", "b"].map(|name| dir.path().join(name));
+        fs::write(&paths[0], "").unwrap();
+        let renaming = std::thread::spawn(move || {
+            (0..10_000).try_for_each(|turn| fs::rename(&paths[turn % 2], &paths[1 - turn % 2]))
+        });
+        while !renaming.is_finished() {
+            assert_eq!(RealDisk.read_dir(dir.path()).map(drop).map_err(|error| error.kind()), Ok(()));
+        }
+        renaming.join().unwrap().unwrap();
+    }
 
     #[test]
     fn syncfs_is_used_only_where_it_reports_failed_writes() {
