@@ -35,8 +35,10 @@ mod sealer;
 mod secret;
 pub mod shape;
 pub mod share;
+pub mod slice;
 mod splice;
 pub mod stored_queue;
+pub mod tiering;
 pub mod wanted_keys;
 
 pub use call::{AnswerError, Call, decode_answer, encode_request};

@@ -1,0 +1,31 @@
+//! Why a request to a store has failed.
+
+/// What a caller can do about a failure.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ErrorKind {
+    /// The object does not exist, or is shorter than the range.
+    Missing,
+    /// [`crate::Store::create`] has found an object with this name.
+    Exists,
+    /// The settings or the permissions are wrong, so a retry fails until somebody corrects them.
+    Refused,
+    /// The store has not answered, or has asked for a retry. A write may still take effect.
+    Unavailable,
+}
+
+/// A failed request.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct StoreError {
+    /// What a caller can do about it.
+    pub kind: ErrorKind,
+    /// A sentence with the object, the cause and the next step. It never contains a key.
+    pub message: String,
+}
+
+impl StoreError {
+    /// Creates an error.
+    pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
+        Self { kind, message: message.into() }
+    }
+}
