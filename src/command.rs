@@ -24,6 +24,7 @@ use crate::{
     quota::QuotaCommand,
     route::RouteCommand,
     server::{Server, StandaloneBridge},
+    store::StoreCommand,
     topic::TopicCommand,
     txn::TxnCommand,
     user::UserCommand,
@@ -84,6 +85,9 @@ enum Command {
     /// Creates, verifies and restores backups of a running cluster
     #[command(subcommand)]
     Backup(BackupCommand),
+    /// Checks a bucket for backups, exports and tiered topics
+    #[command(subcommand)]
+    Store(StoreCommand),
     /// Invites, lists and revokes edges, and reaches their services
     #[command(subcommand)]
     Edge(EdgeCommand),
@@ -130,6 +134,7 @@ impl Cli {
             Command::Cluster(cluster) => cluster.run(),
             Command::Health(health) => health.run(),
             Command::Backup(backup) => backup.run(),
+            Command::Store(store) => store.run(),
             Command::Edge(edge) => edge.run(),
             Command::Mirror(mirror) => mirror.run(),
             Command::Partition(partition) => partition.run(),

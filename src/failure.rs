@@ -52,7 +52,7 @@ impl Failure {
         Self { quiet: true, ..Self::new("") }
     }
 
-    /// Whether a broker, a topic or a registry was away, so that the same work may succeed later.
+    /// Whether a broker, a topic, a registry or a store was away, so that the same work may succeed later.
     pub(crate) fn is_temporary(&self) -> bool {
         self.is_temporary
     }
@@ -228,6 +228,12 @@ impl From<StoreError> for Failure {
             StoreError::Client(error) => error.into(),
             error => Self::new(error),
         }
+    }
+}
+
+impl From<tidemark_store::StoreError> for Failure {
+    fn from(error: tidemark_store::StoreError) -> Self {
+        Self { is_temporary: error.kind == tidemark_store::ErrorKind::Unavailable, ..Self::new(error) }
     }
 }
 

@@ -43,6 +43,7 @@ mod separator;
 mod server;
 mod signals;
 mod socket;
+mod store;
 mod time;
 mod topic;
 mod txn;

@@ -83,6 +83,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "managed",
             "consume quota",
             "backup cert export group health mirror partition queue route topic txn user",
+            "store",
             "connect log reading",
             "completion logging report signals",
             "filter_options",
@@ -238,17 +239,29 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ("client/wire", &["tidemark-record"]),
     ("client/tls", &["tidemark-properties"]),
     ("client/web", &["tidemark-tls"]),
+    ("client/store", &["tidemark-system", "tidemark-web"]),
     (
         "client",
         &["tidemark-system", "tidemark-properties", "tidemark-record", "tidemark-tls", "tidemark-web", "tidemark-wire"],
     ),
     (
         "server",
-        &["tidemark-system", "tidemark-properties", "tidemark-record", "tidemark-tls", "tidemark-web", "tidemark-wire"],
+        &[
+            "tidemark-store",
+            "tidemark-system",
+            "tidemark-properties",
+            "tidemark-record",
+            "tidemark-tls",
+            "tidemark-web",
+            "tidemark-wire",
+        ],
     ),
     ("client/query", &["tidemark-client", "tidemark-record", "tidemark-system"]),
     ("client/table", &["tidemark-client", "tidemark-query"]),
-    ("client/operations", &["tidemark-client", "tidemark-query", "tidemark-record", "tidemark-system"]),
+    (
+        "client/operations",
+        &["tidemark-store", "tidemark-client", "tidemark-query", "tidemark-record", "tidemark-system"],
+    ),
     ("server/gateway", &["tidemark-client", "tidemark-record", "tidemark-system"]),
     (
         "client/gateway",
@@ -305,7 +318,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ),
     ("mirror", &["tidemark-query", "tidemark-system", "tidemark-client", "tidemark-properties", "tidemark-record"]),
     ("mirror/link", &["tidemark-mirror", "tidemark-system", "tidemark-client", "tidemark-record"]),
-    ("tests", &["tidemark-system", "tidemark-client", "tidemark-record"]),
+    ("tests", &["tidemark-store", "tidemark-system", "tidemark-client", "tidemark-record"]),
 ];
 
 /// Third-party crates that may be used only under these path prefixes.
@@ -320,6 +333,7 @@ pub const CONFINED: &[(&str, &[&str])] = &[
     ("rustls", &["server/src/os/network/", "client/", "mirror/link/", "src/cert/", "tests/", "benches/"]),
     ("x509_parser", &["server/src/auth/", "client/", "src/cert/", "tests/"]),
     ("parquet", &["client/table/", "tests/"]),
+    ("object_store", &["client/store/"]),
     ("bcrypt", &["server/devices/src/password.rs"]),
     ("axum", &["bridge-http/"]),
     ("httparse", &["bridge-http/src/http/guard/", "server/gateway/src/websocket/"]),

@@ -28,4 +28,36 @@ impl StoreError {
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into() }
     }
+
+    pub(crate) fn refused(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::Refused, message)
+    }
+
+    pub(crate) fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::Unavailable, message)
+    }
+
+    pub(crate) fn too_short(end: u64) -> Self {
+        Self::new(ErrorKind::Missing, format!("it has fewer than the {end} bytes that were expected"))
+    }
+
+    /// Puts the request and its object before the cause.
+    pub(crate) fn during(self, action: Action, url: &str, name: &str) -> Self {
+        let verb = match action {
+            Action::Write => "write",
+            Action::Read => "read",
+            Action::List => "list",
+            Action::Delete => "delete",
+        };
+        Self::new(self.kind, format!("cannot {verb} {url}/{name}: {self}"))
+    }
+}
+
+/// What a request does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Action {
+    Write,
+    Read,
+    List,
+    Delete,
 }

@@ -1,11 +1,22 @@
 //! Object storage for backups, exports and tiered topics.
 //!
-//! `store` has the five requests, and `memory` answers them in tests and simulations.
+//! `store` has the five requests. `s3` and `file` answer them on the threads of `threads`, and `memory` answers them in
+//! tests and simulations. `config` opens a store by its URL, and `check` tries it out.
 
+mod check;
+mod config;
 mod error;
+mod file;
+mod limits;
 mod memory;
+mod progress;
+mod s3;
 mod store;
+mod threads;
 
+pub use check::{Checked, check, require_conditions};
+pub use config::{StoreConfig, is_url, open};
 pub use error::{ErrorKind, StoreError};
+pub use limits::OBJECT_BYTES_MAX;
 pub use memory::MemoryStore;
 pub use store::{Listing, Object, Reply, SharedStore, Store, below};

@@ -33,10 +33,19 @@ pub struct Listing {
     pub folders: Vec<String>,
 }
 
+impl Listing {
+    pub(crate) fn sorted(mut self) -> Self {
+        self.objects.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        self.folders.sort_unstable();
+        self
+    }
+}
+
 /// The objects below one URL. Names are relative to it and have slashes between their parts.
 ///
-/// Every request ends within a deadline, and none blocks the caller's thread. An object appears whole or not at all, and
-/// it is durable when its request succeeds.
+/// A request fails after 30 seconds without progress, and never blocks the caller's thread. Dropping its future cancels
+/// it, though a write may still take effect. An object appears whole or not at all, and it is
+/// durable when its request succeeds.
 pub trait Store: Debug + Send + Sync {
     /// Returns the URL for messages, without a slash at its end.
     fn url(&self) -> String;

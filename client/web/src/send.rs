@@ -5,7 +5,7 @@ use std::{error::Error, io, net::IpAddr, sync::Arc, time::Duration};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
 use hyper::{Request, StatusCode, Uri};
-use reqwest::{Client, NoProxy, Proxy, redirect::Policy};
+use reqwest::{Client, ClientBuilder, NoProxy, Proxy, redirect::Policy};
 use rustls::{ClientConfig, RootCertStore};
 use tidemark_tls::explained;
 
@@ -45,8 +45,7 @@ pub async fn send(
         result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotConnected)
     };
     let exchange = async {
-        let proxy = variable("https_proxy")
-            .filter(|_| request.uri().scheme_str() == Some("https") && !is_loopback(request.uri()));
+        let proxy = proxy_for(request.uri());
         let mut response = attempt(proxy.clone(), if proxy.is_some() { FIRST_PATIENCE } else { limits.time }).await;
         if proxy.is_some() && is_unconnected(&response) {
             let first = std::mem::replace(&mut response, attempt(None, FIRST_PATIENCE).await);
@@ -72,6 +71,10 @@ pub async fn send(
     tokio::time::timeout(limits.time, exchange).await.map_err(late)?
 }
 
+pub(crate) fn proxy_for(url: &Uri) -> Option<String> {
+    variable("https_proxy").filter(|_| url.scheme_str() == Some("https") && !is_loopback(url))
+}
+
 fn variable(name: &str) -> Option<String> {
     [name.to_owned(), name.to_uppercase()]
         .into_iter()
@@ -85,26 +88,27 @@ async fn start(
     proxy: Option<String>,
     time: Duration,
 ) -> io::Result<reqwest::Response> {
-    let mut builder = Client::builder()
-        .tls_backend_preconfigured(tls)
-        .user_agent("tidemark")
-        .redirect(Policy::none())
-        .pool_max_idle_per_host(0)
-        .no_proxy();
+    let builder = builder(request.uri(), tls, proxy)?.pool_max_idle_per_host(0);
+    async { builder.connect_timeout(time).build()?.execute(request.try_into()?).await }.await.map_err(first_cause)
+}
+
+pub(crate) fn builder(server: &Uri, tls: ClientConfig, proxy: Option<String>) -> io::Result<ClientBuilder> {
+    let mut builder =
+        Client::builder().tls_backend_preconfigured(tls).user_agent("tidemark").redirect(Policy::none()).no_proxy();
     if let Some(url) = proxy {
         let proxy =
             Proxy::https(url).map_err(|_| io::Error::new(io::ErrorKind::NotConnected, "its value is not a URL"))?;
         // reqwest knows neither `*.example` nor `host:port`.
-        let port = format!(":{},", request.uri().port_u16().unwrap_or(443));
+        let port = format!(":{},", server.port_u16().unwrap_or(443));
         let exceptions =
             (variable("no_proxy").unwrap_or_default().replace(' ', ",") + ",").replace("*.", ".").replace(&port, ",");
         builder = builder.proxy(proxy.no_proxy(NoProxy::from_string(&exceptions)));
     }
-    async { builder.connect_timeout(time).build()?.execute(request.try_into()?).await }.await.map_err(first_cause)
+    Ok(builder)
 }
 
 /// The outer errors say only that a request has failed.
-fn first_cause(error: reqwest::Error) -> io::Error {
+pub(crate) fn first_cause(error: reqwest::Error) -> io::Error {
     let (kind, error) =
         (if error.is_connect() { io::ErrorKind::NotConnected } else { io::ErrorKind::Other }, error.without_url());
     let mut cause: &(dyn Error + 'static) = &error;
@@ -121,7 +125,7 @@ fn first_cause(error: reqwest::Error) -> io::Error {
 
 /// reqwest wants a configuration also for plain HTTP.
 #[allow(deprecated, reason = "ring is the provider of all other connections")]
-fn trusting_nobody() -> io::Result<ClientConfig> {
+pub(crate) fn trusting_nobody() -> io::Result<ClientConfig> {
     let builder = ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
         .with_safe_default_protocol_versions();
     Ok(builder.map_err(io::Error::other)?.with_root_certificates(RootCertStore::empty()).with_no_client_auth())

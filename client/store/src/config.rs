@@ -1,0 +1,69 @@
+//! The settings of a store, and the choice of its kind by the URL.
+
+use std::{fmt, sync::Arc};
+
+use crate::{SharedStore, StoreError, file::FileStore, s3::S3Store};
+
+/// Where a store is, and how to log in. A field that is unset or empty comes from the variable that its comment names.
+/// A `file://` store uses only the URL.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct StoreConfig {
+    /// `s3://BUCKET/PREFIX` or `file:///PATH`.
+    pub url: String,
+    /// The URL of a server other than Amazon's (`AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL`).
+    pub endpoint: Option<String>,
+    /// The bucket's region (`AWS_REGION`, `AWS_DEFAULT_REGION`). The default is `us-east-1`.
+    pub region: Option<String>,
+    /// With `instance`, the keys come from the machine's metadata service. The default, `auto`, never asks it.
+    pub credentials: Option<String>,
+    /// The id of the key (`AWS_ACCESS_KEY_ID`).
+    pub access_key_id: Option<String>,
+    /// The secret of the key (`AWS_SECRET_ACCESS_KEY`).
+    pub secret_access_key: Option<String>,
+    /// A PEM file with the CAs to trust instead of those of the operating system (`AWS_CA_BUNDLE`).
+    pub ca_file: Option<String>,
+}
+
+impl fmt::Debug for StoreConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoreConfig")
+            .field("url", &without_login(&self.url))
+            .field("endpoint", &self.endpoint.as_deref().map(without_login))
+            .field("region", &self.region)
+            .field("credentials", &self.credentials)
+            .field("access_key_id", &self.access_key_id)
+            .field("secret_access_key", &self.secret_access_key.as_ref().map(|_| "[hidden]"))
+            .field("ca_file", &self.ca_file)
+            .finish()
+    }
+}
+
+/// Hides the keys that somebody may have put into a URL.
+fn without_login(url: &str) -> String {
+    match (url.split_once("://"), url.rsplit_once('@')) {
+        (Some((scheme, _)), Some((_, rest))) if scheme != "file" => format!("{scheme}://[hidden]@{rest}"),
+        _ => url.to_owned(),
+    }
+}
+
+/// Whether a text is a URL and not a path. This includes schemes that [`open`] refuses, so that `gs://lake` does not
+/// become a local directory.
+pub fn is_url(text: &str) -> bool {
+    text.split_once("://")
+        .is_some_and(|(scheme, _)| !scheme.is_empty() && scheme.bytes().all(|byte| byte.is_ascii_alphanumeric()))
+}
+
+/// Checks the settings and returns their store. It reads the file of CAs, but neither touches the store nor starts a thread.
+///
+/// # Errors
+/// A setting is invalid, or a bucket has no source of keys.
+pub fn open(config: &StoreConfig) -> Result<SharedStore, StoreError> {
+    let store = match config.url.split_once("://") {
+        Some(("s3", place)) => {
+            S3Store::new(place, config, &|name| std::env::var(name).ok()).map(|store| Arc::new(store) as SharedStore)
+        }
+        Some(("file", path)) => FileStore::new(path).map(|store| Arc::new(store) as SharedStore),
+        _ => Err(StoreError::refused("the URL of a store must be s3://BUCKET/PREFIX or file:///PATH")),
+    };
+    store.map_err(|error| StoreError::refused(format!("cannot use {}: {error}", without_login(&config.url))))
+}
