@@ -20,7 +20,9 @@ pub mod partition;
 mod queue;
 pub mod quota;
 pub mod raft;
+mod remote;
 pub mod tasks;
+pub mod tiering;
 pub mod transport;
 pub mod txn;
 

@@ -63,6 +63,10 @@ pub enum TaskKind {
     Dedup,
     /// Indexes the keys of one partition's new records.
     KeyIndex,
+    /// Schedules the work on the store, or does that of one partition.
+    Tiering,
+    /// Downloads a part of a slice.
+    Download,
     /// Mirrors this broker's topics to another cluster.
     Mirror,
     /// Runs the edge link of a core or of an edge.

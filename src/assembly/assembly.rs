@@ -36,7 +36,7 @@ use super::{
     mosquitto,
     mqtt::{EmbeddedMqtt, raise_limits},
     probe::Probe,
-    routes,
+    routes, store,
 };
 use crate::{
     failure::{EXIT_DISK, Failure},
@@ -83,6 +83,7 @@ pub async fn assemble(
     // The temporary directory may be in memory, or missing in a container.
     bridge.spool_directory = Some(config.storage.dir.clone());
     settings.report(&config);
+    store::open(&settings, &mut config, &machine)?;
     let mirror = EmbeddedMirror::resolve(config.mirror.as_ref(), &machine)?;
     let BoundPorts { kafka, http, raft, mut optional } = bound::bind(&config, &*machine.network)?;
     let optional_ports = optional.iter().map(|(port, _)| (port.kind.name(), port.address)).collect();
@@ -187,6 +188,7 @@ pub(crate) fn check(settings: &mut Settings, findings: &mut Vec<Finding>) -> Res
         return Err(settings.refused_all(&config.unapplied.unsafe_to_ignore));
     }
     let machine = Machine::without_ports();
+    store::open(settings, &mut config, &machine)?;
     let (bridge, _) = settings.bridge(config.net.request_bytes_max)?;
     settings.interpret(devices::config)?;
     EmbeddedMirror::resolve(config.mirror.as_ref(), &machine)?;
@@ -234,6 +236,7 @@ impl Assembly {
         let Self { config, clients, node, http, bridge, login_required, mirror, link, metrics_page, stopped, .. } =
             self;
         let link = join(link, health::run(self.probe.clone(), mirror.is_some(), stopped.clone()));
+        let link = join(link, store::run(node.tiering(), self.probe.clone(), &clients, stopped.clone()));
         if let Some(mirror) = mirror {
             mirror.begin(&clients, node.local_state(), stopped.clone());
         }

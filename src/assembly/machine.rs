@@ -14,6 +14,7 @@ use tidemark_server::{
     },
     transport::{Dialer, TcpDialer},
 };
+use tidemark_store::{SharedStore, StoreConfig, StoreError};
 
 use crate::socket;
 
@@ -48,6 +49,14 @@ pub trait Network: Dialer {
 
     /// Returns the connector with which the mirror reaches its target.
     fn connector(&self) -> Connector;
+
+    /// Checks the settings of the broker's store, without a request.
+    ///
+    /// # Errors
+    /// The settings are wrong or incomplete.
+    fn open_store(&self, config: &StoreConfig) -> Result<SharedStore, StoreError> {
+        tidemark_store::open(config)
+    }
 
     /// Opens a connection for the edge link: to the core, a proxy or a service.
     fn dial_for_link(&self, host: String, port: u16) -> BoxFuture<'static, io::Result<Wire>> {

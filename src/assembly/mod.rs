@@ -5,7 +5,7 @@
 //! gives it TLS and logins. `mirror` runs the mirror, and `connector` makes the clients of both. `link` runs the edge
 //! link, and `link_host` gives it the broker. `devices` and `mqtt` run on `local_broker`. `probe` says whether the
 //! broker has caught up, and `named_metrics` has the series of topics and groups. `mosquitto` adds the ports of a
-//! `mosquitto.conf`.
+//! `mosquitto.conf`. `store` writes the recovery points.
 
 mod amqp;
 #[allow(clippy::module_inception)]
@@ -29,6 +29,7 @@ mod named_metrics;
 mod probe;
 mod routes;
 mod settings;
+mod store;
 
 pub(crate) use assembly::check;
 pub use assembly::{Assembly, assemble};

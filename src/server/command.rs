@@ -84,6 +84,9 @@ pub(crate) struct Server {
     /// The data directory [default: tidemark-data]
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
+    /// The store for old records and recovery points: s3://BUCKET/PREFIX or file:///PATH
+    #[arg(long, value_name = "URL")]
+    pub remote: Option<String>,
     /// The address that Kafka clients are given [default: the listener]
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise: Option<String>,

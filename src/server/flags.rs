@@ -28,6 +28,7 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
     flag("controller.quorum.voters", server.voters.clone());
     flag("tidemark.http.listener", server.http.clone());
     flag("tidemark.http.listener", server.no_http.then(|| "none".to_owned()));
+    flag("tidemark.remote.url", server.remote.clone());
     flag("tidemark.mirror.to", server.mirror_to.clone());
     flag("tidemark.mirror.topics", server.mirror_topics.clone());
     flag("tidemark.mirror.prefix", server.mirror_prefix.clone());

@@ -2,18 +2,22 @@
 
 use clap::Subcommand;
 
-use super::check::Check;
+use super::{adopt::Adopt, check::Check, status::Status};
 use crate::{connect, failure::Failure};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum StoreCommand {
     Check(Check),
+    Status(Status),
+    Adopt(Adopt),
 }
 
 impl StoreCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self {
             Self::Check(check) => connect::run(check.run()),
+            Self::Status(status) => connect::run(status.run()),
+            Self::Adopt(adopt) => connect::run(adopt.run()),
         }
     }
 }

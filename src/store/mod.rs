@@ -1,8 +1,10 @@
 //! `tidemark store`, and the options of all commands that use a bucket.
 
+mod adopt;
 mod check;
 mod command;
 mod options;
+mod status;
 
 pub(crate) use command::StoreCommand;
 pub(crate) use options::StoreOptions;

@@ -28,6 +28,7 @@ mod releases;
 mod routes;
 mod share_groups;
 mod static_configs;
+mod store;
 mod topic_deletion;
 mod topics;
 mod transactions;

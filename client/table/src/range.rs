@@ -173,30 +173,6 @@ pub async fn topics_matching(client: &Client, pattern: &str) -> Result<Vec<Strin
     }
     let listed = client.admin().list_topics().await?.into_iter();
     let own = listed.filter(|topic| !topic.internal && !is_reserved(&topic.name)).map(|topic| topic.name);
-    let topics: Vec<_> = own.filter(|name| matches(pattern, name)).collect();
+    let topics: Vec<_> = own.filter(|name| tidemark_client::wire::topic_pattern::matches(pattern, name)).collect();
     if topics.is_empty() { Err(ExportError::NoTopic(pattern.to_owned())) } else { Ok(topics) }
-}
-
-fn matches(pattern: &str, name: &str) -> bool {
-    let mut pieces = pattern.split('*');
-    let (first, last) = (pieces.next().unwrap_or_default(), pieces.next_back().unwrap_or_default());
-    let middle = name.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
-    middle.and_then(|middle| pieces.try_fold(middle, |rest, piece| Some(rest.split_once(piece)?.1))).is_some()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_star_stands_for_any_characters() {
-        for (pattern, name) in [("*.sensors", "eu.plant-7.sensors"), ("*", "a"), ("a*b*c", "abc"), ("a**", "a")] {
-            assert!(matches(pattern, name), "{pattern}");
-        }
-        for (pattern, name) in
-            [("*.sensors", "sensors"), ("*.sensors", "a.sensors2"), ("ab*ba", "aba"), ("*a*b*", "ba")]
-        {
-            assert!(!matches(pattern, name), "{pattern}");
-        }
-    }
 }

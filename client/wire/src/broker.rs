@@ -110,6 +110,8 @@ pub mod kind {
     pub const FEW_REPLICAS: &str = "few-replicas";
     /// Another cluster takes this broker for one of its members.
     pub const OTHER_CLUSTER: &str = "other-cluster";
+    /// Uploads wait, old records cannot be read, or the store needs an operator.
+    pub const STORE: &str = "store";
 
     /// Whether problems of a kind concern the cluster, so that several brokers may report the same one.
     pub fn is_of_cluster(kind: &str) -> bool {

@@ -39,6 +39,7 @@ pub mod slice;
 mod splice;
 pub mod stored_queue;
 pub mod tiering;
+pub mod topic_pattern;
 pub mod wanted_keys;
 
 pub use call::{AnswerError, Call, decode_answer, encode_request};

@@ -49,6 +49,16 @@ impl Slice {
         format!("{:020}-{}-{}-{:08x}", self.start, self.end, self.leader_epoch, self.nonce)
     }
 
+    /// Returns a row with the fields that [`Self::file_name`] has, or `None` for any other name.
+    pub fn named(generation: u64, file_name: &str) -> Option<Self> {
+        let mut parts = file_name.split('-');
+        let (start, end, leader_epoch) =
+            (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let nonce = u32::from_str_radix(parts.next()?, 16).ok()?;
+        Some(Self { start, end, generation, leader_epoch, nonce, ..Self::default() })
+            .filter(|row| row.file_name() == file_name)
+    }
+
     /// Returns the name of the object below the cluster's URL.
     pub fn name(&self, topic_id: Uuid, partition: i32) -> String {
         format!("{}/{}", partition_folder(self.generation, topic_id, partition), self.file_name())

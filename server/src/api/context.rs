@@ -47,6 +47,8 @@ pub struct BrokerServices {
     pub fetch_sessions: FetchSessions,
     /// The routes that run on this broker.
     pub routes: super::RunningRoutes,
+    /// The work on the store, if the broker has one.
+    pub tiering: Option<Arc<crate::tiering::Tiering>>,
     /// The other parts that report their health.
     pub health: super::HealthSources,
     /// Takes the streams of OpenStream, once this broker is a core or an edge.

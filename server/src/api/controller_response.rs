@@ -17,6 +17,7 @@ use tidemark_wire::{
     health::AlterLossesResponse,
     mirror::{AlterMirrorsResponse, ReportMirroredResponse},
     route::AlterRouteResponse,
+    tiering::AlterStoreResponse,
 };
 
 /// A response with error codes.
@@ -66,6 +67,7 @@ responses! {
     AlterNamespaceResponse: |response, is| is(response.error_code);
     AlterRouteResponse: |response, is| is(response.error_code);
     AlterLossesResponse: |response, is| is(response.error_code);
+    AlterStoreResponse: |response, is| is(response.error_code);
     ContinueCopyResponse: |response, is| is(response.error_code);
     ReportMirroredResponse: |response, is| is(response.error_code);
     AddRaftVoterResponse: |response, is| is(response.error_code);

@@ -55,6 +55,7 @@ impl BrokerServices {
         .concat();
         problems.extend(image.restore().problem().map(|message| BrokerProblem::new(kind::RESTORE, message)));
         problems.extend(controller.membership_problem());
+        problems.extend(self.store_problems().into_iter().map(|message| BrokerProblem::new(kind::STORE, message)));
         if self.metrics.has_expiring_certificate() {
             let message = "a certificate has less than 14 days left; `tidemark cert renew` replaces it";
             problems.push(BrokerProblem::new(kind::CERTIFICATE, message));
@@ -79,6 +80,17 @@ impl BrokerServices {
                 .push(BrokerProblem::new(kind::LOSS, format!("`tidemark cluster losses` lists {more} more losses")));
         }
         problems
+    }
+
+    pub(super) fn store_problems(&self) -> Vec<String> {
+        const NO_STORE: &str = "the broker has tiered partitions, but neither uploads them nor serves their old records; restart it with --remote URL";
+        let needs_store = || self.partitions.tiered().iter().any(|partition| partition.tier_settings().is_some());
+        match &self.tiering {
+            Some(tiering) => tiering.problems(),
+            None => Vec::from_iter(
+                (self.controller.image().remote().is_used() && needs_store()).then(|| NO_STORE.to_owned()),
+            ),
+        }
     }
 
     /// Returns the losses that the parts report and that the metadata lacks.

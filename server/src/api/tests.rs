@@ -129,6 +129,7 @@ fn broker_over(
     let fetch_sessions = FetchSessions::new(random);
     BrokerServices {
         health: Default::default(),
+        tiering: None,
         node_id,
         partitions,
         controller,

@@ -57,6 +57,8 @@ pub struct Config {
     pub mirror: Option<MirrorSettings>,
     /// The link to a core, and the port for edges.
     pub link: LinkSettings,
+    /// The store for tiered topics and recovery points.
+    pub remote: Option<crate::tiering::TieringConfig>,
     /// The keys that neither Kafka nor Tidemark defines.
     pub unknown: Vec<String>,
     /// The settings that have no effect, for a reason that is harmless or unsafe.
@@ -141,6 +143,7 @@ impl Config {
             api: api_config(settings)?,
             mirror: MirrorSettings::resolve(settings)?,
             link: LinkSettings::resolve(settings, plaintext)?,
+            remote: super::remote::config(settings)?,
             unknown: Vec::new(),
             unapplied: Unapplied::default(),
             security,

@@ -13,6 +13,7 @@ mod groups;
 mod link;
 mod mirror;
 mod placeholders;
+mod remote;
 mod security;
 mod settings;
 mod transactions;

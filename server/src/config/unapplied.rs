@@ -130,6 +130,7 @@ fn is_unsafe(setting: &BrokerSetting, value: &str, settings: &Settings<'_>, conf
     let is_alone = config.storage.standalone;
     let mut items = value.split(',').map(str::trim).filter(|item| !item.is_empty());
     match setting.name {
+        "remote.log.storage.system.enable" => value.trim().eq_ignore_ascii_case("true") && config.remote.is_none(),
         "process.roles" => !value.trim().is_empty() && !items.any(|role| role == "broker"),
         "controller.quorum.bootstrap.servers" => is_alone && items.any(|address| !is_own_controller(address, settings)),
         "zookeeper.connect" => {

@@ -298,6 +298,7 @@ impl Controller {
             Resource::Topic(name) => {
                 check_together(&after).map_err(InvalidConfig)?;
                 check_settings(&self.image.load(), name, &after)?;
+                self.check_tiering(&image, name, &own, &after)?;
             }
             Resource::Owner(ConfigOwner::Group(_)) => {
                 check_group_together(&after, &self.config.broker_defaults).map_err(InvalidConfig)?;

@@ -34,6 +34,7 @@ mod producer_ids;
 mod quorum;
 mod reassignment;
 mod registration;
+mod remote;
 mod reports;
 mod restore;
 mod role;

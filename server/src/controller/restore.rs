@@ -15,8 +15,8 @@ use super::{
     topics::new_partition,
 };
 use crate::metadata::{
-    FieldReader, FieldWriter, GROUP_VERSION, Image, MetadataRecord, Restore, SecurityRecord, TRANSACTION_VERSION,
-    Topic, check_topic_name,
+    FieldReader, FieldWriter, GROUP_VERSION, Image, MetadataRecord, RemoteRecord, Restore, SecurityRecord,
+    TRANSACTION_VERSION, Topic, check_topic_name,
 };
 
 /// The producers that the old cluster has admitted after the backup may still be running.
@@ -60,6 +60,7 @@ fn moment_of(record: &MetadataRecord) -> Moment {
         | Record::CreatePartition { .. }
         | Record::ProducerIds { .. }
         | Record::RestoredEnds { .. }
+        | Record::Remote(_)
         | Record::Restore(_) => Moment::Never,
         // These describe the old cluster, its brokers and its log.
         Record::Cluster { .. }
@@ -195,6 +196,10 @@ impl Controller {
             MetadataRecord::Restore(Restore::Loading(backup.id)),
             MetadataRecord::ProducerIds { next_producer_id },
         ]);
+        if backup.image.remote().is_used() {
+            records
+                .push(MetadataRecord::Remote(RemoteRecord::Generations(backup.image.remote().generations.of_copy())));
+        }
         records.extend(self.plan_restored_topics(&image, backup, topics, factor, now_ms)?);
         records.extend(backup.image.to_records().into_iter().filter(|record| moment_of(record) == Moment::Beginning));
         self.commit(&records).await

@@ -12,6 +12,7 @@ use super::{
     frame::{self, InternalKind},
     log::Log,
     producer_state::{ProducerConditions, SequenceCheck},
+    tiered::adds_slices,
 };
 use crate::os::{checksum, disk::is_shortage};
 
@@ -70,7 +71,7 @@ impl Log {
         leader_epoch: i32,
         now_ms: i64,
     ) -> Result<AppendedFrame, AppendError> {
-        self.roll_if_due(header, self.next_offset, batch.len(), now_ms)?;
+        self.roll_if_due(header, self.next_offset, batch, now_ms)?;
         self.write(batch, header, self.next_offset, leader_epoch)
     }
 
@@ -89,7 +90,7 @@ impl Log {
         if self.next_offset != expected_end || header.base_offset < expected_end {
             return Err(AppendError::WrongEnd { end: self.next_offset, expected: expected_end });
         }
-        self.roll_if_due(header, header.base_offset, batch.len(), now_ms)?;
+        self.roll_if_due(header, header.base_offset, batch, now_ms)?;
         self.write(batch, header, header.base_offset, leader_epoch)
     }
 
@@ -105,7 +106,7 @@ impl Log {
     ) -> Result<AppendedFrame, AppendError> {
         let frame = frame::internal(kind, payload, self.next_offset, leader_epoch);
         let header = BatchHeader::parse(&frame)?;
-        self.roll_if_due(&header, self.next_offset, frame.len(), -1)?;
+        self.roll_if_due(&header, self.next_offset, &frame, -1)?;
         self.write(&frame, &header, self.next_offset, leader_epoch)
     }
 
@@ -127,7 +128,7 @@ impl Log {
         let mut appended = Vec::with_capacity(frames.len());
         let mut left = frames;
         while let Some((header, frame)) = left.first() {
-            self.roll_if_due(header, header.base_offset, frame.len(), header.max_timestamp)?;
+            self.roll_if_due(header, header.base_offset, frame, header.max_timestamp)?;
             let (together, rest) = left.split_at(self.count_together(left));
             let placed = together.iter().map(|(header, frame)| {
                 PlacedFrame::new(frame, header, header.base_offset, header.partition_leader_epoch)
@@ -169,6 +170,7 @@ impl Log {
             // The first batch with a timestamp decides how old the segment is.
             *place == 0
                 || (self.active().first_timestamp >= 0
+                    && !adds_slices(header, frame)
                     && !self.is_due(header, header.base_offset, size, header.max_timestamp))
         };
         frames.iter().enumerate().take_while(fits).count()
@@ -220,6 +222,9 @@ impl Log {
 
     /// Writes frames at the end of the active segment. The next write overwrites the remains of a failed one.
     fn put(&mut self, frames: &[PlacedFrame<'_>]) -> Result<(), LogError> {
+        if frames.iter().any(|placed| adds_slices(&placed.header, placed.frame)) {
+            self.create_manifest()?;
+        }
         let active = self.active();
         let file = active.file(&*self.disk, &self.dir)?;
         let parts = frames.iter().flat_map(|placed| [&placed.prefix[..], &placed.frame[PATCHED_LEN..]]);
@@ -288,9 +293,19 @@ impl Log {
         self.active().has_batches() && self.active().base_offset < self.next_offset
     }
 
-    fn roll_if_due(&mut self, header: &BatchHeader, base_offset: i64, len: usize, now_ms: i64) -> Result<(), LogError> {
-        let size = u64::from(self.active().size) + len as u64;
-        if self.may_roll() && self.is_due(header, base_offset, size, now_ms) { self.roll() } else { Ok(()) }
+    fn roll_if_due(
+        &mut self,
+        header: &BatchHeader,
+        base_offset: i64,
+        frame: &[u8],
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        let size = u64::from(self.active().size) + frame.len() as u64;
+        if self.may_roll() && (self.is_due(header, base_offset, size, now_ms) || adds_slices(header, frame)) {
+            self.roll()
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether to roll because of the segment's size, the age of its first record or the range of relative offsets

@@ -16,8 +16,19 @@ impl Log {
         if bytes <= bytes_max {
             return false;
         }
-        let first = self.find_fitting(index, &self.segments[index], offset).ok().flatten();
-        bytes - first.map_or(0, |frame| frame.position) > bytes_max
+        self.bytes_from(offset) > bytes_max
+    }
+
+    /// Returns the size of the segments from `offset` on. A segment that cannot be read counts as a whole.
+    pub(crate) fn bytes_from(&self, offset: i64) -> u64 {
+        if offset >= self.next_offset {
+            return 0;
+        }
+        let index = self.segment_index_of(offset);
+        let bytes: u64 = self.segments.range(index..).map(|segment| u64::from(segment.size)).sum();
+        let segment = Some(&self.segments[index]).filter(|segment| segment.base_offset <= offset);
+        let first = segment.and_then(|segment| self.find_fitting(index, segment, offset).ok()?);
+        bytes - first.map_or(0, |frame| frame.position)
     }
 
     /// Returns the base offset of the oldest segment from which on the log has at most `bytes_max` bytes, or that of

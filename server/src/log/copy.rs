@@ -67,6 +67,9 @@ impl Log {
                 pinned.push(PinnedFile { name, file, len });
             }
         }
+        if self.has_manifest() {
+            pinned.push(self.pin_manifest()?);
+        }
         Ok(pinned)
     }
 
@@ -84,7 +87,7 @@ impl Log {
     }
 
     /// Where the frames below `next_index` end in a segment.
-    fn position_of_index(&self, place: usize, next_index: u64) -> Result<u64, LogError> {
+    pub(super) fn position_of_index(&self, place: usize, next_index: u64) -> Result<u64, LogError> {
         let (disk, dir, segment) = (&*self.disk, &*self.dir, &self.segments[place]);
         let mut walk = FrameWalk::new(segment.file(disk, dir)?, &segment.path(dir), 0, segment.size.into());
         let mut index = segment.read_header(disk, dir)?.first_index;
@@ -108,7 +111,7 @@ impl Log {
     pub fn is_pinned_name(name: &str) -> bool {
         let digits = |stem: &str| stem.len() == 20 && stem.bytes().all(|byte| byte.is_ascii_digit());
         let stem = name.split_once('.').filter(|(_, kind)| ["log", "snapshot", txn_index::SUFFIX].contains(kind));
-        name == leader_epoch::FILE || stem.is_some_and(|(stem, _)| digits(stem))
+        [leader_epoch::FILE, super::tiered::FILE].contains(&name) || stem.is_some_and(|(stem, _)| digits(stem))
     }
 
     /// Opens files from another broker as a log. This is slow, because it verifies and syncs every frame.
@@ -123,7 +126,7 @@ impl Log {
     ) -> Result<Self, LogError> {
         let (mut log, report) = Self::open(disk, dir, identity, config, Extent::Received)?;
         let damaged = |what: &str| LogError::Damaged { path: dir.to_path_buf(), what: what.to_owned() };
-        if report.truncated_bytes > 0 || !log.quarantined.is_empty() {
+        if report.truncated_bytes > 0 || !log.quarantined.is_empty() || log.has_unread_manifest() {
             return Err(damaged("the received log has corrupt or missing frames"));
         }
         for segment in &log.segments {

@@ -37,15 +37,18 @@ impl Log {
     }
 
     pub(super) fn load_epochs(&mut self, report: &mut OpenReport) -> Result<(), LogError> {
-        if let Some(mut epochs) = EpochCache::read(&*self.disk, &self.dir) {
-            epochs.cut_to(self.next_offset, self.next_index);
-            let last = epochs.entries().last().map_or(-1, |entry| entry.epoch);
+        let mut epochs = EpochCache::default();
+        if let Some(mut read) = EpochCache::read(&*self.disk, &self.dir) {
+            read.cut_to(self.next_offset, self.next_index);
+            let last = read.entries().last().map_or(-1, |entry| entry.epoch);
             if last == self.last_leader_epoch || self.next_offset == 0 {
-                self.epochs = epochs;
+                self.epochs = read;
                 return Ok(());
             }
+            // The segments no longer have the epochs of the records that are only in the store.
+            read.truncate_from_end(self.manifest().freed_end, self.next_index);
+            epochs = read;
         }
-        let mut epochs = EpochCache::default();
         self.for_each_batch(i64::MIN, |header, _, (_, index)| {
             epochs.assign(header.partition_leader_epoch, header.base_offset, index);
         })?;

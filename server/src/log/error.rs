@@ -108,6 +108,9 @@ pub enum ReadError {
         /// The log end offset.
         log_end_offset: i64,
     },
+    /// Only a slice in the store has the offset.
+    #[error("offset {0} is only in the store")]
+    Tiered(i64),
     /// The offset is in a damaged range. The rest of the log is still served.
     #[error("offsets {from}..{to} are damaged")]
     Damaged {

@@ -62,6 +62,7 @@ pub struct Log {
     /// The highest log start offset that recovery has restored.
     pub(super) restored_start: i64,
     pub(super) keys: OnceLock<Arc<super::keys::KeyIndex>>,
+    pub(super) tiered: Option<Box<super::tiered::Tiered>>,
 }
 
 /// The files that a checkpoint must sync before it may record `end`.
@@ -165,6 +166,7 @@ impl Log {
             durable_start: None,
             restored_start: 0,
             keys: OnceLock::new(),
+            tiered: None,
         }
     }
 
@@ -294,7 +296,7 @@ impl Log {
         for (other_from, other_to) in joined {
             (from, to) = (from.min(other_from), to.max(other_to));
         }
-        if from < to && to > self.log_start_offset {
+        if from < to && to > self.local_start_offset() {
             apart.push((from, to));
         }
         apart.sort_unstable();

@@ -10,10 +10,11 @@
 //!   START-END-EPOCH-MERGES.keys     the batches of each key in a range of offsets; created on demand
 //!   leader-epoch-checkpoint         (epoch, first offset)
 //!   partition.metadata              topic id
+//!   remote.manifest                 the slices of a tiered topic in the store; created on demand
 //! ```
 //!
 //! The log start offset is at most the end of the first segment, offsets increase from frame to frame, and a frame's
-//! Raft index is its ordinal. Every file except `.log` is verified when it is read and can be rebuilt.
+//! Raft index is its ordinal. The other files are verified when they are read, and all but the manifest can be rebuilt.
 //!
 //! The module is synchronous and has a single writer, which holds `&mut Log`. Writes go to the page cache, and
 //! [`Log::capture`] returns the files to sync. A volatile log is the same code on an in-memory disk. `raft` handles
@@ -36,6 +37,7 @@ pub(crate) mod keys;
 mod leader_epoch;
 #[allow(clippy::module_inception, reason = "the module is named after its main type")]
 mod log;
+mod manifest;
 mod open;
 mod open_transactions;
 mod producer_state;
@@ -47,6 +49,7 @@ mod sealed;
 mod segment;
 mod surplus;
 mod tail;
+mod tiered;
 mod timestamp;
 mod transactions;
 mod truncate;
@@ -70,13 +73,18 @@ pub use error::{AppendError, LogError, ReadError, SequenceError};
 pub use frame::{CompactionTrailer, InternalKind, SegmentHeader};
 pub use leader_epoch::EpochEntry;
 pub use log::{ALONE, Capture, Log};
+pub use manifest::ManifestChange;
 pub use open::{Extent, OpenReport};
 pub use producer_state::{ProducerConditions, ProducerInfo, SequenceCheck, VerifiedAt};
 pub use read::{FileSlice, ReadSlices};
 pub use scan::{FrameScan, ScanItem};
 pub use scrub::{CorruptRange, ScrubMark, ScrubProgress, SegmentScrub, Suspect};
+pub(crate) use segment::records_timestamp;
 pub(crate) use surplus::SurplusFrame;
+pub use tiered::LocalRetention;
+pub(crate) use tiered::ManifestUpdate;
 pub use timestamp::TimestampOffset;
+pub(crate) use timestamp::first_at_or_after;
 pub use txn_index::AbortedTransaction;
 pub use walk::{FrameWalk, WalkedFrame};
 

@@ -61,6 +61,7 @@ impl Log {
         log.dirty_dir = false;
         let mut report = OpenReport::default();
         log.find_segments()?;
+        log.read_manifest()?;
         log.find_compacted()?;
         let first_walked = match extent {
             Extent::Checkpoint(end) => log.cut(end, false, &mut report)?,
@@ -126,6 +127,7 @@ impl Log {
         log.list_snapshots(&entries);
         log.list_key_files(&entries);
         log.drop_swaps(&entries)?;
+        log.read_manifest()?;
         for base_offset in bases {
             log.remove_files(base_offset)?;
         }

@@ -66,6 +66,9 @@ impl Log {
             let (log_start_offset, log_end_offset) = (self.log_start_offset, self.next_offset);
             return Err(ReadError::OutOfRange { log_start_offset, log_end_offset });
         }
+        if offset < self.local_start_offset() {
+            return Err(ReadError::Tiered(offset));
+        }
         let mut upper = upper_offset.min(self.next_offset);
         if offset >= upper || (max_bytes == 0 && !min_one) {
             return Ok(ReadSlices::default());

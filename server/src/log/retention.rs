@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use super::{
     append::unless_lacking,
+    config::LogConfig,
     error::{LogError, ReadError, at},
     log::Log,
 };
@@ -32,8 +33,26 @@ impl Log {
         if !self.config.deletes {
             return Ok(None);
         }
-        let mut start = self.log_start_offset;
-        let mut bytes_left = self.size_bytes as i64;
+        let LogConfig { retention_ms, retention_bytes, .. } = self.config;
+        let is_old = |offsets, timestamp| {
+            retention_ms >= 0 && timestamp >= 0 && now_ms.saturating_sub(aged_from(offsets, timestamp)) > retention_ms
+        };
+        let (mut start, mut bytes_left) = (self.log_start_offset, self.size_bytes as i64);
+        // Records that are both in a slice and in a segment count once, and expire with their slice.
+        let slices = self.manifest().above(start);
+        if let Some(last) = slices.last() {
+            bytes_left = self.bytes_from(last.end) as i64 + slices.iter().map(|one| i64::from(one.bytes)).sum::<i64>();
+            for slice in slices {
+                bytes_left -= i64::from(slice.bytes);
+                if !is_old(slice.start..slice.end, slice.retention_from_ms)
+                    && !(0..=bytes_left).contains(&retention_bytes)
+                {
+                    break;
+                }
+                start = slice.end;
+            }
+            return Ok((start > self.log_start_offset).then_some(start));
+        }
         for (place, segment) in self.segments.iter().enumerate() {
             let end = self.segments.get(place + 1).map_or(self.next_offset, |next| next.base_offset);
             let active = place + 1 == self.segments.len();
@@ -51,12 +70,8 @@ impl Log {
                 let file = segment.file(&*self.disk, &self.dir)?;
                 timestamp = at(&segment.path(&self.dir), file.modified_ms())?.unwrap_or(-1);
             }
-            let old = self.config.retention_ms >= 0
-                && timestamp >= 0
-                && now_ms.saturating_sub(aged_from(segment.base_offset..end, timestamp)) > self.config.retention_ms;
             let size = i64::from(segment.size);
-            let over = self.config.retention_bytes >= 0 && bytes_left - size >= self.config.retention_bytes;
-            if !(old || over) {
+            if !is_old(segment.base_offset..end, timestamp) && !(0..=bytes_left - size).contains(&retention_bytes) {
                 break;
             }
             bytes_left -= size;
@@ -134,7 +149,14 @@ impl Log {
 
     /// A segment may be deleted if the next one starts at or below this offset.
     fn deletable_below(&self) -> i64 {
-        self.durable_log_start().min(self.kept_from)
+        // A command at a segment's base offset may be the last frame of the segment before it.
+        let saved = self.first_unsaved_offset().map_or(i64::MAX, |offset| offset - 1);
+        self.durable_log_start().max(self.manifest().freed_end).min(self.kept_from).min(saved)
+    }
+
+    /// Whether the first segment only waits for its deletion.
+    pub(crate) fn has_deletable_segment(&self) -> bool {
+        self.segments.get(1).is_some_and(|next| next.base_offset <= self.deletable_below())
     }
 
     /// Deletes the segments entirely below the log start offset and returns their number. Reads in progress can finish.
@@ -144,7 +166,7 @@ impl Log {
     pub fn delete_old_segments(&mut self) -> Result<usize, LogError> {
         self.roll_expired()?;
         let mut deleted = 0;
-        while self.segments.get(1).is_some_and(|next| next.base_offset <= self.deletable_below()) {
+        while self.has_deletable_segment() {
             self.delete_first()?;
             deleted += 1;
         }
@@ -188,7 +210,7 @@ impl Log {
 
     /// Reads the headers that a purge needs, so that it finds them in the page cache.
     pub(crate) fn read_expired_headers(&self) {
-        let expired = self.segments.iter().take_while(|segment| segment.base_offset <= self.log_start_offset);
+        let expired = self.segments.iter().take_while(|segment| segment.base_offset <= self.local_start_offset());
         // The purge reports any error.
         expired.for_each(|segment| drop(segment.read_header(&*self.disk, &self.dir)));
     }

@@ -145,7 +145,7 @@ impl Log {
 
     fn quarantine_between(&mut self, place: usize, start: &Row, end: &Row) -> Option<(i64, i64)> {
         let segment = &self.segments[place];
-        let (from, to) = (start.offset.max(self.log_start_offset), end.offset);
+        let (from, to) = (start.offset.max(self.local_start_offset()), end.offset);
         let known = self.quarantined.iter().any(|(first, behind)| *first <= from && to <= *behind);
         if known || from >= to {
             return None;

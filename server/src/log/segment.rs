@@ -29,7 +29,7 @@ pub(super) fn file_name(base_offset: i64, suffix: &str) -> String {
 
 /// The largest record timestamp in a frame, or -1 if it has no records. A batch emptied by compaction only preserves
 /// producer state.
-pub(super) fn records_timestamp(header: &BatchHeader) -> i64 {
+pub(crate) fn records_timestamp(header: &BatchHeader) -> i64 {
     if header.is_internal() || header.records_count == 0 { -1 } else { header.max_timestamp }
 }
 

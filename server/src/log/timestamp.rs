@@ -40,16 +40,16 @@ impl Log {
     /// Fails on an I/O error or if the log is damaged.
     pub fn max_timestamp_offset(&self, upper_offset: i64) -> Result<Option<TimestampOffset>, ReadError> {
         let mut largest = -1;
-        let first = self.segments.partition_point(|segment| segment.base_offset <= self.log_start_offset);
+        let first = self.segments.partition_point(|segment| segment.base_offset <= self.local_start_offset());
         for place in first.saturating_sub(1)..self.segments.len() {
             let in_segment = self.max_timestamp_below(place, upper_offset)?;
             if in_segment <= largest {
                 continue;
             }
-            let begins_below = self.segments[place].base_offset < self.log_start_offset;
+            let begins_below = self.segments[place].base_offset < self.local_start_offset();
             largest = if begins_below && self.search_segment(place, in_segment, upper_offset)?.is_none() {
                 // The record with the segment's largest timestamp may be below the log start offset.
-                let row = self.row_at(place, self.log_start_offset);
+                let row = self.row_at(place, self.local_start_offset());
                 largest.max(self.walk_timestamps(place, row, upper_offset)?)
             } else {
                 in_segment
@@ -79,7 +79,7 @@ impl Log {
     fn walk_timestamps(&self, place: usize, row: Option<Row>, upper_offset: i64) -> Result<i64, ReadError> {
         let (mut walk, mut largest) = (self.walk(place, row.map_or(0, |row| row.position))?, -1);
         while let Some(frame) = walk.next_frame()?.filter(|frame| frame.header.next_offset() <= upper_offset) {
-            if frame.header.next_offset() > self.log_start_offset {
+            if frame.header.next_offset() > self.local_start_offset() {
                 largest = largest.max(records_timestamp(&frame.header));
             }
         }
@@ -116,7 +116,7 @@ impl Log {
                 return Err(fit.damaged());
             }
             let recordless = header.is_internal() || header.records_count == 0;
-            if recordless || header.max_timestamp < target || header.next_offset() <= self.log_start_offset {
+            if recordless || header.max_timestamp < target || header.next_offset() <= self.local_start_offset() {
                 continue;
             }
             if header.base_offset >= upper_offset {
@@ -125,19 +125,25 @@ impl Log {
             let bytes = walk.read_frame(&frame)?;
             tidemark_record::batch::verify(&bytes)
                 .map_err(|_| ReadError::Damaged { from: header.base_offset, to: header.next_offset() })?;
-            // If a producer sent malformed records with a valid checksum, answer with the position of the batch.
-            let found = first_at_or_after(&header, &bytes, target, self.log_start_offset)
-                .unwrap_or(Some((header.base_offset.max(self.log_start_offset), header.max_timestamp)));
-            if let Some((offset, timestamp)) = found.filter(|(offset, _)| *offset < upper_offset) {
-                return Ok(Some(TimestampOffset { offset, timestamp, leader_epoch: header.partition_leader_epoch }));
+            let found = first_at_or_after(&header, &bytes, target, self.local_start_offset());
+            if found.is_some_and(|found| found.offset < upper_offset) {
+                return Ok(found);
             }
         }
         Ok(None)
     }
 }
 
-/// Searches one batch. The outer `None` means that its records cannot be read.
-fn first_at_or_after(header: &BatchHeader, batch: &[u8], target: i64, from: i64) -> Option<Option<(i64, i64)>> {
+/// Searches one batch from an offset on.
+pub(crate) fn first_at_or_after(header: &BatchHeader, batch: &[u8], target: i64, from: i64) -> Option<TimestampOffset> {
+    // If a producer sent malformed records with a valid checksum, answer with the position of the batch.
+    let of_batch = Some((header.base_offset.max(from), header.max_timestamp));
+    let (offset, timestamp) = search_records(header, batch, target, from).unwrap_or(of_batch)?;
+    Some(TimestampOffset { offset, timestamp, leader_epoch: header.partition_leader_epoch })
+}
+
+/// The outer `None` means that the records cannot be read.
+fn search_records(header: &BatchHeader, batch: &[u8], target: i64, from: i64) -> Option<Option<(i64, i64)>> {
     if header.attributes.timestamp_type() == TimestampType::LogAppend {
         return Some(Some((header.base_offset.max(from), header.max_timestamp)));
     }

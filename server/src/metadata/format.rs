@@ -43,6 +43,8 @@ pub enum Format {
     /// The versions of what AMQP and STOMP need: the offsets that a transaction accepts, the rows of subscriptions, and the
     /// streams of unstored messages between brokers.
     Messaging,
+    /// The versions of slices, of a partition's manifest, and of the commands that change it.
+    Tiering,
 }
 
 /// The kinds, their versions, and the first level.
@@ -52,7 +54,7 @@ static METADATA_RECORDS: &[(RangeInclusive<u8>, RangeInclusive<u8>, i16)] = &[
     (4..=4, 1..=1, 0),
     (24..=28, 0..=0, 1),
     (25..=25, 1..=1, 2),
-    (29..=32, 0..=0, 2),
+    (29..=33, 0..=0, 2),
 ];
 
 /// The family, its numbers, and the first level.
@@ -79,6 +81,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::ShareGroup, 0..=0, 1),
     (Format::DeviceState, 0..=0, 1),
     (Format::Messaging, 0..=0, 2),
+    (Format::Tiering, 0..=0, 2),
 ];
 
 impl Format {

@@ -24,6 +24,7 @@ use super::{
     feature::{GROUP_VERSION, TIDEMARK_VERSION},
     format::Format,
     record::MetadataRecord,
+    remote::{Remote, RemoteRecord},
     route::{ROUTE_STATE_PREFIX, Route},
     security::{Security, Users},
     shared_map::ListedMap,
@@ -50,6 +51,7 @@ pub struct Image {
     namespaces: Map<String, Namespace>,
     restore: Restore,
     losses: Losses,
+    remote: Arc<Remote>,
     next_producer_id: i64,
 }
 
@@ -64,7 +66,8 @@ impl Image {
             }
             MetadataRecord::Snapshot => *self = Self::default(),
             MetadataRecord::CreateTopic { topic_id, name } => self.topics.create(*topic_id, name),
-            MetadataRecord::DeleteTopic { topic_id } => self.topics.delete(*topic_id),
+            MetadataRecord::DeleteTopic { topic_id } => self.delete_topic(*topic_id),
+            MetadataRecord::Remote(record) => Arc::make_mut(&mut self.remote).apply(record),
             MetadataRecord::TopicConfig { topic_id, key, value } => {
                 if let Some(topic) = self.topic_mut(topic_id) {
                     set(&mut topic.configs, key, value.as_deref());
@@ -132,6 +135,14 @@ impl Image {
             | MetadataRecord::PartitionReplicas { .. }
             | MetadataRecord::PartitionTarget { .. } => self.apply_to_partition(record),
         }
+    }
+
+    fn delete_topic(&mut self, topic_id: Uuid) {
+        // The settings do not say whether a topic was tiered earlier.
+        if self.remote.is_used() && self.topic_by_id(topic_id).is_some() {
+            Arc::make_mut(&mut self.remote).apply(&RemoteRecord::DeletedTopic(topic_id, 0));
+        }
+        self.topics.delete(topic_id);
     }
 
     fn apply_to_broker(&mut self, record: &MetadataRecord) {
@@ -227,6 +238,11 @@ impl Image {
     /// If this image has recently come from that one, the other topics cost nothing.
     pub fn topic_changes<'a>(&'a self, old: &'a Self) -> Vec<TopicChange<'a>> {
         self.topics.changes_since(&old.topics)
+    }
+
+    /// What the cluster knows about its store.
+    pub fn remote(&self) -> &Remote {
+        &self.remote
     }
 
     /// The cluster's id; empty before the first record.

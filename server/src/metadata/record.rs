@@ -236,6 +236,8 @@ pub enum MetadataRecord {
         /// The partition and its offsets.
         map: OffsetMap,
     },
+    /// Changes what the cluster knows about its store.
+    Remote(super::RemoteRecord),
     /// Records or acknowledges a loss.
     Loss(Loss),
     /// States whether an operator has given one of Tidemark's own topics fewer replicas than it would take.

@@ -11,6 +11,9 @@ use crate::{
 /// The broker did not start. Nothing was acknowledged.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
+    /// The settings of the store are wrong.
+    #[error(transparent)]
+    Store(#[from] tidemark_store::StoreError),
     /// The data directory cannot be used.
     #[error(transparent)]
     Storage(#[from] StorageError),

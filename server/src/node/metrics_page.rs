@@ -82,6 +82,7 @@ impl Node {
 /// Samples the process, and the whole cluster as this broker's metadata shows it.
 fn sample(broker: &BrokerServices, registry: &Registry) {
     broker.queues.sample();
+    broker.tiering.iter().for_each(|tiering| tiering.sample(registry));
     let (controller, image) = (&broker.controller, broker.controller.image());
     let [mut offline, mut lacking, mut unwritable, mut moving, mut led] = [0; 5];
     for topic in image.topics() {

@@ -25,6 +25,7 @@ use crate::{
     queue::Queues,
     raft::{MetaProperties, ReplicaKind, Storage, StorageConfig, StorageError},
     tasks::TaskKind,
+    tiering::{self, Tiering},
     transport::Dependencies,
     txn::TxnCoordinator,
 };
@@ -85,7 +86,7 @@ impl Node {
         let starting = registry.gauge("tidemark_starting", "1 while the broker recovers or waits for its cluster", &[]);
         starting.set(1);
         descriptors::raise_limit();
-        let storage = off_runtime(|| open_storage(disk, config, &clock, &random))?;
+        let storage = off_runtime(|| open_storage(disk.clone(), config, &clock, &random))?;
         let stop = watch::Sender::new(false);
         reload_keys(&config.security, &clock, &registry, &stop);
         let voters = config.cluster.as_ref().filter(|cluster| !cluster.voters.is_empty());
@@ -128,6 +129,7 @@ impl Node {
 
         let broker = Arc::new(BrokerServices {
             health: Default::default(),
+            tiering: start_tiering(config, (disk, &storage, &partitions, &controller), (&clock, &random), &stop)?,
             node_id,
             partitions: partitions.clone(),
             controller,
@@ -163,6 +165,11 @@ impl Node {
     /// Returns the routes that this broker must run.
     pub fn local_routes(&self) -> super::LocalRoutes {
         super::LocalRoutes::new(self.broker.clone())
+    }
+
+    /// Returns the work on the store, if the broker has one. The program sends its requests and writes the recovery points.
+    pub fn tiering(&self) -> Option<Arc<Tiering>> {
+        self.broker.tiering.clone()
     }
 
     /// Returns the TLS acceptor of the HTTP port, or `None` for plain HTTP.
@@ -307,6 +314,20 @@ async fn register(
         reason = storage.failed() => Err(StorageError::Failed { reason }.into()),
         reported_by = cluster.id_taken() => Err(StartError::IdTaken { broker_id, reported_by }),
     }
+}
+
+fn start_tiering(
+    config: &Config,
+    (disk, storage, partitions, controller): (SharedDisk, &Arc<Storage>, &Arc<Partitions>, &Arc<Controller>),
+    (clock, random): (&Clock, &Random),
+    stop: &watch::Sender<bool>,
+) -> Result<Option<Arc<Tiering>>, StartError> {
+    let Some(config) = &config.remote else { return Ok(None) };
+    let (storage, partitions, controller) = (storage.clone(), partitions.clone(), controller.clone());
+    let parts = tiering::Parts { disk, storage, partitions, controller, clock: clock.clone(), random: random.clone() };
+    let tiering = off_runtime(|| Tiering::new(config, parts))?;
+    until_stopped(TaskKind::Tiering, stop.subscribe(), tiering.clone().run());
+    Ok(Some(tiering))
 }
 
 fn trust_new_members(storage: &Storage) {

@@ -37,6 +37,8 @@ thread_local! {
 enum Miss {
     Name(SharedDisk, PathBuf, OpenMode),
     Bytes(SharedFile, Range<u64>),
+    /// Another task loads it, and this resolves when that has ended.
+    Elsewhere(futures_util::future::BoxFuture<'static, ()>),
 }
 
 /// The attempts of one closure. What was loaded and is missing again is read directly, so that the attempts end.
@@ -82,6 +84,15 @@ pub(crate) fn if_cached<T>(attempt: impl FnOnce() -> T) -> Option<T> {
 /// Returns whether the current attempt has had a miss, so that its errors mean nothing.
 pub(crate) fn has_missed() -> bool {
     CURRENT.with_borrow(|current| current.as_ref().is_some_and(|attempts| attempts.miss.is_some()))
+}
+
+/// Makes the current attempt run again after `arrival`. The caller must stop doing this after some time.
+pub(crate) fn retry_after(arrival: impl Future<Output = ()> + Send + 'static) {
+    CURRENT.with_borrow_mut(|current| {
+        if let Some(attempts) = current {
+            attempts.miss.get_or_insert_with(|| Miss::Elsewhere(Box::pin(arrival)));
+        }
+    });
 }
 
 /// Opens an existing file. Outside an attempt, this is an ordinary call.
@@ -165,6 +176,7 @@ impl Attempts {
     async fn load(&mut self, miss: Miss) {
         let (file, needed) = match miss {
             Miss::Bytes(file, needed) => (file, needed),
+            Miss::Elsewhere(arrival) => return arrival.await,
             Miss::Name(_, ref path, _) => {
                 self.names.push(path.clone());
                 return READS.run(move || drop(miss.load())).await;
@@ -194,6 +206,7 @@ impl Miss {
     fn load(self) -> io::Result<()> {
         match self {
             Self::Name(disk, path, mode) => disk.open(&path, mode).map(drop),
+            Self::Elsewhere(_) => Ok(()),
             Self::Bytes(file, range) => read_through(&file, range).map_err(|(_, error)| error),
         }
     }

@@ -56,10 +56,17 @@ pub enum Bug {
     SegmentNameNotSynced,
     /// A vote completes before earlier frames that bypass the journal.
     VoteOvertakesSync,
+    /// A segment is deleted before the upload of its records is committed.
+    DeletedBeforeCommit,
+    /// A leader deletes objects that its manifest lacks, without committing an entry first.
+    SweptWithoutCommit,
 }
 
 impl Bug {
-    /// All of them.
+    /// Those that only the simulation searches for, because they need a store.
+    pub const OF_TIERING: [Self; 2] = [Self::DeletedBeforeCommit, Self::SweptWithoutCommit];
+
+    /// All others.
     pub const ALL: [Self; 21] = [
         Self::AckBeforeSync,
         Self::VoteBeforeSync,
@@ -86,7 +93,7 @@ impl Bug {
 
     /// Returns the bug with this name.
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|bug| format!("{bug:?}") == name)
+        Self::ALL.into_iter().chain(Self::OF_TIERING).find(|bug| format!("{bug:?}") == name)
     }
 
     /// Enables the bug in this process. Only the first call has an effect.

@@ -91,10 +91,7 @@ impl Partition {
             }
         }
         if fetched.aborted.is_some_and(|aborted| !aborted.is_empty()) {
-            let aborted = self
-                .replica
-                .with_log(|log| log.aborted_between(offsets.start, next_offset))?
-                .map_err(|error| failed(&error))?;
+            let aborted = self.aborted_between(offsets.start..next_offset)?;
             for StoredBatch { header, is_aborted, .. } in &mut batches {
                 *is_aborted = aborted.iter().any(|one| one.includes(header));
             }

@@ -115,11 +115,7 @@ impl<'a> KeySearch<'a> {
         let (start, mut aborted) = (offsets.start.min(first.base_offset), Vec::new());
         out.skip_to(start, partition.epoch_before(start)?);
         if self.read_committed && batches.iter().any(|(header, _)| header.attributes.is_transactional()) {
-            let found = when_cached(|| {
-                partition.replica.with_log(|log| log.aborted_between(offsets.start, last.next_offset()))
-            })
-            .await?;
-            aborted = found.map_err(|error| FetchError::Storage(error.to_string().into()))?;
+            aborted = when_cached(|| partition.aborted_between(offsets.start..last.next_offset())).await?;
         }
         self.read_bytes += bytes.len().max(WINDOW_BYTES);
         // A reader shows its progress and checks its limits between records, so a long search gives it one now and then.

@@ -28,6 +28,8 @@ impl Partition {
         if is_partial {
             offset = offset.max(end - PARTIAL_OFFSETS);
         }
+        // Appends must not depend on the store.
+        offset = offset.max(self.local_start_offset());
         let mut table = Table::default();
         while offset < end {
             offset = self

@@ -13,6 +13,7 @@ use crate::{
         disk::SharedFile,
     },
     raft::ReplicaError,
+    remote::Unavailable,
 };
 
 /// The parameters of a fetch for one partition.
@@ -123,6 +124,8 @@ pub struct FetchResult {
     pub aborted: Option<Vec<(i64, i64)>>,
     /// The batches, which may be empty.
     pub records: FetchedRecords,
+    /// For an offset below the local start: whether the store has delivered it.
+    pub(crate) cold: Option<Result<(), Unavailable>>,
 }
 
 /// Why a fetch was refused.
@@ -198,7 +201,7 @@ impl Partition {
         let (high_watermark, last_stable_offset) = (self.high_watermark(), self.last_stable_offset());
         let log_start_offset = self.replica.with_log(Log::log_start_offset)?;
         let records = FetchedRecords::default();
-        Ok(FetchResult { high_watermark, last_stable_offset, log_start_offset, aborted: None, records })
+        Ok(FetchResult { high_watermark, last_stable_offset, log_start_offset, aborted: None, records, cold: None })
     }
 
     /// If `offset` lies in a damaged range, returns the first offset after that range.
@@ -238,6 +241,13 @@ impl Partition {
     /// # Errors
     /// See [`FetchError`].
     pub fn fetch(&self, params: &FetchParams) -> Result<FetchResult, FetchError> {
+        let mut result = self.fetch_available(params)?;
+        result.cold.take().transpose()?;
+        Ok(result)
+    }
+
+    /// Like [`Self::fetch`], but the result has no records while they are being downloaded.
+    pub(crate) fn fetch_available(&self, params: &FetchParams) -> Result<FetchResult, FetchError> {
         let role = self.role();
         if !role.leads() && !params.follower_may_serve {
             return Err(FetchError::NotLeader);
@@ -258,8 +268,12 @@ impl Partition {
             };
             (last_stable_offset, read(log, params, (last_stable_offset, high_watermark)), log.log_start_offset())
         })?;
+        let records = FetchedRecords::default();
+        let empty =
+            FetchResult { high_watermark, last_stable_offset, log_start_offset, aborted: None, records, cold: None };
         let (slices, aborted) = match read {
             Ok(found) => found,
+            Err(ReadError::Tiered(_)) => return self.fetch_cold(params, empty),
             // A client that still takes this broker for the leader would reset its position on OFFSET_OUT_OF_RANGE
             // (KIP-392).
             Err(ReadError::OutOfRange { log_end_offset, .. }) if !role.leads() && params.offset > log_end_offset => {
@@ -269,14 +283,7 @@ impl Partition {
                 if params.offset >= log_end_offset
                     && (params.offset <= self.announced_end() || self.awaits_takeover()) =>
             {
-                let records = FetchedRecords { slices: Vec::new(), bytes: 0 };
-                return Ok(FetchResult {
-                    high_watermark,
-                    last_stable_offset,
-                    log_start_offset,
-                    aborted: None,
-                    records,
-                });
+                return Ok(empty);
             }
             Err(ReadError::OutOfRange { log_start_offset, log_end_offset }) => {
                 return Err(FetchError::OffsetOutOfRange { log_start_offset, log_end_offset, high_watermark });
@@ -289,7 +296,7 @@ impl Partition {
         let pieces: io::Result<Vec<RecordSlice>> = slices.slices.into_iter().map(record_slice).collect();
         let pieces = pieces.map_err(|error| FetchError::Storage(error.to_string().into()))?;
         let records = FetchedRecords { slices: pieces, bytes: slices.bytes };
-        Ok(FetchResult { high_watermark, last_stable_offset, log_start_offset, aborted, records })
+        Ok(FetchResult { aborted, records, ..empty })
     }
 }
 
@@ -308,7 +315,7 @@ fn read(log: &Log, params: &FetchParams, (last_stable, high_watermark): (i64, i6
 }
 
 /// Converts a slice. A file without a descriptor cannot be sent from the page cache, so its bytes are copied.
-fn record_slice(slice: FileSlice) -> io::Result<RecordSlice> {
+pub(super) fn record_slice(slice: FileSlice) -> io::Result<RecordSlice> {
     let FileSlice { file, position, len } = slice;
     if file.as_fd().is_some() {
         return Ok(RecordSlice::File { file, position, len });

@@ -33,7 +33,12 @@ impl Hold {
     pub(super) fn of(settings: &TopicSettings) -> Option<Self> {
         settings.holds_until_mirrored.then(|| Self {
             bytes_max: settings.hold_bytes,
-            when_full: if settings.hold_drops_oldest { WhenFull::DropOldest } else { WhenFull::Refuse },
+            when_full: match settings.hold_drops_oldest {
+                // Dropping the oldest held record would also delete the whole history before it.
+                true if settings.is_tiered => WhenFull::Release,
+                true => WhenFull::DropOldest,
+                false => WhenFull::Refuse,
+            },
             mirrored_offsets: Vec::new(),
         })
     }

@@ -122,7 +122,7 @@ impl Partition {
     async fn index_new_keys(&self, offset: &mut i64) -> Option<(usize, i64)> {
         let index = self.key_index()?;
         loop {
-            *offset = self.log_start_offset().max(*offset);
+            *offset = self.local_start_offset().max(*offset);
             let params = FetchParams::whole_batch(*offset, STEP_BYTES);
             let fetched = when_cached(|| self.fetch(&params)).await.ok()?;
             // A read also ends early before a segment whose first batch does not fit.

@@ -2,7 +2,7 @@
 
 use super::{fetch::check_epoch, partition::Partition};
 use crate::{
-    log::{ReadError, TimestampOffset},
+    log::{Log, ReadError, TimestampOffset},
     raft::{ReplicaError, Role},
 };
 
@@ -17,14 +17,16 @@ pub enum OffsetSpec {
     MaxTimestamp,
     /// -4: the first offset on this broker's own disk.
     EarliestLocal,
-    /// -5: the last offset in remote storage; there is none here.
+    /// -5: the last offset in the store.
     LastTiered,
+    /// -6: the first offset that waits for its upload.
+    EarliestPendingUpload,
     /// The first record at or after this many milliseconds since 1970.
     Timestamp(i64),
 }
 
 impl OffsetSpec {
-    /// Converts the timestamp field of a request. Returns `None` below -5.
+    /// Converts the timestamp field of a request. Returns `None` below -6.
     pub fn from_timestamp(timestamp: i64) -> Option<Self> {
         Some(match timestamp {
             -1 => Self::Latest,
@@ -32,6 +34,7 @@ impl OffsetSpec {
             -3 => Self::MaxTimestamp,
             -4 => Self::EarliestLocal,
             -5 => Self::LastTiered,
+            -6 => Self::EarliestPendingUpload,
             0.. => Self::Timestamp(timestamp),
             _ => return None,
         })
@@ -99,11 +102,12 @@ impl Partition {
         match spec {
             OffsetSpec::Latest if lags => Err(OffsetError::OffsetNotAvailable),
             OffsetSpec::Latest => Ok(FoundOffset { offset: upper, timestamp: -1, leader_epoch: self.leader_epoch() }),
-            OffsetSpec::Earliest | OffsetSpec::EarliestLocal => Ok(self.replica.with_log(|log| {
-                let offset = log.log_start_offset();
-                FoundOffset { offset, timestamp: -1, leader_epoch: log.epoch_at(offset) }
-            })?),
-            OffsetSpec::LastTiered => Ok(FoundOffset::NONE),
+            OffsetSpec::Earliest => self.bound(|log| Some(log.log_start_offset())),
+            OffsetSpec::EarliestLocal => self.bound(|log| Some(log.local_start_offset())),
+            OffsetSpec::LastTiered => {
+                self.bound(|log| Some(log.manifest().above(log.log_start_offset()).last()?.end - 1))
+            }
+            OffsetSpec::EarliestPendingUpload => self.bound(|log| self.tier_settings().map(|_| log.upload_offset())),
             OffsetSpec::MaxTimestamp | OffsetSpec::Timestamp(_) if lags => {
                 // Records above the high watermark may be committed too, so only a result below it is certain.
                 let found = self.by_time(spec, i64::MAX)?;
@@ -119,7 +123,24 @@ impl Partition {
         }
     }
 
+    fn bound(&self, offset: impl FnOnce(&Log) -> Option<i64>) -> Result<FoundOffset, OffsetError> {
+        let found = |log: &Log| {
+            offset(log).map(|offset| FoundOffset { offset, timestamp: -1, leader_epoch: log.epoch_at(offset) })
+        };
+        Ok(self.replica.with_log(found)?.unwrap_or(FoundOffset::NONE))
+    }
+
+    /// The segments come first, because their records can move below the local start between the two searches.
     fn by_time(&self, spec: OffsetSpec, upper: i64) -> Result<FoundOffset, OffsetError> {
+        let local = self.by_local_time(spec, upper)?;
+        let cold = match spec {
+            OffsetSpec::Timestamp(target) => self.find_cold_time(target)?,
+            _ => self.find_cold_max_time(local.timestamp.max(0))?,
+        };
+        if cold.is_some() { found(Ok(cold)) } else { Ok(local) }
+    }
+
+    fn by_local_time(&self, spec: OffsetSpec, upper: i64) -> Result<FoundOffset, OffsetError> {
         let read = self.replica.with_log(|log| match spec {
             OffsetSpec::Timestamp(target) => log.offset_for_timestamp(target, upper),
             _ => log.max_timestamp_offset(upper),

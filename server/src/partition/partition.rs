@@ -30,6 +30,7 @@ use crate::{
     log::{Log, ProducerConditions, SequenceError, VerifiedAt},
     os::clock::Clock,
     raft::{AppendCondition, ProposalOutcome, RaftGroups, Replica, ReplicaError, ReplicaKey, Role},
+    remote::SliceCache,
 };
 
 /// A producer's state on a partition (DescribeProducers).
@@ -74,6 +75,9 @@ pub struct Partition {
     /// Whether groups and queues must wait for the work that the core knows to be finished.
     pub(super) awaits_takeover: AtomicBool,
     pub(super) dedup: DedupSlot,
+    /// Set only if the broker has a store.
+    pub(super) cache: Arc<OnceLock<Arc<SliceCache>>>,
+    pub(super) manifest_turn: tokio::sync::Mutex<()>,
     pub(super) indexing_ahead: super::key_index::IndexingAhead,
     pub(super) reassignment: ReassignmentTarget,
     /// The replication factor from the metadata, or `usize::MAX` until it is known.
@@ -88,6 +92,7 @@ pub(super) struct Shared<'a> {
     pub groups: Arc<OnceLock<RaftGroups>>,
     pub expired: Arc<ExpiredArrivals>,
     pub intake: Arc<Intake>,
+    pub cache: Arc<OnceLock<Arc<SliceCache>>>,
     pub config: &'a PartitionsConfig,
 }
 
@@ -99,7 +104,7 @@ impl Partition {
         settings: Arc<PartitionSettings>,
         shared: Shared<'_>,
     ) -> Self {
-        let Shared { clock, expiry, roles, groups, expired, intake, config } = shared;
+        let Shared { clock, expiry, roles, groups, expired, intake, cache, config } = shared;
         let waiters = Arc::new(Waiters::new(replica.high_watermark(), ((topic_id, index), roles)));
         replica.listen(waiters.clone());
         replica.configure(settings.log, settings.flush_messages, settings.flush_ms);
@@ -122,6 +127,8 @@ impl Partition {
             handed_over: Mutex::default(),
             awaits_takeover: AtomicBool::new(false),
             dedup: DedupSlot::default(),
+            cache,
+            manifest_turn: tokio::sync::Mutex::default(),
             indexing_ahead: Default::default(),
             reassignment: ReassignmentTarget::default(),
             replication_factor: AtomicUsize::new(usize::MAX),
@@ -328,7 +335,7 @@ impl Partition {
     }
 
     /// Returns the key of the replica in storage.
-    pub(super) fn key(&self) -> ReplicaKey {
+    pub(crate) fn key(&self) -> ReplicaKey {
         (self.topic_id, self.index)
     }
 

@@ -27,6 +27,7 @@ use crate::{
     metadata::{Image, PartitionInfo, Topic, TopicSettings, topic_config::BrokerDefaults},
     os::{blocking::off_runtime, clock::Clock},
     raft::{Durability, RaftGroups, Replica, ReplicaKey, ReplicaKind, Role, Storage, StorageError},
+    remote::SliceCache,
 };
 
 /// The broker-wide settings of this module.
@@ -130,6 +131,7 @@ pub struct Partitions {
     pub(super) orphans: Orphans,
     pub(super) expired_arrivals: Arc<ExpiredArrivals>,
     pub(super) intake: Arc<Intake>,
+    pub(super) cache: Arc<OnceLock<Arc<SliceCache>>>,
 }
 
 impl Partitions {
@@ -170,6 +172,7 @@ impl Partitions {
             groups: Arc::clone(&groups),
             expired,
             intake: intake.clone(),
+            cache: Arc::default(),
             config: &config,
         };
         let metadata_log = Arc::new(Partition::new(key, replica, Arc::new(settings), shared));
@@ -193,6 +196,7 @@ impl Partitions {
             orphans: Orphans::default(),
             expired_arrivals,
             intake,
+            cache: Arc::default(),
         };
         partitions.recall_clock();
         Ok(partitions)
@@ -410,6 +414,7 @@ impl Partitions {
             groups,
             expired,
             intake: self.intake.clone(),
+            cache: self.cache.clone(),
             config: &self.config,
         };
         if let (ExpectedReplica::Member { node, .. }, true) = (presence, replica.has_lost_node_id()) {

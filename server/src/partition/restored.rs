@@ -1,10 +1,16 @@
 //! Fills a partition from a backup. `mirrored` validates the batches.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use tidemark_record::{EndTransactionMarker, TransactionResult};
+use tidemark_record::{BatchHeader, EndTransactionMarker, TransactionResult, builder::sealed};
+use tidemark_wire::slice::Slice;
 
 use super::{AppendError, Partition, settings::PartitionSettings};
-use crate::metadata::{Restore, Topic};
+use crate::{
+    log::ManifestChange,
+    metadata::{Restore, Topic},
+};
 
 impl PartitionSettings {
     pub(super) fn follow_restore(&mut self, topic: &Topic, restore: Restore) {
@@ -41,6 +47,27 @@ impl Partition {
             }
         }
         self.committed_log_end().await
+    }
+
+    /// Adds consecutive slices of a recovery point. A batch without records moves the end of the log behind them.
+    pub(crate) async fn restore_slices(self: &Arc<Self>, mut slices: Vec<Slice>) -> Result<(), AppendError> {
+        let (epoch, log_end) = (self.leader_epoch(), self.committed_log_end().await?);
+        let tiered_end = || self.replica.with_log(|log| log.manifest().end);
+        let after = tiered_end()?;
+        slices.retain(|slice| slice.end > after);
+        let Some(end) = slices.last().map(|last| last.end) else { return Ok(()) };
+        // A new leader may not have applied the earlier slices yet, so the error allows a retry.
+        if after > 0 && slices[0].start != after {
+            return Err(AppendError::NotLeader);
+        }
+        if log_end < end {
+            let header = BatchHeader { base_offset: end - 1, last_offset_delta: 0, ..BatchHeader::EMPTY };
+            if self.append_restored(log_end, &sealed(header, &[])).await? < end {
+                return Err(AppendError::NotLeader);
+            }
+        }
+        self.change_manifest(ManifestChange::Add { after, slices, are_restored: true }, epoch).await?;
+        if tiered_end()? >= end { Ok(()) } else { Err(AppendError::NotLeader) }
     }
 
     /// Aborts the transactions that were open in the backup, because no coordinator knows them, and returns the new end.

@@ -46,6 +46,7 @@ impl Partitions {
             partition.retain(now_ms, &partition.segment_times()).await;
             partition.trim_key_index().await;
         }
+        self.apply_local_retention(false).await;
         self.trim_dedup_tables();
         self.make_missing();
     }
@@ -66,7 +67,10 @@ impl Partition {
         let expired =
             self.replica.read_log(|log| log.expired_log_start_by(now_ms.unwrap_or(i64::MIN), aged_from)).await;
         // Nothing is deleted if the replica has no log or a segment cannot be read.
-        let Ok(Ok(Some(start))) = expired else { return };
+        let Ok(Ok(expired)) = expired else { return };
+        let Some(start) = expired.max(self.settings.load().drops_tiered.then(|| self.local_start_offset())) else {
+            return;
+        };
         let start = start.min(self.high_watermark()).min(when_cached(|| self.first_held_offset()).await);
         if start > self.log_start_offset() {
             self.delete_before(start).await;

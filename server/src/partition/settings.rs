@@ -3,7 +3,7 @@
 
 use tidemark_record::Compression;
 
-use super::hold::Hold;
+use super::{TierSettings, hold::Hold};
 use crate::{
     log::{CompactionConfig, LogConfig},
     metadata::{TopicSettings, topic_config::BATCH_BYTES_MAX},
@@ -76,6 +76,10 @@ pub struct PartitionSettings {
     pub flush_ms: i64,
     /// `tidemark.hold.*`, if the topic holds records for a mirror.
     pub hold: Option<Hold>,
+    /// The settings of tiering, if it is on.
+    pub tier: Option<TierSettings>,
+    /// Tiering is off with `remote.log.delete.on.disable`, so the records that are only in the store are deleted.
+    pub drops_tiered: bool,
     /// The topic is a mirror's read-only copy.
     pub is_copy: bool,
     /// Whether the topic's name begins with two underscores.
@@ -129,6 +133,11 @@ impl PartitionSettings {
             let share = u32::try_from(log.retention_bytes / VOLATILE_SEGMENTS).unwrap_or(u32::MAX);
             log.segment_bytes = log.segment_bytes.min(share.max(1));
         }
+        let tier = TierSettings::of(settings);
+        if tier.is_some() {
+            // Each upload begins a new segment. This limit is for the backlog of an outage.
+            log.segment_bytes = log.segment_bytes.min(2 * crate::remote::SLICE_BYTES);
+        }
         let mut hold = Hold::of(settings);
         if let Some(hold) = &mut hold {
             if settings.volatile {
@@ -146,7 +155,9 @@ impl PartitionSettings {
             timestamp_before_max_ms: settings.timestamp_before_max_ms,
             timestamp_after_max_ms: settings.timestamp_after_max_ms,
             compacted: settings.compacts,
-            compaction: (settings.compacts && !settings.volatile).then_some(compaction),
+            compaction: (settings.compacts && !settings.volatile && tier.is_none()).then_some(compaction),
+            tier,
+            drops_tiered: tier.is_none() && settings.deletes_tiered_on_disable,
             deletes: settings.deletes,
             is_copy: false,
             is_internal: false,

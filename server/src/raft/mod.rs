@@ -24,6 +24,7 @@ mod condition;
 mod consensus;
 mod error;
 mod log_start;
+mod manifest;
 mod node_id;
 mod replica;
 mod role;

@@ -42,6 +42,7 @@ use crate::{
     metadata::Operation,
     partition::FetchWaiter,
     quota::QuotaKind,
+    remote::DOWNLOAD_WAIT,
 };
 
 /// The request, version 4 and later.
@@ -94,6 +95,8 @@ static PARTITION: &[Field] = &[
 const REPLICA_STATE_SINCE: i16 = 15;
 /// The longest wait. The protocol allows 24 days, which is too long to keep a fetch for a client that has vanished.
 pub(in crate::api) const WAIT_MAX: Duration = Duration::from_secs(600);
+/// An error of the store is held back this long, because clients retry at once.
+const STORE_ERROR_DELAY: Duration = Duration::from_millis(500);
 /// A request with more unknown partitions does not wait, because a client can invent any number of them and they would
 /// stay in memory.
 pub(super) const UNKNOWN_HELD_MAX: usize = 1000;
@@ -130,6 +133,7 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest
     HandlerAction::now_or_exclusive(async move {
         let read = fetch.read().await;
         if wait.is_zero() || fetch.is_enough(&read) {
+            let read = if read.downloads.is_empty() { read } else { Box::pin(fetch.await_store(read)).await };
             return Ok(fetch.response(&read));
         }
         fetch.wait(read, now + wait).await
@@ -228,8 +232,27 @@ impl Fetch {
         read.ends_wait || not_held || read.bytes >= self.limits.min_bytes
     }
 
-    async fn wait(mut self, mut read: Read, deadline: Instant) -> Result<Reply, String> {
+    /// Waits for the store although the client does not wait for new records. Such a client may take a response without
+    /// any batch for the end of the log or for a gap, so it gets a batch or an error.
+    async fn await_store(&self, mut read: Read) -> Read {
+        let deadline = Instant::now() + DOWNLOAD_WAIT;
+        while read.bytes == 0 && !read.downloads.is_empty() {
+            if tokio::time::timeout_at(deadline, any_download(&read)).await.is_ok() && Instant::now() < deadline {
+                read = self.read().await;
+                continue;
+            }
+            for (place, _) in read.downloads.drain(..) {
+                read.responses[place] = read::store_error(&self.context, &self.open.wanted[place]);
+            }
+        }
+        read
+    }
+
+    async fn wait(mut self, mut read: Read, mut deadline: Instant) -> Result<Reply, String> {
         loop {
+            if read.has_store_failed {
+                deadline = deadline.min(Instant::now() + STORE_ERROR_DELAY);
+            }
             let waiter = FetchWaiter::new(self.limits.min_bytes.saturating_sub(read.bytes));
             for (source, response) in self.sources.iter().zip(&read.responses) {
                 if let Source::Here(partition) = source {
@@ -241,7 +264,11 @@ impl Fetch {
                     partition.watch(&waiter, response.high_watermark);
                 }
             }
-            let in_time = waiter.wait(deadline).await;
+            let in_time = tokio::select! {
+                biased;
+                in_time = waiter.wait(deadline) => in_time,
+                () = any_download(&read) => true,
+            };
             self.drop_revoked();
             read = self.read().await;
             if !in_time || self.is_enough(&read) {
@@ -309,6 +336,15 @@ impl Fetch {
             name: topic.map(|topic| Arc::from(topic.name.as_str())),
         }
     }
+}
+
+/// Resolves when one of the downloads has ended, and never if there is none.
+async fn any_download(read: &Read) {
+    let downloads: Vec<_> = read.downloads.iter().map(|(_, download)| Box::pin(download.clone().ended())).collect();
+    if downloads.is_empty() {
+        return std::future::pending().await;
+    }
+    futures_util::future::select_all(downloads).await;
 }
 
 /// The addresses of the leaders that the response names.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use futures_util::future::join_all;
 use kafka_protocol::{
     error::ResponseError,
     messages::{
@@ -56,10 +57,10 @@ pub(in crate::api) const VERSION_MAX: i16 = 11;
 const LEADER_EPOCH_SINCE: i16 = 4;
 /// The first version whose clients know OFFSET_NOT_AVAILABLE (KIP-207).
 const NOT_AVAILABLE_SINCE: i16 = 5;
-/// The special value for the first offset that awaits upload to tiered storage.
-const EARLIEST_PENDING_UPLOAD: i64 = -6;
 /// The isolation level read_committed. The only other level is 0.
 const READ_COMMITTED: i8 = 1;
+/// A lookup by time may wait for the store, so several run at once.
+const LOOKUPS_AT_ONCE: usize = 30;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: ListOffsetsRequest) -> HandlerAction {
     let context = context.clone();
@@ -82,27 +83,35 @@ async fn topics(context: &RequestContext, request: ListOffsetsRequest) -> Vec<Li
         }
     }
     let read_committed = request.isolation_level == READ_COMMITTED;
-    let mut topics = Vec::with_capacity(request.topics.len());
-    for topic in request.topics {
+    let (mut topics, mut wanted) = (Vec::with_capacity(request.topics.len()), Vec::new());
+    for topic in &request.topics {
         // A repeated partition gets one error.
         let mut reported = BTreeSet::new();
-        let once = topic.partitions.iter().filter(|requested| reported.insert(requested.partition_index));
         let authorized = context.authorize_topic(Operation::Describe, &topic.name);
-        let mut partitions = Vec::new();
-        for requested in once {
-            let repeated = twice.contains(&(topic.name.clone(), requested.partition_index));
-            let found = if let Err(denial) = authorized {
-                Err(denial)
-            } else if repeated {
+        for requested in topic.partitions.iter().filter(|requested| reported.insert(requested.partition_index)) {
+            let checked = if twice.contains(&(topic.name.clone(), requested.partition_index)) {
                 Err(ResponseError::InvalidRequest)
             } else if !(0..=READ_COMMITTED).contains(&request.isolation_level) {
                 Err(ResponseError::UnknownServerError)
             } else {
-                when_cached(|| lookup(context, &image, &topic.name, requested, read_committed)).await
+                Ok(())
             };
-            partitions.push(response(requested.partition_index, found, context.version));
+            wanted.push((topics.len(), requested, authorized.and(checked)));
         }
-        topics.push(ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions));
+        topics.push(ListOffsetsTopicResponse::default().with_name(topic.name.clone()));
+    }
+    for some in wanted.chunks(LOOKUPS_AT_ONCE) {
+        let (mut lookups, image) = (Vec::with_capacity(some.len()), &image);
+        for &(place, requested, checked) in some {
+            let name = &request.topics[place].name;
+            lookups.push(when_cached(move || {
+                checked.and_then(|()| lookup(context, image, name, requested, read_committed))
+            }));
+        }
+        let found = join_all(lookups).await;
+        for ((place, requested, _), found) in some.iter().zip(found) {
+            topics[*place].partitions.push(response(requested.partition_index, found, context.version));
+        }
     }
     topics
 }
@@ -125,16 +134,13 @@ fn lookup(
 
 /// Interprets a timestamp. Returns `None` for a special value that this version does not have.
 fn spec(timestamp: i64, version: i16) -> Option<OffsetSpec> {
-    if timestamp == EARLIEST_PENDING_UPLOAD {
-        // Without tiered storage, neither a pending nor an uploaded offset exists.
-        return (version >= VERSION_MAX).then_some(OffsetSpec::LastTiered);
-    }
     let spec = OffsetSpec::from_timestamp(timestamp)?;
     let since = match spec {
         OffsetSpec::Earliest | OffsetSpec::Latest | OffsetSpec::Timestamp(_) => 1,
         OffsetSpec::MaxTimestamp => 7,
         OffsetSpec::EarliestLocal => 8,
         OffsetSpec::LastTiered => 9,
+        OffsetSpec::EarliestPendingUpload => VERSION_MAX,
     };
     (version >= since).then_some(spec)
 }

@@ -1,11 +1,14 @@
 //! RestoreAppend, an API of Tidemark's own: appends the batches of a backup at their offsets.
 
+use std::sync::Arc;
+
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
     backup::{RestoreAppendRequest, RestoreAppendResponse},
     shape::Shape,
 };
 use tokio::time::timeout;
+use uuid::Uuid;
 
 use crate::{
     api::{
@@ -15,6 +18,7 @@ use crate::{
         writable_partition::{COMMIT_TIMEOUT, Rejection},
     },
     metadata::{Operation, Restore},
+    partition::Partition,
 };
 
 pub(in crate::api) static REQUEST: Shape = RestoreAppendRequest::SHAPE;
@@ -33,15 +37,25 @@ pub(in crate::api) fn handle(context: &RequestContext, request: RestoreAppendReq
     }))
 }
 
-async fn append(context: &RequestContext, request: RestoreAppendRequest) -> Result<i64, Rejection> {
+/// Returns a partition that the caller may fill from a backup.
+pub(super) fn restored_partition(
+    context: &RequestContext,
+    backup_id: Uuid,
+    topic_id: Uuid,
+    index: i32,
+) -> Result<Arc<Partition>, Rejection> {
     context.authorize_cluster(Operation::Alter)?;
     // This broker may not have the first step yet, so the error allows a retry.
-    if context.broker.controller.image().restore() != Restore::Loading(request.backup_id) {
+    if context.broker.controller.image().restore() != Restore::Loading(backup_id) {
         let error_message = Some("this backup is not being restored".to_owned());
         return Err(Rejection { error_message, ..ResponseError::NotLeaderOrFollower.into() });
     }
-    let partition = context.broker.partitions.get(request.topic_id, request.partition);
-    let partition = partition.filter(|own| own.restored_end().is_some()).ok_or(ResponseError::NotLeaderOrFollower)?;
+    let partition = context.broker.partitions.get(topic_id, index);
+    Ok(partition.filter(|own| own.restored_end().is_some()).ok_or(ResponseError::NotLeaderOrFollower)?)
+}
+
+async fn append(context: &RequestContext, request: RestoreAppendRequest) -> Result<i64, Rejection> {
+    let partition = restored_partition(context, request.backup_id, request.topic_id, request.partition)?;
     let end = partition.append_restored(request.expected_end, &request.records).await?;
     if !(0..=end).contains(&request.start_offset) || Some(end) < partition.restored_end() {
         return Ok(end);

@@ -12,6 +12,7 @@ fn unsafe_keys(lines: &str) -> Vec<String> {
 }
 
 const PORTS: &str = "tidemark.mqtt.listeners=127.0.0.1:0 | tidemark.amqp.listeners=127.0.0.1:0";
+const STORE: &str = "tidemark.remote.url=file:///archive";
 const ACLS: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const ONE_NODE: &str = "listeners=PLAINTEXT://localhost:9092,CONTROLLER://:9093 | process.roles=broker,controller";
 const CLUSTER: &str = "controller.quorum.voters=1@localhost:9093 | \
@@ -56,6 +57,7 @@ fn a_setting_that_would_weaken_the_broker_is_unsafe() {
 fn the_same_settings_are_harmless_where_they_describe_what_happens() {
     for (base, line) in [
         ("", "remote.log.storage.system.enable=false"),
+        (STORE, "remote.log.storage.system.enable=true"),
         ("", "zookeeper.connect=localhost:2181"),
         (ONE_NODE, "controller.quorum.bootstrap.servers=localhost:9093"),
         (ONE_NODE, "advertised.listeners=PLAINTEXT://edge:9092 | controller.quorum.bootstrap.servers=edge:9093"),
@@ -89,8 +91,10 @@ fn every_applied_setting_is_read() {
             (_, "replica.selector.class") => "org.apache.kafka.common.replica.LeaderSelector",
             _ => "1",
         };
-        let config =
-            resolve(&format!("{}={value} | {CLUSTER} | {ACLS} | tidemark.mirror.to=a:1 | {PORTS}", setting.name));
+        let config = resolve(&format!(
+            "{}={value} | {CLUSTER} | {ACLS} | tidemark.mirror.to=a:1 | {PORTS} | {STORE}",
+            setting.name
+        ));
         assert_eq!(config.unapplied.unused, [""; 0]);
     }
 }

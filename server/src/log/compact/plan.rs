@@ -154,8 +154,8 @@ impl Log {
 fn unreadable(error: ReadError) -> CompactionError {
     match error {
         ReadError::Log(error) => error.into(),
-        ReadError::Damaged { from, .. } | ReadError::OutOfRange { log_start_offset: from, .. } => {
-            CompactionError::Damaged { segment: from }
-        }
+        ReadError::Damaged { from, .. }
+        | ReadError::Tiered(from)
+        | ReadError::OutOfRange { log_start_offset: from, .. } => CompactionError::Damaged { segment: from },
     }
 }

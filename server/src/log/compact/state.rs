@@ -53,7 +53,9 @@ impl Log {
         state.overdue = state.dirty_bytes > 0 && self.is_overdue(clean, config, now_ms)?;
         let enough = state.dirty_bytes > 0 && (state.overdue || state.dirty_ratio() > config.min_dirty_ratio);
         let whole = self.quarantined.iter().all(|(from, _)| *from >= self.active().base_offset);
-        state.due = whole && (enough || state.expired);
+        // A topic that was tiered must not lose a tombstone whose old value is still served from the store.
+        let is_local = self.local_start_offset() == self.log_start_offset && self.first_unsaved_offset().is_none();
+        state.due = whole && is_local && (enough || state.expired);
         Ok(state)
     }
 

@@ -117,8 +117,6 @@ pub(super) const HARMLESS: &[BrokerSetting] = &[
     setting("log.flush.start.offset.checkpoint.interval.ms", Int, Some("60000"),
         "How often the first offset of each log is checkpointed."),
     for_topics("segment.index.bytes"),
-    for_topics("local.retention.bytes"),
-    for_topics("local.retention.ms"),
     for_topics("preallocate"),
     setting("log.roll.jitter.hours", Int, Some("0"),
         "Default of segment.jitter.ms for topics in hours, if log.roll.jitter.ms is not set."),
@@ -171,18 +169,12 @@ pub(super) const HARMLESS: &[BrokerSetting] = &[
     setting("remote.log.manager.copier.thread.pool.size", Int, Some("10"),
         "How many threads copy segments to remote storage.")
         .dynamic(),
-    setting("remote.log.manager.copy.max.bytes.per.second", Long, Some("9223372036854775807"),
-        "How many bytes go to remote storage in a second at most.")
-        .dynamic(),
     setting("remote.log.manager.copy.quota.window.num", Int, Some("11"),
         "How many samples are kept for the quota of copies to remote storage."),
     setting("remote.log.manager.copy.quota.window.size.seconds", Int, Some("1"),
         "How long one sample for the quota of copies to remote storage lasts."),
     setting("remote.log.manager.expiration.thread.pool.size", Int, Some("10"),
         "How many threads delete old segments in remote storage.")
-        .dynamic(),
-    setting("remote.log.manager.fetch.max.bytes.per.second", Long, Some("9223372036854775807"),
-        "How many bytes come from remote storage in a second at most.")
         .dynamic(),
     setting("remote.log.manager.fetch.quota.window.num", Int, Some("11"),
         "How many samples are kept for the quota of reads from remote storage."),

@@ -11,6 +11,7 @@ mod lists;
 #[cfg(test)]
 mod manual;
 mod network;
+mod remote;
 mod security;
 mod setting;
 mod storage;

@@ -47,8 +47,7 @@ pub(super) const UNSAFE: &[BrokerSetting] = &[
             "Tidemark checks certificates against the truststore by the rules of PKIX only. Remove the setting."),
     setting("remote.log.storage.system.enable", Boolean, Some("false"),
         "Whether old segments may go to remote storage.")
-        .unsafe_unless(&["false"],
-            "Tidemark has no remote storage, so nothing would be archived. Remove the setting."),
+        .unsafe_depending("Nothing is archived unless `tidemark.remote.url` names a store. Set that, or remove the setting."),
     setting("process.roles", List, Some("broker,controller"),
         "Whether this process is a broker, a controller or both.")
         .unsafe_depending(

@@ -82,6 +82,7 @@ impl Image {
         records.extend(self.routes.iter().map(route_record).chain(self.namespaces.iter().map(namespace_record)));
         records.extend(self.security.to_records().map(MetadataRecord::Security));
         self.topics().for_each(|topic| topic_records(topic, &mut records));
+        records.extend(self.remote.to_records().map(MetadataRecord::Remote));
         records.extend(self.losses.all().cloned().map(MetadataRecord::Loss));
         records.extend((self.restore != Default::default()).then_some(MetadataRecord::Restore(self.restore)));
         if self.next_producer_id > 0 {

@@ -53,7 +53,8 @@ const COPY_BREAKS: u8 = 29;
 const COPY_OFFSETS: u8 = 30;
 const LOSS: u8 = 31;
 const FEWER_REPLICAS: u8 = 32;
-const KINDS: std::ops::RangeInclusive<u8> = 1..=FEWER_REPLICAS;
+const REMOTE: u8 = 33;
+const KINDS: std::ops::RangeInclusive<u8> = 1..=REMOTE;
 
 /// Newest version of a kind.
 const fn version_of(kind: u8) -> u8 {
@@ -102,6 +103,7 @@ impl MetadataRecord {
             Self::Route { .. } => ROUTE,
             Self::Namespace { .. } => NAMESPACE,
             Self::Restore(_) => RESTORE,
+            Self::Remote(_) => REMOTE,
             Self::CopyBreaks { .. } => COPY_BREAKS,
             Self::CopyOffsets { .. } => COPY_OFFSETS,
             Self::Loss(_) => LOSS,
@@ -175,6 +177,7 @@ impl MetadataRecord {
                 out.optional_text(value.as_deref());
             }
             Self::Restore(restore) => restore.write(&mut out),
+            Self::Remote(record) => record.write(&mut out),
             Self::CopyBreaks { topic_id, breaks } => {
                 out.uuid(topic_id);
                 continuation::write_breaks(&mut out, breaks);
@@ -343,6 +346,7 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
         MIRRORED_OFFSETS => {
             MetadataRecord::MirroredOffsets { topic_id: body.uuid()?, offsets: body.list(8, FieldReader::long)? }
         }
+        REMOTE => MetadataRecord::Remote(crate::metadata::RemoteRecord::read(body)?),
         RESTORE => MetadataRecord::Restore(crate::metadata::Restore::read(body)?),
         RESTORED_ENDS => MetadataRecord::RestoredEnds {
             topic_id: body.uuid()?,

@@ -8,8 +8,8 @@ use tidemark_wire::{
 
 use super::*;
 use crate::metadata::{
-    Acl, Operation, PatternType, Permission, ResourceType, Restore, client_quota::EntityType, topic::first_replicas,
-    topic_mirror::MirrorState,
+    Acl, Generations, Operation, PatternType, Permission, RemoteRecord, ResourceType, Restore,
+    client_quota::EntityType, topic::first_replicas, topic_mirror::MirrorState,
 };
 
 /// Uses few brokers, topics and partitions, so that records often refer to the same ones.
@@ -135,6 +135,16 @@ fn of_mirrors() -> impl Strategy<Value = MetadataRecord> {
                 })
             }
         ),
+        (id(), any::<u64>(), any::<i64>()).prop_map(|(id, current, ms)| MetadataRecord::Remote(match current % 3 {
+            0 => RemoteRecord::DeletedTopic(id, ms),
+            1 => RemoteRecord::EmptiedTopic(id),
+            _ => RemoteRecord::Generations(Generations {
+                current,
+                earlier: vec![current / 2],
+                adopted_ms: ms,
+                directories: [(id, ms.to_string())].into(),
+            }),
+        })),
         (id(), any::<bool>()).prop_map(|(topic_id, is_chosen)| MetadataRecord::FewerReplicas { topic_id, is_chosen }),
         (id(), 0..3_usize).prop_map(|(id, state)| MetadataRecord::Restore(
             [Restore::None, Restore::Loading(id), Restore::Unconfirmed(id)][state]

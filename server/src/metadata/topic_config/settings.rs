@@ -160,6 +160,16 @@ pub struct TopicSettings {
     pub hold_bytes: u64,
     /// `tidemark.hold.full` is `drop-oldest`.
     pub hold_drops_oldest: bool,
+    /// `remote.storage.enable`.
+    pub is_tiered: bool,
+    /// `remote.log.copy.disable`.
+    pub is_upload_disabled: bool,
+    /// `remote.log.delete.on.disable`.
+    pub deletes_tiered_on_disable: bool,
+    /// `local.retention.ms`.
+    pub local_retention_ms: i64,
+    /// `local.retention.bytes`.
+    pub local_retention_bytes: i64,
 }
 
 impl TopicSettings {
@@ -205,6 +215,11 @@ impl TopicSettings {
             hold_bytes: long("tidemark.hold.bytes").unsigned_abs(),
             hold_drops_oldest: text("tidemark.hold.full") == "drop-oldest",
             validates_compressed: flag("tidemark.validate.compressed"),
+            is_tiered: flag("remote.storage.enable"),
+            is_upload_disabled: flag("remote.log.copy.disable"),
+            deletes_tiered_on_disable: flag("remote.log.delete.on.disable"),
+            local_retention_ms: long("local.retention.ms"),
+            local_retention_bytes: long("local.retention.bytes"),
         }
     }
 }

@@ -125,6 +125,9 @@ impl Replica {
             Payload::RaftCommand(RaftCommand::LogStart(offset)) => {
                 self.store_internal(held, id, InternalKind::Command, &Effect::log_start_payload(offset))
             }
+            Payload::RaftCommand(RaftCommand::Manifest(change)) => {
+                self.store_internal(held, id, InternalKind::Command, &change.encode())
+            }
             Payload::Membership(members) => {
                 self.store_internal(held, id, InternalKind::Membership, &membership::encode(&members))
             }

@@ -19,6 +19,7 @@ use crate::{
     raft::{
         commit::VisibleData,
         error::ReplicaError,
+        manifest::commit_all_commands,
         node_id::NodeId,
         replica::{Durability, LockedState, Replica},
         role::Role,
@@ -84,7 +85,7 @@ impl Replica {
     }
 
     /// Waits until everything written to the journal or past it is durable.
-    pub(super) async fn journal_synced(&self) -> io::Result<()> {
+    pub(in crate::raft) async fn journal_synced(&self) -> io::Result<()> {
         self.bypass_ended().await?;
         let (on_synced, synced) = sync_callback();
         self.shared.journal.when_synced(on_synced).map_err(io::Error::other)?;
@@ -129,6 +130,7 @@ impl Replica {
         on_synced: Completion,
     ) -> Result<(), String> {
         let log = held.state.log_mut().map_err(|error| error.to_string())?;
+        commit_all_commands(log);
         let (index, shared) = (log.next_index(), &self.shared);
         let committed = index.checked_sub(1).map(|last| (last, log.last_leader_epoch(), log.log_end_offset()));
         let words = membership::encode(&membership::of_voters(&[node]));
@@ -175,6 +177,7 @@ impl Replica {
     fn become_solo(&self, epoch: i32) {
         let mut held = self.write();
         held.member = None;
+        held.state.log_mut().into_iter().for_each(commit_all_commands);
         let end = held.state.log().map_or(0, crate::log::Log::log_end_offset);
         drop(held);
         self.set_role(Role::Solo { epoch });

@@ -16,7 +16,7 @@ use super::{
     pending::UnappendedGuard,
 };
 use crate::{
-    log::{ALONE, IndexedFrame, InternalKind},
+    log::{ALONE, IndexedFrame, InternalKind, ManifestChange},
     raft::{condition::AppendCondition, error::ReplicaError, replica::BatchPosition},
 };
 
@@ -30,6 +30,8 @@ pub enum RaftCommand {
     Batch(Box<BatchCommand>),
     /// Records below this offset may be deleted.
     LogStart(i64),
+    /// The list of slices changes.
+    Manifest(ManifestChange),
 }
 
 /// A proposed batch with the condition that the leader checks again when it appends the batch.
@@ -52,7 +54,8 @@ pub struct BatchCommand {
 impl RaftCommand {
     /// Whether the command must not run in a later epoch, because it was based on the log of the current one.
     pub fn is_of_its_epoch(&self) -> bool {
-        matches!(self, Self::Batch(batch) if matches!(batch.condition, AppendCondition::Decided(_)))
+        matches!(self, Self::Manifest(_))
+            || matches!(self, Self::Batch(batch) if matches!(batch.condition, AppendCondition::Decided(_)))
     }
 }
 
@@ -61,6 +64,7 @@ impl fmt::Display for RaftCommand {
         match self {
             Self::Batch(order) => write!(f, "batch of {} bytes", order.batch.len()),
             Self::LogStart(offset) => write!(f, "log start {offset}"),
+            Self::Manifest(_) => f.write_str("change of the manifest"),
         }
     }
 }
@@ -107,6 +111,8 @@ pub enum Effect {
     Membership(RaftMembership),
     /// The log start offset advances.
     LogStart(i64),
+    /// The list of slices changes.
+    Manifest(Box<ManifestChange>),
     /// The frame was written by a newer version. It must not be skipped.
     Unknown,
 }
@@ -120,7 +126,7 @@ impl Effect {
             Some(InternalKind::Membership) => membership::decode(words).map_or(Self::Unknown, Self::Membership),
             Some(InternalKind::Command) => match (words.first(), words.get(1..).and_then(|rest| rest.first_chunk())) {
                 (Some(&COMMAND_LOG_START), Some(offset)) => Self::LogStart(i64::from_be_bytes(*offset)),
-                _ => Self::Unknown,
+                _ => ManifestChange::of_internal(frame).map_or(Self::Unknown, |change| Self::Manifest(change.into())),
             },
             Some(InternalKind::Blank | InternalKind::Void) => Self::None,
             Some(InternalKind::SegmentHeader | InternalKind::Compacted) | None => Self::Unknown,

@@ -73,7 +73,7 @@ pub(super) use member::{RaftMember, RecoveredMember};
 pub use member_progress::MemberProgress;
 pub(super) use membership::{encode as encode_membership, of_voters};
 pub use proposal::{Proposal, ProposalOutcome};
-pub(super) use purge::purge_for_compaction;
+pub(super) use purge::{begin as begin_purge, purge_for_compaction};
 pub use replication_wait::ReplicationWaitError;
 pub use serve::ServeError;
 pub(crate) use sessions::SessionConfig;

@@ -115,6 +115,21 @@ impl Replica {
         }
     }
 
+    /// Commits a change of the manifest in a leader epoch, and returns when this member has applied it.
+    pub(in crate::raft) async fn propose_manifest_change(
+        &self,
+        change: crate::log::ManifestChange,
+        epoch: i32,
+    ) -> Result<(), ReplicaError> {
+        let (to, response) = oneshot::channel();
+        self.leading_group()?.propose(
+            RaftCommand::Manifest(change),
+            ProposalResponder { to, _admitted: None },
+            epoch,
+        )?;
+        if matches!(response.await, Ok(Ok(_))) { Ok(()) } else { Err(self.not_leader()) }
+    }
+
     /// Proposes a new log start offset. The receiver is notified when the change is durable on this broker.
     pub(in crate::raft) fn propose_log_start(&self, offset: i64) -> Result<(i64, oneshot::Receiver<()>), ReplicaError> {
         let group = self.leading_group()?;

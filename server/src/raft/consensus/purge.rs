@@ -16,7 +16,7 @@ const SNAPSHOT_WITHIN: Duration = Duration::from_secs(30);
 
 /// Starts a purge if there is anything to purge. An unfinished purge is retried when the log start offset next
 /// advances, and at the next startup.
-pub(super) fn begin(replica: &Arc<Replica>) {
+pub(in crate::raft) fn begin(replica: &Arc<Replica>) {
     let replica = Arc::clone(replica);
     tasks::spawn(TaskKind::Purge, async move {
         if let Err(reason) = purge(&replica).await {

@@ -279,6 +279,15 @@ impl Replica {
                 }
                 Effect::LogStart(offset) => log_start = log_start.max(Some(offset.min(high_watermark))),
                 Effect::Membership(ref members) => left = !votes(members, member.node),
+                Effect::Manifest(ref change) => {
+                    let applied =
+                        state.log_mut().map_err(io::Error::other)?.apply_to_manifest(change, frame.next_offset);
+                    // The only voter uploads the records again.
+                    if let (Err(lacks), false) = (applied, member.is_sole_voter()) {
+                        self.give_up(&mut held, &lacks.to_string());
+                        return Err(io::Error::other(lacks));
+                    }
+                }
                 Effect::None => {}
                 Effect::Unknown => {
                     let what = format!(

@@ -43,7 +43,7 @@ pub(super) fn is_copy(disk: &SharedDisk, dir: &Path) -> bool {
 }
 
 /// The data directory itself is often a mount point, which a restore leaves in place.
-fn identity(disk: &SharedDisk, dir: &Path) -> String {
+pub(super) fn identity(disk: &SharedDisk, dir: &Path) -> String {
     disk.identity(&dir.join("journal")).unwrap_or_default()
 }
 

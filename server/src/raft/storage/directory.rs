@@ -373,6 +373,11 @@ impl Storage {
         &self.shared.dir
     }
 
+    /// Returns a text that changes when the directory is copied, and when its cluster recovers from a lost majority.
+    pub(crate) fn identity(&self) -> String {
+        format!("{} {}", boot::identity(&self.shared.disk, self.dir()), self.properties().recovery)
+    }
+
     /// The total and free bytes of the file system, if available.
     pub fn space(&self) -> Option<(u64, u64)> {
         let (disk, dir) = (&self.shared.disk, &self.shared.dir);

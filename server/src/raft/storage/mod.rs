@@ -22,7 +22,7 @@ mod replica_list;
 mod restore;
 mod scrub;
 pub(super) mod survivor;
-mod whole_file;
+pub(super) mod whole_file;
 
 #[cfg(test)]
 mod tests;

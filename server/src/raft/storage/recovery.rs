@@ -173,6 +173,7 @@ pub(in crate::raft) fn recover(
     if damaged && !super::lost_creations::are_possible(disk, dir) {
         super::lost_creations::note_damage(disk, dir)?;
     }
+    rebuild.replay_manifests();
     rebuild.give_up_members(recovery.damage());
     // The damaged checkpoint may have recorded that members were given up.
     if ended == LastShutdown::Uncached || recovery.bad_checkpoint().is_some() {
@@ -223,6 +224,18 @@ impl Rebuild<'_> {
             if (incomplete || damage.iter().any(lost)) && found.give_up() {
                 tracing::error!(log = found.dir, incomplete, "this Raft member has lost records or votes");
                 self.repaired = true;
+            }
+        }
+    }
+
+    /// Brings the lists of slices up to the last applied frame. A member whose list may differ from the others is given up.
+    fn replay_manifests(&mut self) {
+        for found in self.replicas.values_mut() {
+            let State::Open(log) = &mut found.state else { continue };
+            let applied = |member: &RecoveredMember| member.kept.committed.map_or(0, |(index, ..)| index + 1);
+            if let Err(error) = log.replay_manifest(found.last.member.as_ref().map_or(u64::MAX, applied)) {
+                tracing::error!(log = found.dir, %error, "the list of the partition's slices is incomplete");
+                self.repaired |= found.give_up();
             }
         }
     }

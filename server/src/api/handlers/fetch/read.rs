@@ -19,6 +19,7 @@ use crate::{
     metadata::{Image, Operation},
     os::cached::when_cached,
     partition::{FetchParams, FetchedRecords, Partition, RecordSlice, by_keys::KeySearch},
+    remote::{Download, Unavailable},
 };
 
 /// The first version in which consumers may read from a follower (KIP-392).
@@ -117,7 +118,7 @@ impl Source {
 }
 
 /// The result of one pass.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Read {
     /// One for each wanted partition.
     pub(super) responses: Vec<PartitionResult>,
@@ -125,6 +126,41 @@ pub(super) struct Read {
     pub(super) bytes: usize,
     /// Whether the result has an error or redirection that the client must get without delay.
     pub(super) ends_wait: bool,
+    /// The responses that lack their records until a download has ended.
+    pub(super) downloads: Vec<(usize, Download)>,
+    /// Whether a response has an error of the store.
+    pub(super) has_store_failed: bool,
+}
+
+impl Read {
+    /// Notes what the store has done for the next response.
+    fn note_cold(
+        &mut self,
+        context: &RequestContext,
+        wanted: &RequestedPartition,
+        (response, cold): PartitionRead,
+    ) -> PartitionResult {
+        match cold {
+            None => {}
+            // A read ends with its chunk, so no wait would bring more.
+            Some(Ok(())) => self.ends_wait |= response.records.bytes > 0,
+            Some(Err(Unavailable::Loading(download))) => self.downloads.push((self.responses.len(), download)),
+            Some(Err(Unavailable::Failed(_))) => {
+                self.has_store_failed = true;
+                return store_error(context, wanted);
+            }
+        }
+        response
+    }
+}
+
+/// A response, and for an offset below the local start whether the store has delivered it.
+type PartitionRead = (PartitionResult, Option<Result<(), Unavailable>>);
+
+/// Clients retry after this error, and keep their position.
+pub(super) fn store_error(context: &RequestContext, wanted: &RequestedPartition) -> PartitionResult {
+    context.broker.metrics.errors("Fetch", ResponseError::KafkaStorageError).increment();
+    refused(wanted, ResponseError::KafkaStorageError, None)
 }
 
 /// Reads the partitions in order. The first one with records returns a whole batch even if it exceeds both limits.
@@ -134,7 +170,7 @@ pub(super) async fn read(
     wanted: &[RequestedPartition],
     sources: &[Source],
 ) -> Read {
-    let mut found = Read { responses: Vec::with_capacity(wanted.len()), bytes: 0, ends_wait: false };
+    let mut found = Read { responses: Vec::with_capacity(wanted.len()), ..Read::default() };
     let mut remaining = limits.max_bytes;
     let may_index = limits.keys.is_some() && context.broker.controller.image().level() >= KEY_INDEX_LEVEL;
     let mut search = limits.keys.as_ref().map(|keys| KeySearch::new(keys, limits.read_committed, may_index));
@@ -143,8 +179,9 @@ pub(super) async fn read(
             Source::Unknown(error) => Ok(refused(wanted, *error, Some(Vec::new()))),
             Source::Refused(error) => Err(*error),
             Source::Here(partition) => {
-                let mut read =
-                    when_cached(|| read_partition(partition, limits, wanted, remaining, found.bytes == 0)).await;
+                let mut read = when_cached(|| read_partition(partition, limits, wanted, remaining, found.bytes == 0))
+                    .await
+                    .map(|read| found.note_cold(context, wanted, read));
                 if let (Ok(read), Some(search)) = (&mut read, &mut search) {
                     if may_index && limits.keys.as_ref().is_some_and(|keys| keys.indexes_ahead) {
                         partition.index_keys_ahead(wanted.fetch_offset);
@@ -207,33 +244,35 @@ fn read_partition(
     wanted: &RequestedPartition,
     remaining: i32,
     min_one: bool,
-) -> Result<PartitionResult, ResponseError> {
+) -> Result<PartitionRead, ResponseError> {
     let max_bytes =
         usize::try_from(wanted.max_bytes.min(remaining)).map_err(|_negative| ResponseError::UnknownServerError)?;
     // As in Kafka, any negative epoch disables the check.
     let current_leader_epoch = wanted.current_leader_epoch.max(-1);
     if let Some(diverging_epoch) = diverging_epoch(partition, wanted, current_leader_epoch)? {
-        return Ok(PartitionResult {
+        let response = PartitionResult {
             high_watermark: partition.high_watermark(),
             last_stable_offset: partition.last_stable_offset(),
             log_start_offset: partition.log_start_offset(),
             diverging_epoch: Some(diverging_epoch),
             ..empty(wanted)
-        });
+        };
+        return Ok((response, None));
     }
     let offset = wanted.fetch_offset;
     let read_committed = limits.read_committed;
     let follower_may_serve = limits.follower_may_serve;
     let params = FetchParams { offset, max_bytes, min_one, read_committed, current_leader_epoch, follower_may_serve };
-    let fetched = partition.fetch(&params).map_err(|error| error.response_error())?;
-    Ok(PartitionResult {
+    let fetched = partition.fetch_available(&params).map_err(|error| error.response_error())?;
+    let response = PartitionResult {
         high_watermark: fetched.high_watermark,
         last_stable_offset: fetched.last_stable_offset,
         log_start_offset: fetched.log_start_offset,
         aborted: fetched.aborted,
         records: fetched.records,
         ..empty(wanted)
-    })
+    };
+    Ok((response, fetched.cold))
 }
 
 /// Finds where the client's log diverged from this one (KIP-595), if the request has a last fetched epoch.

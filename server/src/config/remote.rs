@@ -1,0 +1,35 @@
+//! Reads the settings of the store.
+
+use std::time::Duration;
+
+use tidemark_store::StoreConfig;
+
+use super::{error::ConfigError, settings::Settings};
+use crate::tiering::{DOWNLOAD_RATE, TOPIC_PATTERNS, TieringConfig, UPLOAD_RATE};
+
+/// Returns `None` if the broker has no store.
+pub(super) fn config(settings: &Settings<'_>) -> Result<Option<TieringConfig>, ConfigError> {
+    let text =
+        |key: &str| Some(settings.text(&format!("tidemark.remote.{key}")).to_owned()).filter(|text| !text.is_empty());
+    let Some(url) = text("url") else { return Ok(None) };
+    let recovery_ms: i64 = settings.value("tidemark.remote.recovery.ms")?;
+    Ok(Some(TieringConfig {
+        store: StoreConfig {
+            url,
+            endpoint: text("endpoint"),
+            region: text("region"),
+            credentials: text("credentials"),
+            access_key_id: text("access.key.id"),
+            secret_access_key: text("secret.access.key"),
+            ca_file: text("ca.file"),
+        },
+        opened: None,
+        topics: settings.text(TOPIC_PATTERNS).to_owned(),
+        upload_ms: settings.value("tidemark.remote.upload.ms")?,
+        cache_bytes: settings.value("tidemark.remote.cache.bytes")?,
+        delete_delay: Duration::from_millis(settings.value("tidemark.remote.delete.delay.ms")?),
+        recovery_interval: u64::try_from(recovery_ms).ok().map(Duration::from_millis),
+        upload_rate: settings.value(UPLOAD_RATE)?,
+        download_rate: settings.value(DOWNLOAD_RATE)?,
+    }))
+}

@@ -1,0 +1,43 @@
+//! The settings of the store for tiered topics and recovery points.
+
+use super::setting::{BrokerSetting, for_topics, setting};
+use crate::metadata::topic_config::{
+    ConfigKind::{List, Long, Password, String},
+    Constraint::Min,
+};
+
+#[rustfmt::skip]
+pub(super) const REMOTE: &[BrokerSetting] = &[
+    setting("tidemark.remote.url", String, None,
+        "The store, as `s3://BUCKET/PREFIX` or `file:///PATH`. All brokers must see the same objects there. It needs feature level 2.")
+        .flag("--remote URL").added_later(),
+    setting("tidemark.remote.endpoint", String, None, "The URL of a server other than Amazon's.")
+        .shown("`AWS_ENDPOINT_URL`").added_later(),
+    setting("tidemark.remote.region", String, None, "The region of the bucket.").shown("`AWS_REGION`").added_later(),
+    setting("tidemark.remote.credentials", String, None, "With `instance`, the broker may ask the machine's metadata service for keys.")
+        .added_later(),
+    setting("tidemark.remote.access.key.id", String, None, "The id of the access key.").shown("`AWS_ACCESS_KEY_ID`").added_later(),
+    setting("tidemark.remote.secret.access.key", Password, None, "Its secret.").shown("`AWS_SECRET_ACCESS_KEY`").added_later(),
+    setting("tidemark.remote.ca.file", String, None, "A PEM file with the CAs of the server's certificate.").added_later(),
+    setting("tidemark.remote.topics", List, Some(""),
+        "Patterns such as `*.sensors`. A topic that matches gets `remote.storage.enable=true`, unless it has that key, is compacted or is volatile.")
+        .dynamic().added_later(),
+    setting("tidemark.remote.upload.ms", Long, Some("86400000"),
+        "How long a record waits for its slice to fill up. A lower `local.retention.ms` or `segment.ms` shortens the wait.")
+        .valid(Min(1)).added_later(),
+    setting("tidemark.remote.cache.bytes", Long, Some("1073741824"), "The disk space for downloaded records.")
+        .valid(Min(16 << 20)).added_later(),
+    setting("tidemark.remote.delete.delay.ms", Long, Some("86400000"),
+        "How long an object stays at least after its records were deleted. Recovery points are kept for half of this time.")
+        .valid(Min(1)).added_later(),
+    setting("tidemark.remote.recovery.ms", Long, Some("300000"), "The time between two recovery points, or -1 for none.")
+        .valid(Min(-1)).added_later(),
+    setting("remote.log.manager.copy.max.bytes.per.second", Long, Some("9223372036854775807"),
+        "How many bytes of slices the broker uploads in a second, on average.")
+        .dynamic(),
+    setting("remote.log.manager.fetch.max.bytes.per.second", Long, Some("9223372036854775807"),
+        "How many bytes it downloads in a second, on average.")
+        .dynamic(),
+    for_topics("local.retention.bytes"),
+    for_topics("local.retention.ms"),
+];

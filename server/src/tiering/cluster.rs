@@ -1,0 +1,156 @@
+//! The controller's work: it draws the generation, tiers the topics of a pattern, and deletes what no partition owns.
+
+use std::sync::Arc;
+
+use tidemark_wire::{
+    own_topics::is_state,
+    slice::{POINTS_FOLDER, generation_folder},
+    topic_pattern,
+};
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::{
+    TOPIC_PATTERNS, Tiering,
+    generation::{MARKER, marker},
+    status::Activity,
+    tiering::{Result, TieringError},
+};
+use crate::metadata::{Format, Generations, Image, MetadataRecord, RemoteRecord, Topic};
+
+const ENABLE: &str = "remote.storage.enable";
+/// The most records in one change of the metadata.
+const RECORDS_MAX: usize = 1000;
+
+impl Tiering {
+    /// The settings of topics do not wait for the store.
+    pub(super) async fn run_cluster(&self) {
+        let is_due = || self.is_controller() && self.controller.image().allows(Format::Tiering, 0);
+        let of_topics = async {
+            let mut changes = self.controller.image_handle().follow();
+            loop {
+                if is_due() && !self.plan_topics(&self.controller.image()).is_empty() {
+                    // A failure is tried again after the pause.
+                    let _ = self.controller.commit_planned(|image| self.plan_topics(image)).await;
+                } else if is_due() {
+                    let _ = changes.changed().await;
+                }
+                sleep(self.tick()).await;
+            }
+        };
+        let of_store = async {
+            let mut cleared = Vec::new();
+            loop {
+                let done = if is_due() { self.keep_store(&mut cleared).await } else { Ok(()) };
+                self.note(Activity::Cluster, &done);
+                sleep(self.tick() * if done.is_ok() { 1 } else { 5 }).await;
+            }
+        };
+        tokio::join!(of_topics, of_store);
+    }
+
+    /// A pattern becomes a setting of each topic, so that changing the pattern never turns tiering off.
+    fn plan_topics(&self, image: &Image) -> Vec<MetadataRecord> {
+        let patterns = image.broker_config(self.controller.node_id(), TOPIC_PATTERNS).unwrap_or(&self.config.topics);
+        let is_wanted = |topic: &&Arc<Topic>| {
+            let settings = || self.controller.topic_settings(image, &topic.configs);
+            !topic.configs.contains_key(ENABLE)
+                && patterns.split(',').any(|pattern| topic_pattern::matches(pattern.trim(), &topic.name))
+                && !is_state(&topic.name)
+                && Some(settings()).is_some_and(|own| !(own.compacts || own.volatile || own.deletes_tiered_on_disable))
+        };
+        let enable = |topic: &Arc<Topic>| MetadataRecord::TopicConfig {
+            topic_id: topic.id,
+            key: ENABLE.into(),
+            value: Some("true".into()),
+        };
+        let undated = image.remote().deleted_topics.iter().filter(|(_, since_ms)| **since_ms == 0);
+        let dated =
+            undated.map(|(id, _)| MetadataRecord::Remote(RemoteRecord::DeletedTopic(*id, self.clock.wall_ms())));
+        image.topics().filter(is_wanted).map(enable).chain(dated).take(RECORDS_MAX).collect()
+    }
+
+    /// `cleared` has the earlier generations whose recovery points are gone.
+    async fn keep_store(&self, cleared: &mut Vec<u64>) -> Result {
+        let image = self.controller.image();
+        let known = &image.remote().generations;
+        if known.current == 0 {
+            // A cluster that waits for its restore must not leave empty recovery points beside the real ones.
+            let has_records = image.remote().is_used() || image.topics().any(|topic| !is_state(&topic.name));
+            return if has_records { self.draw_generation(&image).await } else { Ok(()) };
+        }
+        for (id, _) in image.remote().deleted_topics.iter().filter(|(_, ms)| **ms != 0 && self.has_waited_since(**ms)) {
+            let generations = self.confirm_deletion().await?;
+            if generations.adopted_ms != known.adopted_ms {
+                return Ok(());
+            }
+            for generation in generations.owned() {
+                self.delete_folder(format!("{}/{id}", generation_folder(generation))).await?;
+            }
+            self.controller.commit_planned(|_| vec![MetadataRecord::Remote(RemoteRecord::EmptiedTopic(*id))]).await?;
+        }
+        let has_own_point = self.status.lock().point_ms > known.adopted_ms || self.config.recovery_interval.is_none();
+        if known.foreign().is_empty()
+            && *cleared != known.earlier
+            && has_own_point
+            && self.has_waited_since(known.adopted_ms)
+        {
+            let generations = self.confirm_deletion().await?;
+            for generation in generations.owned().filter(|one| *one != generations.current) {
+                self.delete_folder(format!("{}/{POINTS_FOLDER}", generation_folder(generation))).await?;
+            }
+            cleared.clone_from(&known.earlier);
+        }
+        Ok(())
+    }
+
+    async fn draw_generation(&self, image: &Image) -> Result {
+        let current = self.random.u64().max(1);
+        let text = format!("This folder belongs to the Tidemark cluster {}.\n", image.cluster_id());
+        self.store.put(&marker(current), text.into()).await?;
+        let plan = |image: &Image| {
+            let known = Some(&image.remote().generations).filter(|known| known.current == 0);
+            let next = known.map(|known| Generations {
+                current,
+                directories: [self.directory.clone()].into(),
+                ..known.clone()
+            });
+            Vec::from_iter(next.map(RemoteRecord::Generations).map(MetadataRecord::Remote))
+        };
+        Ok(self.controller.commit_planned(plan).await?)
+    }
+
+    /// Returns the records that make the earlier generations this cluster's own, as a function of the image.
+    pub(crate) async fn plan_adoption(
+        &self,
+        is_checked: bool,
+    ) -> Result<impl FnOnce(&Image) -> Vec<MetadataRecord> + use<>> {
+        let (known, adopted_ms, mut topics) = (self.confirm().await?, self.clock.wall_ms(), Vec::<Uuid>::new());
+        let own = self.store.list(&generation_folder(known.current)).await?.objects;
+        let began_ms = own.iter().find(|object| object.name == MARKER).map_or(0, |marker| marker.written_ms);
+        for folder in known.foreign().iter().copied().map(generation_folder) {
+            topics.extend(self.store.list(&folder).await?.folders.iter().filter_map(|name| name.parse::<Uuid>().ok()));
+            let points = self.list_below(format!("{folder}/{POINTS_FOLDER}")).await?;
+            if is_checked && points.iter().any(|object| object.written_ms > began_ms) {
+                return Err(TieringError::Other(format!(
+                    "the cluster of {}/{folder} has written a recovery point after this copy was made, so it may still be \
+                     running and would lose its history; if it is gone for good, add --force",
+                    self.store.url()
+                )));
+            }
+        }
+        Ok(move |image: &Image| {
+            let now = &image.remote().generations;
+            if now.current != known.current || now.foreign().is_empty() {
+                return Vec::new();
+            }
+            let unknown = topics.into_iter().filter(|id| image.topic_by_id(*id).is_none());
+            let adopted = RemoteRecord::Generations(Generations { adopted_ms, ..now.clone() });
+            unknown
+                .map(|id| RemoteRecord::DeletedTopic(id, adopted_ms))
+                .chain([adopted])
+                .map(MetadataRecord::Remote)
+                .collect()
+        })
+    }
+}

@@ -1,0 +1,209 @@
+//! The settings and the shared state of tiering.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, atomic::AtomicU64},
+    time::Duration,
+};
+
+use tidemark_store::{SharedStore, StoreConfig, StoreError};
+use tidemark_system::Mutex;
+use tidemark_wire::tiering::AlterStoreRequest;
+use tokio::sync::{Semaphore, watch};
+use uuid::Uuid;
+
+use super::{generation::Claim, schedule::Led, status::Status};
+use crate::{
+    controller::{Controller, ControllerError},
+    os::{clock::Clock, disk::SharedDisk, jobs::Jobs, random::Random},
+    partition::{AppendError, FetchError, Partitions},
+    raft::{ReplicaError, ReplicaKey, Storage},
+    remote::{CacheConfig, RateLimit, SLICE_BYTES, SliceCache},
+};
+
+// These settings can change while the broker runs.
+pub(crate) const TOPIC_PATTERNS: &str = "tidemark.remote.topics";
+pub(crate) const UPLOAD_RATE: &str = "remote.log.manager.copy.max.bytes.per.second";
+pub(crate) const DOWNLOAD_RATE: &str = "remote.log.manager.fetch.max.bytes.per.second";
+
+/// The settings of a broker's store.
+#[derive(Debug, Clone)]
+pub struct TieringConfig {
+    /// Where it is.
+    pub store: StoreConfig,
+    /// The store, if the program has opened it already.
+    pub opened: Option<SharedStore>,
+    /// `tidemark.remote.topics`.
+    pub topics: String,
+    /// `tidemark.remote.upload.ms`.
+    pub upload_ms: i64,
+    /// `tidemark.remote.cache.bytes`.
+    pub cache_bytes: u64,
+    /// `tidemark.remote.delete.delay.ms`.
+    pub delete_delay: Duration,
+    /// `tidemark.remote.recovery.ms`.
+    pub recovery_interval: Option<Duration>,
+    /// The bytes per second to the store.
+    pub upload_rate: u64,
+    /// The bytes per second from it.
+    pub download_rate: u64,
+}
+
+/// Why a piece of work has not been done. It is tried again in every case.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(crate) enum TieringError {
+    /// This concerns all partitions.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// This concerns one partition, or one request.
+    #[error("{0}")]
+    Other(String),
+    /// This passes by itself.
+    #[error("the cluster is changing its leaders or its generation")]
+    Changing,
+}
+
+impl From<AppendError> for TieringError {
+    fn from(error: AppendError) -> Self {
+        if matches!(error, AppendError::NotLeader) { Self::Changing } else { Self::Other(error.to_string()) }
+    }
+}
+
+impl From<FetchError> for TieringError {
+    fn from(error: FetchError) -> Self {
+        if matches!(error, FetchError::NotLeader) { Self::Changing } else { Self::Other(error.to_string()) }
+    }
+}
+
+impl From<ReplicaError> for TieringError {
+    fn from(error: ReplicaError) -> Self {
+        AppendError::from(error).into()
+    }
+}
+
+impl From<ControllerError> for TieringError {
+    fn from(error: ControllerError) -> Self {
+        tracing::debug!(%error, "the metadata of the store cannot be changed at the moment");
+        Self::Changing
+    }
+}
+
+pub(super) type Result<T = ()> = std::result::Result<T, TieringError>;
+
+/// What tiering needs from the rest of the broker.
+pub(crate) struct Parts {
+    pub disk: SharedDisk,
+    pub storage: Arc<Storage>,
+    pub partitions: Arc<Partitions>,
+    pub controller: Arc<Controller>,
+    pub clock: Clock,
+    pub random: Random,
+}
+
+/// A broker's work on its store.
+#[derive(Debug)]
+pub struct Tiering {
+    pub(super) config: TieringConfig,
+    pub(super) store: SharedStore,
+    pub(super) storage: Arc<Storage>,
+    pub(super) partitions: Arc<Partitions>,
+    pub(super) controller: Arc<Controller>,
+    pub(super) clock: Clock,
+    pub(super) random: Random,
+    pub(super) cache: Arc<SliceCache>,
+    /// Reads and checks the batches of new slices.
+    pub(super) jobs: Jobs,
+    pub(super) upload_memory: Semaphore,
+    pub(super) upload_rate: RateLimit,
+    pub(super) uploaded_bytes: AtomicU64,
+    /// The id of the data directory, and what tells it from a copy.
+    pub(super) directory: (Uuid, String),
+    pub(super) claim: tokio::sync::Mutex<Claim>,
+    /// The generations whose markers a restore has found.
+    pub(super) found_generations: Mutex<BTreeSet<u64>>,
+    pub(super) request: watch::Sender<AlterStoreRequest>,
+    pub(super) led: Mutex<BTreeMap<ReplicaKey, Led>>,
+    pub(super) status: Mutex<Status>,
+}
+
+impl Tiering {
+    /// Lets the partitions read from the store. The call blocks on the disk, but sends no request.
+    pub(crate) fn new(config: &TieringConfig, parts: Parts) -> std::result::Result<Arc<Self>, StoreError> {
+        let Parts { disk, storage, partitions, controller, clock, random } = parts;
+        let store = config.opened.clone().map_or_else(|| tidemark_store::open(&config.store), Ok)?;
+        let of_cache = CacheConfig {
+            disk,
+            data_dir: storage.dir().to_owned(),
+            bytes: config.cache_bytes,
+            reserve_bytes: storage.reserve_bytes(),
+            jobs: Jobs::new("store-cache", 2),
+        };
+        let cache = SliceCache::new(store.clone(), of_cache, RateLimit::new(config.download_rate));
+        partitions.read_slices_from(cache.clone());
+        Ok(Arc::new(Self {
+            config: config.clone(),
+            jobs: Jobs::new("store-upload", 1),
+            upload_memory: Semaphore::new(2 * SLICE_BYTES as usize),
+            upload_rate: RateLimit::new(config.upload_rate),
+            uploaded_bytes: AtomicU64::new(0),
+            directory: (storage.properties().directory_uuid().unwrap_or_default(), storage.identity()),
+            claim: Claim::new(storage.boot_epoch(), random.u64()).into(),
+            found_generations: Mutex::default(),
+            request: watch::Sender::default(),
+            led: Mutex::default(),
+            status: Mutex::default(),
+            store,
+            storage,
+            partitions,
+            controller,
+            clock,
+            random,
+            cache,
+        }))
+    }
+
+    /// Never returns.
+    pub(crate) async fn run(self: Arc<Self>) {
+        tokio::join!(self.run_partitions(), self.watch_disk(), self.watch_generation(), self.run_cluster());
+    }
+
+    /// Returns the settings.
+    pub fn config(&self) -> &TieringConfig {
+        &self.config
+    }
+
+    /// Returns the store.
+    pub fn store(&self) -> &SharedStore {
+        &self.store
+    }
+
+    /// Subscribes to the requests that the program must send to the controller. One that fails is asked for again.
+    pub fn requests(&self) -> watch::Receiver<AlterStoreRequest> {
+        self.request.subscribe()
+    }
+
+    /// Returns the time between two looks at the partitions and at the metadata.
+    pub fn tick(&self) -> Duration {
+        Duration::from_millis(self.config.upload_ms.clamp(20, 1000) as u64)
+    }
+
+    pub(super) fn is_controller(&self) -> bool {
+        self.controller.active_controller() == Some(self.controller.node_id())
+    }
+
+    /// Whether the delay of deletions has passed since a time. It never has while the clock cannot be trusted.
+    pub(super) fn has_waited_since(&self, since_ms: i64) -> bool {
+        let waited_ms =
+            self.partitions.expiry_ms().and_then(|now_ms| u128::try_from(now_ms.saturating_sub(since_ms)).ok());
+        waited_ms >= Some(self.config.delete_delay.as_millis())
+    }
+
+    /// Returns a partition's name for messages.
+    pub(super) fn name_of(&self, (topic_id, index): ReplicaKey) -> String {
+        let image = self.controller.image();
+        format!(
+            "{}-{index}",
+            image.topic_by_id(topic_id).map_or_else(|| topic_id.to_string(), |topic| topic.name.clone())
+        )
+    }
+}

@@ -1,0 +1,41 @@
+//! Uploads the next slice of a partition, and commits it.
+
+use std::sync::{Arc, atomic::Ordering::Relaxed};
+
+use tidemark_wire::slice::Slice;
+
+use super::{
+    Tiering,
+    tiering::{Result, TieringError},
+};
+use crate::{log::ManifestChange, partition::Partition};
+
+impl Tiering {
+    /// Uploads at most `bytes`, and at least one batch. A failure after the PUT leaves an object for the next sweep.
+    pub(super) async fn upload(&self, partition: &Arc<Partition>, leader_epoch: i32, bytes: u32) -> Result {
+        let _memory = self.upload_memory.acquire_many(bytes).await;
+        self.upload_rate.pass(bytes.into()).await;
+        let generation = self.confirm().await?.current;
+        // A leader without a majority would fill the store with objects that it cannot commit.
+        if !partition.confirm_leadership().await {
+            return Err(TieringError::Changing);
+        }
+        let (after, start) = partition.replica().with_log(|log| (log.manifest().end, log.upload_offset()))?;
+        let (mut object, footer) =
+            partition.read_slice(start, bytes, &self.jobs).await?.ok_or(TieringError::Changing)?;
+        let (encoded, nonce) = (footer.encode(), self.random.u64() as u32);
+        let slice = footer.complete(Slice {
+            footer_bytes: encoded.len() as u32,
+            generation,
+            leader_epoch,
+            nonce,
+            ..Slice::default()
+        });
+        object.reserve_exact(encoded.len());
+        object.extend(encoded);
+        self.store.put(&slice.name(partition.topic_id(), partition.partition_index()), object.into()).await?;
+        self.uploaded_bytes.fetch_add(slice.object_bytes(), Relaxed);
+        let change = ManifestChange::Add { after, slices: vec![slice], are_restored: false };
+        Ok(partition.change_manifest(change, leader_epoch).await?)
+    }
+}

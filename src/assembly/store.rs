@@ -1,0 +1,79 @@
+//! Opens the broker's store, and does the part of tiering that needs a client: recovery points, and requests to the controller.
+
+use std::{net::Ipv4Addr, sync::Arc};
+
+use tidemark_client::Client;
+use tidemark_operations::backup::RecoveryPoints;
+use tidemark_server::{auth::Principal, config::Config, tiering::Tiering};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+
+use super::{Machine, Settings, connector::LocalClients, probe::Probe};
+use crate::failure::Failure;
+
+/// The client id of recovery points, by which a quota can address their reads.
+const CLIENT_ID: &str = "tidemark-recovery";
+/// A point that has failed is tried again after this many ticks at most.
+const RETRY_TICKS: u32 = 30;
+
+pub(super) fn open(settings: &Settings, config: &mut Config, machine: &Machine) -> Result<(), Failure> {
+    if let Some(remote) = &mut config.remote {
+        let opened = machine.network.open_store(&remote.store);
+        remote.opened = Some(opened.map_err(|error| settings.refused("tidemark.remote.url", &error))?);
+    }
+    Ok(())
+}
+
+/// Runs until `stopped` turns true.
+pub(super) async fn run(
+    tiering: Option<Arc<Tiering>>,
+    probe: Arc<Probe>,
+    clients: &LocalClients,
+    mut stopped: watch::Receiver<bool>,
+) {
+    let Some(tiering) = tiering else { return };
+    let work = Box::pin(async { tokio::join!(send_requests(&tiering, &probe), write_points(&tiering, clients)) });
+    tokio::select! {
+        _ = work => {}
+        _ = stopped.wait_for(|stopped| *stopped) => {}
+    }
+}
+
+async fn send_requests(tiering: &Tiering, probe: &Probe) {
+    let mut requests = tiering.requests();
+    while requests.changed().await.is_ok() {
+        let request = requests.borrow_and_update().clone();
+        if let Some(admin) = probe.admin().await
+            && let Err(error) = admin.alter_store(&request).await
+        {
+            tracing::debug!(%error, "the controller cannot be told about this broker's store at the moment");
+        }
+    }
+}
+
+async fn write_points(tiering: &Tiering, clients: &LocalClients) {
+    let Some(interval) = tiering.config().recovery_interval else { return };
+    // The slices of a point must outlive it.
+    let keep = tiering.config().delete_delay / 2;
+    let (mut writer, mut due) = (None::<(u64, RecoveryPoints)>, Instant::now());
+    loop {
+        sleep(due.saturating_duration_since(Instant::now()).max(tiering.tick())).await;
+        let Some((generation, is_owner)) = tiering.recovery_generation().await else {
+            writer = None;
+            continue;
+        };
+        writer.take_if(|(known, _)| *known != generation);
+        let (_, points) =
+            writer.get_or_insert_with(|| (generation, RecoveryPoints::new(tiering.store().clone(), generation)));
+        let (began, began_ms) = (Instant::now(), clients.environment.now_ms());
+        let written =
+            match Client::connect(clients.config(CLIENT_ID, Principal::broker(), Ipv4Addr::LOCALHOST.into())).await {
+                Ok(client) => points.write(&client, keep, is_owner).await.map_err(|error| error.to_string()),
+                Err(error) => Err(error.to_string()),
+            };
+        due = began + if written.is_ok() { interval } else { interval.min(tiering.tick() * RETRY_TICKS) };
+        tiering.note_recovery_point(written.map(|_| began_ms));
+    }
+}

@@ -1,0 +1,57 @@
+//! `tidemark store adopt`: lets a restored or copied cluster delete the objects of its original.
+
+use clap::Args;
+use serde_json::json;
+use tidemark_client::wire::{
+    slice::generation_folder,
+    tiering::{ADOPT, ADOPT_UNCHECKED, AlterStoreRequest},
+};
+
+use crate::{connect::Bootstrap, failure::Failure, output};
+
+const EXAMPLES: &str = r#"Examples:
+  tidemark store adopt          names the folders
+  tidemark store adopt --yes    takes them over
+
+Never adopt in a rehearsal. After tidemark.remote.delete.delay.ms, this cluster deletes whatever it does not need from these folders, including all that the original has added since. With --json:
+  {"folders":["s3://plant-history/core/5c1e0d7a9b3f2468"],"adopted":true}"#;
+
+/// Makes a restored or copied cluster the owner of its original's objects, so that retention frees them
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Adopt {
+    /// Apply the change instead of only printing it
+    #[arg(long)]
+    yes: bool,
+    /// Adopt although the original has written to the store after the copy was made
+    #[arg(long, requires = "yes")]
+    force: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+impl Adopt {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let admin = self.bootstrap.client().await?.admin();
+        let (_, store) = super::status::describe(&admin).await?.swap_remove(0);
+        let folders = Vec::from_iter(
+            store.earlier_generations.iter().map(|one| format!("{}/{}", store.url, generation_folder(*one as u64))),
+        );
+        let (names, adopts) = (folders.join(", "), self.yes && !folders.is_empty());
+        let text = if adopts {
+            let action = if self.force { ADOPT_UNCHECKED } else { ADOPT };
+            admin.alter_store(&AlterStoreRequest { action, ..Default::default() }).await?;
+            format!("this cluster now owns {names}")
+        } else if folders.is_empty() {
+            "this cluster already owns all its objects".to_owned()
+        } else {
+            format!(
+                "this cluster would delete what it does not need from {names}\nnothing was changed; add --yes if the original will never run again"
+            )
+        };
+        Ok(output::result(self.json, &json!({ "folders": folders, "adopted": adopts }), &text)?)
+    }
+}
