@@ -6,6 +6,7 @@
 //! cargo test --workspace --test simulation -- seed 17 [--log] [BUG]  one seed, in this process
 //! cargo test --workspace --test simulation -- planted [BUG…]         finds each planted bug
 //! cargo test --workspace --test simulation -- fleet …                the same three for the sites of `fleet`
+//! cargo test --workspace --test simulation -- tiered …               the same three with a bucket
 //! ```
 #![allow(
     clippy::disallowed_methods,
@@ -31,6 +32,7 @@ mod queue;
 mod readers;
 mod run;
 mod series;
+mod store;
 mod threads;
 mod trace;
 mod world;
@@ -61,9 +63,11 @@ fn main() -> ExitCode {
         }
         ["fleet", "planted"] => series::find_planted(Story::Fleet, &of_mirror),
         ["fleet"] => series::run(Story::Fleet),
-        ["seed", seed, ref rest @ ..] => {
+        ["tiered", "planted"] => series::find_planted(Story::Tiered, &names(&Bug::OF_TIERING)),
+        ["tiered"] => series::run(Story::Tiered),
+        ["seed", seed, ref rest @ ..] | ["tiered", "seed", seed, ref rest @ ..] => {
             bugs(rest).into_iter().for_each(Bug::plant);
-            run::run(seed.parse().expect("the seed is a number"), rest.contains(&"--log"))
+            run::run(seed.parse().expect("the seed is a number"), rest.contains(&"--log"), arguments[0] == "tiered")
         }
         // That bug needs an election and a power cut within one sync. Only its unit test arranges both.
         ["planted"] => series::find_planted(
@@ -72,7 +76,9 @@ fn main() -> ExitCode {
         ),
         ["planted", ref chosen @ ..] => series::find_planted(Story::Cluster, &names(&bugs(chosen))),
         [] => series::run(Story::Cluster),
-        _ => panic!("the arguments are `seed NUMBER [--log] [BUG]`, `planted [BUG…]` or none, also after `fleet`"),
+        _ => panic!(
+            "the arguments are `seed NUMBER [--log] [BUG]`, `planted [BUG…]` or none, also after `fleet` or `tiered`"
+        ),
     };
     if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

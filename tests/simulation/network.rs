@@ -10,6 +10,7 @@ use tidemark_server::{
     os::network::{Listener, in_process},
     transport::{Dialer, Wire},
 };
+use tidemark_store::{SharedStore, StoreConfig, StoreError};
 use tokio::io::copy_bidirectional_with_sizes;
 use turmoil::net::{TcpListener, TcpStream};
 
@@ -55,6 +56,10 @@ impl Network for Simulated {
             }
         });
         Ok(listener)
+    }
+
+    fn open_store(&self, _: &StoreConfig) -> Result<SharedStore, StoreError> {
+        Ok(crate::store::BUCKET.get().expect("the run is tiered").clone())
     }
 
     fn connector(&self) -> Connector {

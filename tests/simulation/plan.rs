@@ -49,6 +49,8 @@ pub struct Plan {
     /// One in this many records is large.
     pub large_one_in: u64,
     pub has_mqtt: bool,
+    /// `tidemark.remote.upload.ms`, if all topics are tiered.
+    pub upload_ms: Option<u64>,
 }
 
 pub fn one_of<T: Copy>(random: &Random, choices: &[T]) -> T {
@@ -76,6 +78,7 @@ impl Plan {
             pause_ms_max: one_of(random, &[20, 100, 100, 400, 2500]),
             large_one_in: one_of(random, &[u64::MAX, u64::MAX, 25]),
             has_mqtt: random.one_in(3),
+            upload_ms: None,
         }
     }
 

@@ -19,7 +19,8 @@ use crate::{
     client::{Apps, Client},
     faults::Faults,
     network::host_of,
-    plan::{PLAIN, Plan, SHORT, SOURCE, TRANSACTED},
+    plan::{PLAIN, Plan, SHORT, SOURCE, TRANSACTED, one_of},
+    store::{BUCKET, Bucket},
     threads, trace,
     world::{CLIENTS, World},
 };
@@ -40,12 +41,16 @@ enum Stage {
 }
 
 /// Runs a seed, prints the hash of its trace and its counts, and ends the process. A failure is a panic.
-pub fn run(seed: u64, prints: bool) -> bool {
+pub fn run(seed: u64, prints: bool, is_tiered: bool) -> bool {
     let history = tempfile::Builder::new().prefix("tidemark-history-").tempfile().unwrap().into_temp_path();
     end_at_panic(history.to_path_buf(), prints);
     begin(seed, prints);
     let random = Random::seeded(!seed);
-    let plan = Rc::new(Plan::of(&random));
+    let upload_ms = is_tiered.then(|| {
+        BUCKET.get_or_init(|| Bucket::new(Random::seeded(random.u64())));
+        one_of(&random, &[200, 500, 2000])
+    });
+    let plan = Rc::new(Plan { upload_ms, ..Plan::of(&random) });
     tracing::info!(?plan, "the run begins");
     let recorder = Recorder::create(&history, Settings::default()).unwrap();
     let apps = Rc::new(Apps::new(plan.clone(), Random::seeded(random.u64()), recorder));
@@ -59,6 +64,7 @@ pub fn run(seed: u64, prints: bool) -> bool {
     world.pass(world.random.between(0, 2000));
     plan.faults.iter().for_each(|fault| Faults { world: &mut world, apps: &apps }.cause(*fault));
     apps.ends.set(true);
+    BUCKET.get().inspect(|bucket| bucket.is_healed.store(true, std::sync::atomic::Ordering::SeqCst));
     reach(&mut world, Stage::Done);
 
     apps.recorder.flush().unwrap();
@@ -137,6 +143,9 @@ async fn work(apps: Rc<Apps>, stage: Rc<Cell<Stage>>) -> turmoil::Result {
     }
     join_all(clients.into_iter().map(spawn_local)).await;
     stage.set(Stage::ComparingReplicas);
+    if let Some(bucket) = BUCKET.get() {
+        join_all(plan.keys.iter().map(|key| client().check_bucket(*key, bucket))).await;
+    }
     apps.recorder.event(Event::Final(State::Begin));
     join_all(plan.keys.iter().map(|key| client().check_replicas(*key))).await;
     apps.recorder.event(Event::Final(State::End));

@@ -27,13 +27,18 @@ const COMPLETE_FROM: u64 = 40;
 pub enum Story {
     Cluster,
     Fleet,
+    Tiered,
 }
 
 /// Returns the line that the run printed, or its failure with the command that repeats it.
 fn run_seed(story: Story, seed: u64, bug: Option<&str>) -> Result<String, String> {
     let seed = seed.to_string();
-    let arguments: Vec<&str> =
-        (story == Story::Fleet).then_some("fleet").into_iter().chain(["seed", &seed]).chain(bug).collect();
+    let word = match story {
+        Story::Cluster => None,
+        Story::Fleet => Some("fleet"),
+        Story::Tiered => Some("tiered"),
+    };
+    let arguments: Vec<&str> = word.into_iter().chain(["seed", &seed]).chain(bug).collect();
     let output =
         Command::new(std::env::current_exe().unwrap()).args(&arguments).env("RUST_BACKTRACE", "0").output().unwrap();
     if output.status.success() {
@@ -83,7 +88,11 @@ fn number(name: &str) -> Option<u64> {
 pub fn run(story: Story) -> bool {
     let (from, count, began) =
         (number("SEEDS_FROM").unwrap_or(0), number("SEEDS").unwrap_or(SEEDS_USUAL), Instant::now());
-    let kept = if story == Story::Fleet { KEPT_OF_FLEET } else { KEPT };
+    let kept = match story {
+        Story::Cluster => KEPT,
+        Story::Fleet => KEPT_OF_FLEET,
+        Story::Tiered => "",
+    };
     let kept = kept.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok());
     let seeds: Vec<u64> = kept.filter(|seed| !(from..from + count).contains(seed)).chain(from..from + count).collect();
     let (totals, failed, done) =
@@ -121,7 +130,7 @@ pub fn run(story: Story) -> bool {
         .map(|(moment, _)| moment)
         .filter(|moment| !totals.contains_key(&format!("{moment:?}")))
         .collect();
-    assert!(count < COMPLETE_FROM || story == Story::Fleet || missed.is_empty(), "no seed has reached {missed:?}");
+    assert!(count < COMPLETE_FROM || story != Story::Cluster || missed.is_empty(), "no seed has reached {missed:?}");
     failed.is_empty()
 }
 

@@ -63,6 +63,14 @@ fn settings(plan: &Plan, id: i32) -> Settings {
     set("log.retention.check.interval.ms", &1000);
     set("offsets.topic.num.partitions", &1);
     set("transaction.state.log.num.partitions", &1);
+    if let Some(upload_ms) = plan.upload_ms {
+        set("tidemark.remote.url", &"s3://simulated");
+        set("tidemark.remote.topics", &"*");
+        set("tidemark.remote.upload.ms", &upload_ms);
+        set("tidemark.remote.delete.delay.ms", &300);
+        set("tidemark.remote.recovery.ms", &if plan.victim == 1 { 3000 } else { -1 });
+        set("log.local.retention.bytes", &0);
+    }
     if id == EDGE {
         set(
             "tidemark.mirror.to",
