@@ -1,4 +1,5 @@
-//! Sends the requests of backups and restores, each once. [`crate::wire::backup`] describes them.
+//! Sends the requests of backups and restores, each once. [`crate::wire::backup`] and [`crate::wire::tiering`]
+//! describe them.
 
 use futures_util::future::BoxFuture;
 
@@ -7,9 +8,14 @@ use crate::{
     ClientError,
     cluster::{Creation, Purpose},
     error::Subject,
-    wire::backup::{
-        AlterRestoreRequest, ExportMetadataRequest, ExportMetadataResponse, PauseCommitsRequest, PauseCommitsResponse,
-        RestoreAppendRequest,
+    wire::{
+        Call,
+        backup::{
+            AlterRestoreRequest, ExportMetadataRequest, ExportMetadataResponse, PauseCommitsRequest,
+            PauseCommitsResponse, RestoreAppendRequest,
+        },
+        slice::Slice,
+        tiering::{ExportSlicesRequest, RestoreSlicesRequest},
     },
 };
 
@@ -47,18 +53,53 @@ impl Admin {
 
     /// Appends to a partition that is being restored, and returns its committed end.
     pub fn restore_append<'a>(&'a self, topic: &'a str, request: &'a RestoreAppendRequest) -> Reply<'a, i64> {
-        let appending = async move {
-            let (leader, _) = self.cluster().leader(topic, request.partition, Creation::Never).await?;
+        Box::pin(async move {
+            let response =
+                self.call_leader(topic, request.partition, request, |own| (own.error_code, own.error_message.take()));
+            Ok(response.await?.log_end_offset)
+        })
+    }
+
+    /// Returns the next slices of a tiered partition, up to [`crate::wire::tiering::ROWS_MAX`].
+    ///
+    /// # Errors
+    /// The request fails.
+    pub async fn export_slices(&self, topic: &str, request: &ExportSlicesRequest) -> Result<Vec<Slice>, ClientError> {
+        let response =
+            self.call_leader(topic, request.partition, request, |own| (own.error_code, own.error_message.take()));
+        Slice::decode_all(&response.await?.rows).ok_or_else(|| {
+            ClientError::Invalid(format!(
+                "the leader of partition {topic}-{} has sent malformed slices",
+                request.partition
+            ))
+        })
+    }
+
+    /// Adds slices to a partition that is being restored.
+    ///
+    /// # Errors
+    /// The request fails, for example because the broker does not use the bucket that has the slices.
+    pub async fn restore_slices(&self, topic: &str, request: &RestoreSlicesRequest) -> Result<(), ClientError> {
+        self.call_leader(topic, request.partition, request, |own| (own.error_code, own.error_message.take()))
+            .await
+            .map(drop)
+    }
+
+    async fn call_leader<C: Call>(
+        &self,
+        topic: &str,
+        partition: i32,
+        request: &C,
+        error_of: fn(&mut C::Response) -> (i16, Option<String>),
+    ) -> Result<C::Response, ClientError> {
+        let calling = async {
+            let (leader, _) = self.cluster().leader(topic, partition, Creation::Never).await?;
             let connection = self.cluster().lend(leader, Purpose::Produce).await?;
-            let response = call(&connection, request).await?;
+            let mut response = call(&connection, request).await?;
             self.cluster().give_back(Purpose::Produce, connection);
-            check(
-                Subject::Partition(topic.to_owned(), request.partition),
-                response.error_code,
-                response.error_message,
-            )?;
-            Ok(response.log_end_offset)
+            let (code, message) = error_of(&mut response);
+            check(Subject::Partition(topic.to_owned(), partition), code, message).map(|()| response)
         };
-        Box::pin(async move { appending.await.inspect_err(|_| self.cluster().invalidate(topic)) })
+        calling.await.inspect_err(|_| self.cluster().invalidate(topic))
     }
 }

@@ -7,7 +7,9 @@ use tidemark_record::BatchHeader;
 use tidemark_system::Mutex;
 use uuid::Uuid;
 
-use super::{Directory, PIECE_BYTES, Progress, data_file::DataFile, manifest::Partition, retry::patiently};
+use super::{
+    Directory, PIECE_BYTES, Progress, bucket::Packer, data_file::DataFile, manifest::Partition, retry::patiently,
+};
 use crate::error::Result;
 
 /// Retention frees the space of a backup in files of this size.
@@ -16,17 +18,27 @@ const FILE_BYTES: u64 = 64 << 20;
 /// The name and the id of a topic, and a partition.
 pub(super) type Place<'a> = ((&'a str, Uuid), i32);
 
+/// Where the batches go.
+pub(super) enum Output<'a> {
+    Files(&'a Directory),
+    Packs(&'a Packer<'a>),
+}
+
 pub(super) struct Copier<'a> {
     pub client: &'a Client,
-    pub directory: &'a Directory,
-    pub progress: Progress<'a>,
+    output: Output<'a>,
+    progress: Progress<'a>,
     pub bytes: AtomicU64,
     /// A topic that may have lost records after the snapshot. Compaction removes a record for one that is beyond the
     /// snapshot's end, so only a later snapshot is complete then.
     pub overtaken: Mutex<Option<String>>,
 }
 
-impl Copier<'_> {
+impl<'a> Copier<'a> {
+    pub fn new(client: &'a Client, output: Output<'a>, progress: Progress<'a>) -> Self {
+        Self { client, output, progress, bytes: 0.into(), overtaken: Mutex::default() }
+    }
+
     /// Returns `None` if the offset or the topic is gone.
     async fn fetch(&self, (topic, index): Place<'_>, offset: i64, bytes_max: usize) -> Result<Option<Stored>> {
         const GONE: [i16; 3] =
@@ -50,8 +62,9 @@ impl Copier<'_> {
 
     /// `is_first_round` says that the files, if there are any, come from an earlier backup.
     pub async fn extend(&self, place: Place<'_>, partition: &mut Partition, is_first_round: bool) -> Result {
-        let Partition { start, end, files } = partition;
-        files.retain(|file| file.end > *start);
+        let start = partition.copied_start();
+        let Partition { end, files, .. } = partition;
+        files.retain(|file| file.end > start);
         if let Some(last) = files.last()
             && (last.end > *end || (is_first_round && !self.continues(place, last).await?))
         {
@@ -59,7 +72,7 @@ impl Copier<'_> {
         }
         let mut has_old_files = is_first_round && !files.is_empty();
         let overtaken = || *self.overtaken.lock() = Some(place.0.0.to_owned());
-        while let Some(offset) = Some(files.last().map_or(*start, |last| last.end)).filter(|offset| offset < end) {
+        while let Some(offset) = Some(files.last().map_or(start, |last| last.end)).filter(|offset| offset < end) {
             let Some(Stored { mut headers, records, high_watermark, .. }) =
                 self.fetch(place, offset, PIECE_BYTES).await?
             else {
@@ -80,9 +93,12 @@ impl Copier<'_> {
                 }
             }
             let mut file = files
-                .pop_if(|last| last.bytes < FILE_BYTES)
+                .pop_if(|last| last.bytes < FILE_BYTES || matches!(self.output, Output::Packs(_)))
                 .unwrap_or_else(|| DataFile::new(self.client.environment().random().u64()));
-            let bytes = file.append(self.directory, &headers, &records)?;
+            let bytes = match self.output {
+                Output::Files(directory) => file.append(directory, &headers, &records)?,
+                Output::Packs(packer) => packer.append(&mut file, &headers, &records).await?,
+            };
             files.push(file);
             self.bytes.fetch_add(bytes, Relaxed);
             (self.progress)("copying", bytes);

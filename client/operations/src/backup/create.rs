@@ -1,4 +1,4 @@
-//! Adds a backup to a directory, and copies only what the last one lacks.
+//! Adds a backup to a directory, and copies only what the last one lacks. `bucket` uses the same steps for format 2.
 
 use std::path::Path;
 
@@ -6,14 +6,15 @@ use tidemark_client::{Client, wire::backup::ExportMetadataResponse};
 
 use super::{
     Directory, Manifest, Progress,
-    copy::Copier,
+    bucket::{SlicesByPartition, tiered_ends},
+    copy::{Copier, Output},
     manifest::{Topic, uuid},
     retry::{patiently, run_all},
     snapshot::snapshot,
 };
 use crate::{
     error::{Pending, Result, refused},
-    topic::{ByPartition, sizes},
+    topic::sizes,
 };
 
 const ROUNDS_MAX: usize = 10;
@@ -48,37 +49,69 @@ pub fn create<'a>(
         let last = last.and_then(|last| {
             last.map_err(|error| notes.push(format!("everything is copied again, because {error}"))).ok()
         });
-        last.iter().try_for_each(|last| check_same_cluster(path, last, &exported))?;
+        last.iter().try_for_each(|last| check_same_cluster(&path.to_string_lossy(), last, &exported))?;
         let was_interrupted = directory.was_interrupted();
         let (unfinished, mut last) = (directory.begin()?, last.unwrap_or_default());
-        let copier = Copier { client, directory: &directory, progress, bytes: 0.into(), overtaken: Default::default() };
-        notes.extend(drop_unfit_files(&copier, &mut last, &sizes(&client.admin(), None).await, trusts_files));
+        let copier = Copier::new(client, Output::Files(&directory), progress);
+        drop_surplus_files(client, &mut last).await;
+        notes.extend(drop_damaged_files(&directory, &mut last, trusts_files, progress));
         if was_interrupted {
             // The disk may be full. Older backups stay if the last one is damaged, and an error recurs below.
             let _ = directory.prune(if notes.is_empty() { keep } else { usize::MAX });
         }
-        let manifest = Manifest { number: last_number.unwrap_or(0) + 1, ..copy_all(&copier, last).await? };
+        let manifest = Manifest {
+            number: last_number.unwrap_or(0) + 1,
+            ..copy_all(&copier, last, &SlicesByPartition::new()).await?
+        };
         directory.complete(unfinished, &manifest)?;
         notes
             .extend(directory.prune(keep).err().map(|error| format!("unused files were not deleted, because {error}")));
+        Ok(Created::new(manifest, copier.bytes.into_inner(), notes))
+    })
+}
+
+impl Created {
+    pub(super) fn new(manifest: Manifest, copied_bytes: u64, mut notes: Vec<String>) -> Self {
         notes.extend(manifest.warnings());
         let volatile = manifest.topics.iter().filter(|topic| topic.is_volatile);
         notes.extend(
             volatile.map(|topic| format!("the records of {} are left out, because the topic is volatile", topic.name)),
         );
-        Ok(Created { manifest, copied_bytes: copier.bytes.into_inner(), notes })
-    })
+        Self { manifest, copied_bytes, notes }
+    }
+}
+
+/// Forgets the files of the partitions that have become much smaller than these.
+pub(super) async fn drop_surplus_files(client: &Client, last: &mut Manifest) {
+    let admin = client.admin();
+    let (sizes, mut places, mut candidates) = (sizes(&admin, None).await, Vec::new(), Vec::new());
+    for Topic { name, partitions, .. } in &mut last.topics {
+        for (index, partition) in (0..).zip(partitions) {
+            let bytes: u64 = partition.files.iter().map(|file| file.bytes).sum();
+            if sizes.get(&(name.clone(), index)).is_some_and(|size| bytes > 2 * *size as u64 + SURPLUS_BYTES) {
+                places.push((name.as_str(), index));
+                candidates.push(partition);
+            }
+        }
+    }
+    // The size of a tiered partition is only that of its local part.
+    for (partition, tiered_end) in candidates.into_iter().zip(tiered_ends(&admin, &places).await) {
+        if matches!(tiered_end, Ok(None)) {
+            partition.files.clear();
+        }
+    }
 }
 
 /// Returns a sentence for each partition with a damaged file.
-fn drop_unfit_files(copier: &Copier<'_>, last: &mut Manifest, sizes: &ByPartition, trusts_files: bool) -> Vec<String> {
-    let (Copier { directory, progress, .. }, mut notes) = (copier, Vec::new());
+fn drop_damaged_files(
+    directory: &Directory,
+    last: &mut Manifest,
+    trusts_files: bool,
+    progress: Progress<'_>,
+) -> Vec<String> {
+    let mut notes = Vec::new();
     for Topic { name, partitions, .. } in &mut last.topics {
         for (index, files) in (0..).zip(partitions.iter_mut().map(|partition| &mut partition.files)) {
-            let size = sizes.get(&(name.clone(), index)).map(|size| *size as u64);
-            if size.is_some_and(|size| files.iter().map(|file| file.bytes).sum::<u64>() > 2 * size + SURPLUS_BYTES) {
-                files.clear();
-            }
             let damaged = files.iter().position(|file| {
                 if trusts_files { file.open(directory).is_err() } else { file.verify(directory, progress).is_err() }
             });
@@ -94,7 +127,8 @@ fn drop_unfit_files(copier: &Copier<'_>, last: &mut Manifest, sizes: &ByPartitio
     notes
 }
 
-async fn copy_all(copier: &Copier<'_>, mut last: Manifest) -> Result<Manifest> {
+/// Copies what is neither in `last` nor in `slices`, and returns a manifest without a number.
+pub(super) async fn copy_all(copier: &Copier<'_>, mut last: Manifest, slices: &SlicesByPartition) -> Result<Manifest> {
     let (mut overtaken, mut losses) = (String::new(), Vec::new());
     for round in 0..ROUNDS_MAX {
         let mut next = patiently(|| snapshot(copier.client)).await?;
@@ -105,8 +139,10 @@ async fn copy_all(copier: &Copier<'_>, mut last: Manifest) -> Result<Manifest> {
         for Topic { name, id, partitions, .. } in &mut next.topics {
             let earlier = last.topic(name, id);
             for (index, partition) in partitions.iter_mut().enumerate() {
-                partition.files =
-                    earlier.and_then(|topic| Some(topic.partitions.get(index)?.files.clone())).unwrap_or_default();
+                partition.slices = slices.get(&(uuid(id), index as i32)).filter(|own| own.fits(partition)).cloned();
+                let earlier = earlier.and_then(|topic| topic.partitions.get(index));
+                let earlier = earlier.filter(|earlier| earlier.copied_start() <= partition.copied_start());
+                partition.files = earlier.map(|earlier| earlier.files.clone()).unwrap_or_default();
                 jobs.push(copier.extend(((name, uuid(id)), index as i32), partition, round == 0));
             }
         }
@@ -133,8 +169,8 @@ fn loss(Topic { name, id, partitions, is_volatile }: &Topic, next: &Manifest) ->
 }
 
 /// A cluster that waits for its restore has the old id, and its empty backups must not displace the real ones.
-fn check_same_cluster(path: &Path, last: &Manifest, now: &ExportMetadataResponse) -> Result {
-    let (path, other, own) = (path.display(), &last.cluster_id, &now.cluster_id);
+pub(super) fn check_same_cluster(path: &str, last: &Manifest, now: &ExportMetadataResponse) -> Result {
+    let (other, own) = (&last.cluster_id, &now.cluster_id);
     if other != own {
         Err(refused(
             format!("{path} has the backups of cluster {other}, and this is cluster {own}"),

@@ -1,5 +1,5 @@
 //! A file with batches of one partition, as the broker sent them. A later backup may extend it, so a manifest describes
-//! only its beginning.
+//! only its beginning. In format 2, the same description stands for a series of sections in packs.
 
 use std::{
     fs::File,
@@ -14,7 +14,7 @@ use tidemark_record::{BatchHeader, HEADER_LEN, batch};
 use super::{Directory, PIECE_BYTES, Progress, directory::failed, manifest::sha256};
 use crate::error::{Result, refused};
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct DataFile {
     /// The file's name is this number in hexadecimal digits.
     pub number: u64,
@@ -24,6 +24,7 @@ pub(super) struct DataFile {
     /// The checksum of the last batch, by which the next backup recognises the log.
     pub last_crc: u32,
     /// A chain of SHA-256 over the headers of the batches, each of which has the checksum of its records.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     digest: String,
 }
 
@@ -42,6 +43,10 @@ impl DataFile {
 
     fn note(&mut self, header: &BatchHeader) {
         self.digest = sha256(&[self.digest.as_bytes(), &header.encode()].concat());
+        self.count(header);
+    }
+
+    pub fn count(&mut self, header: &BatchHeader) {
         (self.bytes, self.end, self.last_crc) =
             (self.bytes + header.size_in_bytes() as u64, header.next_offset(), header.crc);
     }
@@ -67,7 +72,7 @@ impl DataFile {
 
     pub fn verify(&self, directory: &Directory, progress: Progress<'_>) -> Result {
         let mut reader = self.open(directory)?;
-        while let Some((piece, _)) = reader.next(0)? {
+        while let Some(piece) = reader.next(0)? {
             progress("verifying", piece.len() as u64);
         }
         Ok(())
@@ -80,10 +85,10 @@ fn damaged(path: &std::path::Path, cause: &io::Error) -> crate::OperationError {
 }
 
 impl DataReader<'_> {
-    /// Returns the next batches that end after the offset `from`, and the offset after them.
-    pub fn next(&mut self, from: i64) -> Result<Option<(Vec<u8>, i64)>> {
+    /// Returns the next batches that end after the offset `from`.
+    pub fn next(&mut self, from: i64) -> Result<Option<Vec<u8>>> {
         let piece = self.read(from).map_err(|cause| damaged(&self.path, &cause))?;
-        Ok((!piece.is_empty()).then_some((piece, self.seen.end)))
+        Ok((!piece.is_empty()).then_some(piece))
     }
 
     fn read(&mut self, from: i64) -> io::Result<Vec<u8>> {

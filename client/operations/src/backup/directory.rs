@@ -10,7 +10,7 @@ use std::{
 
 use tidemark_system::Mutex;
 
-use super::{Manifest, Progress, data_file::DataFile};
+use super::{Manifest, Progress, data_file::DataFile, manifest::OTHERS};
 use crate::{
     OperationError,
     error::{Result, refused},
@@ -18,7 +18,7 @@ use crate::{
 
 const DATA: &str = "data";
 /// This file also shows that the directory is meant for backups.
-const LOCK: &str = "tidemark-backup.lock";
+pub(super) const LOCK: &str = "tidemark-backup.lock";
 /// A backup begins by creating this file, which becomes its manifest.
 const UNFINISHED: &str = "unfinished";
 
@@ -35,9 +35,17 @@ pub(super) fn failed(path: &Path, cause: &io::Error) -> OperationError {
     refused(format!("{}: {cause}", path.display()), "check the path, its owner and its free space")
 }
 
-fn names(path: &Path) -> Result<Vec<String>> {
+pub(super) fn names(path: &Path) -> Result<Vec<String>> {
     let name = |entry: io::Result<fs::DirEntry>| Ok(entry?.file_name().to_string_lossy().into_owned());
     fs::read_dir(path).and_then(|all| all.map(name).collect()).map_err(|cause| failed(path, &cause))
+}
+
+pub(super) fn make_private(directory: &Path) -> io::Result<()> {
+    fs::set_permissions(directory, Permissions::from_mode(0o700))?;
+    if fs::metadata(directory)?.permissions().mode() & 0o077 != 0 {
+        return Err(io::Error::other("its file system cannot keep other users out, and a backup has secrets"));
+    }
+    Ok(())
 }
 
 fn private_file(path: &Path) -> io::Result<File> {
@@ -68,10 +76,7 @@ impl Directory {
             ));
         }
         let restrict = || {
-            fs::set_permissions(path, Permissions::from_mode(0o700))?;
-            if fs::metadata(path)?.permissions().mode() & 0o077 != 0 {
-                return Err(io::Error::other("its file system cannot keep other users out, and a backup has secrets"));
-            }
+            make_private(path)?;
             let lock = private_file(&path.join(LOCK))?;
             fs::create_dir_all(path.join(DATA)).map(|()| lock)
         };
@@ -118,7 +123,6 @@ impl Directory {
     /// # Errors
     /// There is none, or it is damaged.
     pub fn manifest(&self, number: Option<u32>) -> Result<Manifest> {
-        const OTHERS: &str = "`tidemark backup list` shows the backups, and --backup chooses one";
         let none =
             || refused(format!("{} has no complete backup", self.path.display()), "`tidemark backup create` makes one");
         let path = self.manifest_path(number.or(self.numbers()?.pop()).ok_or_else(none)?);

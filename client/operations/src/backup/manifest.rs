@@ -6,9 +6,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::data_file::DataFile;
+use super::{
+    bucket::{Catalog, Slices},
+    data_file::DataFile,
+};
 
-const FORMAT: &str = "tidemark-backup 1 ";
+pub(super) const FORMAT: &str = "tidemark-backup 1 ";
+pub(super) const OTHERS: &str = "`tidemark backup list` shows the backups, and --backup chooses one";
+pub(super) const DAMAGED: &str = "is damaged or incomplete";
+pub(super) const LATER_FORMAT: &str = "has a format that only a later release reads";
 
 /// The description of one backup.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -28,9 +34,11 @@ pub struct Manifest {
     /// What was deleted before it could be copied.
     #[serde(default)]
     pub(super) losses: Vec<String>,
+    #[serde(default, skip_serializing_if = "Catalog::is_empty")]
+    pub(super) catalog: Catalog,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Topic {
     pub name: String,
     pub id: String,
@@ -38,14 +46,24 @@ pub(super) struct Topic {
     pub partitions: Vec<Partition>,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Partition {
     pub start: i64,
     pub end: i64,
     pub files: Vec<DataFile>,
+    /// Only a recovery point has these.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slices: Option<Slices>,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+impl Partition {
+    /// Returns the offset from which the backup itself holds the batches.
+    pub fn copied_start(&self) -> i64 {
+        self.slices.as_ref().map_or(self.start, |slices| slices.end.max(self.start))
+    }
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Group {
     pub name: String,
     pub is_queue: bool,
@@ -72,20 +90,32 @@ impl Manifest {
 
     /// The error continues a sentence that begins with the file's name.
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
-        const DAMAGED: &str = "is damaged or incomplete";
         let (head, body) = str::from_utf8(bytes)
             .ok()
             .and_then(|text| text.trim_start_matches('\u{feff}').split_once('\n'))
             .ok_or(DAMAGED)?;
         match head.trim_end().strip_suffix(&sha256(body.trim().as_bytes())).ok_or(DAMAGED)? {
             FORMAT => serde_json::from_str(body).map_err(|_| DAMAGED),
-            _ => Err("has a format that only a later release reads"),
+            _ => Err(LATER_FORMAT),
         }
     }
 
     pub(super) fn topic(&self, name: &str, id: &str) -> Option<&Topic> {
         let place = self.topics.binary_search_by(|topic| topic.name.as_str().cmp(name)).ok()?;
         Some(&self.topics[place]).filter(|topic| topic.id == id)
+    }
+
+    pub(super) fn partitions(&self) -> impl Iterator<Item = (&Topic, i32, &Partition)> {
+        let mut all = Vec::new();
+        for topic in &self.topics {
+            all.extend((0..).zip(&topic.partitions).map(|(index, partition)| (topic, index, partition)));
+        }
+        all.into_iter()
+    }
+
+    /// Returns whether a cluster has written this as a recovery point.
+    pub fn is_recovery_point(&self) -> bool {
+        self.catalog.is_owner.is_some()
     }
 
     pub(super) fn files(&self) -> impl Iterator<Item = &DataFile> {
@@ -109,9 +139,10 @@ impl Manifest {
 
     /// Returns what can be shown of it.
     pub fn summary(&self) -> Value {
+        let groups = self.catalog.encrypted.as_ref().map_or(self.groups.len(), |encrypted| encrypted.groups);
         json!({
             "backup": self.number, "cluster_id": self.cluster_id, "time_ms": self.time_ms,
-            "topics": self.topics.len(), "groups": self.groups.len(), "bytes": self.bytes(),
+            "topics": self.topics.len(), "groups": groups, "bytes": self.bytes(),
         })
     }
 }

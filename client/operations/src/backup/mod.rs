@@ -1,9 +1,12 @@
-//! Backups of a running cluster in a directory. `docs/internals/backups.md` has the format and the reasons.
+//! Backups of a running cluster in a directory or a bucket. `docs/internals/backups.md` has the formats and
+//! the reasons.
 //!
 //! `snapshot` notes one consistent state of the cluster, `copy` brings one partition up to it, and `create` repeats both
-//! until they agree. `directory`, `manifest` and `data_file` are the files. `restore` fills a new cluster.
+//! until they agree. `manifest` describes the result, and `restore` fills a new cluster from it. `directory` and `data_file`
+//! store format 1, and `bucket` stores format 2, which includes the recovery points of a cluster.
 #![allow(clippy::disallowed_methods, reason = "these are the user's files, not a broker's data")]
 
+mod bucket;
 mod copy;
 mod create;
 mod data_file;
@@ -14,6 +17,7 @@ mod retry;
 mod snapshot;
 mod work;
 
+pub use bucket::{Backups, Identities, Recipients, RecoveryPoints, create_in_store, has_format_2, split_points_url};
 pub use create::{Created, create};
 pub use directory::Directory;
 pub use manifest::Manifest;

@@ -8,16 +8,22 @@ use tidemark_client::{
     wire::{
         backup::{AlterRestoreRequest, BEGIN, CONFIRM, FINISH, RestoreAppendRequest, RestoredTopic},
         progress::PartitionProgress,
+        slice::Slice,
+        tiering::{ROWS_MAX, RestoreSlicesRequest},
     },
 };
 use tidemark_record::{BatchHeader, builder::sealed};
+use uuid::Uuid;
 
 use super::{
-    Directory, Manifest, Progress,
+    Directory, Manifest, PIECE_BYTES, Progress,
     manifest::{Group, Partition, Topic, uuid},
     retry::{patiently, run_all},
 };
-use crate::error::{Pending, Result, refused};
+use crate::{
+    OperationError,
+    error::{Pending, Result, refused},
+};
 
 /// Verifies a backup and restores it. A `replication_factor` of 0 keeps that of each topic, as far as there are brokers.
 /// Returns what differs from the backup, in sentences.
@@ -30,6 +36,23 @@ pub fn restore<'a>(
 ) -> Pending<'a, Vec<String>> {
     Box::pin(async move {
         directory.verify(manifest, progress)?;
+        let mut restore = Restore::begin(admin, manifest, replication_factor).await?;
+        run_all(restore.targets.iter_mut().map(|target| target.fill(directory, progress)).collect()).await?;
+        restore.finish().await
+    })
+}
+
+/// The steps of a restore that do not depend on the format.
+pub(super) struct Restore<'a> {
+    admin: &'a Admin,
+    manifest: &'a Manifest,
+    request: AlterRestoreRequest,
+    pub targets: Vec<Target<'a>>,
+}
+
+impl<'a> Restore<'a> {
+    /// Creates the topics, and learns how far an earlier run has filled them.
+    pub async fn begin(admin: &'a Admin, manifest: &'a Manifest, replication_factor: i16) -> Result<Self> {
         let restored = |topic: &Topic| RestoredTopic {
             id: uuid(&topic.id),
             ends: topic.partitions.iter().map(|partition| partition.end).collect(),
@@ -42,25 +65,24 @@ pub fn restore<'a>(
             replication_factor,
         };
         take_step(admin, &request).await?;
-        let mut jobs = Vec::new();
-        for topic in &manifest.topics {
-            for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| partition.end > 0) {
-                let request = RestoreAppendRequest {
-                    backup_id: request.backup_id,
-                    topic_id: uuid(&topic.id),
-                    partition: index,
-                    ..Default::default()
-                };
-                jobs.push(Target { admin, topic: &topic.name, request }.fill(directory, partition, progress));
-            }
-        }
-        run_all(jobs).await?;
+        let target =
+            |(topic, index, partition)| Target { admin, backup_id: request.backup_id, topic, index, partition, end: 0 };
+        let mut targets: Vec<_> =
+            manifest.partitions().filter(|(.., partition)| partition.end > 0).map(target).collect();
+        run_all(targets.iter_mut().map(|target| target.append(Bytes::new(), -1)).collect()).await?;
+        Ok(Self { admin, manifest, request, targets })
+    }
+
+    /// Opens the cluster to clients, once the targets have all their batches. Returns what differs from the backup.
+    pub async fn finish(self) -> Result<Vec<String>> {
+        let Self { admin, manifest, request, targets } = self;
+        run_all(targets.into_iter().map(Target::close).collect()).await?;
         let mut notes = vec![None; manifest.groups.len()];
         run_all(manifest.groups.iter().zip(&mut notes).map(|(group, note)| commit(admin, group, note)).collect())
             .await?;
         let of_cluster = take_step(admin, &AlterRestoreRequest { step: FINISH, ..request }).await?;
         Ok(notes.into_iter().flatten().chain(of_cluster).collect())
-    })
+    }
 }
 
 /// Resumes retention after a restore.
@@ -114,39 +136,97 @@ fn commit<'a>(
     })
 }
 
-struct Target<'a> {
+/// A partition that is being filled.
+pub(super) struct Target<'a> {
     admin: &'a Admin,
-    topic: &'a str,
-    request: RestoreAppendRequest,
+    backup_id: Uuid,
+    pub topic: &'a Topic,
+    pub index: i32,
+    pub partition: &'a Partition,
+    /// The committed end of the new log.
+    end: i64,
 }
 
 impl Target<'_> {
-    async fn append(&self, expected_end: i64, records: Bytes, start_offset: i64) -> Result<i64> {
-        let request = RestoreAppendRequest { expected_end, records, start_offset, ..self.request.clone() };
-        patiently(|| async { Ok(self.admin.restore_append(self.topic, &request).await?) }).await
+    fn failed(&self, cause: &str) -> OperationError {
+        refused(format!("partition {}-{} {cause}", self.topic.name, self.index), "run the command again")
     }
 
-    async fn fill(self, directory: &Directory, partition: &Partition, progress: Progress<'_>) -> Result {
-        let mut end = self.append(0, Bytes::new(), -1).await?;
-        while let Some(file) = partition.files.iter().find(|file| file.end > end) {
-            let mut reader = file.open(directory)?;
-            while let Some((piece, piece_end)) = reader.next(end)? {
-                progress("restoring", piece.len() as u64);
-                end = self.append(end, piece.into(), -1).await?;
-                // A change of the leader has kept only some of the batches.
-                if end < piece_end {
-                    break;
+    fn require_end(&self, end_min: i64) -> Result {
+        if self.end >= end_min {
+            Ok(())
+        } else {
+            Err(self.failed(&format!("ends at offset {} instead of {end_min}", self.end)))
+        }
+    }
+
+    async fn append(&mut self, records: Bytes, start_offset: i64) -> Result {
+        let Self { admin, backup_id, topic, index: partition, end: expected_end, .. } = *self;
+        let request = RestoreAppendRequest {
+            backup_id,
+            topic_id: uuid(&topic.id),
+            partition,
+            expected_end,
+            records,
+            start_offset,
+        };
+        self.end = patiently(|| async { Ok(admin.restore_append(&topic.name, &request).await?) }).await?;
+        self.require_end(expected_end)
+    }
+
+    /// Installs the slices that the log lacks. They come before its first batch.
+    pub async fn add_slices(&mut self, slices: &[Slice]) -> Result {
+        let Self { admin, backup_id, topic, index: partition, end, .. } = *self;
+        for rows in slices[slices.partition_point(|slice| slice.end <= end)..].chunks(ROWS_MAX) {
+            let request = RestoreSlicesRequest {
+                backup_id,
+                topic_id: uuid(&topic.id),
+                partition,
+                rows: Slice::encode_all(rows).into(),
+            };
+            patiently(|| async { Ok(admin.restore_slices(&topic.name, &request).await?) }).await?;
+        }
+        self.append(Bytes::new(), -1).await?;
+        self.require_end(slices.last().map_or(0, |last| last.end))
+    }
+
+    /// Appends those of the batches that the log lacks. A change of the leader may keep only a part of a request.
+    pub async fn add_batches(&mut self, mut batches: Bytes, progress: Progress<'_>) -> Result {
+        while !batches.is_empty() {
+            let mut piece = 0..0;
+            while piece.end < batches.len() && piece.len() < PIECE_BYTES {
+                let rest = &batches[piece.end..];
+                let header = BatchHeader::parse(rest).ok().filter(|header| header.size_in_bytes() <= rest.len());
+                let header = header.ok_or_else(|| self.failed("has a damaged batch in the backup"))?;
+                piece.end += header.size_in_bytes();
+                if header.next_offset() <= self.end {
+                    piece.start = piece.end;
                 }
             }
+            progress("restoring", piece.start as u64);
+            batches = batches.slice(piece.start..);
+            if !piece.is_empty() {
+                self.append(batches.slice(..piece.len()), -1).await?;
+            }
         }
-        let filler = if end < partition.end { empty_batch(partition.end - 1) } else { Bytes::new() };
-        match self.append(end, filler, partition.start).await? {
-            end if end >= partition.end => Ok(()),
-            end => Err(refused(
-                format!("partition {}-{} ends at offset {end}", self.topic, self.request.partition),
-                "run the command again",
-            )),
+        Ok(())
+    }
+
+    async fn fill(&mut self, directory: &Directory, progress: Progress<'_>) -> Result {
+        let files = &self.partition.files;
+        for file in &files[files.partition_point(|file| file.end <= self.end)..] {
+            let mut reader = file.open(directory)?;
+            while let Some(piece) = reader.next(self.end)? {
+                self.add_batches(piece.into(), progress).await?;
+            }
         }
+        Ok(())
+    }
+
+    async fn close(mut self) -> Result {
+        let Partition { start, end, .. } = *self.partition;
+        self.append(if self.end < end { empty_batch(end - 1) } else { Bytes::new() }, start).await?;
+        self.require_end(end)
     }
 }
 

@@ -134,6 +134,7 @@ async fn note(client: &Client, pause: &Pause) -> Result<Manifest> {
     if maps(admin.describe_continuations(&[]).await?) != maps(continuations) {
         return Err(disturbed("a copy has continued after a break meanwhile"));
     }
+    groups.sort_by(|one, other| one.name.cmp(&other.name));
     groups.retain(|group| !group.offsets.is_empty());
     Ok(Manifest {
         number: 0,
@@ -143,7 +144,7 @@ async fn note(client: &Client, pause: &Pause) -> Result<Manifest> {
         metadata: BASE64_STANDARD.encode(exported.metadata),
         topics,
         groups,
-        losses: Vec::new(),
+        ..Manifest::default()
     })
 }
 

@@ -1,0 +1,104 @@
+//! Writes the recovery points of a cluster. It uses neither threads nor files, so it also runs in the simulation.
+
+use std::time::Duration;
+
+use tidemark_client::Client;
+use tidemark_store::{SharedStore, require_conditions};
+use tokio::time::Instant;
+
+use super::{
+    Recipients,
+    folder::Folder,
+    generations::points_folder,
+    repack::Repacking,
+    writer::{Draft, Writer},
+};
+use crate::{
+    backup::{Created, Manifest, Progress},
+    error::{Result, refused},
+};
+
+/// A listing finds lost packs, and those that other writers have left behind.
+const LIST_EVERY: Duration = Duration::from_secs(24 * 3600);
+/// With a point every five minutes, repacking happens once an hour and leaves the last day alone, which slices will cover.
+const REPACK_EVERY: u32 = 12;
+const REPACKING: Repacking = Repacking { age_min: 300, bytes_max: 1 << 30 };
+const SILENT: Progress<'static> = &|_, _| ();
+
+/// The writer of one generation's recovery points. Several may run at once, and a call may be cancelled at any time.
+pub struct RecoveryPoints {
+    folder: Folder,
+    has_tested_store: bool,
+    /// What is known of the folder, and when it was listed.
+    writer: Option<(Writer, Instant)>,
+}
+
+impl RecoveryPoints {
+    /// Takes the store at the cluster's URL, and sends no request.
+    #[allow(clippy::needless_pass_by_value, reason = "the writer keeps the store")]
+    pub fn new(store: SharedStore, generation: u64) -> Self {
+        Self { folder: points_folder(&store, generation), has_tested_store: false, writer: None }
+    }
+
+    /// Adds a point, or returns the newest if nothing has changed since. Then it deletes the others that are older than `keep`.
+    /// `is_owner` is false in a restored copy that has not adopted the objects of its original.
+    ///
+    /// # Errors
+    /// A request fails, the store overwrites objects, or another writer is faster twice. The next call begins again.
+    pub async fn write(&mut self, client: &Client, keep: Duration, is_owner: bool) -> Result<Created> {
+        if !self.has_tested_store {
+            require_conditions(&*self.folder.0, client.environment().random()).await?;
+            self.has_tested_store = true;
+        }
+        for _ in 0..2 {
+            let (mut writer, listed) = match self.writer.take().filter(|(_, listed)| listed.elapsed() < LIST_EVERY) {
+                Some(known) => known,
+                None => {
+                    let numbers = self.folder.numbers().await?;
+                    (Writer::open(self.folder.clone(), numbers, Recipients::default(), SILENT).await?, Instant::now())
+                }
+            };
+            let mut draft = match Box::pin(upload(&writer, client, is_owner)).await {
+                Ok(draft) => draft,
+                Err(error) => {
+                    writer.discard().await;
+                    self.writer = Some((writer, listed));
+                    return Err(error);
+                }
+            };
+            let is_new = draft.manifest.number == writer.next_number();
+            if !is_new || writer.commit(&mut draft.manifest, usize::MAX).await? {
+                let due_ms =
+                    client.environment().now_ms().saturating_sub(keep.as_millis().try_into().unwrap_or(i64::MAX));
+                draft.notes.extend(writer.prune(|one| one.time_ms <= due_ms, due_ms).await);
+                self.writer = Some((writer, listed));
+                return Ok(Created::new(draft.manifest, draft.copied_bytes, draft.notes));
+            }
+        }
+        Err(refused(
+            format!("another broker also writes recovery points to {}", self.folder.0.url()),
+            "if this lasts, check whether a copy of the cluster's disks is running",
+        ))
+    }
+}
+
+/// Returns the next point, or the last one if they are the same.
+async fn upload(writer: &Writer, client: &Client, is_owner: bool) -> Result<Draft> {
+    let mut draft = writer.draft();
+    draft.manifest.catalog.is_owner = Some(is_owner);
+    writer.copy(client, &mut draft, SILENT).await?;
+    if let Some(last) = writer.base().filter(|last| has_same_state(last, &draft.manifest)) {
+        draft.manifest = last.clone();
+    } else if draft.manifest.number.is_multiple_of(REPACK_EVERY) {
+        writer.repack(client, &mut draft, REPACKING, SILENT).await?;
+    }
+    Ok(draft)
+}
+
+fn has_same_state(one: &Manifest, other: &Manifest) -> bool {
+    one.topics == other.topics
+        && one.groups == other.groups
+        && one.metadata == other.metadata
+        && one.catalog == other.catalog
+        && one.losses == other.losses
+}

@@ -1,0 +1,184 @@
+//! Adds manifests to a folder, and remembers what is there, so that the next one needs no listing.
+//!
+//! Several writers may run at once. Each builds on the newest manifest that it knows, and fails unless it gets the next number.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem::take,
+    sync::Arc,
+};
+
+use tidemark_client::Client;
+use tidemark_system::Mutex;
+
+use super::{
+    Packer, Recipients, SlicesByPartition,
+    catalog::{Earlier, Unused},
+    folder::{Committed, Folder},
+    pack::{Pack, PackName, Section},
+    series::Series,
+    slices::export,
+};
+use crate::{
+    backup::{
+        Manifest, Progress,
+        copy::{Copier, Output},
+        create::{copy_all, drop_surplus_files},
+        manifest::DAMAGED,
+        retry::run_all,
+    },
+    error::{Result, refused},
+};
+
+pub(super) struct Writer {
+    pub folder: Folder,
+    pub recipients: Recipients,
+    /// The manifests that exist.
+    pub numbers: BTreeSet<u32>,
+    /// The newest of them that is intact.
+    pub last: Option<Committed>,
+    /// The packs that may exist. Those that the next manifest can use have their sections here, and the others have none.
+    pub stored: Mutex<BTreeMap<PackName, Arc<[Section]>>>,
+}
+
+/// A backup whose packs are uploaded, and whose manifest is not.
+pub(super) struct Draft {
+    pub manifest: Manifest,
+    pub copied_bytes: u64,
+    pub notes: Vec<String>,
+}
+
+impl Writer {
+    pub async fn open(
+        folder: Folder,
+        numbers: BTreeSet<u32>,
+        recipients: Recipients,
+        progress: Progress<'_>,
+    ) -> Result<Self> {
+        if numbers.contains(&u32::MAX) {
+            return Err(refused(format!("{} has no number left for a backup", folder.0.url()), "name a new directory"));
+        }
+        let (last, sizes) = (folder.newest(&numbers).await?, folder.pack_sizes().await?);
+        last.iter().try_for_each(|last| recipients.check_same(&folder.0.url(), &last.manifest))?;
+        let stored = Mutex::new(sizes.keys().map(|name| (*name, Arc::default())).collect());
+        let writer = Self { folder, recipients, numbers, last, stored };
+        if let Some(base) = writer.base() {
+            let jobs = base
+                .catalog
+                .all_packs()
+                .filter(|pack| sizes.get(&pack.name) == Some(&pack.bytes))
+                .map(|pack| writer.load(pack, progress))
+                .collect();
+            run_all(jobs).await?;
+        }
+        Ok(writer)
+    }
+
+    async fn load(&self, pack: &Pack, progress: Progress<'_>) -> Result {
+        let sections = pack.sections(&self.folder).await?.unwrap_or_default();
+        self.stored.lock().insert(pack.name, sections.into());
+        progress("checking", pack.bytes);
+        Ok(())
+    }
+
+    pub fn next_number(&self) -> u32 {
+        self.numbers.last().map_or(1, |last| last.saturating_add(1))
+    }
+
+    /// Returns the newest manifest unless it is damaged. The packs of an older one may be deleted at any time.
+    pub fn base(&self) -> Option<&Manifest> {
+        self.last.as_ref().map(|last| &last.manifest).filter(|last| self.numbers.last() == Some(&last.number))
+    }
+
+    pub fn sections(&self, pack: &Pack) -> Arc<[Section]> {
+        self.stored.lock().get(&pack.name).cloned().unwrap_or_default()
+    }
+
+    /// Counts the sections that a manifest needs, and takes the packs without any out of it.
+    async fn count(&self, manifest: &mut Manifest) -> Series {
+        let (mut series, mut needed) = (Series::of(manifest), BTreeSet::new());
+        for pack in manifest.catalog.all_packs() {
+            if self.sections(pack).iter().filter(|section| series.count(section)).count() > 0 {
+                needed.insert(pack.name);
+            }
+            tokio::task::yield_now().await;
+        }
+        manifest.catalog.retain_packs(|pack| needed.contains(&pack.name));
+        series
+    }
+
+    /// Returns a draft that equals the base.
+    pub fn draft(&self) -> Draft {
+        let damaged = self.numbers.last().filter(|_| self.base().is_none());
+        let note = damaged
+            .map(|number| format!("everything is copied again, because the manifest of backup {number} {DAMAGED}"));
+        Draft { manifest: self.base().cloned().unwrap_or_default(), copied_bytes: 0, notes: Vec::from_iter(note) }
+    }
+
+    async fn drop_damaged_series(&self, Draft { manifest, notes, .. }: &mut Draft) {
+        let (series, mut damaged) = (self.count(manifest).await, Vec::new());
+        for topic in &mut manifest.topics {
+            for (index, partition) in topic.partitions.iter_mut().enumerate().filter(|(_, one)| !series.has_all(one)) {
+                (partition.files, partition.slices) = (Vec::new(), None);
+                damaged.push(format!("{}-{index}", topic.name));
+            }
+        }
+        if let (Some(first), count) = (damaged.first(), damaged.len()) {
+            notes.push(format!("earlier backups have a missing or damaged pack, so {count} of the partitions, such as {first}, are copied again"));
+        }
+    }
+
+    /// Brings a draft up to the present state of the cluster.
+    pub async fn copy(&self, client: &Client, draft: &mut Draft, progress: Progress<'_>) -> Result {
+        self.drop_damaged_series(draft).await;
+        drop_surplus_files(client, &mut draft.manifest).await;
+        let (packer, mut slices) = (Packer::new(self, client.environment().random()), SlicesByPartition::new());
+        if draft.manifest.is_recovery_point() {
+            slices = export(client, &draft.manifest, &packer).await?;
+            draft.manifest.catalog.row_packs.extend(packer.finish().await?);
+        }
+        let (copier, mut catalog) =
+            (Copier::new(client, Output::Packs(&packer), progress), take(&mut draft.manifest.catalog));
+        let copied = copy_all(&copier, take(&mut draft.manifest), &slices).await?;
+        catalog.packs.extend(packer.finish().await?);
+        draft.manifest = Manifest { number: self.next_number(), catalog, ..copied };
+        draft.copied_bytes += copier.bytes.into_inner();
+        let series = self.count(&mut draft.manifest).await;
+        for partition in draft.manifest.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            partition.files.iter_mut().for_each(|file| file.bytes = series.found_bytes(file.number));
+            partition.slices.iter_mut().for_each(|slices| slices.packed_bytes = series.found_bytes(slices.series));
+        }
+        Ok(())
+    }
+
+    /// Notes in a new manifest what the earlier ones need, and retires all but the newest `keep`.
+    fn add_history(&self, Manifest { number, time_ms, catalog, .. }: &mut Manifest, keep: usize) {
+        let (stored, last) = (self.stored.lock(), self.last.as_ref().map(|last| &last.manifest));
+        catalog.earlier = last.map(|last| last.catalog.earlier.clone()).unwrap_or_default();
+        catalog.earlier.extend(last.map(|last| Earlier {
+            number: last.number,
+            time_ms: last.time_ms,
+            retired_ms: None,
+        }));
+        catalog.earlier.retain(|one| self.numbers.contains(&one.number));
+        for one in catalog.earlier.iter_mut().rev().skip(keep.saturating_sub(1)) {
+            one.retired_ms.get_or_insert(*time_ms);
+        }
+        let own: BTreeSet<_> = catalog.all_packs().map(|pack| pack.name).collect();
+        let dropped = last.iter().flat_map(|last| last.catalog.all_packs()).filter(|pack| !own.contains(&pack.name));
+        catalog.unused = last.map(|last| last.catalog.unused.clone()).unwrap_or_default();
+        catalog.unused.extend(dropped.map(|pack| Unused { name: pack.name, since: *number, since_ms: *time_ms }));
+        catalog.unused.retain(|one| stored.contains_key(&one.name));
+    }
+
+    /// Completes a backup, or returns `false` if another writer has been faster. Only a success leaves this writer usable.
+    pub async fn commit(&mut self, manifest: &mut Manifest, keep: usize) -> Result<bool> {
+        self.add_history(manifest, keep);
+        self.recipients.encrypt_manifest(manifest)?;
+        let Some(committed) = self.folder.commit(manifest.clone(), self.last.as_ref()).await? else { return Ok(false) };
+        self.stored.lock().extend(manifest.catalog.unused.iter().map(|one| (one.name, Arc::default())));
+        self.numbers.insert(manifest.number);
+        self.last = Some(committed);
+        Ok(true)
+    }
+}

@@ -1,0 +1,11 @@
+//! `tidemark backup`. `tidemark_operations::backup` does the work.
+
+mod command;
+mod create;
+mod keys;
+mod meter;
+mod read;
+mod restore;
+mod source;
+
+pub(crate) use command::BackupCommand;
