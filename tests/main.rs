@@ -13,6 +13,7 @@ mod architecture;
 mod assembly;
 mod bridge;
 mod brokers;
+mod buckets;
 mod cli;
 mod compaction;
 mod damage;

@@ -22,6 +22,6 @@ jobs:
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4
-      # The tests of deploy/ take Helm and Docker Compose from conda-forge.
+      # The tests of deploy/ take Helm and Docker Compose from conda-forge, and the stage `buckets` its servers.
       - uses: mamba-org/setup-micromamba@v2
       - run: bash .ci/run ${{ matrix.stages }}

@@ -12,6 +12,7 @@
 
 pub mod apache;
 pub mod broker;
+pub mod bucket;
 #[path = "../checker/mod.rs"]
 pub mod checker;
 pub mod connection;
