@@ -2,3 +2,4 @@
 //! SeaweedFS. `.ci/run buckets` sets that, and also runs the ignored tests.
 
 mod requests;
+mod tiering;

@@ -25,6 +25,7 @@ use tidemark_client::wire::{
     retries::{CompareStampsRequest, DescribeRetentionRequest, SkipSequenceRequest},
     route::{AlterRouteRequest, DescribeRoutesRequest},
     share::TopicPartitions,
+    tiering::{AlterStoreRequest, DescribeStoreRequest, ExportSlicesRequest, RestoreSlicesRequest},
 };
 use uuid::Uuid;
 
@@ -146,13 +147,17 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
     cases
 }
 
-fn administrators_cases() -> [Case; 14] {
+fn administrators_cases() -> [Case; 18] {
     let queue = (3, "importers");
     [
         case::<PauseCommitsRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<ExportMetadataRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<AlterRestoreRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<RestoreAppendRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<ExportSlicesRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<RestoreSlicesRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<AlterStoreRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<DescribeStoreRequest>(|_, _| {}).needs(DESCRIBE, CLUSTER),
         case::<ReleasePartitionsRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<ReleasePartitionsRequest>(|request, _| request.only_lists = true).needs(DESCRIBE, CLUSTER),
         case::<AlterLossesRequest>(|_, _| {}).needs(DESCRIBE, CLUSTER),

@@ -42,6 +42,13 @@ pub struct LocalRetention {
     pub ms: i64,
     /// `local.retention.bytes`.
     pub bytes: i64,
+    /// The segment with this offset stays in any case.
+    pub kept_from: i64,
+}
+
+impl LocalRetention {
+    /// Keeps everything.
+    pub const ALL: Self = Self { ms: -1, bytes: -1, kept_from: i64::MAX };
 }
 
 /// The next version of the file.
@@ -200,7 +207,7 @@ impl Log {
         let (mut freed_end, mut bytes_left) = (manifest.freed_end, self.size_bytes as i64);
         for (place, next) in self.segments.iter().skip(1).enumerate() {
             bytes_left -= i64::from(self.segments[place].size);
-            let is_unneeded = next.base_offset <= tiered_end
+            let is_unneeded = next.base_offset <= tiered_end.min(limits.kept_from.max(self.local_start_offset()))
                 && (next.base_offset <= self.local_start_offset()
                     || (0..=bytes_left).contains(&limits.bytes)
                     || limits.ms >= 0 && now_ms.saturating_sub(self.written_ms(place)?) > limits.ms);

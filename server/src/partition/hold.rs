@@ -97,6 +97,11 @@ impl Partition {
         self.settings.load().hold.as_ref().map_or(i64::MAX, |hold| first(hold).unwrap_or(0))
     }
 
+    /// Returns the last offset that a mirror has copied, or `i64::MAX` without a hold.
+    pub(super) fn last_mirrored_offset(&self) -> i64 {
+        self.settings.load().hold.as_ref().map_or(i64::MAX, |hold| hold.mirrored_offset(self.partition_index()) - 1)
+    }
+
     /// Returns the first Raft index that compaction must keep. `None` forbids compaction altogether: held records lie
     /// in a segment that is already compacted, and another pass would remove its tombstones and markers.
     pub(super) fn first_held_index(&self) -> Option<u64> {

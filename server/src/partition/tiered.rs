@@ -34,7 +34,11 @@ pub struct TierSettings {
 
 impl TierSettings {
     pub(super) fn of(settings: &TopicSettings) -> Option<Self> {
-        let local = LocalRetention { ms: settings.local_retention_ms, bytes: settings.local_retention_bytes };
+        let local = LocalRetention {
+            ms: settings.local_retention_ms,
+            bytes: settings.local_retention_bytes,
+            ..LocalRetention::ALL
+        };
         (settings.is_tiered && !settings.volatile).then(|| Self {
             uploads: !settings.is_upload_disabled,
             slice_bytes: settings.segment_bytes.min(SLICE_BYTES),
@@ -131,9 +135,13 @@ impl Partitions {
         let (tiered, mut updates) = (self.tiered(), Vec::new());
         for partition in &tiered {
             let limits = match partition.tier_settings().filter(|_| self.cache.get().is_some()) {
-                Some(_) if lacks_space => LocalRetention { ms: -1, bytes: 0 },
-                Some(settings) => settings.local,
-                None => LocalRetention { ms: -1, bytes: -1 },
+                Some(_) if lacks_space => LocalRetention { bytes: 0, ..LocalRetention::ALL },
+                // A mirror compares the last batches whenever it connects, which must not depend on the store.
+                Some(settings) if partition.settings.load().is_copy => {
+                    LocalRetention { kept_from: partition.high_watermark() - 1, ..settings.local }
+                }
+                Some(settings) => LocalRetention { kept_from: partition.last_mirrored_offset(), ..settings.local },
+                None => LocalRetention::ALL,
             };
             let update = partition.replica.plan_manifest_update(limits, self.clock.wall_ms()).await;
             updates.extend(update.map(|update| (partition.replica.clone(), update)));

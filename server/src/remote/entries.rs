@@ -49,7 +49,7 @@ pub(crate) enum Unavailable {
 }
 
 impl Unavailable {
-    pub fn failed(cause: impl ToString) -> Self {
+    pub fn failed(cause: impl std::fmt::Display) -> Self {
         Self::Failed(cause.to_string().into())
     }
 

@@ -130,7 +130,7 @@ impl Tiering {
         Ok(())
     }
 
-    async fn read_marker(&self, generation: u64) -> Result<Bytes> {
+    pub(super) async fn read_marker(&self, generation: u64) -> Result<Bytes> {
         let (name, url) = (marker(generation), self.store.url());
         match self.store.get(&name, None).await {
             Err(error) if error.kind == ErrorKind::Missing => {

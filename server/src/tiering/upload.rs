@@ -35,6 +35,8 @@ impl Tiering {
         object.extend(encoded);
         self.store.put(&slice.name(partition.topic_id(), partition.partition_index()), object.into()).await?;
         self.uploaded_bytes.fetch_add(slice.object_bytes(), Relaxed);
+        // A folder that was unmounted meanwhile has taken the object into its mount point.
+        self.read_marker(generation).await?;
         let change = ManifestChange::Add { after, slices: vec![slice], are_restored: false };
         Ok(partition.change_manifest(change, leader_epoch).await?)
     }

@@ -1,0 +1,9 @@
+//! Tiered topics on real brokers. The simulation has the crashes at every step.
+
+mod copies;
+mod lifecycle;
+mod outages;
+mod readers;
+mod recovery;
+mod setup;
+mod twin;
