@@ -1,4 +1,4 @@
-//! One connection of the proxy. Signed headers pass unchanged, and bodies are copied without being parsed.
+//! One connection of the proxy. Signed headers pass unchanged.
 
 use std::{
     io::{self, BufRead, BufReader, ErrorKind, Read, Write},
@@ -55,7 +55,7 @@ impl Relay {
                     if fault == Some(Fault::CutBody) {
                         return self.copy(answer.take(length(&head).unwrap_or(2) as u64 / 2), client);
                     }
-                    self.copy(answer, client)?;
+                    self.copy_body(&head, answer, client)?;
                 }
             }
         }
@@ -76,7 +76,7 @@ impl Relay {
         Request { number, kind, name, is_conditional, bytes: length(head).unwrap_or(0) }
     }
 
-    /// Returns the head of the answer, and its body, which ends with the connection.
+    /// Returns the head of the answer, and the connection with its body.
     fn forward(&self, head: &str, body: &[u8]) -> io::Result<(String, BufReader<TcpStream>)> {
         let mut server = TcpStream::connect(self.server)?;
         server.set_nodelay(true)?;
@@ -87,14 +87,31 @@ impl Relay {
         Ok((read_head(&mut answer)?, answer))
     }
 
-    fn copy(&self, mut answer: impl BufRead, mut client: &TcpStream) -> io::Result<()> {
+    /// SeaweedFS sometimes leaves the connection open, so the end of the body must come from its own framing.
+    fn copy_body(&self, head: &str, mut answer: impl BufRead, mut client: &TcpStream) -> io::Result<()> {
+        if header(head, "transfer-encoding").is_none() {
+            return self.copy(answer.take(length(head).unwrap_or(0) as u64), client);
+        }
+        loop {
+            let mut line = String::new();
+            answer.read_line(&mut line)?;
+            let bytes = u64::from_str_radix(line.trim(), 16).map_err(io::Error::other)?;
+            client.write_all(line.as_bytes())?;
+            self.copy(answer.by_ref().take(bytes + 2), client)?;
+            if bytes == 0 {
+                return Ok(());
+            }
+        }
+    }
+
+    fn copy(&self, mut answer: io::Take<impl BufRead>, mut client: &TcpStream) -> io::Result<()> {
         while let piece @ [_, ..] = answer.fill_buf()? {
             let bytes = piece.len();
             self.state.lock().answered_bytes += bytes as u64;
             client.write_all(piece)?;
             answer.consume(bytes);
         }
-        Ok(())
+        if answer.limit() == 0 { Ok(()) } else { Err(ErrorKind::UnexpectedEof.into()) }
     }
 
     fn hang(&self, client: &TcpStream, rule_changes: u64) -> io::Result<()> {
