@@ -19,4 +19,4 @@ pub use config::{StoreConfig, is_url, open};
 pub use error::{ErrorKind, StoreError};
 pub use limits::OBJECT_BYTES_MAX;
 pub use memory::MemoryStore;
-pub use store::{Listing, Object, Reply, SharedStore, Store, below};
+pub use store::{Listing, Object, Page, Reply, SharedStore, Store, below};

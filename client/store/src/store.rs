@@ -37,8 +37,18 @@ impl Listing {
     pub(crate) fn sorted(mut self) -> Self {
         self.objects.sort_unstable_by(|one, other| one.name.cmp(&other.name));
         self.folders.sort_unstable();
+        self.folders.dedup();
         self
     }
+}
+
+/// A part of a listing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Page {
+    /// Its entries.
+    pub listing: Listing,
+    /// The token of the next page, if there is one.
+    pub next: Option<String>,
 }
 
 /// The objects below one URL. Names are relative to it and have slashes between their parts.
@@ -62,6 +72,11 @@ pub trait Store: Debug + Send + Sync {
 
     /// Lists one folder, or the top for an empty name. A folder that does not exist is empty.
     fn list<'a>(&'a self, folder: &'a str) -> Reply<'a, Listing>;
+
+    /// Lists a part of a folder that may be too large for memory. A store without pages returns all of it.
+    fn list_page<'a>(&'a self, folder: &'a str, _token: Option<String>) -> Reply<'a, Page> {
+        Box::pin(async move { Ok(Page { listing: self.list(folder).await?, next: None }) })
+    }
 
     /// Deletes an object. It also succeeds if there is none.
     fn delete<'a>(&'a self, name: &'a str) -> Reply<'a, ()>;
@@ -103,6 +118,10 @@ impl Store for Folder {
 
     fn list<'a>(&'a self, folder: &'a str) -> Reply<'a, Listing> {
         Box::pin(async move { self.store.list(&self.path(folder)).await })
+    }
+
+    fn list_page<'a>(&'a self, folder: &'a str, token: Option<String>) -> Reply<'a, Page> {
+        Box::pin(async move { self.store.list_page(&self.path(folder), token).await })
     }
 
     fn delete<'a>(&'a self, name: &'a str) -> Reply<'a, ()> {

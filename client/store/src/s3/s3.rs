@@ -3,7 +3,12 @@
 use std::{fmt, future::poll_fn, ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutMode, aws::AmazonS3, path::Path};
+use object_store::{
+    GetOptions, ObjectStore, ObjectStoreExt, PutMode,
+    aws::AmazonS3,
+    list::{PaginatedListOptions, PaginatedListStore},
+    path::Path,
+};
 use tidemark_system::Random;
 use tokio::{task::block_in_place, time::Instant};
 
@@ -12,7 +17,7 @@ use super::{
     settings::{Settings, Variables},
 };
 use crate::{
-    ErrorKind, Listing, Object, Reply, Store, StoreConfig, StoreError,
+    ErrorKind, Listing, Object, Page, Reply, Store, StoreConfig, StoreError,
     error::Action,
     limits::{check_name, check_size},
     threads,
@@ -21,7 +26,7 @@ use crate::{
 /// The longest pause before each retry. The caller decides what to do about a longer outage.
 const PAUSES_MS: [u64; 3] = [50, 200, 800];
 /// A request that has taken this long is not repeated.
-const RETRIES_WITHIN: Duration = Duration::from_secs(10);
+const RETRIES_WITHIN: Duration = Duration::from_secs(20);
 /// The digest of a larger body would hold up the other requests of its thread.
 const INLINE_DIGEST_BYTES_MAX: usize = 1 << 20;
 
@@ -102,16 +107,19 @@ async fn get(client: AmazonS3, path: Path, range: Option<Range<u64>>) -> object_
     client.get_opts(&path, GetOptions::new().with_range(range)).await?.bytes().await
 }
 
-async fn list(client: AmazonS3, path: Path) -> object_store::Result<Listing> {
-    let found = client.list_with_delimiter(Some(&path)).await?;
+async fn list(client: AmazonS3, path: Path, page_token: Option<String>) -> object_store::Result<Page> {
+    let prefix = (!path.as_ref().is_empty()).then(|| format!("{path}/"));
+    let options = PaginatedListOptions { delimiter: Some("/".into()), page_token, ..Default::default() };
+    let page = client.list_paginated(prefix.as_deref(), options).await?;
+    let (found, next) = (page.result, page.page_token.filter(|token| !token.is_empty()));
     // Web consoles mark a folder with an empty object of the folder's own name.
     let name = |entry: &Path| entry.filename().filter(|_| *entry != path).map(str::to_owned);
     let objects = found.objects.iter().filter_map(|object| {
         let written_ms = object.last_modified.timestamp_millis();
         Some(Object { name: name(&object.location)?, bytes: object.size, written_ms })
     });
-    Ok(Listing { objects: objects.collect(), folders: found.common_prefixes.iter().filter_map(name).collect() }
-        .sorted())
+    let folders = found.common_prefixes.iter().filter_map(name).collect();
+    Ok(Page { listing: Listing { objects: objects.collect(), folders }.sorted(), next })
 }
 
 impl Store for S3Store {
@@ -140,7 +148,20 @@ impl Store for S3Store {
     }
 
     fn list<'a>(&'a self, folder: &'a str) -> Reply<'a, Listing> {
-        Box::pin(self.request(Action::List, folder, list))
+        Box::pin(async move {
+            let Page { mut listing, mut next } = self.list_page(folder, None).await?;
+            while next.is_some() {
+                let page = self.list_page(folder, next).await?;
+                listing.objects.extend(page.listing.objects);
+                listing.folders.extend(page.listing.folders);
+                next = page.next;
+            }
+            Ok(listing.sorted())
+        })
+    }
+
+    fn list_page<'a>(&'a self, folder: &'a str, token: Option<String>) -> Reply<'a, Page> {
+        Box::pin(self.request(Action::List, folder, move |client, path| list(client, path, token.clone())))
     }
 
     fn delete<'a>(&'a self, name: &'a str) -> Reply<'a, ()> {

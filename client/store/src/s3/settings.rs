@@ -71,7 +71,9 @@ impl Settings<'_> {
         let authorities = Authorities::new("the store's CA file", ca_file.as_deref())
             .map_err(|error| StoreError::refused(error.to_string()))?;
         let (builder, key_source) = self.keys()?;
-        let client = builder
+        let metadata =
+            self.url("AWS_EC2_METADATA_SERVICE_ENDPOINT")?.map(|url| url.to_string().trim_end_matches('/').to_owned());
+        let client = with(builder, Key::MetadataEndpoint, metadata)
             .with_bucket_name(bucket)
             .with_region(&region)
             .with_endpoint(&endpoint)
@@ -153,9 +155,7 @@ impl Settings<'_> {
                 "AWS_EC2_METADATA_DISABLED forbids credentials=instance; remove one of them",
             ));
         }
-        let service =
-            self.url("AWS_EC2_METADATA_SERVICE_ENDPOINT")?.map(|url| url.to_string().trim_end_matches('/').to_owned());
-        Ok(with(AmazonS3Builder::new(), Key::MetadataEndpoint, service))
+        Ok(AmazonS3Builder::new())
     }
 }
 
