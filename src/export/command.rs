@@ -11,6 +11,7 @@ use clap::Args;
 use indicatif::{HumanBytes, HumanCount};
 use serde_json::{Value, json};
 use tidemark_client::{Bound, Client};
+use tidemark_store::{SharedStore, is_url};
 use tidemark_table::{Export, ExportConfig, Format, sample_size};
 use tokio::time::{Instant, sleep_until};
 
@@ -18,8 +19,11 @@ use super::{
     destination::{Destination, open_stream},
     directory::{Directory, FILE_BYTES},
     files::Files,
+    local::LocalFiles,
+    outage::Outage,
     output::{Draft, failed},
     single::TableSink,
+    stored::StoredFiles,
 };
 use crate::{
     connect::{self, Bootstrap},
@@ -28,8 +32,15 @@ use crate::{
     logging, output,
     position::{Position, looks_like_time},
     reading::{Limits, Range, Read, Request, TableOptions, remote},
-    signals, time,
+    signals,
+    store::StoreOptions,
+    time,
 };
+
+/// The default of `--every`.
+const INTERVAL: Duration = Duration::from_secs(60);
+/// The default for a store, which charges for each file.
+const STORE_INTERVAL: Duration = Duration::from_secs(3600);
 
 const EXAMPLES: &str = "\
 Examples:
@@ -37,6 +48,7 @@ Examples:
   tidemark export sensors --from -1d --where \"value.t > 30\" --select \"timestamp, key, value.t\"      CSV on stdout
   tidemark export '*.sensors' --from 2026-11-01 --to 2026-12-01 --output november.parquet           all sites in one table
   tidemark export '*.sensors' --output lake/ --follow        incremental; each record is in exactly one file
+  tidemark export '*.sensors' --output s3://lake/sensors --follow        the same in a bucket
   tidemark export state --latest --output state.csv          the latest value of each key
   tidemark export sensors --window 1h --group-by key --select \"AVG(value.t) AS t, COUNT(*) AS n\"
 
@@ -54,7 +66,7 @@ With --json, a line per file:
 pub(crate) struct ExportCommand {
     /// The topic; a * stands for any characters
     topic: String,
-    /// A file, or a directory with a / at its end for an incremental export [default: stdout]
+    /// A file, or for an incremental export a directory with a / at its end, s3://BUCKET/PREFIX or file:///PATH [default: stdout]
     #[arg(long, short, value_name = "PATH")]
     output: Option<PathBuf>,
     /// parquet, csv or ndjson [default: by the name of the file, or csv]
@@ -82,7 +94,7 @@ pub(crate) struct ExportCommand {
     /// Keep adding files to the directory, until Ctrl-C
     #[arg(long, short = 'F')]
     follow: bool,
-    /// How often --follow adds a file for each partition with new records [default: 1m]
+    /// How often --follow adds a file for each partition with new records [default: 1m, or 1h for a URL]
     #[arg(long, value_name = "SPAN", requires = "follow", value_parser = time::span)]
     every: Option<Duration>,
     /// The number of matching records at each end that decide the columns, or all
@@ -105,6 +117,8 @@ pub(crate) struct ExportCommand {
     json: bool,
     #[command(flatten)]
     bootstrap: Bootstrap,
+    #[command(flatten)]
+    store: StoreOptions,
 }
 
 impl ExportCommand {
@@ -116,9 +130,15 @@ impl ExportCommand {
 
     async fn export(self) -> Result<(), Failure> {
         let path = self.output.as_deref().filter(|path| *path != Path::new("-"));
-        let destination = path.map_or(Ok(Destination::Stdout), |path| Destination::of(path).map_err(failed(path)))?;
+        let store = self.open_store()?;
+        let destination = match path {
+            None => Destination::Stdout,
+            Some(url) if store.is_some() => Destination::File(url.to_owned()),
+            Some(path) => Destination::of(path).map_err(failed(path))?,
+        };
         let path = path.filter(|_| !matches!(destination, Destination::Stdout));
-        let directory = path.filter(|path| path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/"));
+        let directory =
+            path.filter(|path| store.is_some() || path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/"));
         let (format, query) = (self.format(path, directory.is_some())?, self.filter.query.query(&self.summary)?);
         let (client, mut request) = (self.bootstrap.client().await?, Request::new(&self.topic, self.range(), &query));
         request.table = Some(TableOptions {
@@ -130,15 +150,15 @@ impl ExportCommand {
             has_exact_text: self.exact_text,
         });
         let work = async {
-            match directory {
-                Some(directory) => {
-                    self.export_incrementally(
-                        Read::new(client, request, self.filter.location()?, Limits::OF_COMMAND)?,
-                        directory,
-                    )
-                    .await
+            let Some(directory) = directory else {
+                return self.export_table(client, request, path, &destination).await;
+            };
+            let read = Read::new(client, request, self.filter.location()?, Limits::OF_COMMAND)?;
+            match store {
+                Some(store) => {
+                    self.export_incrementally(read, directory, StoredFiles::open(store, Outage::new(self.follow))).await
                 }
-                None => self.export_table(client, request, path, &destination).await,
+                None => self.export_incrementally(read, directory, async { LocalFiles::open(directory) }).await,
             }
         };
         // A signal drops the work, which deletes the unfinished file.
@@ -150,6 +170,26 @@ impl ExportCommand {
                 false => Err(Failure::new("the export was interrupted, so it is not complete")),
             },
         }
+    }
+
+    fn url(&self) -> Option<&str> {
+        self.output.as_deref().and_then(Path::to_str).filter(|output| is_url(output))
+    }
+
+    /// Returns the store if the output is a URL, which always stands for a directory.
+    fn open_store(&self) -> Result<Option<SharedStore>, Failure> {
+        let Some(url) = self.url() else {
+            let unused = || Failure::new("the --s3-… options need a bucket, such as --output s3://lake/sensors");
+            return (self.store == StoreOptions::default()).then_some(None).ok_or_else(unused);
+        };
+        let store = self.store.open(url)?;
+        let names_file = url.rsplit_once('.').is_some_and(|(_, extension)| extension.parse::<Format>().is_ok());
+        if names_file || self.latest || self.to.is_some() || self.edge.is_some() {
+            return Err(Failure::new("a URL takes only an incremental export, and no single file").next(
+                "name a folder such as s3://lake/sensors, without --to, --latest and --edge; or export to a local file and upload that",
+            ));
+        }
+        Ok(Some(store))
     }
 
     /// Returns the format, after checking that the options fit the kind of output.
@@ -229,7 +269,12 @@ impl ExportCommand {
         Ok(result.map_or(Ok(()), |(object, text)| output::result(self.json, &object, &text))?)
     }
 
-    async fn export_incrementally(&self, read: Read, path: &Path) -> Result<(), Failure> {
+    async fn export_incrementally(
+        &self,
+        read: Read,
+        path: &Path,
+        open: impl Future<Output = Result<impl Files, Failure>>,
+    ) -> Result<(), Failure> {
         let (client, config) =
             (read.client.clone(), ExportConfig { bytes_max: FILE_BYTES, ..read.export_config(true)? });
         let [condition, columns] = config.query.texts();
@@ -247,7 +292,7 @@ impl ExportCommand {
         ];
         let options: BTreeMap<_, _> =
             options.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned()))).collect();
-        let (pattern, range, files) = (self.topic.clone(), read.reader_config(), Files::open(path)?);
+        let (pattern, range, files) = (self.topic.clone(), read.reader_config(), open.await?);
         let mut directory = Directory {
             client,
             pattern,
@@ -258,7 +303,9 @@ impl ExportCommand {
             prints_json: self.json,
             passed: HashMap::new(),
         };
-        let (every, mut begun) = (self.every.unwrap_or(Duration::from_secs(60)), Instant::now());
+        let every = self.every.unwrap_or(if self.url().is_some() { STORE_INTERVAL } else { INTERVAL });
+        let after_failure = if self.url().is_some() { every.min(INTERVAL) } else { every };
+        let (mut begun, mut pause) = (Instant::now(), every);
         directory.round(true).await?;
         if !self.follow {
             output::note(&format!("{} is up to date", path.display()));
@@ -266,12 +313,13 @@ impl ExportCommand {
         }
         output::note(&format!("{} is up to date; new records follow every {every:?}", path.display()));
         loop {
-            sleep_until(begun + every.min(Duration::from_secs(365 * 86_400))).await;
-            begun = Instant::now();
+            sleep_until(begun + pause.min(Duration::from_secs(365 * 86_400))).await;
+            (begun, pause) = (Instant::now(), every);
             match directory.round(false).await {
                 // The files are the state, so the next round loses nothing.
                 Err(failure) if failure.is_temporary() => {
-                    output::note(&format!("{failure}\n  the next round tries again"))
+                    output::note(&format!("{failure}\n  the next round tries again"));
+                    pause = after_failure;
                 }
                 result => result?,
             }

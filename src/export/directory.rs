@@ -2,19 +2,20 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    path::{Path, PathBuf},
+    path::Path,
     time::Duration,
 };
 
+use futures_util::{StreamExt, TryStreamExt, stream};
 use tidemark_client::{Bound, Client, MissCause, Missed, Position, TopicReaderConfig};
 use tidemark_table::{Export, ExportConfig, Part, Shape, TableRange, sample, topics_matching};
 use tokio::time::Instant;
 
 use super::{
     command::{copy, summary},
-    files::{Files, Settings, VERSION, is_recreated, name_and_id, path_of, position_after, positions_in},
+    files::{Files, Place, Published, Settings, VERSION, folder_of, name_and_id},
     meter::Meter,
-    output::{create_directory, failed},
+    output::failed,
 };
 use crate::{failure::Failure, output, reading::held_back_notes, time};
 
@@ -22,31 +23,33 @@ use crate::{failure::Failure, output, reading::held_back_notes, time};
 pub(super) const FILE_BYTES: u64 = 64 << 20;
 /// While no record matches, a file without rows keeps the position this often.
 const EMPTY_FILE_INTERVAL: Duration = Duration::from_secs(3600);
+/// How many topics are looked up at once.
+const LOOKUPS_MAX: usize = 8;
 
-pub(super) struct Directory {
+pub(super) struct Directory<F> {
     pub client: Client,
     pub pattern: String,
     pub range: TopicReaderConfig,
     pub config: ExportConfig,
     pub options: BTreeMap<String, String>,
-    pub files: Files,
+    pub files: F,
     pub prints_json: bool,
     /// For the next file of a partition: how far nothing has matched, and since when.
-    pub passed: HashMap<PathBuf, (Position, Instant)>,
+    pub passed: HashMap<String, (Position, Instant)>,
 }
 
-impl Directory {
+impl<F: Files> Directory<F> {
     /// Exports what is new. A first round leaves nothing for later ones.
     pub async fn round(&mut self, is_first: bool) -> Result<(), Failure> {
         let topics = topics_matching(&self.client, &self.pattern).await?;
         loop {
-            let (number, known) = self.files.settings()?;
+            let (number, known) = self.files.settings().await?;
             let from_ms = self.agree(known.as_ref(), is_first)?;
             let from = from_ms.filter(|_| known.is_none()).map_or(Bound::Earliest, Bound::Timestamp);
             let config = TopicReaderConfig { from, ..self.range.clone() };
             let mut range = TableRange::resolve(&self.client, &topics, &config).await?;
             let mut settings = known.clone().unwrap_or_else(|| self.first_settings(from_ms, &range));
-            let starts = self.resume(&mut range, &settings)?;
+            let starts = self.resume(&mut range, &settings).await?;
             let meter = Meter::new(range.offsets(), true);
             held_back_notes(&range).filter(|_| is_first).for_each(|note| meter.note(&note));
             let progress = |records| meter.sampled(records);
@@ -54,7 +57,7 @@ impl Directory {
             if range.offsets() > 0 {
                 settings.columns = Some(columns.clone());
             }
-            if known.as_ref() != Some(&settings) && !self.files.add_settings(number + 1, &settings)? {
+            if known.as_ref() != Some(&settings) && !self.files.add_settings(number + 1, &settings).await? {
                 continue;
             }
             columns
@@ -101,21 +104,25 @@ impl Directory {
     }
 
     /// Moves each part behind its files. Returns the start in the name of its next file.
-    fn resume(&self, range: &mut TableRange, settings: &Settings) -> Result<Vec<i64>, Failure> {
-        let mut starts = Vec::with_capacity(range.parts.len());
-        for parts in range.parts.chunk_by_mut(|one, other| one.topic == other.topic) {
-            let directory = self.files.directory_of(&parts[0])?;
-            let (positions, firsts) = (positions_in(&directory)?, settings.starts.get(&name_and_id(&parts[0])));
-            for part in parts {
-                let stored = positions.get(&part.partition).copied();
-                let start = stored.map_or(0, |position| position.offset);
-                let passed =
-                    self.passed.get(&path_of(&directory, part.partition, start)).map(|(position, _)| *position);
-                let first = firsts.and_then(|firsts| firsts.get(&part.partition));
-                let first = first.map(|offset| Position { topic_id: part.start.topic_id, ..Position::at(*offset) });
-                part.start = passed.or(stored).or(first).unwrap_or(part.start);
-                starts.push(start);
+    async fn resume(&self, range: &mut TableRange, settings: &Settings) -> Result<Vec<i64>, Failure> {
+        let topics = range.parts.chunk_by_mut(|one, other| one.topic == other.topic);
+        stream::iter(topics).map(|parts| self.resume_topic(parts, settings)).buffered(LOOKUPS_MAX).try_concat().await
+    }
+
+    async fn resume_topic(&self, parts: &mut [Part], settings: &Settings) -> Result<Vec<i64>, Failure> {
+        let folder = folder_of(&parts[0])?;
+        for part in &mut *parts {
+            if let Some(first) = settings.starts.get(&folder).and_then(|firsts| firsts.get(&part.partition)) {
+                part.start = Position { topic_id: part.start.topic_id, ..Position::at(*first) };
             }
+        }
+        let (positions, mut starts) = (self.files.positions(&folder, parts).await?, Vec::with_capacity(parts.len()));
+        for part in parts {
+            let stored = positions.get(&part.partition).copied();
+            let start = stored.map_or(0, |position| position.offset);
+            let passed = self.passed.get(&Place { folder: &folder, partition: part.partition, start }.name());
+            part.start = passed.map(|(position, _)| *position).or(stored).unwrap_or(part.start);
+            starts.push(start);
         }
         Ok(starts)
     }
@@ -127,10 +134,12 @@ impl Directory {
         (meter, done): (&Meter, u64),
         is_first: bool,
     ) -> Result<(), Failure> {
-        let (directory, first_offset) = (self.files.directory_of(&part)?, part.start.offset);
+        let (folder, first_offset) = (folder_of(&part)?, part.start.offset);
+        let directory = self.files.path(&folder);
         // A start beyond the end is read too: another export may be ahead, or the log has lost records.
         while part.start.offset != part.end {
-            let (path, mut draft) = (path_of(&directory, part.partition, start), self.files.draft()?);
+            let place = Place { folder: &folder, partition: part.partition, start };
+            let (path, mut draft) = (self.files.path(&place.name()), self.files.draft()?);
             let mut export =
                 Export::new(self.client.clone(), self.config.clone(), range.with_parts(vec![part.clone()]), shape)?;
             let before = done + part.start.offset.abs_diff(first_offset);
@@ -144,23 +153,30 @@ impl Directory {
             let bytes = copied?;
             let next = export.cursor().and_then(|cursor| cursor.position(part.partition));
             let Some(next) = next.filter(|next| next.offset > part.start.offset) else { break };
-            let since = self.passed.remove(&path).map_or_else(Instant::now, |(_, since)| since);
+            let since = self.passed.remove(&place.name()).map_or_else(Instant::now, |(_, since)| since);
             let (mut notes, is_plain) =
                 (export.report.notes(&self.config.query), export.report.counts().iter().all(|(_, count)| *count == 0));
             if is_plain && !is_first && since.elapsed() < EMPTY_FILE_INTERVAL {
-                self.passed.insert(path, (next, since));
+                self.passed.insert(place.name(), (next, since));
                 break;
             }
-            if is_recreated(&directory) {
+            if self.files.is_recreated(&folder).await? {
                 let lost = "records that the old topic got after its last file are lost";
                 notes.push(format!("topic {} was deleted and created again; {lost}", part.topic));
             }
-            part.start = if create_directory(&directory).and_then(|()| draft.publish(&path)).map_err(failed(&path))? {
-                notes.iter().for_each(|note| meter.note(&format!("{}: {note}", path.display())));
-                self.print(&path, &export, bytes)?;
-                next
-            } else {
-                position_after(&directory, part.partition, start)?
+            part.start = match self.files.publish(draft, place, next).await {
+                Ok(Published::Own) => {
+                    notes.iter().for_each(|note| meter.note(&format!("{}: {note}", path.display())));
+                    self.print(&path, &export, bytes)?;
+                    next
+                }
+                Ok(Published::Other(end)) => end,
+                // The store may have the file all the same, and then no later run would mention what it lacks.
+                Err(failure) if failure.is_temporary() => {
+                    notes.iter().for_each(|note| meter.note(&format!("{}, if it was stored: {note}", path.display())));
+                    return Err(failure);
+                }
+                Err(failure) => return Err(failure),
             };
             start = part.start.offset;
             if start > part.end {

@@ -1,4 +1,4 @@
-//! The files of an incremental export, which are its only state.
+//! The files of an incremental export, which are its only state. `local` and `stored` read and write them.
 //!
 //! ```text
 //! TOPIC/TOPIC_ID/PARTITION-START.parquet    START is where the previous file ends, or 0; the footer says where this one does
@@ -10,20 +10,19 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
-    io::{self, ErrorKind, Write},
+    io::Write,
     path::{Path, PathBuf},
 };
 
 use serde::{Deserialize, Serialize};
-use tidemark_client::Position;
+use tidemark_client::{Cursor, Position};
 use tidemark_server::metadata::check_topic_name;
-use tidemark_table::{Part, Shape, next_cursor_of};
+use tidemark_table::{Part, Shape};
 
-use super::output::{Draft, create_directory, failed, parent, sync};
 use crate::failure::Failure;
 
 pub(super) const VERSION: u32 = 1;
+pub(super) const OWN_FOLDER: &str = "_tidemark";
 
 /// What all exports into a directory must agree on.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -39,95 +38,93 @@ pub(super) struct Settings {
     pub columns: Option<Shape>,
 }
 
-pub(super) struct Files {
-    root: PathBuf,
-    own: PathBuf,
+impl Settings {
+    pub fn name(number: u64) -> String {
+        format!("{OWN_FOLDER}/settings-{number:06}.json")
+    }
+
+    /// Returns the number in the name of a file of [`OWN_FOLDER`].
+    pub fn number(name: &str) -> Option<u64> {
+        name.strip_prefix("settings-")?.strip_suffix(".json")?.parse().ok()
+    }
+
+    pub fn parse(json: &[u8], path: &Path) -> Result<Self, Failure> {
+        let unknown = || Failure::new(format!("{} is damaged, or a later release has written it", path.display()));
+        serde_json::from_slice::<Self>(json).ok().filter(|settings| settings.version == VERSION).ok_or_else(unknown)
+    }
+
+    pub fn to_json(&self) -> Result<Vec<u8>, Failure> {
+        serde_json::to_vec(self).map_err(Failure::new)
+    }
 }
 
-impl Files {
-    pub fn open(root: &Path) -> Result<Self, Failure> {
-        let own = root.join("_tidemark");
-        create_directory(&own).map_err(failed(root))?;
-        Draft::delete_abandoned(&own);
-        Ok(Self { root: root.to_owned(), own })
-    }
+/// Where the files are kept. Names and folders are relative to the export's output.
+pub(super) trait Files {
+    /// A file that has no name yet.
+    type Draft: Write;
 
-    pub fn draft(&self) -> Result<Draft, Failure> {
-        Draft::create(&self.own).map_err(failed(&self.own))
-    }
+    /// Returns the path or the URL of a name.
+    fn path(&self, name: &str) -> PathBuf;
+
+    fn draft(&self) -> Result<Self::Draft, Failure>;
 
     /// Returns the number of the newest settings, and these.
-    pub fn settings(&self) -> Result<(u64, Option<Settings>), Failure> {
-        let number = |name: &String| name.strip_prefix("settings-")?.strip_suffix(".json")?.parse::<u64>().ok();
-        let Some(number) = names_in(&self.own)?.iter().filter_map(number).max() else { return Ok((0, None)) };
-        let path = self.settings_path(number);
-        let settings = serde_json::from_slice::<Settings>(&fs::read(&path).map_err(failed(&path))?).ok();
-        let unknown = || Failure::new(format!("{} is damaged, or a later release has written it", path.display()));
-        Ok((number, Some(settings.filter(|settings| settings.version == VERSION).ok_or_else(unknown)?)))
-    }
+    async fn settings(&mut self) -> Result<(u64, Option<Settings>), Failure>;
 
     /// Returns false if another export has used the number.
-    pub fn add_settings(&self, number: u64, settings: &Settings) -> Result<bool, Failure> {
-        let (mut draft, path) = (self.draft()?, self.settings_path(number));
-        let written = serde_json::to_vec(settings).map_err(io::Error::other).and_then(|json| draft.write_all(&json));
-        written.and_then(|()| draft.publish(&path)).map_err(failed(&path))
+    async fn add_settings(&mut self, number: u64, settings: &Settings) -> Result<bool, Failure>;
+
+    /// Returns where each partition with a file continues. `parts` are the topic's records since the first export began.
+    async fn positions(&self, folder: &str, parts: &[Part]) -> Result<BTreeMap<i32, Position>, Failure>;
+
+    /// Whether a topic's folder is missing, although an earlier topic with its name has one.
+    async fn is_recreated(&self, folder: &str) -> Result<bool, Failure>;
+
+    /// Gives a file with the records up to `end` its name, unless that is taken.
+    async fn publish(&self, draft: Self::Draft, place: Place<'_>, end: Position) -> Result<Published, Failure>;
+}
+
+/// Whose file has got a name.
+pub(super) enum Published {
+    Own,
+    /// The file of another export, which ends here.
+    Other(Position),
+}
+
+/// What the name of a file with records consists of.
+#[derive(Clone, Copy)]
+pub(super) struct Place<'a> {
+    pub folder: &'a str,
+    pub partition: i32,
+    pub start: i64,
+}
+
+impl Place<'_> {
+    pub fn name(self) -> String {
+        format!("{}/{}-{:020}.parquet", self.folder, self.partition, self.start)
     }
 
-    fn settings_path(&self, number: u64) -> PathBuf {
-        self.own.join(format!("settings-{number:06}.json"))
+    /// Returns where the file ends, given the cursor in its footer.
+    pub fn end(self, cursor: Result<Cursor, String>, path: &Path) -> Result<Position, Failure> {
+        let position = cursor.and_then(|cursor| {
+            cursor.position(self.partition).filter(|next| next.offset > self.start).ok_or("it was renamed".to_owned())
+        });
+        let unusable = |cause| Failure::new(format!("the export cannot continue after {}: {cause}", path.display()));
+        position.map_err(|cause| unusable(cause).next("restore the file, or delete it to export its records again"))
     }
+}
 
-    /// Returns the directory of a part's topic. A topic that was created again has another one.
-    pub fn directory_of(&self, part: &Part) -> Result<PathBuf, Failure> {
-        check_topic_name(&part.topic).map_err(Failure::new)?;
-        Ok(self.root.join(name_and_id(part)))
-    }
+pub(super) fn partition_and_start(name: &str) -> Option<(i32, i64)> {
+    let (partition, start) = name.strip_suffix(".parquet")?.split_once('-')?;
+    Some((partition.parse().ok()?, start.parse().ok()?))
+}
+
+/// Returns the folder of a part's topic. A topic that was created again has another one.
+pub(super) fn folder_of(part: &Part) -> Result<String, Failure> {
+    check_topic_name(&part.topic).map_err(Failure::new)?;
+    Ok(name_and_id(part))
 }
 
 pub(super) fn name_and_id(part: &Part) -> String {
     format!("{}/{}", part.topic, part.start.topic_id.unwrap_or_default())
-}
-
-/// Whether a topic's directory is missing, although an earlier topic with its name has one.
-pub(super) fn is_recreated(directory: &Path) -> bool {
-    !directory.exists() && names_in(parent(directory)).is_ok_and(|names| !names.is_empty())
-}
-
-pub(super) fn path_of(directory: &Path, partition: i32, start: i64) -> PathBuf {
-    directory.join(format!("{partition}-{start:020}.parquet"))
-}
-
-/// Returns where each partition with a file continues.
-pub(super) fn positions_in(directory: &Path) -> Result<BTreeMap<i32, Position>, Failure> {
-    let place = |name: &String| {
-        let (partition, start) = name.strip_suffix(".parquet")?.split_once('-')?;
-        Some((partition.parse().ok()?, start.parse().ok()?))
-    };
-    let mut places: Vec<(i32, i64)> = names_in(directory)?.iter().filter_map(place).collect();
-    if !places.is_empty() {
-        // A file of an export that was killed may not be durable yet, and the next one must not outlive it.
-        sync(directory).map_err(failed(directory))?;
-    }
-    places.sort_unstable();
-    let last: BTreeMap<i32, i64> = places.into_iter().collect();
-    last.into_iter().map(|(partition, start)| Ok((partition, position_after(directory, partition, start)?))).collect()
-}
-
-/// Returns where the file with this start ends.
-pub(super) fn position_after(directory: &Path, partition: i32, start: i64) -> Result<Position, Failure> {
-    let path = path_of(directory, partition, start);
-    let cursor = next_cursor_of(&File::open(&path).map_err(failed(&path))?);
-    let position = cursor.and_then(|cursor| {
-        cursor.position(partition).filter(|next| next.offset > start).ok_or("it was renamed".to_owned())
-    });
-    let unusable = |cause| Failure::new(format!("the export cannot continue after {}: {cause}", path.display()));
-    position.map_err(|cause| unusable(cause).next("restore the file, or delete it to export its records again"))
-}
-
-fn names_in(directory: &Path) -> Result<Vec<String>, Failure> {
-    let entries = match fs::read_dir(directory) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries.map_err(failed(directory))?,
-    };
-    entries.map(|entry| Ok(entry.map_err(failed(directory))?.file_name().to_string_lossy().into_owned())).collect()
 }

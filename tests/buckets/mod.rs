@@ -1,4 +1,9 @@
 //! Stores, and all that is kept in them. The tests use `file://`, unless `TIDEMARK_TEST_WEED` names the program of
 //! SeaweedFS. `.ci/run buckets` sets that, and also runs the ignored tests.
 
+mod check;
+mod exports;
+mod garage;
+mod keys;
+mod mock;
 mod requests;

@@ -28,7 +28,7 @@ pub use chart::{Buckets, Plot, timeline};
 pub use config::{ExportConfig, Format, sample_size};
 pub use csv_input::{CsvError, CsvInput, CsvOptions, CsvRow};
 pub use export::Export;
-pub use parquet::next_cursor_of;
+pub use parquet::{footer_bytes, next_cursor_in, next_cursor_of};
 pub use range::{Part, TableRange, is_pattern, topics_matching};
 pub use report::{ExportError, Report};
 pub use sample::sample;

@@ -11,6 +11,7 @@ use parquet::{
     file::{
         metadata::{KeyValue, ParquetMetaDataReader},
         properties::{EnabledStatistics, WriterProperties},
+        reader::ChunkReader,
         writer::{SerializedFileWriter, SerializedPageWriter, TrackedWrite},
     },
     schema::types::{ColumnPath, Type},
@@ -169,6 +170,23 @@ async fn write_column(column: &mut ColumnWriter<'_>, buffer: Buffer) -> Result<(
 /// # Errors
 /// The file cannot be read, or is another kind of file.
 pub fn next_cursor_of(file: &File) -> Result<Cursor, String> {
+    next_cursor(file)
+}
+
+/// Does the same as [`next_cursor_of`] with the end of a file, which must have at least [`footer_bytes`].
+///
+/// # Errors
+/// The footer is not complete, or belongs to another kind of file.
+pub fn next_cursor_in(tail: &Bytes) -> Result<Cursor, String> {
+    next_cursor(tail)
+}
+
+/// Returns how many bytes the footer takes at the end of a Parquet file, given at least the last eight.
+pub fn footer_bytes(tail: &[u8]) -> Option<u64> {
+    Some(u64::from(u32::from_le_bytes(*tail.strip_suffix(b"PAR1")?.last_chunk()?)) + 8)
+}
+
+fn next_cursor(file: &impl ChunkReader) -> Result<Cursor, String> {
     let metadata = ParquetMetaDataReader::new().parse_and_finish(file).map_err(|error| error.to_string())?;
     let mut entries = metadata.file_metadata().key_value_metadata().into_iter().flatten();
     let footer = entries.find(|entry| entry.key == FOOTER_KEY).and_then(|entry| entry.value.as_deref());
