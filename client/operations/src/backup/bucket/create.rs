@@ -45,6 +45,7 @@ pub async fn create_in_store(
     match &writer.last {
         Some(last) if last.manifest.is_recovery_point() => return Err(belongs_to_cluster(&url)),
         Some(last) => check_same_cluster(&url, &last.manifest, &exported)?,
+        None if writer.folder.numbers().await? != writer.numbers => return Err(overtaken(&url)),
         // Nothing tells whose backups these are, or whether they are encrypted.
         None if !writer.numbers.is_empty() => {
             return Err(refused(format!("all manifests in {url} are damaged"), "delete them, or name a new directory"));
@@ -69,10 +70,7 @@ pub async fn create_in_store(
         return Err(error);
     }
     if !writer.commit(&mut draft.manifest, keep).await? {
-        return Err(refused(
-            format!("another run has added a backup to {url} meanwhile, so this one was given up"),
-            "use that backup, or run the command again",
-        ));
+        return Err(overtaken(&url));
     }
     draft.notes.extend(prune(client, &mut writer).await);
     if draft.manifest.catalog.earlier.iter().any(|one| one.retired_ms == Some(draft.manifest.time_ms)) {
@@ -86,6 +84,13 @@ pub async fn create_in_store(
 async fn prune(client: &Client, writer: &mut Writer) -> Option<String> {
     let due_ms = client.environment().now_ms() - RETIRED_MS;
     writer.prune(|one| one.retired_ms.is_some_and(|retired_ms| retired_ms <= due_ms), i64::MAX).await
+}
+
+fn overtaken(url: &str) -> OperationError {
+    refused(
+        format!("another run has added a backup to {url} meanwhile, so this one was given up"),
+        "use that backup, or run the command again",
+    )
 }
 
 fn belongs_to_cluster(url: &str) -> OperationError {

@@ -10,6 +10,7 @@ use super::{
     Recipients,
     folder::Folder,
     generations::points_folder,
+    pack::PACK_BYTES,
     repack::Repacking,
     writer::{Draft, Writer},
 };
@@ -62,15 +63,15 @@ impl RecoveryPoints {
                 Ok(draft) => draft,
                 Err(error) => {
                     writer.discard().await;
+                    // The store may be full.
+                    prune(&mut writer, client, keep).await;
                     self.writer = Some((writer, listed));
                     return Err(error);
                 }
             };
             let is_new = draft.manifest.number == writer.next_number();
             if !is_new || writer.commit(&mut draft.manifest, usize::MAX).await? {
-                let due_ms =
-                    client.environment().now_ms().saturating_sub(keep.as_millis().try_into().unwrap_or(i64::MAX));
-                draft.notes.extend(writer.prune(|one| one.time_ms <= due_ms, due_ms).await);
+                draft.notes.extend(prune(&mut writer, client, keep).await);
                 self.writer = Some((writer, listed));
                 return Ok(Created::new(draft.manifest, draft.copied_bytes, draft.notes));
             }
@@ -82,6 +83,11 @@ impl RecoveryPoints {
     }
 }
 
+async fn prune(writer: &mut Writer, client: &Client, keep: Duration) -> Option<String> {
+    let due_ms = client.environment().now_ms().saturating_sub(keep.as_millis().try_into().unwrap_or(i64::MAX));
+    writer.prune(|one| one.time_ms <= due_ms, due_ms).await
+}
+
 /// Returns the next point, or the last one if they are the same.
 async fn upload(writer: &Writer, client: &Client, is_owner: bool) -> Result<Draft> {
     let mut draft = writer.draft();
@@ -89,8 +95,10 @@ async fn upload(writer: &Writer, client: &Client, is_owner: bool) -> Result<Draf
     writer.copy(client, &mut draft, SILENT).await?;
     if let Some(last) = writer.base().filter(|last| has_same_state(last, &draft.manifest)) {
         draft.manifest = last.clone();
-    } else if draft.manifest.number.is_multiple_of(REPACK_EVERY) {
-        writer.repack(client, &mut draft, REPACKING, SILENT).await?;
+    } else if draft.manifest.number.is_multiple_of(REPACK_EVERY) || draft.copied_bytes > PACK_BYTES {
+        // A busy cluster must be able to replace packs faster than it writes them.
+        let limits = Repacking { bytes_max: REPACKING.bytes_max.max(2 * draft.copied_bytes), ..REPACKING };
+        writer.repack(client, &mut draft, limits, SILENT).await?;
     }
     Ok(draft)
 }

@@ -85,7 +85,7 @@ async fn append(restore: &mut Restore<'_>, mut batches: Batches, progress: Progr
 }
 
 fn after_beginning(error: OperationError) -> OperationError {
-    const NEXT: &str = "the restore is incomplete: run it again once the store has the object, or empty the data directories and choose another --backup";
+    const NEXT: &str = "the restore is incomplete: run it again once the object can be read, or empty the data directories and choose another --backup";
     match error {
         OperationError::Refused { cause, .. } => refused(cause, NEXT),
         other => other,
