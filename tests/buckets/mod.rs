@@ -1,4 +1,8 @@
 //! Stores, and all that is kept in them. The tests use `file://`, unless `TIDEMARK_TEST_WEED` names the program of
 //! SeaweedFS. `.ci/run buckets` sets that, and also runs the ignored tests.
 
+mod backups;
+mod many_slices;
+mod points;
 mod requests;
+mod watched;
