@@ -1,10 +1,15 @@
 //! Stores, and all that is kept in them. The tests use `file://`, unless `TIDEMARK_TEST_WEED` names the program of
 //! SeaweedFS. `.ci/run buckets` sets that, and also runs the ignored tests.
 
+mod backups;
 mod check;
 mod exports;
 mod garage;
 mod keys;
+mod many_slices;
 mod mock;
+mod points;
+mod requests;
 mod requests;
 mod tiering;
+mod watched;
