@@ -45,6 +45,8 @@ pub struct Server {
     nodes: Vec<Node>,
     dir: PathBuf,
     program: PathBuf,
+    /// Further settings of Tidemark, as `KEY=VALUE`.
+    settings: Vec<String>,
 }
 
 impl Server {
@@ -55,12 +57,17 @@ impl Server {
 
     /// Starts an empty cluster of `nodes` nodes and waits until their ports are open.
     pub fn start_nodes(kind: Kind, nodes: usize, options: &Options) -> Result<Self, Failure> {
-        Self::create(kind, nodes, None, options)
+        Self::create(kind, nodes, None, Vec::new(), options)
+    }
+
+    /// Starts a cluster of Tidemark with further settings, each as `KEY=VALUE`.
+    pub fn start_with_settings(nodes: usize, settings: Vec<String>, options: &Options) -> Result<Self, Failure> {
+        Self::create(Kind::Tidemark, nodes, None, settings, options)
     }
 
     /// Starts a single node that also has a TLS listener.
     pub fn start_with_tls(kind: Kind, keystore: &Path, options: &Options) -> Result<Self, Failure> {
-        Self::create(kind, 1, Some(keystore), options)
+        Self::create(kind, 1, Some(keystore), Vec::new(), options)
     }
 
     /// Returns the `host:port` of the TLS listener.
@@ -68,7 +75,13 @@ impl Server {
         format!("127.0.0.1:{}", self.nodes[0].peer_port)
     }
 
-    fn create(kind: Kind, nodes: usize, keystore: Option<&Path>, options: &Options) -> Result<Self, Failure> {
+    fn create(
+        kind: Kind,
+        nodes: usize,
+        keystore: Option<&Path>,
+        settings: Vec<String>,
+        options: &Options,
+    ) -> Result<Self, Failure> {
         let dir = machine::data_dir().join(super::fresh_name(&kind.name().replace([' ', ','], "-")));
         fs::remove_dir_all(&dir).or_else(|error| match error.kind() {
             std::io::ErrorKind::NotFound => Ok(()),
@@ -92,7 +105,7 @@ impl Server {
         };
         let nodes = (0..nodes).map(node).collect::<Result<Vec<_>, Failure>>()?;
         let program = options.program.clone();
-        let mut server = Self { kind, started_in: Duration::ZERO, nodes, dir, program };
+        let mut server = Self { kind, started_in: Duration::ZERO, nodes, dir, program, settings };
         server.launch()?;
         Ok(server)
     }
@@ -146,6 +159,7 @@ impl Server {
             None => program::command(self.kind, &self.program, &self.nodes, place)?,
         };
         let node = &mut self.nodes[place];
+        command.args(self.settings.iter().flat_map(|setting| ["--set", setting]));
         let log = fs::File::create(log_of(node))?;
         let child = command.stdout(log.try_clone()?).stderr(log).spawn()?;
         (node.pid, node.child) = (child.id(), Some(child));

@@ -179,6 +179,17 @@ groups:
           summary: 'Retention is still paused in {{ $labels.job }}.'
           runbook: docs/alerts.md#tidemarkrestoreunconfirmed
 
+      - alert: TidemarkUploadsOverdue
+        expr: tidemark_store_overdue_seconds > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The uploads of {{ $labels.instance }} are {{ $value | humanizeDuration }} overdue.
+            {{ with printf "tidemark_store_waiting_bytes{instance=%q}" $labels.instance | query }}{{ . | first | value | humanize1024 }}B wait on its disk.{{ end }}
+            {{ with printf "tidemark_store_disk_full_seconds{instance=%q} >= 0" $labels.instance | query }}It is full in {{ . | first | value | humanizeDuration }}.{{ end }}
+          runbook: docs/alerts.md#tidemarkuploadsoverdue
+
       - alert: TidemarkEdgeOffline
         expr: max by (job, edge) (tidemark_edge_online) == 0
         for: 15m

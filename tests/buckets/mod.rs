@@ -10,6 +10,5 @@ mod many_slices;
 mod mock;
 mod points;
 mod requests;
-mod requests;
 mod tiering;
 mod watched;

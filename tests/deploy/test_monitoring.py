@@ -60,6 +60,7 @@ FAULTS = [
     ("NeedsAttention", "problems", "1+0"),
     ("RecordsLost", "losses", "1+0"),
     ("RestoreUnconfirmed", "retention_paused", "1+0"),
+    ("UploadsOverdue", "store_overdue_seconds", "0+60"),
     ("EdgeOffline", "edge_online", "0+0"),
     ("EdgeProblem", "edge_problems", "1+0"),
     ("EdgeLagGrowing", "edge_lag_up_records", "0+100"),
@@ -140,7 +141,7 @@ def test_prometheus_answers_every_query_and_sees_a_broker_fail(tmp_path, monkeyp
     prometheus = "prometheus --config.file config.yaml --storage.tsdb.path series --web.listen-address 127.0.0.1:9090"
     try:
         with (
-            running([TIDEMARK], "server --config certs/localhost/server.properties"),
+            running([TIDEMARK], f"server --config certs/localhost/server.properties --remote file://{tmp_path}/store"),
             running(prometheus, stderr=DEVNULL),
         ):
             until("all brokers are scraped", lambda: query("sum(up) == 5"))
