@@ -57,7 +57,7 @@ async fn write_points(tiering: &Tiering, clients: &LocalClients) {
     let Some(interval) = tiering.config().recovery_interval else { return };
     // The slices of a point must outlive it.
     let keep = tiering.config().delete_delay / 2;
-    let (mut writer, mut due) = (None::<(u64, RecoveryPoints)>, Instant::now());
+    let (mut writer, mut due, mut logged) = (None::<(u64, RecoveryPoints)>, Instant::now(), Vec::new());
     loop {
         sleep(due.saturating_duration_since(Instant::now()).max(tiering.tick())).await;
         let Some((generation, is_owner)) = tiering.recovery_generation().await else {
@@ -74,6 +74,12 @@ async fn write_points(tiering: &Tiering, clients: &LocalClients) {
                 Err(error) => Err(error.to_string()),
             };
         due = began + if written.is_ok() { interval } else { interval.min(tiering.tick() * RETRY_TICKS) };
+        if let Ok(created) = &written {
+            for note in created.notes.iter().filter(|note| !logged.contains(*note)) {
+                tracing::warn!("in the recovery point, {}", note.trim_start_matches("warning: "));
+            }
+            logged.clone_from(&created.notes);
+        }
         tiering.note_recovery_point(written.map(|_| began_ms));
     }
 }
