@@ -255,7 +255,8 @@ impl Fetch {
             }
             let waiter = FetchWaiter::new(self.limits.min_bytes.saturating_sub(read.bytes));
             for (source, response) in self.sources.iter().zip(&read.responses) {
-                if let Source::Here(partition) = source {
+                // An error of the store has no high watermark, so a watch would end at once.
+                if let (Source::Here(partition), None) = (source, response.error) {
                     let held_back = self.limits.read_committed && response.last_stable_offset < response.high_watermark;
                     if held_back {
                         partition.watch_markers(&waiter, response.high_watermark);
