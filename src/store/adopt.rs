@@ -23,7 +23,7 @@ pub(crate) struct Adopt {
     /// Apply the change instead of only printing it
     #[arg(long)]
     yes: bool,
-    /// Adopt although the original has written to the store after the copy was made
+    /// Adopt although another cluster has used these folders since the copy was made
     #[arg(long, requires = "yes")]
     force: bool,
     /// Print JSON

@@ -8,14 +8,8 @@ use tidemark_wire::{
     topic_pattern,
 };
 use tokio::time::sleep;
-use uuid::Uuid;
 
-use super::{
-    TOPIC_PATTERNS, Tiering,
-    generation::{MARKER, marker},
-    status::Activity,
-    tiering::{Result, TieringError},
-};
+use super::{TOPIC_PATTERNS, Tiering, generation::marker, status::Activity, tiering::Result};
 use crate::metadata::{Format, Generations, Image, MetadataRecord, RemoteRecord, Topic};
 
 const ENABLE: &str = "remote.storage.enable";
@@ -118,39 +112,5 @@ impl Tiering {
             Vec::from_iter(next.map(RemoteRecord::Generations).map(MetadataRecord::Remote))
         };
         Ok(self.controller.commit_planned(plan).await?)
-    }
-
-    /// Returns the records that make the earlier generations this cluster's own, as a function of the image.
-    pub(crate) async fn plan_adoption(
-        &self,
-        is_checked: bool,
-    ) -> Result<impl FnOnce(&Image) -> Vec<MetadataRecord> + use<>> {
-        let (known, adopted_ms, mut topics) = (self.confirm().await?, self.clock.wall_ms(), Vec::<Uuid>::new());
-        let own = self.store.list(&generation_folder(known.current)).await?.objects;
-        let began_ms = own.iter().find(|object| object.name == MARKER).map_or(0, |marker| marker.written_ms);
-        for folder in known.foreign().iter().copied().map(generation_folder) {
-            topics.extend(self.store.list(&folder).await?.folders.iter().filter_map(|name| name.parse::<Uuid>().ok()));
-            let points = self.list_below(format!("{folder}/{POINTS_FOLDER}")).await?;
-            if is_checked && points.iter().any(|object| object.written_ms > began_ms) {
-                return Err(TieringError::Other(format!(
-                    "the cluster of {}/{folder} has written a recovery point after this copy was made, so it may still be \
-                     running and would lose its history; if it is gone for good, add --force",
-                    self.store.url()
-                )));
-            }
-        }
-        Ok(move |image: &Image| {
-            let now = &image.remote().generations;
-            if now.current != known.current || now.foreign().is_empty() {
-                return Vec::new();
-            }
-            let unknown = topics.into_iter().filter(|id| image.topic_by_id(*id).is_none());
-            let adopted = RemoteRecord::Generations(Generations { adopted_ms, ..now.clone() });
-            unknown
-                .map(|id| RemoteRecord::DeletedTopic(id, adopted_ms))
-                .chain([adopted])
-                .map(MetadataRecord::Remote)
-                .collect()
-        })
     }
 }

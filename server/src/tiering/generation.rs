@@ -2,7 +2,7 @@
 //!
 //! A copied data directory knows that it is one. The image of a whole disk does not, so each broker also keeps an object
 //! with the number of its start. If it finds a later start there, it marks the generation as shared, and every cluster
-//! that reads the mark leaves the generation.
+//! that reads the mark leaves the generation. The same happens if a running cluster finds its objects adopted by another.
 
 use std::time::Duration;
 
@@ -22,8 +22,10 @@ use super::{
 use crate::metadata::{Generations, MetadataRecord, RemoteRecord};
 
 pub(super) const MARKER: &str = "marker";
+/// The marker of an adopted generation has this text, and then the folder of its new owner.
+pub(super) const ADOPTED: &str = "This folder was adopted by the cluster of the folder ";
 /// The content of the marker of a generation that two clusters have used.
-const SHARED: &str = "Two clusters have used this folder.\n";
+pub(super) const SHARED: &str = "Two clusters have used this folder.\n";
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// A broker deletes nothing for this many intervals after its start, so that its original can notice it.
 const INTERVALS_BEFORE_DELETION: u32 = 3;
@@ -50,6 +52,10 @@ pub(super) fn marker(generation: u64) -> String {
     format!("{}/{MARKER}", generation_folder(generation))
 }
 
+pub(super) fn adopted_by(generation: u64) -> String {
+    format!("{ADOPTED}{}.\n", generation_folder(generation))
+}
+
 impl Tiering {
     fn check_interval(&self) -> Duration {
         CHECK_INTERVAL.min(self.config.delete_delay / (INTERVALS_BEFORE_DELETION + 1))
@@ -63,7 +69,7 @@ impl Tiering {
             let is_fresh =
                 confirmed.is_some_and(|(known, at)| known == current && at.elapsed() < self.check_interval());
             if !is_fresh || self.is_failing(Activity::Check) {
-                confirmed = self.confirm().await.ok().map(|generations| (generations.current, Instant::now()));
+                confirmed = self.confirm_all().await.ok().map(|generations| (generations.current, Instant::now()));
             }
             sleep(self.tick() * if self.is_failing(Activity::Check) { 5 } else { 1 }).await;
         }
@@ -92,12 +98,43 @@ impl Tiering {
         checked.map(|()| generations)
     }
 
+    /// Also checks that no other cluster lays claim to the adopted generations.
+    async fn confirm_all(&self) -> Result<Generations> {
+        let generations = self.confirm().await?;
+        let current = generations.current;
+        for adopted in generations.owned().filter(|one| *one != current) {
+            let text = self.read_if_present(&marker(adopted)).await?;
+            if !text.is_empty() && text != adopted_by(current) {
+                return Err(self.leave_shared(adopted, current).await);
+            }
+        }
+        Ok(generations)
+    }
+
+    /// Tells the other cluster of a generation about this one. Both then delete nothing until the next adoption.
+    async fn leave_shared(&self, shared: u64, current: u64) -> TieringError {
+        let folder = generation_folder(shared);
+        if let Err(error) = self.store.put(&marker(shared), SHARED.into()).await {
+            return error.into();
+        }
+        tracing::warn!(folder, "another cluster also uses this folder of the store, so this one takes a new folder");
+        self.ask_controller(LEAVE, current)
+    }
+
+    /// Returns no bytes if the object is missing.
+    pub(super) async fn read_if_present(&self, name: &str) -> Result<Bytes> {
+        match self.store.get(name, None).await {
+            Err(error) if error.kind == ErrorKind::Missing => Ok(Bytes::new()),
+            found => Ok(found?),
+        }
+    }
+
     /// Returns the generations if this broker may delete in those that the cluster owns.
     pub(super) async fn confirm_deletion(&self) -> Result<Generations> {
         let (written, wait) = (self.claim.lock().await.written, self.check_interval() * INTERVALS_BEFORE_DELETION);
         let (generation, _) = written.filter(|(_, since)| since.elapsed() >= wait).ok_or(TieringError::Changing)?;
         let mut generations =
-            Some(self.confirm().await?).filter(|all| all.current == generation).ok_or(TieringError::Changing)?;
+            Some(self.confirm_all().await?).filter(|all| all.current == generation).ok_or(TieringError::Changing)?;
         // The recovery points of the earlier generations may still be needed for a while.
         if !self.has_waited_since(generations.adopted_ms) {
             generations.adopted_ms = 0;
@@ -106,22 +143,18 @@ impl Tiering {
     }
 
     async fn check_claim(&self, claim: &mut Claim, generation: u64) -> Result {
-        if self.read_marker(generation).await? == SHARED {
+        let text = self.read_marker(generation).await?;
+        if text == SHARED {
             return Err(self.ask_controller(LEAVE, generation));
+        } else if text.starts_with(ADOPTED.as_bytes()) {
+            return Err(self.leave_shared(generation, generation).await);
         }
         let name = format!("{}/brokers/{}", generation_folder(generation), self.directory.0);
-        let found = match self.store.get(&name, None).await {
-            Err(error) if error.kind == ErrorKind::Missing => Bytes::new(),
-            found => found?,
-        };
+        let found = self.read_if_present(&name).await?;
         if found != claim.text {
             let boot_epoch = str::from_utf8(&found).ok().and_then(|text| text.split(' ').next()?.parse::<i32>().ok());
             if boot_epoch >= Some(claim.boot_epoch) {
-                tracing::warn!(
-                    "another copy of this broker's disk has used the store, so the cluster takes a new folder there"
-                );
-                self.store.put(&marker(generation), SHARED.into()).await?;
-                return Err(self.ask_controller(LEAVE, generation));
+                return Err(self.leave_shared(generation, generation).await);
             }
             claim.written = None;
             self.store.put(&name, claim.text.clone().into()).await?;

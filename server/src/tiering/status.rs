@@ -21,8 +21,8 @@ const OVERDUE_TICKS: u32 = 300;
 const SAMPLES_MAX: usize = 600;
 const PARTITIONS_SHOWN_MAX: usize = 5;
 
-const NOT_ADOPTED: &str = "this cluster was restored or copied, so it deletes none of the older objects in its store; \
-                           if it has taken the original's place, run `tidemark store adopt`";
+const NOT_ADOPTED: &str = "this cluster was restored or copied, or another one has used its store, so it deletes none of \
+                           the older objects there; once the other is gone for good, run `tidemark store adopt`";
 
 /// The kinds of work whose last failure is reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -170,7 +170,9 @@ impl Tiering {
         let is_needed = |of: &SliceRef| {
             self.partitions.get(key(of).0, key(of).1).is_some_and(|own| own.log_start_offset() < of.slice.end)
         };
-        problems.extend(self.cache.damaged(is_needed).iter().map(|(of, cause)| {
+        // In a folder that is not mounted, intact objects look missing too.
+        let damaged = if self.is_failing(Activity::Check) { Vec::new() } else { self.cache.damaged(is_needed) };
+        problems.extend(damaged.iter().map(|(of, cause)| {
             format!(
                 "offsets {} to {} of {} cannot be read from the store: {cause}; put the object back, or move their readers past them",
                 of.slice.start, of.slice.end - 1, self.name_of(key(of))
@@ -193,7 +195,7 @@ impl Tiering {
                 Some(cause) => format!("cannot use the store: {cause}"),
                 None if is_overdue && led.backlog.stable_bytes == 0 => {
                     format!(
-                        "is not uploaded, because a transaction is open at offset {}; `tidemark txn hanging` finds it",
+                        "is not uploaded, because a transaction is open at offset {}; `tidemark txn list` shows the transactions",
                         led.backlog.offsets[1]
                     )
                 }

@@ -88,7 +88,6 @@ fn a_cluster_survives_the_loss_of_all_disks_twice_and_then_frees_the_old_objects
         backup(&cluster, "restore", &bucket).success();
         assert_has(&cluster, "cold", 0..first + 10);
         await_problem(&cluster, "store adopt");
-        await_point(&cluster);
         cli(&cluster, "store adopt --yes").success();
         cli(&cluster, "backup confirm").success();
         let own = status(&cluster)["generation"].as_str().unwrap().to_owned();
@@ -161,4 +160,33 @@ fn the_image_of_a_disk_and_its_original_notice_each_other() {
     delete_records(&mut original.connect(), "cold", 20);
     until("the newer slices are gone", || slices(&bucket).len() <= before.len());
     assert_eq!(slices(&bucket), before);
+}
+
+#[test]
+fn an_original_that_was_quiet_or_returns_cancels_an_adoption_and_neither_cluster_loses_records() {
+    for returns in [false, true] {
+        let bucket = Bucket::new();
+        let mut original = quick_deletion(with_points(broker(), &bucket)).start();
+        write_cold(&original, 0..10);
+        await_point(&original);
+        if returns {
+            original.kill();
+        }
+        let (before, copy) = (slices(&bucket), quick_deletion(with_points(broker(), &bucket)).start());
+        backup(&copy, "restore", &bucket).success();
+        cli(&copy, "store adopt --yes --force").success();
+        if returns {
+            original = original.restart();
+        }
+        for cluster in [&original, &copy] {
+            await_problem(cluster, "store adopt");
+            cli(cluster, "store adopt --yes").fails_with("has also used");
+        }
+        let (deleting, other) = if returns { (&original, &copy) } else { (&copy, &original) };
+        write_cold(deleting, 10..15);
+        delete_records(&mut deleting.connect(), "cold", 15);
+        until("the cluster has deleted its own slices", || slices(&bucket).len() <= before.len());
+        assert_eq!(slices(&bucket), before);
+        assert_has(other, "cold", 0..10);
+    }
 }

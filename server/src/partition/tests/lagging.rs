@@ -72,6 +72,7 @@ async fn start(net: &Arc<Net>, id: i32, disk: SimDisk) -> Member {
         roles: Arc::default(),
         groups: known,
         expired: Arc::default(),
+        cache: Arc::default(),
         config: &config,
     };
     let partition = Arc::new(Partition::new((ID, 0), replica.clone(), Arc::new(settings), shared));
