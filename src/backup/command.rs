@@ -61,7 +61,7 @@ pub(crate) enum BackupCommand {
     /// Lists the backups in a directory or a bucket
     #[command(after_help = LIST)]
     List(Place),
-    /// Checks every byte of the backups
+    /// Checks every byte of the backups, and that the slices of tiered topics exist
     #[command(after_help = VERIFY)]
     Verify(Choice),
     /// Fills a new cluster from a backup, at the same offsets

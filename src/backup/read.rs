@@ -23,8 +23,13 @@ pub(crate) struct Choice {
 
 pub(super) fn sentence(manifest: &Manifest, state: &str) -> String {
     let (summary, time, size) = (manifest.summary(), time::format(manifest.time_ms), DecimalBytes(manifest.bytes()));
+    let slices = match manifest.tiered_partitions() {
+        0 => String::new(),
+        1 => " besides the slices of 1 partition".to_owned(),
+        count => format!(" besides the slices of {count} partitions"),
+    };
     format!(
-        "backup {} of {time} is {state}: topics {}, groups {}, {size}",
+        "backup {} of {time} is {state}: topics {}, groups {}, {size}{slices}",
         manifest.number, summary["topics"], summary["groups"]
     )
 }
@@ -64,7 +69,7 @@ pub(super) async fn list(place: &Place) -> Result<(), Failure> {
     if source.was_interrupted() {
         output::note("the last attempt was interrupted, and is not listed");
     } else if rows.is_empty() {
-        output::note("the directory has no complete backup; `tidemark backup create` makes one");
+        output::note(&format!("{} has no complete backup; `tidemark backup create` makes one", place.dir.display()));
     }
     output::list(place.json, ["BACKUP", "TIME", "SIZE", "CLUSTER"], rows)?;
     result

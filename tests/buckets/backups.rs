@@ -153,6 +153,8 @@ fn damage_is_found_and_a_later_backup_is_whole() {
     flip(&bucket, "000002.manifest");
     fill(&old, "gone", 120);
     assert_heals();
+    flip(&bucket, "000002.manifest");
+    run(&bucket, &new, "verify URL --backup 2").success();
     // Only the repacking notices this damage.
     flip(&bucket, &named(&bucket, "packs/000003")[0]);
     cli(&old, "topic delete gone").success();

@@ -49,11 +49,11 @@ fn a_point_costs_two_writes_and_its_readers_download_each_pack_once() {
     store.take();
     for number in 2..=15 {
         add(&old, 40, "more");
-        assert_eq!((write(&mut points, &old, 0), &*verbs(&store)), (number, "put create get"));
-        assert_eq!((write(&mut points, &old, 0), &*verbs(&store)), (number, ""));
+        assert_eq!((write(&mut points, &old, 0), &*verbs(&store)), (number, "list put create get"));
+        assert_eq!((write(&mut points, &old, 0), &*verbs(&store)), (number, "list"));
     }
     cli(&old, "group reset billing --topic t --to 1 --yes").success();
-    assert_eq!((write(&mut points, &old, 0), &*verbs(&store)), (16, "create get"));
+    assert_eq!((write(&mut points, &old, 0), &*verbs(&store)), (16, "list create get"));
     assert_eq!(write(&mut RecoveryPoints::new(bucket.store(), 1), &old, 0), 16);
     let assert_reads = || {
         let requests = store.take();
@@ -86,6 +86,15 @@ fn old_points_and_their_packs_go_but_the_newest_stays() {
     assert_eq!(restored(&bucket, "URL --backup 1"), first);
     write(&mut points, &old, 1000);
     assert_eq!((bucket.objects().len(), restored(&bucket, "URL")), (2, records(&old)));
+}
+
+#[test]
+fn the_next_point_replaces_a_lost_pack() {
+    let (old, bucket) = (filled(2), Bucket::new());
+    let mut points = RecoveryPoints::new(bucket.store(), 1);
+    write(&mut points, &old, 0);
+    block_on(bucket.store().delete(&named(&bucket, "packs/")[0])).unwrap();
+    assert_eq!((write(&mut points, &old, 5), restored(&bucket, "URL")), (2, records(&old)));
 }
 
 #[test]

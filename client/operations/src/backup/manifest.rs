@@ -127,6 +127,11 @@ impl Manifest {
         self.files().map(|file| file.bytes).sum()
     }
 
+    /// Returns the number of partitions whose older records are in slices, which [`Self::bytes`] does not count.
+    pub fn tiered_partitions(&self) -> usize {
+        self.partitions().filter(|(.., partition)| partition.slices.is_some()).count()
+    }
+
     /// Returns a sentence for each topic that has lost records while the backup ran.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         self.losses.iter().map(|loss| format!("warning: backup {} lacks {loss}", self.number))

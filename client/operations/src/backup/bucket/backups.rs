@@ -102,7 +102,9 @@ impl Backups {
     /// There is none, or it is damaged.
     pub async fn manifest(&self, number: Option<u32>) -> Result<Manifest> {
         let url = self.folder.0.url();
-        let none = || refused(format!("{url} has no complete backup"), "`tidemark backup create` makes one");
+        let none = || {
+            refused(format!("{url} has no complete backup"), "check the URL, or make one with `tidemark backup create`")
+        };
         let number = number.or(self.numbers.last().copied()).ok_or_else(none)?;
         if !self.numbers.contains(&number) {
             return Err(refused(format!("{url} has no backup {number}"), OTHERS));

@@ -108,7 +108,7 @@ impl Folder {
                     "{} has backups in format 1, which works only in a local directory and without encryption",
                     self.0.url()
                 ),
-                "name the directory by its plain path and without a key, or name a new one for new backups",
+                "name a local copy of it by its plain path and without a key, or name a new directory for new backups",
             )),
             Some(other) if other.starts_with("tidemark-backup ") => {
                 Err(refused(format!("{} {LATER_FORMAT}", self.url_of(&name)), OTHERS))

@@ -19,7 +19,7 @@ use crate::{
     error::{Result, refused},
 };
 
-/// A listing finds lost packs, and those that other writers have left behind.
+/// A new look at the whole folder finds what other writers have left behind.
 const LIST_EVERY: Duration = Duration::from_secs(24 * 3600);
 /// With a point every five minutes, repacking happens once an hour and leaves the last day alone, which slices will cover.
 const REPACK_EVERY: u32 = 12;
@@ -90,6 +90,7 @@ async fn prune(writer: &mut Writer, client: &Client, keep: Duration) -> Option<S
 
 /// Returns the next point, or the last one if they are the same.
 async fn upload(writer: &Writer, client: &Client, is_owner: bool) -> Result<Draft> {
+    writer.forget_lost_packs().await?;
     let mut draft = writer.draft();
     draft.manifest.catalog.is_owner = Some(is_owner);
     writer.copy(client, &mut draft, SILENT).await?;

@@ -81,6 +81,15 @@ impl Writer {
         Ok(())
     }
 
+    /// Lets the next backup replace the packs that have gone missing or changed their size.
+    pub async fn forget_lost_packs(&self) -> Result {
+        let Some(base) = self.base() else { return Ok(()) };
+        let sizes = self.folder.pack_sizes().await?;
+        let lost = base.catalog.all_packs().filter(|pack| sizes.get(&pack.name) != Some(&pack.bytes));
+        self.stored.lock().extend(lost.map(|pack| (pack.name, Arc::default())));
+        Ok(())
+    }
+
     pub fn next_number(&self) -> u32 {
         self.numbers.last().map_or(1, |last| last.saturating_add(1))
     }
@@ -160,14 +169,19 @@ impl Writer {
             time_ms: last.time_ms,
             retired_ms: None,
         }));
+        // A manifest that has been read as damaged may be intact or get repaired, so it stays like any other.
+        let damaged: BTreeSet<_> = self.numbers.range(last.map_or(0, |last| last.number + 1)..).copied().collect();
+        catalog.earlier.extend(damaged.iter().map(|&number| Earlier { number, time_ms: *time_ms, retired_ms: None }));
         catalog.earlier.retain(|one| self.numbers.contains(&one.number));
         for one in catalog.earlier.iter_mut().rev().skip(keep.saturating_sub(1)) {
             one.retired_ms.get_or_insert(*time_ms);
         }
         let own: BTreeSet<_> = catalog.all_packs().map(|pack| pack.name).collect();
-        let dropped = last.iter().flat_map(|last| last.catalog.all_packs()).filter(|pack| !own.contains(&pack.name));
+        let of_last = last.iter().flat_map(|last| last.catalog.all_packs()).map(|pack| pack.name);
+        let of_damaged = stored.keys().copied().filter(|name| damaged.contains(&name.0));
+        let dropped = of_last.chain(of_damaged).filter(|name| !own.contains(name));
         catalog.unused = last.map(|last| last.catalog.unused.clone()).unwrap_or_default();
-        catalog.unused.extend(dropped.map(|pack| Unused { name: pack.name, since: *number, since_ms: *time_ms }));
+        catalog.unused.extend(dropped.map(|name| Unused { name, since: *number, since_ms: *time_ms }));
         catalog.unused.retain(|one| stored.contains_key(&one.name));
     }
 
