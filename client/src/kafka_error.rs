@@ -206,7 +206,7 @@ static TABLE: &[Row] = &[
     fatal(53, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", "the principal may not use the transactional id"),
     fatal(54, "SECURITY_DISABLED", "security is switched off"),
     fatal(55, "OPERATION_NOT_ATTEMPTED", "the operation was not attempted, because another part of the request failed"),
-    retriable(56, "KAFKA_STORAGE_ERROR", "the broker's disk failed"),
+    retriable(56, "KAFKA_STORAGE_ERROR", "the broker's disk or its store failed; `tidemark cluster status` has the cause"),
     fatal(57, "LOG_DIR_NOT_FOUND", "the broker has no such log directory"),
     fatal(58, "SASL_AUTHENTICATION_FAILED", "authentication failed"),
     fatal(59, "UNKNOWN_PRODUCER_ID", "the broker has no state for the producer id"),

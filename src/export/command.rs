@@ -13,12 +13,12 @@ use serde_json::{Value, json};
 use tidemark_client::{Bound, Client};
 use tidemark_store::{SharedStore, is_url};
 use tidemark_table::{Export, ExportConfig, Format, sample_size};
-use tokio::time::{Instant, sleep_until};
 
 use super::{
     destination::{Destination, open_stream},
     directory::{Directory, FILE_BYTES},
     files::Files,
+    follow::follow,
     local::LocalFiles,
     outage::Outage,
     output::{Draft, failed},
@@ -305,25 +305,12 @@ impl ExportCommand {
         };
         let every = self.every.unwrap_or(if self.url().is_some() { STORE_INTERVAL } else { INTERVAL });
         let after_failure = if self.url().is_some() { every.min(INTERVAL) } else { every };
-        let (mut begun, mut pause) = (Instant::now(), every);
+        if self.follow {
+            return follow(directory, path, every, after_failure).await;
+        }
         directory.round(true).await?;
-        if !self.follow {
-            output::note(&format!("{} is up to date", path.display()));
-            return Ok(());
-        }
-        output::note(&format!("{} is up to date; new records follow every {every:?}", path.display()));
-        loop {
-            sleep_until(begun + pause.min(Duration::from_secs(365 * 86_400))).await;
-            (begun, pause) = (Instant::now(), every);
-            match directory.round(false).await {
-                // The files are the state, so the next round loses nothing.
-                Err(failure) if failure.is_temporary() => {
-                    output::note(&format!("{failure}\n  the next round tries again"));
-                    pause = after_failure;
-                }
-                result => result?,
-            }
-        }
+        output::note(&format!("{} is up to date", path.display()));
+        Ok(())
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::{
     command::{copy, summary},
-    files::{Files, Place, Published, Settings, VERSION, folder_of, name_and_id},
+    files::{Files, OWN_FOLDER, Place, Published, Settings, VERSION, folder_of, name_and_id},
     meter::Meter,
     output::failed,
 };
@@ -59,6 +59,13 @@ impl<F: Files> Directory<F> {
             }
             if known.as_ref() != Some(&settings) && !self.files.add_settings(number + 1, &settings).await? {
                 continue;
+            }
+            if known.is_none() && starts.iter().any(|start| *start > 0) {
+                let own = self.files.path(OWN_FOLDER);
+                meter.note(&format!(
+                    "warning: {} was missing, so new files may have other columns than the old ones",
+                    own.display()
+                ));
             }
             columns
                 .changes_since(&known.and_then(|known| known.columns).unwrap_or_default())
@@ -146,9 +153,14 @@ impl<F: Files> Directory<F> {
             let copied = copy(&mut export, &mut draft, |offsets| meter.exported(before + offsets), failed(&path)).await;
             let is_rewritten = |missed: &&Missed| !matches!(missed.cause, MissCause::Deleted | MissCause::Gap);
             if let Some(missed) = export.report.missed.iter().find(is_rewritten) {
-                return Err(
-                    Failure::new(missed).next(format!("move {} away to export the topic again", directory.display()))
-                );
+                let (directory, partition, offset) = (directory.display(), part.partition, missed.offsets.start);
+                return Err(Failure::new(missed).next(match missed.cause {
+                    MissCause::Truncated => format!(
+                        "move the files of partition {partition} that have offsets from {offset} on out of {directory}, and export \
+                         again; a file's name has its partition and first offset"
+                    ),
+                    _ => format!("move {directory} away to export the topic again"),
+                }));
             }
             let bytes = copied?;
             let next = export.cursor().and_then(|cursor| cursor.position(part.partition));
@@ -162,7 +174,10 @@ impl<F: Files> Directory<F> {
             }
             if self.files.is_recreated(&folder).await? {
                 let lost = "records that the old topic got after its last file are lost";
-                notes.push(format!("topic {} was deleted and created again; {lost}", part.topic));
+                notes.push(format!(
+                    "topic {} was deleted and created again, unless another cluster also exports here; {lost}",
+                    part.topic
+                ));
             }
             part.start = match self.files.publish(draft, place, next).await {
                 Ok(Published::Own) => {

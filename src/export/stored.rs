@@ -135,6 +135,11 @@ impl Files for StoredFiles {
         if let Some((number, settings)) = &self.settings
             && !self.exists(&Settings::name(number + 1)).await?
         {
+            let name = Settings::name(*number);
+            if !self.exists(&name).await? {
+                let lost = Failure::new(format!("{} has disappeared while the export ran", self.path(&name).display()));
+                return Err(lost.next("mount or restore the folder, and start the export again"));
+            }
             return Ok((*number, Some(settings.clone())));
         }
         let objects = self.outage.outlast(|| self.store.list(OWN_FOLDER)).await?.objects;

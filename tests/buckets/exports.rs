@@ -169,6 +169,26 @@ fn a_writer_that_has_slept_does_not_repeat_files_that_were_moved_away() {
 }
 
 #[test]
+fn a_following_export_waits_for_a_topic_and_reports_lost_settings_and_a_short_retention() {
+    let (broker, bucket) = (crate::program::broker().start(), Bucket::new());
+    let mut writer = Process::start(export_command(&broker, &bucket, "--follow --every 50ms"));
+    writer.await_text("waits for one");
+    write(&broker, "t", &readings(0..1));
+    await_exported(&bucket, 0..1);
+    for name in bucket.objects().keys().filter(|name| name.starts_with("_tidemark")) {
+        block_on(bucket.store().delete(name)).unwrap();
+    }
+    writer.await_text("has disappeared");
+    assert!(!writer.wait(TIMEOUT).success());
+    let writer = Process::start(export_command(&broker, &bucket, "--follow --every 100h"));
+    writer.await_text("may have other columns");
+    writer.await_text("lower --every");
+    for line in ["export t -o s3:/lake/x/", "backup create s3:/lake/x"] {
+        run(&broker, line).fails_with("must be s3://BUCKET/PREFIX");
+    }
+}
+
+#[test]
 fn losses_other_options_and_damage_are_reported() {
     let (broker, bucket) = (with_lines(1, &readings(0..2)), Bucket::new());
     assert!(export(&broker, &bucket, "--json").json()["file"].as_str().unwrap().starts_with(&(bucket.url() + "/t/")));

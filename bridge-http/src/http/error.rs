@@ -127,7 +127,7 @@ impl Kind {
             Self::RegistryUnavailable => ("registry-unavailable", 503, "the schemas cannot be read"),
             Self::Overloaded => ("overloaded", 503, "the bridge is overloaded"),
             Self::HttpVersion => ("http-version", 505, "the HTTP version is not supported"),
-            Self::StorageUnavailable => ("storage-unavailable", 507, "the broker cannot store more at the moment"),
+            Self::StorageUnavailable => ("storage-unavailable", 507, "the broker's storage is full or has failed"),
         }
     }
 

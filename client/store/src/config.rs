@@ -49,8 +49,11 @@ fn without_login(url: &str) -> String {
 /// Whether a text is a URL and not a path. This includes schemes that [`open`] refuses, so that `gs://lake` does not
 /// become a local directory.
 pub fn is_url(text: &str) -> bool {
-    text.split_once("://")
-        .is_some_and(|(scheme, _)| !scheme.is_empty() && scheme.bytes().all(|byte| byte.is_ascii_alphanumeric()))
+    // Libraries for paths turn the two slashes into one. The result must be refused, and not become a local folder.
+    ["s3:/", "file:/"].iter().any(|start| text.to_ascii_lowercase().starts_with(start))
+        || text
+            .split_once("://")
+            .is_some_and(|(scheme, _)| !scheme.is_empty() && scheme.bytes().all(|byte| byte.is_ascii_alphanumeric()))
 }
 
 /// Checks the settings and returns their store. It reads the file of CAs, but neither touches the store nor starts a thread.

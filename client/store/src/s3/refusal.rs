@@ -102,6 +102,9 @@ impl Target {
                 let date = refusal.date.as_deref().unwrap_or("another time");
                 format!("this machine's clock differs too much from the store's, which shows {date}; correct the clock")
             }
+            (_, "InvalidObjectState", _) => {
+                "the object is archived; restore it, and remove the bucket's rule that archives objects".to_owned()
+            }
             (_, "InvalidAccessKeyId", _) => format!("{endpoint} does not know the key from {key_source}; check its id"),
             (_, "SignatureDoesNotMatch", _) => {
                 format!("the signature is wrong; check the secret key from {key_source}")
