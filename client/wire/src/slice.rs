@@ -18,6 +18,8 @@ pub struct Slice {
     pub max_timestamp: i64,
     /// The time from which `retention.ms` counts.
     pub retention_from_ms: i64,
+    /// When the last of its records with an idempotency stamp was sent, or 0 if it has none.
+    pub stamped_ms: i64,
     /// The size of the batches, which the footer follows.
     pub bytes: u32,
     /// The size of the footer.
@@ -42,7 +44,7 @@ pub fn partition_folder(generation: u64, topic_id: Uuid, partition: i32) -> Stri
 
 impl Slice {
     /// The size of an encoded row.
-    pub const BYTES: usize = 56;
+    pub const BYTES: usize = 64;
 
     /// Returns the name of the object within the folder of its partition.
     pub fn file_name(&self) -> String {
@@ -71,7 +73,7 @@ impl Slice {
 
     /// Appends the row.
     pub fn write(&self, out: &mut FieldWriter) {
-        for value in [self.start, self.end, self.max_timestamp, self.retention_from_ms] {
+        for value in [self.start, self.end, self.max_timestamp, self.retention_from_ms, self.stamped_ms] {
             out.long(value);
         }
         out.uint(self.bytes);
@@ -88,6 +90,7 @@ impl Slice {
             end: fields.long()?,
             max_timestamp: fields.long()?,
             retention_from_ms: fields.long()?,
+            stamped_ms: fields.long()?,
             bytes: fields.uint()?,
             footer_bytes: fields.uint()?,
             generation: fields.be()?,

@@ -24,22 +24,30 @@ impl Partition {
         let (end, times, since_ms) = (self.log_end_offset(), self.segment_times(), now_ms - WINDOW_MS);
         timeout(COMMIT_TIMEOUT, self.waiters.committed(end)).await.map_err(|_| AppendError::NotLeader)??;
         let recent = self.replica.read_log(|log| log.first_offset_written_since(since_ms)).await?;
-        let mut offset = times.first_misdated_since(since_ms).map_or(recent, |first| first.min(recent));
-        if is_partial {
-            offset = offset.max(end - PARTIAL_OFFSETS);
-        }
-        // Appends must not depend on the store.
-        offset = offset.max(self.local_start_offset());
-        let mut table = Table::default();
-        while offset < end {
-            offset = self
-                .read_stamped(offset, epoch, LOAD_BYTES, |header, batch| {
-                    // The age of a stamp from a clock that was behind counts from the correction of that clock.
-                    let correct = |sent_ms| times.of(header.base_offset..header.next_offset(), sent_ms, |_| true);
-                    table.insert_batch_with(header, batch, now_ms, correct);
-                })
-                .await?;
-            yield_now().await;
+        let local = times
+            .first_misdated_since(since_ms)
+            .map_or(recent, |first| first.min(recent))
+            .max(self.local_start_offset());
+        // The store is needed only if recent stamps have left the disk.
+        let in_slices = self.replica.with_log(|log| {
+            let slices = log.manifest().above(log.log_start_offset()).iter().take_while(|slice| slice.start < local);
+            Vec::from_iter(
+                slices.filter(|slice| slice.stamped_ms > since_ms.max(0)).map(|slice| slice.start..slice.end),
+            )
+        })?;
+        let (mut table, mut offset) = (Table::default(), if is_partial { end - PARTIAL_OFFSETS } else { 0 });
+        for offsets in in_slices.into_iter().chain(std::iter::once(local..end)) {
+            offset = offset.max(offsets.start);
+            while offset < offsets.end {
+                offset = self
+                    .read_stamped(offset, epoch, LOAD_BYTES, |header, batch| {
+                        // The age of a stamp from a clock that was behind counts from the correction of that clock.
+                        let correct = |sent_ms| times.of(header.base_offset..header.next_offset(), sent_ms, |_| true);
+                        table.insert_batch_with(header, batch, now_ms, correct);
+                    })
+                    .await?;
+                yield_now().await;
+            }
         }
         Ok(table)
     }

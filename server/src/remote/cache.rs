@@ -221,7 +221,7 @@ impl SliceCache {
 
     async fn discard<T: Cached>(&self, values: Vec<Arc<T>>) {
         if !values.is_empty() {
-            self.config.jobs.run(move || drop(values)).await;
+            self.config.jobs.run(move || values.into_iter().for_each(|value| value.discard())).await;
         }
     }
 

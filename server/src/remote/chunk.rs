@@ -17,7 +17,7 @@ use crate::{
 /// The distance between two rows of the index.
 const INDEX_INTERVAL_BYTES: u64 = 16 << 10;
 
-/// Dropping it removes the file.
+/// The file stays until it is discarded, or until the next start.
 #[derive(Debug)]
 pub(super) struct Chunk {
     pub file: SharedFile,
@@ -32,10 +32,8 @@ impl Cached for Chunk {
     fn is_being_sent(&self) -> bool {
         Arc::strong_count(&self.file) > 1
     }
-}
 
-impl Drop for Chunk {
-    fn drop(&mut self) {
+    fn discard(&self) {
         // The next start empties the folder.
         let _ = self.disk.remove_file(&self.path);
     }
@@ -63,7 +61,7 @@ impl Chunk {
             }
             chunk.bytes += batch.len() as u64;
         }
-        chunk.file.write_all_at(&[IoSlice::new(batches)], 0).map(|()| chunk)
+        chunk.file.write_all_at(&[IoSlice::new(batches)], 0).inspect_err(|_| chunk.discard()).map(|()| chunk)
     }
 
     /// Begins a walk at or shortly before the batch with an offset.

@@ -85,6 +85,9 @@ pub(super) trait Cached: Send + Sync + 'static {
     fn is_being_sent(&self) -> bool {
         false
     }
+
+    /// Frees what it has outside the memory, which blocks on the disk.
+    fn discard(&self) {}
 }
 
 #[derive(Debug)]
@@ -123,7 +126,7 @@ pub(super) struct Budget {
 
 /// The result of asking for space.
 pub(super) enum Space<T> {
-    /// The caller drops these evicted values before it uses the space.
+    /// The caller discards these evicted values before it uses the space.
     Reserved(Vec<Arc<T>>),
     NotYet,
     /// The entry is not worth a wait, and was removed.

@@ -1,7 +1,7 @@
 //! The format of a slice: the batches as a fetch returns them, and a footer that describes them.
 //!
 //! ```text
-//! batches | version, topic id, partition, first offset, time for retention | chunks | aborted transactions | size, CRC
+//! batches | version, topic id, partition, first offset, two times of the row | chunks | aborted transactions | size, CRC
 //! ```
 //!
 //! The batches are divided into chunks, which are downloaded and checked one at a time.
@@ -10,6 +10,7 @@ use std::ops::Range;
 
 use tidemark_record::{
     batch::verify,
+    dedup::for_each_stamp,
     fields::{FieldReader, FieldWriter},
 };
 use tidemark_wire::slice::Slice;
@@ -44,6 +45,7 @@ pub(crate) struct Footer {
     pub identity: LogIdentity,
     pub start: i64,
     retention_from_ms: i64,
+    stamped_ms: i64,
     pub(super) chunks: Vec<ChunkInfo>,
     /// All that overlap the slice, in the order of their markers.
     pub aborted: Vec<AbortedTransaction>,
@@ -53,11 +55,15 @@ impl Footer {
     /// Describes the intact batches at the beginning of a read, and cuts off the rest. Returns `None` if there are none.
     pub fn describe(identity: LogIdentity, batches: &mut Vec<u8>, offsets: Range<i64>, now_ms: i64) -> Option<Self> {
         let intact = whole_batches(batches, offsets.start, offsets.end).take_while(|(_, batch)| verify(batch).is_ok());
-        let (mut intact, mut chunks) = (intact.peekable(), Vec::<ChunkInfo>::new());
+        let (mut intact, mut chunks, mut stamped_ms) = (intact.peekable(), Vec::<ChunkInfo>::new(), 0);
         while let Some((header, batch)) = intact.next() {
             // No checksum covers a base offset. After a gap, only the next batch or the log's index vouches for it.
             if intact.peek().is_none() && chunks.last().is_some_and(|last| last.end < header.base_offset) {
                 break;
+            }
+            // Stamped batches have no producer id, so most batches of Kafka producers need not be decompressed.
+            if !header.has_producer_id() {
+                for_each_stamp(&header, batch, |stamp, _| stamped_ms = stamp.sent_ms.min(now_ms).max(stamped_ms));
             }
             let position = chunks.last().map_or(0, |last| last.bytes.end);
             let mut chunk = chunks.pop_if(|last| last.bytes.len() < CHUNK_BYTES as usize).unwrap_or(ChunkInfo {
@@ -78,7 +84,7 @@ impl Footer {
         }
         let retention_from_ms =
             chunks.iter().map(|chunk| chunk.max_timestamp).filter(|ms| *ms >= 0).max().unwrap_or(now_ms);
-        Some(Self { identity, start: offsets.start, retention_from_ms, chunks, aborted: Vec::new() })
+        Some(Self { identity, start: offsets.start, retention_from_ms, stamped_ms, chunks, aborted: Vec::new() })
     }
 
     /// Returns the offset after the last batch.
@@ -93,6 +99,7 @@ impl Footer {
             end: self.end(),
             max_timestamp: self.chunks.iter().map(|chunk| chunk.max_timestamp).max().unwrap_or(-1),
             retention_from_ms: self.retention_from_ms,
+            stamped_ms: self.stamped_ms,
             bytes: self.chunks.last().map_or(0, |last| last.bytes.end),
             ..row
         }
@@ -116,6 +123,7 @@ impl Footer {
         out.int(self.identity.partition);
         out.long(self.start);
         out.long(self.retention_from_ms);
+        out.long(self.stamped_ms);
         out.list(&self.chunks, |out, chunk| {
             out.uint(chunk.bytes.len() as u32);
             out.long(chunk.end);
@@ -138,7 +146,8 @@ impl Footer {
         let (body, _) = bytes.split_last_chunk().filter(|(body, crc)| crc32c(body).to_be_bytes() == **crc)?;
         let mut fields = FieldReader::new(body.split_last_chunk::<4>()?.0.strip_prefix(&[VERSION])?);
         let identity = LogIdentity { topic_id: fields.uuid()?, partition: fields.int()? };
-        let (start, retention_from_ms, mut position) = (fields.long()?, fields.long()?, 0_u32);
+        let (start, retention_from_ms, stamped_ms, mut position) =
+            (fields.long()?, fields.long()?, fields.long()?, 0_u32);
         let chunks = fields.list(24, |fields| {
             let bytes = position..position.checked_add(fields.uint()?)?;
             position = bytes.end;
@@ -157,6 +166,7 @@ impl Footer {
             identity,
             start,
             retention_from_ms,
+            stamped_ms,
             chunks,
             aborted,
         })

@@ -2,6 +2,7 @@
 
 use harness::{
     bucket::Fault,
+    http::Http,
     transactions::{self, UNVERIFIED, fetch},
 };
 
@@ -109,4 +110,19 @@ fn an_open_transaction_is_named_as_the_cause() {
     transactions::end(&mut broker.connect(), "cold", (77, 0), false, 0);
     await_cold(&broker, "cold");
     assert_has(&broker, "cold --read-committed", 0..3);
+}
+
+#[test]
+fn a_repeated_post_is_recognised_in_the_store_which_a_topic_without_keys_does_not_need() {
+    let (bucket, aside) = (Bucket::file(), tempfile::tempdir().unwrap());
+    let (broker, path) = (tiered(broker(), &bucket).http().start(), bucket.path().unwrap());
+    let post = |broker: &Broker| Http::open(broker).post("cold", &[("Idempotency-Key", "a")], b"10").status;
+    write_cold(&broker, 0..10);
+    std::fs::rename(path, aside.path()).unwrap();
+    assert_eq!(post(&broker), 201);
+    std::fs::rename(aside.path(), path).unwrap();
+    write_cold(&broker, 11..12);
+    let broker = broker.restart();
+    assert_eq!(post(&broker), 200);
+    assert_has(&broker, "cold", 0..12);
 }

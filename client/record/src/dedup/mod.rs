@@ -12,6 +12,6 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use search::Search;
+pub use search::{Search, for_each_stamp};
 pub use stamp::{STAMP_HEADER, Sequence, Stamp};
 pub use table::{Gaps, Position, RECORDS_MAX, Table, Verdict, WINDOW_MS};

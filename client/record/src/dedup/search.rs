@@ -56,7 +56,7 @@ pub(super) fn key(stamp: &Stamp) -> Option<Key> {
 }
 
 /// Visits the stamps of a batch. Records that cannot be decoded have none.
-pub(super) fn for_each_stamp(header: &BatchHeader, batch: &[u8], mut visit: impl FnMut(Stamp, Position)) {
+pub fn for_each_stamp(header: &BatchHeader, batch: &[u8], mut visit: impl FnMut(Stamp, Position)) {
     let Ok(payload) = builder::inflated(header, batch, INFLATED_BYTES_MAX) else { return };
     for record in Records::new(&payload, header.records_count).flatten() {
         let Some(stamp) = Stamp::of(&record) else { continue };
