@@ -166,13 +166,16 @@ fn the_url_of_a_cluster_means_the_original_unless_that_is_in_doubt() {
     assert!(run(&bucket, &copy, "restore URL").err.contains("tidemark store adopt"));
     add(&copy, 1, "rehearsal");
     write_as(&mut of_copy, &copy, 5, false).unwrap();
-    assert!(run(&bucket, &old, "list URL").err.contains("restored copy) are passed over"));
+    assert!(run(&bucket, &old, "list URL").err.contains("restored copy or successor) are passed over"));
     assert_eq!(restored(&bucket, "URL"), records(&old));
     for (minutes, is_owner) in [(5, true), (11, false)] {
         write_as(&mut of_copy, &copy, minutes, is_owner).unwrap();
         run(&bucket, &old, "verify URL").fails_with("/0000000000000001/points (cluster ");
     }
     assert_eq!(restored(&bucket, "URL/0000000000000001/points"), records(&copy));
+    // The original itself has taken a new folder.
+    write_as(&mut of_copy, &old, 1, false).unwrap();
+    run(&bucket, &old, "verify URL").fails_with("name one of these URLs");
 }
 
 #[test]

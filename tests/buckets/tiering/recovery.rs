@@ -115,6 +115,8 @@ fn rehearse(copy: &Broker, original: Broker, bucket: &Bucket) {
     assert_eq!(slices(bucket), before);
     let original = original.restart();
     assert_has(&original, "cold", 0..20);
+    await_point(copy);
+    write(&original, "later", 0..1);
     await_point(&original);
 }
 

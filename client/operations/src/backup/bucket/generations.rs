@@ -45,8 +45,17 @@ impl Generation {
         self.newest.as_ref().map_or(i64::MAX, |newest| newest.time_ms)
     }
 
+    /// Whether this one is only a rehearsal beside an original. With the same cluster id, it can also be the original itself in a new
+    /// folder, so it must not be ahead at all.
+    fn is_rehearsal_of(&self, original: &Self) -> bool {
+        let [own_id, original_id] = [self, original].map(|one| one.newest.as_ref().map(|newest| &newest.cluster_id));
+        let lead_ms_max = if own_id == original_id { 0 } else { LEAD_MS_MAX };
+        original.is_owner() && !self.is_owner() && self.time_ms().saturating_sub(original.time_ms()) <= lead_ms_max
+    }
+
     fn describe(&self, format_time: fn(i64) -> String) -> String {
-        let (url, role) = (self.folder.0.url(), if self.is_owner() { "original" } else { "restored copy" });
+        let (url, role) =
+            (self.folder.0.url(), if self.is_owner() { "original" } else { "restored copy or successor" });
         match &self.newest {
             Some(newest) => format!(
                 "{url} (cluster {}, newest point of {}, {role})",
@@ -79,9 +88,7 @@ pub(super) async fn choose(
             "check that cluster's tidemark.remote.recovery.ms, or name the URL of a backup",
         ));
     };
-    if others.iter().all(|other| {
-        first.is_owner() && !other.is_owner() && other.time_ms().saturating_sub(first.time_ms()) <= LEAD_MS_MAX
-    }) {
+    if others.iter().all(|other| other.is_rehearsal_of(first)) {
         let note = |other: &Generation| format!("the points in {} are passed over", other.describe(format_time));
         return Ok((first.folder.clone(), others.iter().map(note).collect()));
     }
