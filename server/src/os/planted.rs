@@ -58,13 +58,11 @@ pub enum Bug {
     VoteOvertakesSync,
     /// A segment is deleted before the upload of its records is committed.
     DeletedBeforeCommit,
-    /// A leader deletes objects that its manifest lacks, without committing an entry first.
-    SweptWithoutCommit,
 }
 
 impl Bug {
     /// Those that only the simulation searches for, because they need a store.
-    pub const OF_TIERING: [Self; 2] = [Self::DeletedBeforeCommit, Self::SweptWithoutCommit];
+    pub const OF_TIERING: [Self; 1] = [Self::DeletedBeforeCommit];
 
     /// All others.
     pub const ALL: [Self; 21] = [

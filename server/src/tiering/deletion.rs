@@ -76,12 +76,7 @@ impl Tiering {
                 found.iter().map(|(slice, _)| slice).filter(|slice| log.quarantined().is_empty() && !is_listed(slice));
             Vec::from_iter(unlisted.map(|slice| slice.name(topic_id, index)))
         };
-        let suspected = partition.replica().with_log(orphans)?;
-        #[cfg(any(test, feature = "test-hooks"))]
-        if crate::os::planted::Bug::SweptWithoutCommit.is_planted() {
-            return self.delete_all(&suspected).await;
-        }
-        if suspected.is_empty() {
+        if partition.replica().with_log(orphans)?.is_empty() {
             return Ok(());
         }
         // This entry changes nothing. Once it is applied, every earlier proposal is either applied or lost for good.

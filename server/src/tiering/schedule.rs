@@ -221,7 +221,8 @@ impl Tiering {
             // A listing costs as much as an upload, and neither of these two is urgent.
             let is_costly =
                 matches!(work, Work::Rebuild | Work::Sweep { .. }) && !matches!(done, Err(TieringError::Changing));
-            let pause: Duration = self.tick() * ticks * if is_costly { ticks } else { 1 };
+            let usual: Duration = self.tick() * ticks;
+            let pause = if is_costly { (usual * ticks).min(self.config.delete_delay).max(usual) } else { usual };
             (led.turns[kind], led.failure, led.next, led.is_busy) =
                 ((Instant::now() + pause, ticks), failure, [None; 2], false);
             if let (Work::Sweep { period }, Ok(())) = (work, &done) {

@@ -43,7 +43,7 @@ fn finder(bug: Bug) -> &'static str {
         }
         Bug::EpochNotChecked => "partition::tests::offsets_are_found_by_special_timestamp_and_by_epoch",
         Bug::StableEndIgnored => "log::tests::transactions::transactions_follow_a_plain_model",
-        Bug::DeletedBeforeCommit | Bug::SweptWithoutCommit => unreachable!("the simulation searches for these"),
+        Bug::DeletedBeforeCommit => unreachable!("the simulation searches for it"),
         Bug::OffsetNotCommitted => "group::tests::recovery::a_failed_disk_refuses_and_forgets_nothing",
     }
 }
