@@ -52,7 +52,9 @@ const NAMES: &[&str] = &[
     "tidemark_server::partition",
     "tidemark_server::quota",
     "tidemark_server::raft",
+    "tidemark_server::remote",
     "tidemark_server::tasks",
+    "tidemark_server::tiering",
     "tidemark_server::transport",
     "tidemark_server::txn",
 ];

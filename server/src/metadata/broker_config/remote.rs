@@ -17,7 +17,7 @@ pub(super) const REMOTE: &[BrokerSetting] = &[
     setting("tidemark.remote.credentials", String, None, "With `instance`, the broker may ask the machine's metadata service for keys.")
         .added_later(),
     setting("tidemark.remote.access.key.id", String, None, "The id of the access key.").shown("`AWS_ACCESS_KEY_ID`").added_later(),
-    setting("tidemark.remote.secret.access.key", Password, None, "Its secret.").shown("`AWS_SECRET_ACCESS_KEY`").added_later(),
+    setting("tidemark.remote.secret.access.key", Password, None, "The secret of the access key.").shown("`AWS_SECRET_ACCESS_KEY`").added_later(),
     setting("tidemark.remote.ca.file", String, None, "A PEM file with the CAs of the server's certificate.").added_later(),
     setting("tidemark.remote.topics", List, Some(""),
         "Patterns such as `*.sensors`. A topic that matches gets `remote.storage.enable=true`, unless it has that key, is compacted or is volatile.")
