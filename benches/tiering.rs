@@ -38,8 +38,14 @@ const MIB: f64 = (1 << 20) as f64;
 fn main() -> ExitCode {
     rig::bench("tiering: reads, outages, moves and requests with a bucket", |options| {
         Series::take(|series| {
-            let mut add = |row: &str, name, value| {
-                series.add(row, None, Kind::Tidemark, Unit { name, digits: 2, ratio: false }, value)
+            let mut add = |row: &str, unit: &'static str, value| {
+                series.add(
+                    &format!("{row}: {unit}"),
+                    None,
+                    Kind::Tidemark,
+                    Unit { name: "value", digits: 2, ratio: false },
+                    value,
+                )
             };
             if options.wants("history") {
                 history(options, &mut add)?;
