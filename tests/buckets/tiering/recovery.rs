@@ -97,7 +97,7 @@ fn a_cluster_survives_the_loss_of_all_disks_twice_and_then_frees_the_old_objects
     }
     delete_records(&mut cluster.connect(), "cold", 20);
     until("the slices of all generations are gone", || slices(&bucket).is_empty());
-    cli(&cluster, "cluster status --check").success();
+    await_health(&cluster);
 }
 
 /// Lets a copy write, and then delete all that it knows of.
