@@ -1,5 +1,5 @@
 //! Kafka's error codes with their names, meanings and retriability, as in `org.apache.kafka.common.protocol.Errors` of
-//! Kafka 4.3.
+//! Kafka 4.4.
 
 use std::{borrow::Cow, fmt};
 
@@ -284,6 +284,9 @@ static TABLE: &[Row] = &[
     fatal(131, "STREAMS_INVALID_TOPOLOGY_EPOCH", "the topology's epoch is not valid"),
     fatal(132, "STREAMS_TOPOLOGY_FENCED", "the topology's epoch is outdated"),
     retriable(133, "SHARE_SESSION_LIMIT_REACHED", "there are too many share sessions"),
+    fatal(134, "GROUP_DELETION_FAILED", "the group could not be deleted"),
+    fatal(135, "STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED", "the description of the topology was not stored"),
+    fatal(136, "CONTROLLER_ID_NOT_REGISTERED", "no controller has this id"),
 ];
 
 #[cfg(test)]

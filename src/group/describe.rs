@@ -22,7 +22,7 @@ OFFSET is the committed offset, where the group resumes after a restart; a membe
 offset of the next record to be written, and LAG is the difference. For a share group, OFFSET is the first \
 unprocessed record.
 
-With --json, a line per group; `member` is the id of the assigned member, and `members` is null if they are unknown:
+With --json, a line per group; `member` is the id of the assigned member:
   {\"group\":\"billing\",\"state\":\"Stable\",\"protocol_type\":\"consumer\",\"protocol\":\"range\",\"coordinator\":1,\"members\":[{\"id\":\
 \"app-1\",\"instance_id\":null,\"client_id\":\"app\",\"host\":\"10.0.0.7\",\"partitions\":[{\"topic\":\"orders\",\"partition\":0}]}],\"partitions\":\
 [{\"topic\":\"orders\",\"partition\":0,\"offset\":1500,\"end\":1512,\"lag\":12,\"member\":\"app-1\"}]}";
@@ -71,11 +71,12 @@ impl Describe {
 fn print(found: &GroupProgress, out: &mut impl Write) -> io::Result<()> {
     let GroupDescription { group, state, protocol_type, protocol, coordinator, members } = &found.group;
     let protocol = if protocol.is_empty() { String::new() } else { format!(", {protocol}") };
-    let (kind, count) = match protocol_type.as_str() {
-        STREAMS => ("streams group", "unknown".to_owned()),
-        SHARE => ("share group", members.len().to_string()),
-        _ => ("group", members.len().to_string()),
+    let kind = match protocol_type.as_str() {
+        STREAMS => "streams group",
+        SHARE => "share group",
+        _ => "group",
     };
+    let count = members.len();
     writeln!(out, "{kind} {group}: {state}{protocol}, members {count}, coordinator {coordinator}")?;
     let heads = ["  TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER", "HOST", "CLIENT"];
     let mut rows = vec![heads.map(str::to_owned).to_vec()];

@@ -1,4 +1,4 @@
-//! The intended differences from Apache Kafka 4.3, each with its reason. There may be at most 15, and none in an error
+//! The intended differences from Apache Kafka 4.4, each with its reason. There may be at most 15, and none in an error
 //! code.
 
 use crate::compare::AllowedDifference;
@@ -8,23 +8,18 @@ pub const ALLOWED: &[AllowedDifference] = &[
     AllowedDifference {
         case: "ApiVersions*",
         path: "api_keys*",
-        reason: "only the served APIs are listed, up to the versions of Kafka 4.1 that kafka-protocol knows",
+        reason: "only the served APIs are listed, with the served versions",
     },
     AllowedDifference {
         case: "ApiVersions*",
         path: "*features*",
-        reason: "unsupported features (KRaft, streams groups) are not listed, and the epoch is an offset in Tidemark's metadata log",
+        reason: "unsupported features (KRaft, eligible leader replicas) are not listed, and the epoch is an offset in Tidemark's metadata log",
     },
     AllowedDifference { case: "*", path: "*configs[name=tidemark.*", reason: "Tidemark has topic configs of its own" },
     AllowedDifference {
         case: "*",
         path: "*configs[name=write.caching]*",
         reason: "a topic config of our own: when acks=all waits for the disk",
-    },
-    AllowedDifference {
-        case: "*",
-        path: "*configs[name=errors.deadletterqueue.*",
-        reason: "the settings for dead letters come from Kafka 4.4",
     },
     AllowedDifference { case: "*", path: "*configs.len", reason: "Tidemark also lists its own topic configs" },
     AllowedDifference {

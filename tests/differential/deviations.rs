@@ -1,4 +1,4 @@
-//! The few requests that Tidemark deliberately answers differently from Kafka 4.3.1 (see docs/bad-input.md and
+//! The few requests that Tidemark deliberately answers differently from Kafka 4.4.0 (see docs/bad-input.md and
 //! docs/differences.md). Both outcomes are asserted, so that neither can change unnoticed.
 //!
 //! `stories` has the requests with equal responses, and `allowed` the fields that may differ.
@@ -238,7 +238,7 @@ fn grow(peer: &mut Peer, case: &str) {
     let topic =
         CreatePartitionsTopic::default().with_name(peer.topic("grown")).with_count(1_000_000).with_assignments(None);
     let request = CreatePartitionsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
-    // Only validate, because Kafka 4.3.1 returns the error but still creates ten thousand of them.
+    // Only validate, because Kafka 4.4.0 returns the error but still creates ten thousand of them.
     peer.ask(case, &request.with_validate_only(true), 3);
 }
 

@@ -150,6 +150,13 @@ fn share_groups_are_as_in_kafka() {
     assert_alike(&program::broker().start(), &kafka, &unique("q-"), stories::share_groups::run);
 }
 
+#[test]
+fn streams_groups_are_as_in_kafka() {
+    let at_once = [("group.streams.assignment.interval.ms", "0"), ("group.streams.initial.rebalance.delay.ms", "0")];
+    let broker = at_once.iter().fold(program::broker(), |options, (key, value)| options.set(key, value)).start();
+    assert_alike(&broker, &kafka(&at_once), &unique("t-"), stories::streams_groups::run);
+}
+
 /// Both brokers check retention frequently.
 #[test]
 fn retention_leaves_what_kafka_leaves() {

@@ -28,6 +28,7 @@ pub mod rest;
 #[path = "../rig/mod.rs"]
 pub mod rig;
 pub mod share;
+pub mod streams;
 pub mod topics;
 pub mod transactions;
 pub mod wait;

@@ -46,6 +46,7 @@ pub struct RecordStream<'a> {
     end: usize,
     /// Bytes of the current record that are not read yet.
     left: usize,
+    longest_bytes: usize,
     index: i32,
     count: i32,
 }
@@ -66,7 +67,7 @@ impl<'a> RecordStream<'a> {
     pub fn new(codec: Compression, payload: &'a [u8], count: i32, cap: usize) -> Result<Self, CompressionError> {
         let input = Inflater::new(codec, payload, cap)?;
         let buffer = vec![0; BUFFER_BYTES].into_boxed_slice();
-        Ok(Self { input, buffer, at: 0, end: 0, left: 0, index: 0, count })
+        Ok(Self { input, buffer, at: 0, end: 0, left: 0, longest_bytes: 0, index: 0, count })
     }
 
     /// Returns the next record, or `None` after the last.
@@ -81,6 +82,7 @@ impl<'a> RecordStream<'a> {
         self.left = VARINT_BYTES_MAX;
         let length = self.signed_32()?;
         self.left = self.length(length)?;
+        self.longest_bytes = self.longest_bytes.max(self.left);
         self.skip(1)?;
         let timestamp_delta = self.signed(VARLONG_BYTES_MAX)?;
         let offset_delta = self.signed_32()?;
@@ -101,6 +103,11 @@ impl<'a> RecordStream<'a> {
         }
         self.index += 1;
         Ok(Some(RecordOutline { offset_delta, timestamp_delta, has_key: key }))
+    }
+
+    /// Returns the size of the longest record so far.
+    pub fn longest_bytes(&self) -> usize {
+        self.longest_bytes
     }
 
     /// Checks that no bytes follow the last record.

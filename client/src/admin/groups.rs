@@ -18,6 +18,7 @@ use crate::{
     wire::{
         Call,
         consumer_protocol::{PROTOCOL_TYPE, assigned},
+        streams,
     },
 };
 
@@ -109,7 +110,7 @@ impl Admin {
     }
 
     /// Describes groups of any type. An unknown group is GROUP_ID_NOT_FOUND (69), or has the state `Dead` on older
-    /// brokers. The members of a streams group (KIP-1071) are not listed.
+    /// brokers.
     pub async fn describe_groups(&self, groups: &[&str]) -> Outcomes<GroupDescription> {
         let mut outcomes = Vec::with_capacity(groups.len());
         for group in groups {
@@ -142,6 +143,9 @@ impl Admin {
         let listed = self.of_group(group, RetryPolicy::Always, build, find).await.ok()?;
         if listed.protocol_type == share_groups::PROTOCOL_TYPE {
             return Some(self.describe_share_group(group).await);
+        }
+        if listed.protocol_type == streams::PROTOCOL_TYPE {
+            return Some(self.describe_streams_group(group).await);
         }
         Some(Ok(GroupDescription {
             group: listed.group,

@@ -29,6 +29,7 @@ mod routes;
 mod share_groups;
 mod static_configs;
 mod store;
+mod streams_groups;
 mod topic_deletion;
 mod topics;
 mod transactions;

@@ -67,6 +67,7 @@ macro_rules! numbers {
 numbers! {
     i8: Kind::Int8;
     i16: Kind::Int16;
+    u16: Kind::Uint16;
     i32: Kind::Int32;
     i64: Kind::Int64;
 }
@@ -167,6 +168,25 @@ impl<T: Fields> Value for T {
 
     fn take<B: ByteBuf>(bytes: &mut B, version: i16) -> Result<Self> {
         Self::decode(bytes, version)
+    }
+}
+
+/// The byte -1 stands for a missing struct, and 1 precedes one that is there.
+impl<T: Fields> Value for Option<T> {
+    const KIND: Kind = Kind::Struct(T::FIELDS);
+    const NULLABLE_SINCE: i16 = 0;
+
+    fn put<B: ByteBufMut>(&self, out: &mut B, version: i16) -> Result<()> {
+        out.put_i8(if self.is_some() { 1 } else { -1 });
+        self.iter().try_for_each(|fields| fields.encode(out, version))
+    }
+
+    fn size(&self, version: i16) -> Result<usize> {
+        Ok(1 + self.as_ref().map_or(Ok(0), |fields| fields.compute_size(version))?)
+    }
+
+    fn take<B: ByteBuf>(bytes: &mut B, version: i16) -> Result<Self> {
+        (i8::take(bytes, version)? >= 0).then(|| T::decode(bytes, version)).transpose()
     }
 }
 
@@ -289,9 +309,10 @@ pub(super) fn skip_tags<B: ByteBuf>(bytes: &mut B) -> Result<()> {
     Ok(())
 }
 
-/// Declares a struct with its fields on the wire. `[since N]` after a type names the first version with that field.
+/// Declares a struct with its fields on the wire. `[since N]` after a type names the first version with that field, and
+/// `[until N]` the last.
 macro_rules! fields {
-    ($($(#[$about:meta])* $name:ident { $($(#[$what:meta])* $field:ident: $type:ty $([since $since:literal])?,)* })*) => {
+    ($($(#[$about:meta])* $name:ident { $($(#[$what:meta])* $field:ident: $type:ty $([$(since $since:literal)? $(until $until:literal)?])?,)* })*) => {
         $($(#[$about])*
         #[derive(Debug, Clone, PartialEq, Eq, Default)]
         pub struct $name {
@@ -301,13 +322,13 @@ macro_rules! fields {
         impl $crate::own_message::Fields for $name {
             const FIELDS: &'static [$crate::shape::Field] = &[
                 $($crate::shape::field(stringify!($field), <$type as $crate::own_message::Value>::KIND)
-                    .nullable_since(<$type as $crate::own_message::Value>::NULLABLE_SINCE)$(.since($since))?,)*
+                    .nullable_since(<$type as $crate::own_message::Value>::NULLABLE_SINCE)$($(.since($since))? $(.until($until))?)?,)*
             ];
         }
 
         impl kafka_protocol::protocol::Encodable for $name {
             fn encode<B: kafka_protocol::protocol::buf::ByteBufMut>(&self, out: &mut B, _version: i16) -> anyhow::Result<()> {
-                $($(if _version >= $since)? {
+                $($(if $(_version >= $since)? $(_version <= $until)?)? {
                     $crate::own_message::Value::put(&self.$field, out, _version)?;
                 })*
                 out.put_u8(0);
@@ -315,14 +336,14 @@ macro_rules! fields {
             }
 
             fn compute_size(&self, _version: i16) -> anyhow::Result<usize> {
-                Ok(1 $(+ $crate::own_message::Value::size(&self.$field, _version)? $(* usize::from(_version >= $since))?)*)
+                Ok(1 $(+ $crate::own_message::Value::size(&self.$field, _version)? $(* usize::from($(_version >= $since)? $(_version <= $until)?))?)*)
             }
         }
 
         impl kafka_protocol::protocol::Decodable for $name {
             fn decode<B: kafka_protocol::protocol::buf::ByteBuf>(bytes: &mut B, _version: i16) -> anyhow::Result<Self> {
                 let read = Self {
-                    $($field: $(if _version < $since { Default::default() } else)? {
+                    $($field: $(if $(_version < $since)? $(_version > $until)? { Default::default() } else)? {
                         $crate::own_message::Value::take(bytes, _version)?
                     },)*
                 };

@@ -1,4 +1,4 @@
-//! Creates topics automatically for Metadata and FindCoordinator, either locally or through the controller.
+//! Creates topics automatically for Metadata, FindCoordinator and streams groups, either locally or through the controller.
 
 use kafka_protocol::{
     error::ResponseError,
@@ -16,21 +16,19 @@ use crate::controller::NewTopic;
 /// The longest wait for automatic creation. The client retries after that.
 pub(super) const AUTO_CREATE_WAIT_MS: i32 = 2_000;
 
-/// Creates topics within the client's mutation quota. The caller has checked the permissions. Failures are only logged,
-/// because the client repeats its request.
-pub(super) async fn create(context: &RequestContext, topics: &[NewTopic]) {
+/// Creates topics within the client's mutation quota. The caller has checked the permissions. Returns the first topic that
+/// the controller has refused, with the reason. The client repeats its request in any case.
+pub(super) async fn create(context: &RequestContext, topics: &[NewTopic]) -> Option<(String, String)> {
     let mut charge = MutationCharge::new(context, true);
     let mut admitted = topics.to_vec();
     admitted.retain(|topic| {
         let partitions = context.broker.controller.requested_partitions(std::slice::from_ref(topic));
         is_coordinated(&topic.name) || charge.admit(&topic.name, partitions).is_ok()
     });
-    if !admitted.is_empty() {
-        create_admitted(context, &admitted).await;
-    }
+    if admitted.is_empty() { None } else { create_admitted(context, &admitted).await }
 }
 
-async fn create_admitted(context: &RequestContext, topics: &[NewTopic]) {
+async fn create_admitted(context: &RequestContext, topics: &[NewTopic]) -> Option<(String, String)> {
     let refused: Vec<CreationFailure> = match context.broker.forward.clone() {
         None => {
             let created = context.broker.controller.create_topics(topics, false).await;
@@ -47,12 +45,11 @@ async fn create_admitted(context: &RequestContext, topics: &[NewTopic]) {
         }
     };
     // Another client may have created the topic at the same time.
-    let refused: Vec<_> =
-        refused.into_iter().filter(|(_, code, _)| *code != ResponseError::TopicAlreadyExists.code()).collect();
+    let mut refused = refused.into_iter().filter(|(_, code, _)| *code != ResponseError::TopicAlreadyExists.code());
+    let (topic, _, error) = refused.next()?;
     // One line is logged, however many topics the request names.
-    if let Some((topic, _, error)) = refused.first() {
-        tracing::info!(topic, error, others = refused.len() - 1, "the topic could not be created automatically");
-    }
+    tracing::info!(topic, error, others = refused.count(), "the topic could not be created automatically");
+    Some((topic, error))
 }
 
 /// A topic's name, error code and error message.

@@ -18,7 +18,7 @@ use crate::{
     auth::{Authorizer, Principal},
     controller::Controller,
     group::GroupCoordinator,
-    metadata::GROUP_VERSION,
+    metadata::{Format, GROUP_VERSION, STREAMS_VERSION},
     os::clock::Clock,
     partition::Partitions,
     queue::{ConnectionSessions, Queues},
@@ -76,6 +76,23 @@ impl BrokerServices {
     /// Whether the consumer protocol (KIP-848) is enabled.
     pub fn serves_consumer_protocol(&self) -> bool {
         self.groups.config().consumer.is_enabled && self.controller.image().feature_level(GROUP_VERSION) > 0
+    }
+
+    /// Returns why streams groups are not served, if they are not.
+    pub(super) fn check_streams_groups(&self) -> Result<(), &'static str> {
+        let image = self.controller.image();
+        match () {
+            () if !image.allows(Format::StreamsGroup, 0) => {
+                Err("Streams groups need level 2. Run `tidemark cluster upgrade`.")
+            }
+            () if image.feature_level(STREAMS_VERSION) == 0 => {
+                Err("Streams groups are disabled. Run `kafka-features upgrade --feature streams.version=1`.")
+            }
+            () if !self.groups.config().streams.is_enabled => {
+                Err("Streams groups are disabled. Add `streams` to group.coordinator.rebalance.protocols.")
+            }
+            () => Ok(()),
+        }
     }
 }
 

@@ -39,6 +39,7 @@ use tidemark_wire::{
         AlterMirrorsRequest, DescribeMirrorsRequest, DigestBatchesRequest, MirrorAppendRequest, ReportMirroredRequest,
     },
     mqtt::ManageMqttRequest,
+    newest::{ApiVersionsRequestV5, DeleteGroupsRequestV3, TxnOffsetCommitRequestV6},
     progress::{ExportQueueRequest, ImportProgressRequest},
     queue::{
         DescribeQueueRequest, ReceiveRecordsRequest, RedriveRecordsRequest, SettleRecordsRequest,
@@ -51,6 +52,7 @@ use tidemark_wire::{
     route::{AlterRouteRequest, DescribeRoutesRequest},
     shape::{self, Shape},
     share::{DescribeShareGroupOffsetsRequest, ShareAcknowledgeRequest, ShareFetchRequest},
+    streams::{StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest},
     tiering::{AlterStoreRequest, DescribeStoreRequest, ExportSlicesRequest, RestoreSlicesRequest},
 };
 
@@ -76,8 +78,8 @@ use super::{
         offset_for_leader_epoch, open_stream, pause_commits, peek_records, produce, receive_records, redrive_records,
         release_partitions, remove_raft_voter, report_mirrored, restore_append, restore_slices, sasl_authenticate,
         sasl_handshake, settle_records, share_acknowledge, share_fetch, share_group_describe, share_group_heartbeat,
-        skip_sequence, sync_group, txn_offset_commit, unregister_broker, update_features, update_queue_state,
-        update_queue_transaction, write_txn_markers,
+        skip_sequence, streams_group_describe, streams_group_heartbeat, sync_group, txn_offset_commit,
+        unregister_broker, update_features, update_queue_state, update_queue_transaction, write_txn_markers,
     },
     header::{FixedHeader, take_client_id},
     refusal::Refusal,
@@ -115,17 +117,19 @@ pub(super) struct Api {
     pub(super) round_trip: fn(Bytes, i16) -> Result<(), String>,
 }
 
-/// Builds a row from the API's name, its handler module and its request type. There are four forms:
+/// Builds a row from the API's name, its handler module and its request type. There are five forms:
 ///
 /// ```text
 /// api!(Fetch, fetch, FetchRequest)
 /// api!(CreateTopics, create_topics, CreateTopicsRequest, within |request| request.timeout_ms)
 /// api!(ListOffsets, list_offsets, ListOffsetsRequest, up to list_offsets::VERSION_MAX)
 /// api!(OffsetFetch, offset_fetch, OffsetFetchRequest, version TOPIC_IDS_SINCE by topic_ids::offset_fetch)
+/// api!(DeleteGroups, delete_groups, DeleteGroupsRequest, then DeleteGroupsRequestV3)
 /// ```
 ///
 /// `within` forwards the request to the controller with that timeout. `up to` adds versions that have the same request
-/// as kafka-protocol's newest. `version … by` adds one version with its own decoder.
+/// as kafka-protocol's newest. `version … by` adds one version with its own decoder. `then` adds one with its own type,
+/// for which the module has `handle_newest`.
 macro_rules! api {
     ($name:ident, $file:ident, $request:ty) => {
         Api {
@@ -160,6 +164,26 @@ macro_rules! api {
             ..api!($name, $file, $request)
         }
     };
+    ($name:ident, $file:ident, $request:ty, then $newest:ty) => {{
+        const NEWEST: i16 = <$request as Message>::VERSIONS.max + 1;
+        Api {
+            versions: (<$request as Message>::VERSIONS.min, NEWEST),
+            handle: |context, body| match context.version {
+                NEWEST => Ok($file::handle_newest(context, decoded::<$newest>(body, NEWEST)?)),
+                version => Ok($file::handle(context, decoded::<$request>(body, version)?)),
+            },
+            decode: |body, version| match version {
+                NEWEST => decoded::<$newest>(body, version).map(drop),
+                _ => decoded::<$request>(body, version).map(drop),
+            },
+            #[cfg(test)]
+            round_trip: |body, version| match version {
+                NEWEST => tests::round_trip::<$newest>(body, version),
+                _ => tests::round_trip::<$request>(body, version),
+            },
+            ..api!($name, $file, $request)
+        }
+    }};
     ($name:ident, $file:ident, $request:ty, up to $version:path) => {
         Api {
             versions: (<$request as Message>::VERSIONS.min, $version),
@@ -223,7 +247,7 @@ pub(super) static APIS: &[Api] = &[
     api!(DescribeGroups, describe_groups, DescribeGroupsRequest),
     api!(ListGroups, list_groups, ListGroupsRequest),
     api!(SaslHandshake, sasl_handshake, SaslHandshakeRequest),
-    api!(ApiVersions, api_versions, ApiVersionsRequest),
+    api!(ApiVersions, api_versions, ApiVersionsRequest, then ApiVersionsRequestV5),
     api!(CreateTopics, create_topics, CreateTopicsRequest, within | request | request.timeout_ms),
     api!(DeleteTopics, delete_topics, DeleteTopicsRequest, within | request | request.timeout_ms),
     api!(DeleteRecords, delete_records, DeleteRecordsRequest),
@@ -233,7 +257,7 @@ pub(super) static APIS: &[Api] = &[
     api!(AddOffsetsToTxn, add_offsets_to_txn, AddOffsetsToTxnRequest),
     api!(EndTxn, end_txn, EndTxnRequest),
     api!(WriteTxnMarkers, write_txn_markers, WriteTxnMarkersRequest),
-    api!(TxnOffsetCommit, txn_offset_commit, TxnOffsetCommitRequest),
+    api!(TxnOffsetCommit, txn_offset_commit, TxnOffsetCommitRequest, then TxnOffsetCommitRequestV6),
     api!(DescribeAcls, describe_acls, DescribeAclsRequest),
     api!(CreateAcls, create_acls, CreateAclsRequest, within | _ | WAIT_DEFAULT_MS),
     api!(DeleteAcls, delete_acls, DeleteAclsRequest, within | _ | WAIT_DEFAULT_MS),
@@ -248,7 +272,7 @@ pub(super) static APIS: &[Api] = &[
     ),
     api!(SaslAuthenticate, sasl_authenticate, SaslAuthenticateRequest),
     api!(CreatePartitions, create_partitions, CreatePartitionsRequest, within | request | request.timeout_ms),
-    api!(DeleteGroups, delete_groups, DeleteGroupsRequest),
+    api!(DeleteGroups, delete_groups, DeleteGroupsRequest, then DeleteGroupsRequestV3),
     api!(ElectLeaders, elect_leaders, ElectLeadersRequest, within | request | request.timeout_ms),
     api!(
         IncrementalAlterConfigs,
@@ -295,6 +319,8 @@ pub(super) static APIS: &[Api] = &[
     api!(ShareAcknowledge, share_acknowledge, ShareAcknowledgeRequest),
     api!(AddRaftVoter, add_raft_voter, AddRaftVoterRequest, within | request | request.timeout_ms),
     api!(RemoveRaftVoter, remove_raft_voter, RemoveRaftVoterRequest, within | _ | WAIT_DEFAULT_MS),
+    api!(StreamsGroupHeartbeat, streams_group_heartbeat, StreamsGroupHeartbeatRequest),
+    api!(StreamsGroupDescribe, streams_group_describe, StreamsGroupDescribeRequest),
     api!(DescribeShareGroupOffsets, describe_share_group_offsets, DescribeShareGroupOffsetsRequest),
     api!(AlterShareGroupOffsets, alter_share_group_offsets, AlterShareGroupOffsetsRequest),
     api!(DeleteShareGroupOffsets, delete_share_group_offsets, DeleteShareGroupOffsetsRequest),
@@ -351,7 +377,7 @@ impl Api {
 
     /// Whether Kafka has this API. ApiVersions lists no others, because some clients fail on unknown keys.
     pub(super) fn is_kafka_api(&self) -> bool {
-        ApiKey::try_from(self.key).is_ok()
+        self.key < MirrorAppendRequest::KEY
     }
 
     fn serves(&self, version: i16) -> bool {

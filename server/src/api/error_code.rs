@@ -4,7 +4,7 @@ use kafka_protocol::{error::ResponseError, protocol::StrBytes};
 
 use crate::{
     controller::{ControllerError, ProposeError},
-    group::GroupError,
+    group::{GroupError, StreamsError},
     partition::{AppendError, CommitError, DeleteRecordsError, FetchError, OffsetError},
     queue::QueueError,
     txn::TxnError,
@@ -149,6 +149,17 @@ impl ErrorCode for DeleteRecordsError {
             Self::PolicyViolation => ResponseError::PolicyViolation,
             Self::NotLeader => ResponseError::NotLeaderOrFollower,
             Self::Storage(_) => ResponseError::KafkaStorageError,
+        }
+    }
+}
+
+impl ErrorCode for StreamsError {
+    fn response_error(&self) -> ResponseError {
+        match self {
+            Self::Group(error) => error.response_error(),
+            Self::OtherType => ResponseError::GroupIdNotFound,
+            Self::InvalidRequest(_) => ResponseError::InvalidRequest,
+            Self::InvalidTopology(_) => ResponseError::StreamsInvalidTopology,
         }
     }
 }

@@ -9,7 +9,7 @@ use kafka_protocol::{
         ApiKey, ApiVersionsResponse, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
         SaslHandshakeResponse,
     },
-    protocol::{Decodable, Encodable, HeaderVersion},
+    protocol::{Decodable, Encodable, HeaderVersion, Message},
 };
 
 use super::{
@@ -130,10 +130,11 @@ impl LoginRequest {
         }
     }
 
-    fn encode<M: Encodable + HeaderVersion>(&self, response: &M) -> ResponseFrame {
+    fn encode<M: Encodable + HeaderVersion + Message>(&self, response: &M) -> ResponseFrame {
         let FixedHeader { api_version, correlation_id, .. } = self.header;
         let header = ReplyHeader { correlation_id, tagged: M::header_version(api_version) > 0 };
-        response_frame(header, &Reply::encode(response, api_version)?)
+        // Version 5 of ApiVersions has the response of version 4.
+        response_frame(header, &Reply::encode(response, api_version.min(M::VERSIONS.max))?)
     }
 }
 

@@ -11,6 +11,7 @@ use tidemark_wire::{
     append::{ConditionalAppendRequest, IdempotentAppendRequest},
     mirror::MirrorAppendRequest,
     queue::{ReceiveRecordsRequest, SettleRecordsRequest},
+    streams::{StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest},
 };
 use tokio::time::Instant;
 
@@ -102,6 +103,8 @@ fn field_position(api_key: i16, version: i16) -> Option<usize> {
             | IdempotentAppendRequest::KEY
             | ReceiveRecordsRequest::KEY
             | SettleRecordsRequest::KEY
+            | StreamsGroupHeartbeatRequest::KEY
+            | StreamsGroupDescribeRequest::KEY
     ) {
         return Some(0);
     }

@@ -5,6 +5,7 @@ use crate::{
     api::InternalTopic,
     group::{
         Assignor, ConsumerGroupConfig, ConsumerTimes, GroupConfig, MigrationPolicy, ShareGroupConfig, ShareNumbers,
+        StreamsGroupConfig, StreamsSettings,
     },
 };
 
@@ -25,6 +26,7 @@ pub(super) fn config(settings: &Settings<'_>) -> Result<GroupConfig, ConfigError
         batch_bytes_max: settings.value("message.max.bytes")?,
         consumer: consumer(settings)?,
         share: share(settings)?,
+        streams: streams(settings)?,
     };
     if config.session_timeout_min_ms > config.session_timeout_max_ms {
         let (min, max) = (config.session_timeout_min_ms, config.session_timeout_max_ms);
@@ -36,16 +38,36 @@ pub(super) fn config(settings: &Settings<'_>) -> Result<GroupConfig, ConfigError
 
 /// Reads the settings of groups that use the consumer protocol.
 fn consumer(settings: &Settings<'_>) -> Result<ConsumerGroupConfig, ConfigError> {
-    let protocols = list(settings.text("group.coordinator.rebalance.protocols"));
-    let (times_min, times_max) = (times(settings, "min.")?, times(settings, "max.")?);
+    let (times_min, times_max) = (times(settings, "consumer.min")?, times(settings, "consumer.max")?);
     Ok(ConsumerGroupConfig {
-        is_enabled: protocols.iter().any(|name| name.eq_ignore_ascii_case("consumer")),
-        times: within(times(settings, "")?, &times_min, &times_max)?,
+        is_enabled: allows_protocol(settings, "consumer"),
+        times: within(times(settings, "consumer")?, &times_min, &times_max)?,
         times_min,
         times_max,
         group_size_max: settings.value("group.consumer.max.size")?,
         assignors: assignors(settings)?,
         migration_policy: migration_policy(settings)?,
+    })
+}
+
+fn allows_protocol(settings: &Settings<'_>, protocol: &str) -> bool {
+    list(settings.text("group.coordinator.rebalance.protocols")).iter().any(|name| name.eq_ignore_ascii_case(protocol))
+}
+
+/// Reads the settings of streams groups. The bounds apply only to a group's own values.
+fn streams(settings: &Settings<'_>) -> Result<StreamsGroupConfig, ConfigError> {
+    Ok(StreamsGroupConfig {
+        is_enabled: allows_protocol(settings, "streams"),
+        usual: StreamsSettings {
+            times: times(settings, "streams")?,
+            initial_delay_ms: settings.value("group.streams.initial.rebalance.delay.ms")?,
+            standbys: settings.value("group.streams.num.standby.replicas")?,
+            tags: settings.text("group.streams.rack.aware.assignment.tags").to_owned(),
+        },
+        times_min: times(settings, "streams.min")?,
+        times_max: times(settings, "streams.max")?,
+        standbys_max: settings.value("group.streams.max.standby.replicas")?,
+        group_size_max: settings.value("group.streams.max.size")?,
     })
 }
 
@@ -74,9 +96,9 @@ fn list(text: &str) -> Vec<&str> {
     text.split(',').map(str::trim).filter(|name| !name.is_empty()).collect()
 }
 
-/// Reads the keys `group.consumer.{before}NAME`.
+/// Reads the keys `group.{before}.NAME`.
 fn times(settings: &Settings<'_>, before: &str) -> Result<ConsumerTimes, ConfigError> {
-    let time = |name: &str| settings.value(&format!("group.consumer.{before}{name}"));
+    let time = |name: &str| settings.value(&format!("group.{before}.{name}"));
     Ok(ConsumerTimes {
         session_timeout_ms: time("session.timeout.ms")?,
         heartbeat_interval_ms: time("heartbeat.interval.ms")?,

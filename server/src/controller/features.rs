@@ -7,7 +7,7 @@ use super::{
     controller::Controller,
     error::ControllerError::{self, InvalidUpdateVersion},
 };
-use crate::metadata::{FEATURES, Format, Image, MetadataRecord, Release, SHARE_VERSION, TIDEMARK_VERSION};
+use crate::metadata::{FEATURES, Image, METADATA_VERSION, MetadataRecord, Release, TIDEMARK_VERSION};
 
 /// The direction in which a level may change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,16 +41,9 @@ pub fn own_release() -> Release {
 /// Returns the records that give a new cluster the highest level of every feature. `level_max` is the highest level of
 /// `tidemark.version` that all its brokers support.
 pub(super) fn newest(level_max: i16) -> impl Iterator<Item = MetadataRecord> {
-    FEATURES.iter().filter(move |feature| feature.name != SHARE_VERSION || has_share_groups(level_max)).map(
-        move |feature| {
-            let limit = if feature.name == TIDEMARK_VERSION { level_max } else { i16::MAX };
-            MetadataRecord::FeatureLevel { name: feature.name.to_owned(), level: limit.min(*feature.levels.end()) }
-        },
-    )
-}
-
-fn has_share_groups(level: i16) -> bool {
-    Format::ShareGroup.first_level(0).is_some_and(|first| first <= level)
+    let levels = FEATURES.iter().map(move |feature| (feature.name, feature.highest_at(level_max)));
+    let levels = levels.filter(|(name, level)| *level > 0 || *name == TIDEMARK_VERSION);
+    levels.map(|(name, level)| MetadataRecord::FeatureLevel { name: name.to_owned(), level })
 }
 
 /// Checks that the cluster's level allows each record. A level that a record sets counts for those after it.
@@ -86,12 +79,15 @@ fn plan(image: &Image, updates: &[FeatureUpdate]) -> Result<Vec<MetadataRecord>,
     let by_name: BTreeMap<_, _> = updates.iter().map(|update| (&update.name, update)).collect();
     let mut records = Vec::new();
     let requested = |name: &str| updates.iter().rfind(|update| update.name == name).map(|update| update.level);
-    let may_share = has_share_groups(requested(TIDEMARK_VERSION).unwrap_or(image.level()));
+    let tidemark_level = requested(TIDEMARK_VERSION).unwrap_or(image.level());
     for FeatureUpdate { name, level, upgrade_type } in by_name.into_values() {
         let known = image.feature_level(name);
         let of_formats = || match name.as_str() {
             TIDEMARK_VERSION => why_not_formats(image, *level),
-            SHARE_VERSION if *level > 0 && !may_share => Some("Run `tidemark cluster upgrade` first.".to_owned()),
+            METADATA_VERSION if *level < known => Some("The level cannot fall.".to_owned()),
+            _ if FEATURES.iter().any(|feature| feature.name == name && *level > feature.highest_at(tidemark_level)) => {
+                Some("Run `tidemark cluster upgrade` first.".to_owned())
+            }
             _ => None,
         };
         if let Some(why) = why_not(name, known, *level, *upgrade_type).or_else(of_formats) {
@@ -104,8 +100,12 @@ fn plan(image: &Image, updates: &[FeatureUpdate]) -> Result<Vec<MetadataRecord>,
             records.push(MetadataRecord::FeatureLevel { name: name.clone(), level: *level });
         }
     }
-    if may_share && !has_share_groups(image.level()) && requested(SHARE_VERSION).is_none() {
-        records.push(MetadataRecord::FeatureLevel { name: SHARE_VERSION.to_owned(), level: 1 });
+    // An upgrade raises the other features too, unless an operator has lowered them.
+    for feature in FEATURES.iter().filter(|feature| requested(feature.name).is_none()) {
+        let (known, level) = (image.feature_level(feature.name), feature.highest_at(tidemark_level));
+        if known < level && known == feature.highest_at(image.level()) {
+            records.push(MetadataRecord::FeatureLevel { name: feature.name.to_owned(), level });
+        }
     }
     Ok(records)
 }

@@ -33,19 +33,26 @@ impl GroupCoordinator {
                     GroupKind::Consumer(group) => members.extend(
                         group.described(at.config, &at.config.topics()).members.into_iter().map(|one| one.member_id),
                     ),
+                    GroupKind::Streams(_) => {}
                     GroupKind::Share(_) => return Err(GroupError::GroupIdNotFound),
                 }
             }
             if offsets.is_empty() {
                 return Ok((0, None));
             }
-            let reason = Some("the group's offsets were raised to those of another machine".to_owned());
+            let reason = "the group's offsets were raised to those of another machine";
             let leaving = members.into_iter().map(|member_id| LeavingMember {
                 member_id,
                 group_instance_id: None,
-                reason: reason.clone(),
+                reason: Some(reason.to_owned()),
             });
-            let removed = if members_wait { 0 } else { active.leave(id, leaving.collect(), at)?.len() };
+            let removed = if members_wait {
+                0
+            } else if active.is_streams_group(id) {
+                active.empty_streams_group(id, reason, at)?
+            } else {
+                active.leave(id, leaving.collect(), at)?.len()
+            };
             let topics = offsets.iter().map(|(topic_id, one)| TopicCommit {
                 topic: one.topic.clone(),
                 topic_id: *topic_id,

@@ -30,6 +30,8 @@ pub struct GroupConfig {
     pub consumer: ConsumerGroupConfig,
     /// Share groups.
     pub share: super::ShareGroupConfig,
+    /// Streams groups.
+    pub streams: super::StreamsGroupConfig,
 }
 
 /// Settings of groups under the consumer protocol: `group.consumer.…`.
@@ -126,6 +128,7 @@ impl Default for GroupConfig {
             load_buffer_bytes: 5 << 20,
             consumer: ConsumerGroupConfig::default(),
             share: Default::default(),
+            streams: Default::default(),
         }
     }
 }

@@ -172,11 +172,16 @@ impl GroupShard {
         Ok((response, Some(done)))
     }
 
-    /// Converts an empty consumer group to a classic group when a classic member joins.
-    pub(super) fn leave_consumer_protocol(&mut self, id: &str, at: OperationContext<'_>) -> Result<(), GroupError> {
-        let Some(entry) = self.groups.get(id).filter(|entry| matches!(entry.group, GroupKind::Consumer(_))) else {
+    /// Converts an empty consumer group or streams group to a classic group when a classic member joins.
+    pub(super) fn become_classic(&mut self, id: &str, at: OperationContext<'_>) -> Result<(), GroupError> {
+        let Some(entry) =
+            self.groups.get(id).filter(|entry| matches!(entry.group, GroupKind::Consumer(_) | GroupKind::Streams(_)))
+        else {
             return Ok(());
         };
+        if !entry.group.is_unused() {
+            return Err(GroupError::InconsistentGroupProtocol);
+        }
         entry.group.check_delete().map_err(|_| GroupError::CoordinatorNotAvailable)?;
         let tombstones = entry.group.tombstones(id).map_err(|_| GroupError::Unknown)?;
         self.write(id, &tombstones, at)?;

@@ -9,6 +9,7 @@ use super::{
     config::{ConsumerGroupConfig, ConsumerTimes, GroupConfig},
     consumer::Topics,
     share::{SettingsByGroup, ShareSettings},
+    streams::StreamsSettings,
 };
 use crate::metadata::{ConfigOwner, Image};
 
@@ -55,6 +56,10 @@ impl GroupContext {
         self.share_settings.load().get(group_id)
     }
 
+    pub(super) fn streams_settings(&self, group_id: &str) -> StreamsSettings {
+        self.config.streams.of_group(group_id, self.topics.load().image(), self.broker_id)
+    }
+
     /// Applies a metadata change. Calls must not overlap.
     pub fn follow(&self, old: &Image, image: &Image) {
         self.topics.store(Arc::new(self.topics.load().renewed(image)));
@@ -85,41 +90,33 @@ struct Times {
 
 impl Times {
     fn of(image: &Image, broker_id: i32, config: &ConsumerGroupConfig) -> Self {
-        let ConsumerGroupConfig { times: usual, times_min: min, times_max: max, .. } = config;
-        // This is the only one of the three that Kafka allows as a dynamic broker setting.
-        let configured = image.broker_config(broker_id, "group.consumer.assignment.interval.ms");
-        let bounds = (min.assignment_interval_ms, max.assignment_interval_ms);
+        let bounds = (config.times_min, config.times_max);
         let usual =
-            ConsumerTimes { assignment_interval_ms: ms(configured, usual.assignment_interval_ms, bounds), ..*usual };
+            config.times.overridden(|name| image.broker_config(broker_id, &format!("group.consumer.{name}")), bounds);
         let own = image.owner_configs().iter().filter_map(|(owner, configs)| {
             let ConfigOwner::Group(group_id) = owner else { return None };
-            let configured = |key: &str| configs.get(key).map(String::as_str);
-            let times = ConsumerTimes {
-                session_timeout_ms: ms(
-                    configured("consumer.session.timeout.ms"),
-                    usual.session_timeout_ms,
-                    (min.session_timeout_ms, max.session_timeout_ms),
-                ),
-                heartbeat_interval_ms: ms(
-                    configured("consumer.heartbeat.interval.ms"),
-                    usual.heartbeat_interval_ms,
-                    (min.heartbeat_interval_ms, max.heartbeat_interval_ms),
-                ),
-                assignment_interval_ms: ms(
-                    configured("consumer.assignment.interval.ms"),
-                    usual.assignment_interval_ms,
-                    bounds,
-                ),
-            };
-            Some((group_id.clone(), times))
+            let own = |name: &str| configs.get(&format!("consumer.{name}")).map(String::as_str);
+            Some((group_id.clone(), usual.overridden(own, bounds)))
         });
         Self { usual, own: own.collect() }
     }
 }
 
+impl ConsumerTimes {
+    /// Replaces each time for whose name `configured` has a value.
+    pub(super) fn overridden<'a>(self, configured: impl Fn(&str) -> Option<&'a str>, (min, max): (Self, Self)) -> Self {
+        let time = |name, of: fn(Self) -> i32| within(configured(name), of(self), (of(min), of(max)));
+        Self {
+            session_timeout_ms: time("session.timeout.ms", |times| times.session_timeout_ms),
+            heartbeat_interval_ms: time("heartbeat.interval.ms", |times| times.heartbeat_interval_ms),
+            assignment_interval_ms: time("assignment.interval.ms", |times| times.assignment_interval_ms),
+        }
+    }
+}
+
 /// Parses a setting and clamps it to this broker's bounds, which may differ from those under which it was set.
-fn ms(configured: Option<&str>, usual: i32, (min, max): (i32, i32)) -> i32 {
-    configured.and_then(|text| text.trim().parse::<i32>().ok()).map_or(usual, |ms| ms.min(max).max(min))
+pub(super) fn within(configured: Option<&str>, usual: i32, (min, max): (i32, i32)) -> i32 {
+    configured.and_then(|text| text.trim().parse::<i32>().ok()).map_or(usual, |number| number.min(max).max(min))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use super::{
     error::GroupError,
     message::ListedGroup,
     record::{RecordError, RecordKey},
-    share,
+    share, streams,
 };
 use crate::coordinator::RecordBytes;
 
@@ -18,6 +18,8 @@ pub(super) enum GroupKind {
     Consumer(consumer::Group),
     /// The members share the partitions.
     Share(share::Group),
+    /// The coordinator assigns the tasks of Kafka Streams.
+    Streams(Box<streams::Group>),
 }
 
 macro_rules! any_type {
@@ -26,6 +28,7 @@ macro_rules! any_type {
             GroupKind::Classic($group) => $response,
             GroupKind::Consumer($group) => $response,
             GroupKind::Share($group) => $response,
+            GroupKind::Streams($group) => $response,
         }
     };
 }
@@ -66,7 +69,7 @@ impl GroupKind {
     pub fn offsets_unused_since(&self, commit_ms: i64) -> Option<i64> {
         match self {
             Self::Classic(group) => group.offsets_unused_since(commit_ms),
-            Self::Consumer(_) | Self::Share(_) => Some(commit_ms),
+            Self::Consumer(_) | Self::Share(_) | Self::Streams(_) => Some(commit_ms),
         }
     }
 
@@ -81,6 +84,7 @@ impl GroupKind {
             Self::Classic(_) => Ok(vec![(RecordKey::of_group(id)?, None)]),
             Self::Consumer(group) => group.tombstones().iter().map(|record| record.encode(id)).collect(),
             Self::Share(group) => group.tombstones(),
+            Self::Streams(group) => group.tombstones(),
         }
     }
 }

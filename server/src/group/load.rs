@@ -11,7 +11,7 @@ use super::{
     kind::GroupKind,
     offset_store::GroupOffsets,
     record::{ConsumerGroupRecord, GroupMetadataValue, OffsetCommitValue, RecordError, RecordKey},
-    share,
+    share, streams,
 };
 
 /// The groups loaded so far.
@@ -21,6 +21,7 @@ pub(super) struct LoadState {
     /// The consumer-protocol groups. Their earlier classic state is in `by_id`.
     consumers: HashMap<String, consumer::Group>,
     shares: HashMap<String, share::Group>,
+    streams: HashMap<String, streams::Group>,
     /// Groups with offsets in the open transaction of a producer.
     in_transaction: HashMap<i64, HashSet<String>>,
 }
@@ -88,6 +89,11 @@ impl LoadState {
                     self.shares.remove(&group);
                 }
             }
+            RecordKey::StreamsGroup { group, key } => {
+                if !self.streams.entry(group.clone()).or_insert_with(|| streams::Group::new(&group)).load(key, value)? {
+                    self.streams.remove(&group);
+                }
+            }
             RecordKey::Unknown(version) => return Err(RecordError::Version { what: "a key", version }),
         }
         Ok(())
@@ -96,9 +102,11 @@ impl LoadState {
     /// The groups of partition `partition`.
     pub fn finish(mut self, partition: i32, now: CurrentTime) -> Groups {
         let mut groups = Groups::default();
-        for (id, group) in self.consumers {
+        let consumers = self.consumers.into_iter().map(|(id, group)| (id, GroupKind::Consumer(group)));
+        let streams = self.streams.into_iter().map(|(id, group)| (id, GroupKind::Streams(Box::new(group))));
+        for (id, group) in consumers.chain(streams) {
             let (_, offsets) = self.by_id.remove(&id).unwrap_or_default();
-            groups.insert(&id, GroupEntry::new(GroupKind::Consumer(group), offsets, true));
+            groups.insert(&id, GroupEntry::new(group, offsets, true));
         }
         for (id, (value, offsets)) in self.by_id {
             let group = match value.map(|value| Group::loaded(&id, value, now)) {

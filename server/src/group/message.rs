@@ -201,6 +201,15 @@ pub struct PartitionCommit {
     pub metadata: Option<String>,
 }
 
+impl CommitOffsets {
+    /// Whether a group with member epochs accepts the commit from anybody: from a tool while the group is empty, or from a
+    /// transaction that names no member.
+    pub(super) fn needs_no_member(&self, is_group_empty: bool) -> bool {
+        let is_anonymous = self.member_id.is_empty() && self.group_instance_id.is_none();
+        self.generation_id < 0 && (is_group_empty || self.transaction.is_some() && is_anonymous)
+    }
+}
+
 impl PartitionCommit {
     /// Whether the metadata exceeds the limit, which Kafka counts in UTF-16 code units.
     pub fn exceeds(&self, metadata_max: usize) -> bool {

@@ -2,7 +2,7 @@
 //! `__consumer_offsets`, which has Kafka's record formats.
 //!
 //! ```text
-//! GroupCoordinator ─▶ Shard (one per partition) ─▶ GroupShard ─▶ a classic, consumer or share group, GroupOffsets
+//! GroupCoordinator ─▶ Shard (one per partition) ─▶ GroupShard ─▶ a classic, consumer, share or streams group, GroupOffsets
 //! ```
 //!
 //! `coordinator` provides the shards, their logs and their tasks. Writes take effect in log order once they are
@@ -31,6 +31,7 @@ mod pending_write;
 mod record;
 mod shard;
 mod share;
+mod streams;
 mod topic_filter;
 mod transactions;
 
@@ -53,4 +54,6 @@ pub use name_pattern::name_pattern;
 pub use record::Partitions;
 pub(crate) use share::{PartitionId, ShareHeartbeat, ShareMember, ShareSettings, StoredStart};
 pub use share::{ShareGroupConfig, ShareNumbers};
+pub(crate) use streams::{StreamsError, StreamsHeartbeat};
+pub use streams::{StreamsGroupConfig, StreamsSettings};
 pub use topic_filter::TopicFilter;

@@ -17,7 +17,7 @@ use crate::coordinator::RecordBytes;
 pub(super) enum GroupWrite {
     /// The record of a classic group.
     Group { group_id: Arc<str>, id: StoreId },
-    /// Changes to a consumer group or a share group. They are already applied, and only the response waits for the
+    /// Changes to a consumer, share or streams group. They are already applied, and only the response waits for the
     /// commit.
     Consumers { done: WriteSender },
     /// Offsets of a group, in the transaction of a producer or in none.

@@ -137,7 +137,7 @@ impl GroupShard {
     ) {
         let id = request.group_id.clone();
         let checked = self.refuse_share_group(&id, GroupError::InconsistentGroupProtocol);
-        if let Err(error) = checked.and_then(|()| self.leave_consumer_protocol(&id, at)) {
+        if let Err(error) = checked.and_then(|()| self.become_classic(&id, at)) {
             let _ = sender.send(Err(error.into()));
             return;
         }
@@ -156,7 +156,7 @@ impl GroupShard {
     pub fn sync(&mut self, request: SyncGroup, sender: SyncSender, at: OperationContext<'_>) {
         let id = request.group_id.clone();
         let refused = match self.groups.get(&id).map(|entry| &entry.group) {
-            None | Some(GroupKind::Share(_)) => Some(Err(GroupError::UnknownMemberId)),
+            None | Some(GroupKind::Share(_) | GroupKind::Streams(_)) => Some(Err(GroupError::UnknownMemberId)),
             Some(GroupKind::Classic(_)) => None,
             Some(GroupKind::Consumer(_)) => {
                 let synced = self.change(&id, at, |group, step| group.classic_sync(request.clone(), step));
@@ -189,6 +189,9 @@ impl GroupShard {
         at: OperationContext<'_>,
     ) -> Result<Vec<LeftMember>, GroupError> {
         self.refuse_share_group(id, GroupError::UnknownMemberId)?;
+        if self.is_streams_group(id) {
+            return Err(GroupError::UnknownMemberId);
+        }
         if self.groups.get(id).is_none() {
             let unknown = |LeavingMember { member_id, group_instance_id, .. }| LeftMember {
                 member_id,
@@ -206,9 +209,11 @@ impl GroupShard {
 
     /// Writes offsets; they are seen once they are committed.
     pub fn commit(&mut self, request: CommitOffsets, at: OperationContext<'_>) -> Result<PendingCommit, GroupError> {
-        self.refuse_share_group(&request.group_id, GroupError::GroupIdNotFound)?;
-        if let Some(GroupEntry { group: GroupKind::Consumer(group), .. }) = self.groups.get(&request.group_id) {
-            group.check_commit(&request, at.config.offset_metadata_bytes_max)?;
+        match self.groups.get(&request.group_id).map(|entry| &entry.group) {
+            Some(GroupKind::Share(_)) => return Err(GroupError::GroupIdNotFound),
+            Some(GroupKind::Consumer(group)) => group.check_commit(&request, at.config.offset_metadata_bytes_max)?,
+            Some(GroupKind::Streams(group)) => group.check_commit(&request)?,
+            Some(GroupKind::Classic(_)) | None => {}
         }
         let CommitOffsets { group_id, generation_id, member_id, group_instance_id, transaction, .. } = &request;
         if self.groups.get(group_id).is_none() && *generation_id >= 0 {
@@ -259,8 +264,11 @@ impl GroupShard {
 
     /// Returns committed offsets.
     pub fn fetch(&self, request: &FetchOffsets) -> Result<FetchedOffsets, GroupError> {
-        if let Some(GroupEntry { group: GroupKind::Consumer(group), .. }) = self.groups.get(&request.group_id) {
-            group.check_fetch(request.member_id.as_deref(), request.member_epoch)?;
+        let (member_id, epoch) = (request.member_id.as_deref(), request.member_epoch);
+        match self.groups.get(&request.group_id).map(|entry| &entry.group) {
+            Some(GroupKind::Consumer(group)) => group.check_fetch(member_id, epoch)?,
+            Some(GroupKind::Streams(group)) => group.check_fetch(member_id, epoch)?,
+            _ => {}
         }
         let nothing = super::offset_store::GroupOffsets::default();
         let offsets = self.groups.get(&request.group_id).map_or(&nothing, |entry| &entry.offsets);
@@ -312,6 +320,7 @@ impl StateMachine for GroupShard {
             active.step(&id, at, Group::begin);
             active.step_consumers(&id, at, consumer::Group::begin);
             active.tick_share(&id, at);
+            active.tick_streams(&id, at);
         }
         active
     }
@@ -382,6 +391,7 @@ impl StateMachine for GroupShard {
             self.step(&id, at, Group::tick);
             self.step_consumers(&id, at, consumer::Group::tick);
             self.tick_share(&id, at);
+            self.tick_streams(&id, at);
         }
         if self.retention_ms <= at.now.mono_ms {
             self.expire(at, expiry_ms);

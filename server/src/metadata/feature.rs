@@ -12,6 +12,23 @@ pub struct Feature {
     pub levels: RangeInclusive<i16>,
 }
 
+impl Feature {
+    /// Returns the highest level that the first release with this level of [`TIDEMARK_VERSION`] supports.
+    pub fn highest_at(&self, tidemark_level: i16) -> i16 {
+        match (self.name, tidemark_level) {
+            (TIDEMARK_VERSION, ..=LEVEL_MAX) | (SHARE_VERSION, 0 | 1) => tidemark_level,
+            (STREAMS_VERSION | METADATA_VERSION, 0 | 1) => *self.levels.start(),
+            _ => *self.levels.end(),
+        }
+    }
+}
+
+/// Changes no behaviour here, but tools derive the cluster's version from it. Level 30 is Kafka 4.3, and 33 is 4.4.
+pub const METADATA_VERSION: &str = "metadata.version";
+
+/// Controls whether streams groups are served. It needs level 2 of [`TIDEMARK_VERSION`].
+pub const STREAMS_VERSION: &str = "streams.version";
+
 /// Controls whether consumer groups may use the consumer protocol.
 pub const GROUP_VERSION: &str = "group.version";
 
@@ -37,11 +54,12 @@ pub fn first_release(level: i16) -> Option<&'static str> {
 
 /// All features. ApiVersions lists them for clients.
 pub static FEATURES: &[Feature] = &[
-    // Level 30 is Kafka 4.3. The level changes no behaviour here, but tools derive the cluster's version from it.
-    Feature { name: "metadata.version", levels: 30..=30 },
+    Feature { name: METADATA_VERSION, levels: 30..=33 },
     // At level 0, ConsumerGroupHeartbeat (KIP-848) is refused but still listed, as in Kafka.
     Feature { name: GROUP_VERSION, levels: 0..=1 },
-    Feature { name: SHARE_VERSION, levels: 0..=1 },
+    // Kafka needs level 2 for dead letters. Here, they also work at level 1.
+    Feature { name: SHARE_VERSION, levels: 0..=2 },
+    Feature { name: STREAMS_VERSION, levels: 0..=1 },
     // At level 2, Kafka's clients rely on the brokers to add partitions to a transaction (KIP-890).
     Feature { name: TRANSACTION_VERSION, levels: 0..=2 },
     Feature { name: TIDEMARK_VERSION, levels: LEVEL_MIN..=LEVEL_MAX },

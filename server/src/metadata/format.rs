@@ -45,6 +45,8 @@ pub enum Format {
     Messaging,
     /// The versions of slices, of a partition's manifest, and of the commands that change it.
     Tiering,
+    /// The versions of the records of streams groups in `__consumer_offsets`.
+    StreamsGroup,
 }
 
 /// The kinds, their versions, and the first level.
@@ -82,6 +84,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::DeviceState, 0..=0, 1),
     (Format::Messaging, 0..=0, 2),
     (Format::Tiering, 0..=0, 2),
+    (Format::StreamsGroup, 0..=0, 2),
 ];
 
 impl Format {

@@ -34,7 +34,8 @@ pub use broker::{Broker, CONTROLLER_ONLY, DEFAULT_LISTENER, Endpoint, ListenerEn
 pub use client_quota::{EntityType, QuotaEntity, QuotaValue};
 pub use config_owner::ConfigOwner;
 pub use feature::{
-    FEATURES, Feature, GROUP_VERSION, SHARE_VERSION, TIDEMARK_VERSION, TRANSACTION_VERSION, first_release,
+    FEATURES, Feature, GROUP_VERSION, METADATA_VERSION, SHARE_VERSION, STREAMS_VERSION, TIDEMARK_VERSION,
+    TRANSACTION_VERSION, first_release,
 };
 pub use format::Format;
 pub use image::{Image, TopicChange};

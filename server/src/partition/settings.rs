@@ -52,6 +52,8 @@ pub struct PartitionSettings {
     pub compression: CompressionSetting,
     /// `tidemark.validate.compressed`: compressed batches are decompressed and validated.
     pub validates_compressed: bool,
+    /// `max.decompressed.message.bytes`.
+    pub decompressed_record_bytes_max: usize,
     /// `message.timestamp.type=LogAppendTime`.
     pub log_append_time: bool,
     /// `message.timestamp.before.max.ms`.
@@ -150,6 +152,7 @@ impl PartitionSettings {
             // A setting that was stored before this limit existed may be larger.
             max_message_bytes: settings.max_message_bytes.min(BATCH_BYTES_MAX),
             compression: CompressionSetting::of(settings),
+            decompressed_record_bytes_max: settings.decompressed_record_bytes_max,
             validates_compressed: settings.validates_compressed,
             log_append_time: settings.log_append_time,
             timestamp_before_max_ms: settings.timestamp_before_max_ms,

@@ -4,7 +4,8 @@
 //! The order of checks and the messages follow Kafka's `ProduceRequest.validateRecords`, `UnifiedLog` and
 //! `LogValidator`. Uncompressed records are read once, for their count, offset deltas, timestamps and keys. A
 //! compressed batch is checked by its header, and decompressed only for a compacted topic, a limit on old timestamps,
-//! another `compression.type`, an impossible maximum timestamp, or `tidemark.validate.compressed`.
+//! another `compression.type`, an impossible maximum timestamp, a limit on the size of records, or
+//! `tidemark.validate.compressed`.
 
 use bytes::Bytes;
 use tidemark_record::{
@@ -217,11 +218,18 @@ fn record_rules(
     let lies =
         header.attributes.timestamp_type() == TimestampType::Create && header.base_timestamp > header.max_timestamp;
     let needs_record_times = bounds.as_ref().is_some_and(|bounds| lies || bounds.before_max_ms != i64::MAX);
-    let is_required = settings.compacted || settings.validates_compressed;
+    let record_bytes_max = settings.decompressed_record_bytes_max;
+    let is_required = settings.compacted || settings.validates_compressed || record_bytes_max < INFLATED_BYTES_MAX;
     if is_required || needs_record_times || settings.compression.differs_from(header.compression()) {
         let mut records = RecordStream::new(codec, payload, header.records_count, INFLATED_BYTES_MAX)
             .map_err(|error| broken(&error))?;
         let found = walk(header, settings, bounds.as_ref(), || records.next_outline().map_err(|error| broken(&error)))?;
+        if records.longest_bytes() > record_bytes_max {
+            let bytes = records.longest_bytes();
+            return Err(invalid(format!(
+                "a record has {bytes} bytes, but max.decompressed.message.bytes is {record_bytes_max}"
+            )));
+        }
         if !found.is_dense {
             return Err(invalid("the offset deltas of compressed records must be 0, 1, 2 and so on"));
         }

@@ -3,7 +3,7 @@
 
 count_words() { # NAME of an instance: it has a state of its own, and takes what is missing from Tidemark
   run_java "$1" "$root/examples/WordCount.java" "$address" lines counts "state.dir=$scratch/$1" commit.interval.ms=100 \
-    num.stream.threads=2 session.timeout.ms=6000 heartbeat.interval.ms=1000 statestore.cache.max.bytes=0 replication.factor=1
+    num.stream.threads=2 ${membership:-session.timeout.ms=6000 heartbeat.interval.ms=1000} statestore.cache.max.bytes=0 replication.factor=1
 }
 
 write_lines() { # HOW-MANY
@@ -15,7 +15,7 @@ counted() { # at least so many words
   ask consume counts --from earliest --follow --read-committed --max "$1" > /dev/null
 }
 
-start tidemark group.initial.rebalance.delay.ms=0
+start tidemark group.initial.rebalance.delay.ms=0 group.streams.{initial.rebalance.delay.ms=0,session.timeout.ms=6000,heartbeat.interval.ms=500}
 ask topic create lines --partitions 4
 ask topic create counts --partitions 3
 words=0

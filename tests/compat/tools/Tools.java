@@ -19,14 +19,14 @@ import org.apache.kafka.common.quota.ClientQuotaAlteration;
 import org.apache.kafka.common.quota.ClientQuotaEntity;
 import org.apache.kafka.common.quota.ClientQuotaFilter;
 import org.apache.kafka.common.quota.ClientQuotaFilterComponent;
-import org.apache.kafka.common.utils.Exit;
+import org.apache.kafka.common.utils.internals.Exit;
 
 public class Tools {
     static final String PACKAGE = "org.apache.kafka.tools.";
     static final Map<String, String> MAINS = Map.ofEntries(
         Map.entry("kafka-topics", PACKAGE + "TopicCommand"),
         Map.entry("kafka-acls", PACKAGE + "AclCommand"),
-        Map.entry("kafka-configs", "kafka.admin.ConfigCommand"),
+        Map.entry("kafka-configs", PACKAGE + "ConfigCommand"),
         Map.entry("kafka-log-dirs", PACKAGE + "LogDirsCommand"),
         Map.entry("kafka-get-offsets", PACKAGE + "GetOffsetShell"),
         Map.entry("kafka-delete-records", PACKAGE + "DeleteRecordsCommand"),

@@ -1,7 +1,11 @@
 //! ApiVersions in all current and future versions and with invalid client names, DescribeCluster, and unknown API keys.
 
 use harness::requests::text;
-use kafka_protocol::messages::{ApiVersionsRequest, DescribeClusterRequest};
+use kafka_protocol::{
+    messages::{ApiVersionsRequest, DescribeClusterRequest},
+    protocol::Encodable,
+};
+use tidemark_client::wire::newest::ApiVersionsRequestV5;
 
 use crate::peer::Peer;
 
@@ -25,6 +29,21 @@ pub fn run(peer: &mut Peer) {
             .with_client_software_name(text(name))
             .with_client_software_version(text(version));
         peer.ask(&format!("ApiVersions, {case}"), &request, 3);
+    }
+    let own = peer.prepare(&DescribeClusterRequest::default(), 0).cluster_id;
+    for (case, cluster_id, node_id) in [
+        ("no ids", None, -1),
+        ("the right ids", Some(own.as_str()), 1),
+        ("another broker", Some(own.as_str()), 2),
+        ("another cluster", Some("other"), 1),
+        ("only a broker", None, 1),
+        ("only a cluster", Some("other"), -1),
+    ] {
+        let (mut bytes, cluster_id) = (vec![0, 18, 0, 5, 0, 0, 0, 7, 0, 1, b'x', 0], cluster_id.map(Into::into));
+        ApiVersionsRequestV5 { software_name: "a".into(), software_version: "1".into(), cluster_id, node_id }
+            .encode(&mut bytes, 5)
+            .unwrap();
+        peer.ask_bytes::<ApiVersionsRequest>(&format!("ApiVersions v5, {case}"), &bytes, 4);
     }
     for version in [9_i16, i16::MAX, -1] {
         // The body of a future version is unknown, and the response uses version 0.

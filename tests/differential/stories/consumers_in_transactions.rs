@@ -9,6 +9,7 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
+use tidemark_client::wire::newest::{PartitionOffset, TopicOffsets, TxnOffsetCommitRequestV6};
 
 use super::{
     consumer_groups::{ask, beat, join_topic, owning},
@@ -62,6 +63,21 @@ pub fn run(peer: &mut Peer) {
     let next = ask(peer, "in a transaction, the first has revoked", &request).member_epoch;
     ask(peer, "in a transaction, the second gets its partitions", &beat(peer, GROUP, "b", next));
     commits(peer, &begun, next, "after it has revoked");
+    for (case, topic_id, generation_id) in
+        [("its own", topic, next), ("a stale epoch", topic, next + 1), ("no such topic", uuid::Uuid::max(), next)]
+    {
+        let request = TxnOffsetCommitRequestV6 {
+            transactional_id: begun.transactional_id.to_string(),
+            group_id: begun.group_id.to_string(),
+            producer_id: begun.producer_id.0,
+            producer_epoch: begun.producer_epoch,
+            generation_id,
+            member_id: "a".into(),
+            instance_id: None,
+            topics: vec![TopicOffsets { topic_id, partitions: vec![PartitionOffset::default()] }],
+        };
+        peer.ask(&format!("TxnOffsetCommit v6, {case}"), &request, 6);
+    }
 }
 
 /// Commits as the first member, which has this epoch, and as others.

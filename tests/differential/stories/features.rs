@@ -6,8 +6,8 @@ use kafka_protocol::messages::{UpdateFeaturesRequest, update_features_request::F
 use crate::peer::Peer;
 
 const NAME: &str = "metadata.version";
-/// The level of Kafka 4.3.
-const LEVEL: i16 = 30;
+/// The level of Kafka 4.4.
+const LEVEL: i16 = 33;
 
 /// Name, level, upgrade type.
 type Update = (&'static str, i16, i8);

@@ -25,6 +25,7 @@ mod replicas;
 pub mod retention;
 mod scram;
 pub mod share_groups;
+pub mod streams_groups;
 mod topics;
 pub mod transactions;
 

@@ -75,7 +75,7 @@ fn members(peer: &mut Peer) {
     peer.ask("DeleteGroups, a deleted share group", &delete, 2);
 }
 
-fn other_protocols(peer: &mut Peer, group: &GroupId) {
+pub fn other_protocols(peer: &mut Peer, group: &GroupId) {
     let join = build(|request: &mut JoinGroupRequest| {
         (request.group_id, request.session_timeout_ms, request.protocol_type) =
             (group.clone(), 10_000, text("consumer"));

@@ -2,6 +2,8 @@
 
 use kafka_protocol::messages::*;
 
+use tidemark_client::wire::streams::{StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest};
+
 use super::case::*;
 
 pub fn cases() -> Vec<Case> {
@@ -33,6 +35,13 @@ pub fn cases() -> Vec<Case> {
         case::<ListGroupsRequest>(|_, _| {}).needs_or(DESCRIBE, CLUSTER, Denial::Hidden(GROUP.1)),
         case::<DeleteGroupsRequest>(|request, _| request.groups_names = vec![text(LIVE_GROUP.1)])
             .needs(DELETE, LIVE_GROUP),
+        case::<StreamsGroupHeartbeatRequest>(|request, _| {
+            *request = harness::streams::join(LIVE_GROUP.1, "thread", TOPIC.1)
+        })
+        .needs(READ, LIVE_GROUP)
+        .needs(DESCRIBE, TOPIC),
+        case::<StreamsGroupDescribeRequest>(|request, _| request.group_ids = vec![GROUP.1.into()])
+            .needs(DESCRIBE, GROUP),
         case::<ConsumerGroupHeartbeatRequest>(|request, _| {
             (request.group_id, request.member_id, request.member_epoch) = (text(LIVE_GROUP.1), text("unknown"), 5);
             request.subscribed_topic_names = Some(vec![text(TOPIC.1)]);

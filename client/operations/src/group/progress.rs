@@ -8,7 +8,7 @@ use tidemark_client::{
     admin::{CommittedOffset, GroupDescription, GroupMember, OffsetSpec},
 };
 
-use super::{SHARE, STREAMS};
+use super::SHARE;
 use crate::error::{Pending, Result};
 
 /// A consumer group and its progress.
@@ -72,10 +72,6 @@ impl Progress {
 }
 
 impl GroupProgress {
-    fn members_are_known(&self) -> bool {
-        self.group.protocol_type != STREAMS
-    }
-
     /// Reads the offsets of a group, and the ends of its partitions.
     pub fn query(admin: &Admin, group: GroupDescription) -> Pending<'_, Self> {
         Box::pin(group_progress(admin, group))
@@ -114,7 +110,7 @@ impl GroupProgress {
             "protocol_type": self.group.protocol_type,
             "protocol": self.group.protocol,
             "coordinator": self.group.coordinator,
-            "members": self.members_are_known().then(|| self.group.members.iter().map(member).collect::<Vec<_>>()),
+            "members": self.group.members.iter().map(member).collect::<Vec<_>>(),
             "partitions": self.partitions.iter().map(partition).collect::<Vec<_>>(),
         })
     }

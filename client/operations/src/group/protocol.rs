@@ -2,5 +2,5 @@
 
 /// The protocol type of share groups.
 pub const SHARE: &str = "share";
-/// The protocol type of Kafka Streams groups, whose members cannot be described here.
+/// The protocol type of streams groups.
 pub const STREAMS: &str = "streams";

@@ -6,9 +6,12 @@ use kafka_protocol::{
         ApiKey, ApiVersionsRequest, ApiVersionsResponse,
         api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey},
     },
-    protocol::StrBytes,
+    protocol::{Message, StrBytes},
 };
-use tidemark_wire::shape::{Kind, Shape, field};
+use tidemark_wire::{
+    newest::ApiVersionsRequestV5,
+    shape::{Kind, Shape, field},
+};
 
 use crate::{
     api::{
@@ -26,20 +29,38 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     fields: &[
         field("client_software_name", Kind::String).since(3),
         field("client_software_version", Kind::String).since(3),
+        field("cluster_id", Kind::String).since(5).nullable_since(5),
+        field("node_id", Kind::Int32).since(5),
     ],
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> HandlerAction {
     let ApiVersionsRequest { client_software_name: name, client_software_version: version, .. } = request;
-    if context.version >= 3 && !(is_name(&name) && is_name(&version)) {
-        let code = ResponseError::InvalidRequest.code();
-        return HandlerAction::ready(&ApiVersionsResponse::default().with_error_code(code), context.version);
+    let is_valid = context.version < 3 || is_name(&name) && is_name(&version);
+    respond(context, (!is_valid).then_some(ResponseError::InvalidRequest))
+}
+
+/// A client that has reached another broker than it meant to starts again from its bootstrap addresses (KIP-1242).
+pub(in crate::api) fn handle_newest(context: &RequestContext, request: ApiVersionsRequestV5) -> HandlerAction {
+    let ApiVersionsRequestV5 { software_name, software_version, cluster_id, node_id } = request;
+    if !is_name(&software_name) || !is_name(&software_version) || cluster_id.is_some() != (node_id != -1) {
+        return respond(context, Some(ResponseError::InvalidRequest));
+    }
+    let is_other =
+        |id: String| id != context.broker.controller.image().cluster_id() || node_id != context.broker.node_id;
+    respond(context, cluster_id.is_some_and(is_other).then_some(ResponseError::RebootstrapRequired))
+}
+
+fn respond(context: &RequestContext, error: Option<ResponseError>) -> HandlerAction {
+    let version = context.version.min(ApiVersionsResponse::VERSIONS.max);
+    if let Some(error) = error {
+        return HandlerAction::ready(&ApiVersionsResponse::default().with_error_code(error.code()), version);
     }
     let response = ApiVersionsResponse::default()
         .with_error_code(NONE)
         .with_api_keys(APIS.iter().filter(|api| api.is_kafka_api()).map(row).collect());
     let response = if context.version >= 3 { with_features(response, context) } else { response };
-    HandlerAction::ready(&response, context.version)
+    HandlerAction::ready(&response, version)
 }
 
 fn with_features(response: ApiVersionsResponse, context: &RequestContext) -> ApiVersionsResponse {

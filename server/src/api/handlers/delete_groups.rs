@@ -5,9 +5,12 @@ use std::collections::HashSet;
 use futures_util::future::join_all;
 use kafka_protocol::{
     error::ResponseError,
-    messages::{DeleteGroupsRequest, DeleteGroupsResponse, delete_groups_response::DeletableGroupResult},
+    messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId, delete_groups_response::DeletableGroupResult},
 };
-use tidemark_wire::shape::{Kind, Shape, field};
+use tidemark_wire::{
+    newest::{DeleteGroupsRequestV3, DeleteGroupsResponseV3, DeletedGroup},
+    shape::{Kind, Shape, field},
+};
 
 use crate::{
     api::{
@@ -22,16 +25,28 @@ pub(in crate::api) static REQUEST: Shape =
     Shape { flexible_since: 2, fields: &[field("groups_names", Kind::List(&Kind::String))] };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DeleteGroupsRequest) -> HandlerAction {
+    handle_newest(
+        context,
+        DeleteGroupsRequestV3 { groups: request.groups_names.into_iter().map(|id| id.to_string()).collect() },
+    )
+}
+
+pub(in crate::api) fn handle_newest(context: &RequestContext, request: DeleteGroupsRequestV3) -> HandlerAction {
     let (version, context) = (context.version, context.clone());
     let mut seen = HashSet::new();
-    let groups: Vec<_> = request.groups_names.into_iter().filter(|group| seen.insert(group.clone())).collect();
+    let groups: Vec<_> = request.groups.into_iter().filter(|group| seen.insert(group.clone())).collect();
     HandlerAction::Exclusive(Box::pin(async move {
         // The deletions run concurrently, so that their records are committed together.
         let deleted = join_all(groups.iter().map(|group| delete(&context, group))).await;
-        let results = groups.iter().zip(deleted).map(|(group, deleted)| {
-            let code = deleted.err().map_or(NONE, |error| error.code());
-            DeletableGroupResult::default().with_group_id(group.clone()).with_error_code(code)
-        });
+        let results =
+            groups.into_iter().zip(deleted.into_iter().map(|deleted| deleted.err().map_or(NONE, |error| error.code())));
+        if version >= 3 {
+            let results =
+                results.map(|(group_id, error_code)| DeletedGroup { group_id, error_code, error_message: None });
+            return Reply::encode(&DeleteGroupsResponseV3 { throttle_time_ms: 0, results: results.collect() }, version);
+        }
+        let results = results
+            .map(|(id, code)| DeletableGroupResult::default().with_group_id(GroupId(id.into())).with_error_code(code));
         Reply::encode(&DeleteGroupsResponse::default().with_results(results.collect()), version)
     }))
 }

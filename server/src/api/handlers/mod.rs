@@ -101,6 +101,8 @@ pub(super) mod share_fetch;
 pub(super) mod share_group_describe;
 pub(super) mod share_group_heartbeat;
 pub(super) mod skip_sequence;
+pub(super) mod streams_group_describe;
+pub(super) mod streams_group_heartbeat;
 pub(super) mod sync_group;
 pub(super) mod txn_offset_commit;
 pub(super) mod unregister_broker;

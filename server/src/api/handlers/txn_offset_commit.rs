@@ -7,12 +7,14 @@ use kafka_protocol::{
     error::ResponseError,
     messages::{
         TopicName, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
-        txn_offset_commit_request::TxnOffsetCommitRequestPartition,
         txn_offset_commit_response::{TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic},
     },
     protocol::StrBytes,
 };
-use tidemark_wire::shape::{Kind, Shape, field};
+use tidemark_wire::{
+    newest::{PartitionError, PartitionOffset, TopicErrors, TxnOffsetCommitRequestV6, TxnOffsetCommitResponseV6},
+    shape::{Kind, Shape, field},
+};
 use uuid::Uuid;
 
 use crate::{
@@ -42,7 +44,8 @@ pub(in crate::api) static REQUEST: Shape = Shape {
         field(
             "topics",
             Kind::Array(&[
-                field("name", Kind::String),
+                field("name", Kind::String).until(TOPIC_IDS_SINCE - 1),
+                field("topic_id", Kind::Uuid).since(TOPIC_IDS_SINCE),
                 field(
                     "partitions",
                     Kind::Array(&[
@@ -63,31 +66,64 @@ const LOADING_SINCE: i16 = 2;
 pub(super) const ABORTABLE_SINCE: i16 = 4;
 /// The first version whose partition is added by the broker.
 pub(super) const ADDING_SINCE: i16 = 5;
+/// The first version that names topics by their ids, and whose clients know member epochs (KIP-1319).
+const TOPIC_IDS_SINCE: i16 = 6;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitRequest) -> HandlerAction {
+    let requested = request.topics.into_iter().map(|topic| {
+        let partitions = topic.partitions.into_iter().map(|partition| PartitionOffset {
+            partition: partition.partition_index,
+            offset: partition.committed_offset,
+            leader_epoch: partition.committed_leader_epoch,
+            metadata: partition.committed_metadata.map(|metadata| metadata.to_string()),
+        });
+        RequestedTopic { name: topic.name.to_string(), topic_id: Uuid::nil(), partitions: partitions.collect() }
+    });
+    let newest = TxnOffsetCommitRequestV6 {
+        transactional_id: request.transactional_id.to_string(),
+        group_id: request.group_id.to_string(),
+        producer_id: request.producer_id.0,
+        producer_epoch: request.producer_epoch,
+        generation_id: request.generation_id,
+        member_id: request.member_id.to_string(),
+        instance_id: request.group_instance_id.map(|id| id.to_string()),
+        topics: Vec::new(),
+    };
+    commit(context, newest, requested.collect())
+}
+
+pub(in crate::api) fn handle_newest(context: &RequestContext, mut request: TxnOffsetCommitRequestV6) -> HandlerAction {
+    let topics = std::mem::take(&mut request.topics).into_iter();
+    let requested = topics.map(|topic| RequestedTopic {
+        name: String::new(),
+        topic_id: topic.topic_id,
+        partitions: topic.partitions,
+    });
+    commit(context, request, requested.collect())
+}
+
+fn commit(
+    context: &RequestContext,
+    request: TxnOffsetCommitRequestV6,
+    requested: Vec<RequestedTopic<PartitionOffset>>,
+) -> HandlerAction {
     let authorized = context.authorize_transaction(Operation::Write, &request.transactional_id);
     let authorized = authorized.and_then(|()| context.authorize_group(Operation::Read, &request.group_id));
     let version = context.version;
-    let requested = request.topics.into_iter().map(|topic| RequestedTopic {
-        name: topic.name.to_string(),
-        topic_id: Uuid::nil(),
-        partitions: topic.partitions,
-    });
-    let index = |partition: &TxnOffsetCommitRequestPartition| partition.partition_index;
-    let sorted = GroupTopics::sort(context, authorized, requested.collect(), index);
-    let (topics, pending) = sorted.ask(index);
+    let index = |partition: &PartitionOffset| partition.partition;
+    let (topics, pending) = GroupTopics::sort(context, authorized, requested, index).ask(index);
     if topics.is_empty() {
-        return HandlerAction::ready(&response(pending.answered(Ok(Vec::new()))), version);
+        return HandlerAction::Exclusive(Box::pin(async move { response(pending.answered(Ok(Vec::new())), version) }));
     }
-    let producer = ProducerIdentity { id: request.producer_id.0, epoch: request.producer_epoch };
+    let producer = ProducerIdentity { id: request.producer_id, epoch: request.producer_epoch };
     let protocol = TxnProtocol::of(version, ABORTABLE_SINCE, ADDING_SINCE);
-    let writer = Writer { transactional_id: request.transactional_id.to_string(), producer, protocol };
+    let writer = Writer { transactional_id: request.transactional_id, producer, protocol };
     let mut commit = CommitOffsets {
-        group_id: request.group_id.to_string(),
+        group_id: request.group_id,
         generation_id: request.generation_id,
         supports_member_epochs: true,
-        member_id: request.member_id.to_string(),
-        group_instance_id: request.group_instance_id.map(|id| id.to_string()),
+        member_id: request.member_id,
+        group_instance_id: request.instance_id,
         retention_time_ms: None,
         topics: topics.into_iter().map(topic_commit).collect(),
         transaction: None,
@@ -102,7 +138,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitR
             }
             Err(code) => Err(code),
         };
-        Reply::encode(&response(pending.answered(outcome)), version)
+        response(pending.answered(outcome), version)
     }))
 }
 
@@ -144,29 +180,34 @@ fn client_error(error: ResponseError) -> ResponseError {
     }
 }
 
-fn topic_commit(
-    RequestedTopic { name, topic_id, partitions }: RequestedTopic<TxnOffsetCommitRequestPartition>,
-) -> TopicCommit {
-    let partitions = partitions.into_iter().map(|partition| PartitionCommit {
-        partition: partition.partition_index,
-        offset: partition.committed_offset,
-        leader_epoch: partition.committed_leader_epoch,
-        metadata: partition.committed_metadata.map(|metadata| metadata.to_string()),
+fn topic_commit(RequestedTopic { name, topic_id, partitions }: RequestedTopic<PartitionOffset>) -> TopicCommit {
+    let partitions = partitions.into_iter().map(|PartitionOffset { partition, offset, leader_epoch, metadata }| {
+        PartitionCommit { partition, offset, leader_epoch, metadata }
     });
     TopicCommit { topic: name, topic_id, partitions: partitions.collect() }
 }
 
 fn code(error: GroupError, version: i16) -> i16 {
     let mapped = match error {
-        // Producers do not know member epochs, and only this error lets them abort and continue.
-        GroupError::GroupIdNotFound | GroupError::StaleMemberEpoch => GroupError::IllegalGeneration,
+        // Older producers do not know member epochs, and only this error lets them abort and continue.
+        GroupError::GroupIdNotFound | GroupError::StaleMemberEpoch if version < TOPIC_IDS_SINCE => {
+            GroupError::IllegalGeneration
+        }
         GroupError::CoordinatorLoadInProgress if version < LOADING_SINCE => GroupError::CoordinatorNotAvailable,
         error => error,
     };
     mapped.error_code()
 }
 
-fn response(topics: Vec<TopicResult>) -> TxnOffsetCommitResponse {
+fn response(topics: Vec<TopicResult>, version: i16) -> Result<Reply, String> {
+    if version >= TOPIC_IDS_SINCE {
+        let topics = topics.into_iter().map(|TopicResult { topic_id, partitions, .. }| {
+            let partitions =
+                partitions.into_iter().map(|(partition, error_code)| PartitionError { partition, error_code });
+            TopicErrors { topic_id, partitions: partitions.collect() }
+        });
+        return Reply::encode(&TxnOffsetCommitResponseV6 { throttle_time_ms: 0, topics: topics.collect() }, version);
+    }
     let topics = topics.into_iter().map(|TopicResult { name, partitions, .. }| {
         let partitions = partitions.into_iter().map(|(partition, code)| {
             TxnOffsetCommitResponsePartition::default().with_partition_index(partition).with_error_code(code)
@@ -175,5 +216,5 @@ fn response(topics: Vec<TopicResult>) -> TxnOffsetCommitResponse {
             .with_name(TopicName(StrBytes::from(name)))
             .with_partitions(partitions.collect())
     });
-    TxnOffsetCommitResponse::default().with_topics(topics.collect())
+    Reply::encode(&TxnOffsetCommitResponse::default().with_topics(topics.collect()), version)
 }

@@ -52,8 +52,9 @@ async fn api_versions_reports_the_table_and_checks_the_clients_name() {
             response.finalized_features.iter().map(|feature| (feature.name.as_str(), feature.max_version_level));
         let newest = [
             ("group.version", 1),
-            ("metadata.version", 30),
-            ("share.version", 1),
+            ("metadata.version", 33),
+            ("share.version", 2),
+            ("streams.version", 1),
             ("tidemark.version", 2),
             ("transaction.version", 2),
         ];

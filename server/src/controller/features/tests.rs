@@ -16,15 +16,15 @@ fn new_cluster() -> Image {
 fn each_bad_update_says_what_is_wrong_with_it() {
     let (up, down) = (Some(UpgradeType::Upgrade), Some(UpgradeType::Downgrade));
     let mut older = Image::default();
-    older.apply(&MetadataRecord::FeatureLevel { name: "metadata.version".into(), level: 31 });
+    older.apply(&MetadataRecord::FeatureLevel { name: "metadata.version".into(), level: 34 });
     let cases = [
-        (new_cluster(), update("metadata.version", 30, None), "upgrade type"),
+        (new_cluster(), update("metadata.version", 33, None), "upgrade type"),
         (new_cluster(), update("metadata.version", -1, down), "less than 0"),
-        (new_cluster(), update("metadata.version", 31, up), "only supports versions 30-30"),
-        (new_cluster(), update("metadata.version", 0, down), "only supports versions 30-30"),
+        (new_cluster(), update("metadata.version", 34, up), "only supports versions 30-33"),
+        (new_cluster(), update("metadata.version", 0, down), "only supports versions 30-33"),
         (new_cluster(), update("nope", 1, up), "does not support this feature"),
-        (older, update("metadata.version", 30, up), "without setting the upgrade type"),
-        (Image::default(), update("metadata.version", 30, down), "Can't downgrade to a newer version"),
+        (older, update("metadata.version", 33, up), "without setting the upgrade type"),
+        (Image::default(), update("metadata.version", 33, down), "Can't downgrade to a newer version"),
     ];
     for (image, update, what) in cases {
         let refused = plan(&image, std::slice::from_ref(&update)).unwrap_err().to_string();
@@ -35,11 +35,24 @@ fn each_bad_update_says_what_is_wrong_with_it() {
 #[test]
 fn a_new_cluster_has_the_newest_levels_and_only_changes_become_records() {
     let up = Some(UpgradeType::Upgrade);
-    let wanted = [update("metadata.version", 7, up), update("metadata.version", 30, up)];
+    let wanted = [update("metadata.version", 7, up), update("metadata.version", 33, up)];
     assert_eq!(plan(&new_cluster(), &wanted), Ok(Vec::new()), "the later update wins");
-    let record = MetadataRecord::FeatureLevel { name: "metadata.version".into(), level: 30 };
+    let record = MetadataRecord::FeatureLevel { name: "metadata.version".into(), level: 33 };
     assert_eq!(plan(&Image::default(), &wanted), Ok(vec![record]));
-    assert_eq!(new_cluster().feature_level("metadata.version"), 30);
+    assert_eq!(new_cluster().feature_level("metadata.version"), 33);
+}
+
+#[test]
+fn an_upgrade_raises_the_features_that_nobody_has_lowered() {
+    let (mut image, up) = (Image::default(), Some(UpgradeType::Upgrade));
+    newest(1).for_each(|record| image.apply(&record));
+    image.apply(&MetadataRecord::FeatureLevel { name: "share.version".into(), level: 0 });
+    assert!(plan(&image, &[update("streams.version", 1, up)]).unwrap_err().to_string().contains("cluster upgrade"));
+    plan(&image, &[update(TIDEMARK_VERSION, 2, up)]).unwrap().iter().for_each(|record| image.apply(record));
+    assert_eq!(
+        ["streams.version", "metadata.version", "share.version"].map(|name| image.feature_level(name)),
+        [1, 33, 0]
+    );
 }
 
 fn registered(broker_id: i32, incarnation: uuid::Uuid) -> MetadataRecord {

@@ -38,6 +38,11 @@ impl Topics {
         self.version
     }
 
+    /// The metadata that the topics come from.
+    pub fn image(&self) -> &Image {
+        &self.image
+    }
+
     /// Looks up a topic by name.
     pub fn get(&self, name: &str) -> Option<KnownTopic> {
         self.image.topic(name).map(known)

@@ -137,11 +137,7 @@ impl Group {
         if self.is_dead {
             return Err(GroupError::CoordinatorNotAvailable);
         }
-        if epoch < 0 && self.members.is_empty() {
-            return Ok(());
-        }
-        let is_unset = epoch < 0 && commit.member_id.is_empty() && commit.group_instance_id.is_none();
-        if commit.transaction.is_some() && is_unset {
+        if commit.needs_no_member(self.members.is_empty()) {
             return Ok(());
         }
         let member = self.members.get(commit.member_id.as_str()).ok_or(GroupError::UnknownMemberId)?;

@@ -3,7 +3,7 @@
 
 use super::consumer_group::ConsumerGroupKey;
 use crate::coordinator::{Reader, RecordError, Writer};
-use crate::group::share::ShareKey;
+use crate::group::{share::ShareKey, streams::StreamsKey};
 
 const WHAT: &str = "a key";
 /// The version of a key identifies the kind of record.
@@ -41,6 +41,13 @@ pub enum RecordKey {
         /// The part.
         key: ShareKey,
     },
+    /// A part of a streams group.
+    StreamsGroup {
+        /// The group.
+        group: String,
+        /// The part.
+        key: StreamsKey,
+    },
     /// A kind of record that this broker does not know; a newer one wrote it.
     Unknown(i16),
 }
@@ -57,11 +64,15 @@ impl RecordKey {
                 Ok(Self::Offset { group: reader.string()?, topic: reader.string()?, partition: reader.i32()? })
             }
             GROUP_VERSION => Ok(Self::Group { group: reader.string()? }),
-            version => match ConsumerGroupKey::decode(version, &mut reader)? {
-                Some((group, key)) => Ok(Self::ConsumerGroup { group, key }),
-                None => Ok(ShareKey::decode(version, &mut reader)?
-                    .map_or(Self::Unknown(version), |(group, key)| Self::ShareGroup { group, key })),
-            },
+            version => Ok(if let Some((group, key)) = ConsumerGroupKey::decode(version, &mut reader)? {
+                Self::ConsumerGroup { group, key }
+            } else if let Some((group, key)) = ShareKey::decode(version, &mut reader)? {
+                Self::ShareGroup { group, key }
+            } else if let Some((group, key)) = StreamsKey::decode(version, &mut reader)? {
+                Self::StreamsGroup { group, key }
+            } else {
+                Self::Unknown(version)
+            }),
         }
     }
 

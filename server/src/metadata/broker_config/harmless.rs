@@ -1,7 +1,7 @@
-//! The settings of Kafka 4.3 that Tidemark ignores without harm. They tune parts of Kafka that Tidemark does not have,
+//! The settings of Kafka 4.4 that Tidemark ignores without harm. They tune parts of Kafka that Tidemark does not have,
 //! or belong to a feature whose requests fail with an error.
 //!
-//! The types and defaults are those in the DescribeConfigs response of Apache Kafka 4.3.1.
+//! The types and defaults are those in the DescribeConfigs response of Apache Kafka 4.4.0.
 
 use super::setting::{BrokerSetting, for_topics, setting};
 use crate::metadata::topic_config::{
@@ -70,32 +70,12 @@ pub(super) const HARMLESS: &[BrokerSetting] = &[
         "The highest value that a group may have for `share.assignment.interval.ms`."),
     setting("group.share.min.assignment.interval.ms", Int, Some("0"),
         "The lowest value that a group may have for `share.assignment.interval.ms`."),
-    setting("group.streams.assignment.interval.ms", Int, Some("1000"),
-        "The default of `streams.assignment.interval.ms` for groups.")
-        .dynamic(),
-    setting("group.streams.heartbeat.interval.ms", Int, Some("5000"),
-        "The default of `streams.heartbeat.interval.ms` for groups."),
-    setting("group.streams.initial.rebalance.delay.ms", Int, Some("3000"),
-        "The default of `streams.initial.rebalance.delay.ms` for groups."),
-    setting("group.streams.max.assignment.interval.ms", Int, Some("15000"),
-        "The highest value that a group may have for `streams.assignment.interval.ms`."),
-    setting("group.streams.max.heartbeat.interval.ms", Int, Some("15000"),
-        "The highest value that a group may have for `streams.heartbeat.interval.ms`."),
-    setting("group.streams.max.session.timeout.ms", Int, Some("60000"),
-        "The highest value that a group may have for `streams.session.timeout.ms`."),
-    setting("group.streams.max.size", Int, Some("2147483647"), "How many members a streams group may have."),
-    setting("group.streams.max.standby.replicas", Int, Some("2"),
-        "How many standby replicas a streams group may ask for."),
-    setting("group.streams.min.assignment.interval.ms", Int, Some("0"),
-        "The lowest value that a group may have for `streams.assignment.interval.ms`."),
-    setting("group.streams.min.heartbeat.interval.ms", Int, Some("5000"),
-        "The lowest value that a group may have for `streams.heartbeat.interval.ms`."),
-    setting("group.streams.min.session.timeout.ms", Int, Some("45000"),
-        "The lowest value that a group may have for `streams.session.timeout.ms`."),
-    setting("group.streams.num.standby.replicas", Int, Some("0"),
-        "The default of `streams.num.standby.replicas` for groups."),
-    setting("group.streams.session.timeout.ms", Int, Some("45000"),
-        "The default of `streams.session.timeout.ms` for groups."),
+    setting("group.streams.assignors", List, Some("sticky"), "The task assignors of streams groups.").added_later(),
+    setting("group.streams.topology.description.plugin.class", Class, None,
+        "A Java class that stores the processors of each topology.")
+        .added_later(),
+    for_topics("remote.copy.lag.bytes").added_later(),
+    for_topics("remote.copy.lag.ms").added_later(),
     setting("initial.broker.registration.timeout.ms", Int, Some("60000"),
         "How long a broker tries to register before it gives up its start."),
     setting("kafka.metrics.polling.interval.secs", Int, Some("10"),
@@ -279,7 +259,13 @@ pub(super) const HARMLESS: &[BrokerSetting] = &[
     setting("sasl.mechanism.inter.broker.protocol", String, Some("GSSAPI"),
         "The SASL mechanism between brokers.")
         .per_listener().dynamic(),
-    setting("sasl.oauthbearer.assertion.algorithm", String, Some("RS256"),
+    setting("sasl.oauthbearer.allow.unverified.audience", Boolean, Some("false"),
+        "Whether the broker may run without an expected audience.")
+        .per_listener().added_later(),
+    setting("sasl.oauthbearer.allow.unverified.issuer", Boolean, Some("false"),
+        "Whether the broker may run without an expected issuer.")
+        .per_listener().added_later(),
+setting("sasl.oauthbearer.assertion.algorithm", String, Some("RS256"),
         "How an assertion for OAuth is signed.")
         .per_listener(),
     setting("sasl.oauthbearer.assertion.claim.aud", String, None, "The audience of an OAuth assertion.").per_listener(),

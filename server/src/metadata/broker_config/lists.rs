@@ -50,7 +50,7 @@ pub static BROKER_SETTINGS: [BrokerSetting; 421] = {
     released
 };
 
-/// The broker settings of Kafka 4.3, and those of Kafka 4.4 for dead letters.
+/// The broker settings of Kafka 4.4.
 #[deprecated = "use `ALL_BROKER_SETTINGS`"]
 pub static BROKER_KEYS: &[BrokerKey] =
     listed!(false, BrokerKey, |setting| (setting.name, setting.kind, setting.default, setting.is_dynamic));
@@ -95,6 +95,6 @@ mod tests {
         assert!(OWN_KEYS.contains(&("tidemark.http.listener", "127.0.0.1:8080")));
         assert!(OWN_KEYS.iter().all(|(name, _)| name.starts_with("tidemark.")));
         assert!(BROKER_KEYS.contains(&("num.partitions", ConfigKind::Int, Some("1"), false)));
-        assert_eq!(BROKER_KEYS.len(), 340 + 2, "Kafka 4.3 lists 340 settings, and 4.4 adds two for dead letters");
+        assert_eq!(BROKER_KEYS.len(), 350, "Kafka 4.4 lists so many settings");
     }
 }

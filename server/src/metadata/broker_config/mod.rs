@@ -1,4 +1,4 @@
-//! The declaration of every broker setting: those of Kafka 4.3 and Tidemark's own.
+//! The declaration of every broker setting: those of Kafka 4.4 and Tidemark's own.
 //!
 //! `config` checks and reads the values by these rows, the controller decides by them what may change at run time,
 //! DescribeConfigs shows them, and `docs/settings.md` has the tables that `manual` prints from them.

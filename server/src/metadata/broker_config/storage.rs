@@ -79,6 +79,7 @@ pub(super) const TOPIC_DEFAULTS: &[BrokerSetting] = &[
     for_topics("retention.ms").without_default(),
     for_topics("segment.ms").without_default(),
     for_topics("segment.bytes"),
+    for_topics("max.decompressed.message.bytes").added_later(),
     for_topics("max.message.bytes"),
     for_topics("min.insync.replicas"),
     setting("log.retention.minutes", Int, None,

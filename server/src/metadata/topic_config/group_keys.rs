@@ -1,7 +1,6 @@
-//! The settings of consumer groups and metrics subscriptions in Kafka 4.3, with types, defaults and valid values.
+//! The settings of consumer groups and metrics subscriptions in Kafka 4.4, with types, defaults and valid values.
 //!
-//! The source is the DescribeConfigs response of Apache Kafka 4.3.1, and the values that it refuses. The settings for
-//! dead letters are those of Kafka 4.4.
+//! The source is the DescribeConfigs response of Apache Kafka 4.4.0, and the values that it refuses.
 
 use super::{
     BrokerDefaults,
@@ -48,6 +47,8 @@ impl TopicKey {
     pub fn valid_at(&self, broker: &BrokerDefaults) -> Constraint {
         let of_group = self.broker_key.and_then(|key| key.strip_prefix("group.")?.split_once('.'));
         let (Constraint::Range(min, max), Some((kind, name))) = (self.valid, of_group) else { return self.valid };
+        // The limit of `num.standby.replicas` is `max.standby.replicas`.
+        let name = name.trim_start_matches("num.");
         let configured = |end: &str| broker.fixed.get(&format!("group.{kind}.{end}.{name}"))?.trim().parse().ok();
         Constraint::Range(configured("min").unwrap_or(min), configured("max").unwrap_or(max))
     }
@@ -70,11 +71,13 @@ pub static GROUP_KEYS: &[TopicKey] = &[
     acting(number("share.record.lock.duration.ms", "group.share.record.lock.duration.ms", "30000", Constraint::Range(15_000, 60_000), "how long an acquired record stays locked")),
     own("share.renew.acknowledge.enable", Boolean, "true", Constraint::Any, "whether a record's lock may be renewed"),
     acting(number("share.session.timeout.ms", "group.share.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT)),
-    number("streams.assignment.interval.ms", "group.streams.assignment.interval.ms", "1000", ASSIGNMENT_INTERVALS, ASSIGNMENT_INTERVAL),
-    number("streams.heartbeat.interval.ms", "group.streams.heartbeat.interval.ms", "5000", HEARTBEAT_INTERVALS, HEARTBEAT_INTERVAL),
-    number("streams.initial.rebalance.delay.ms", "group.streams.initial.rebalance.delay.ms", "3000", Constraint::Min(0), "how long a new group waits for more members"),
-    number("streams.num.standby.replicas", "group.streams.num.standby.replicas", "0", Constraint::Range(0, 2), "copies of each task's state"),
-    number("streams.session.timeout.ms", "group.streams.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT),
+    acting(number("streams.assignment.interval.ms", "group.streams.assignment.interval.ms", "1000", ASSIGNMENT_INTERVALS, ASSIGNMENT_INTERVAL)),
+    TopicKey { broker_key: Some("group.streams.assignors"), ..own("streams.assignor.name", String, "sticky", Constraint::OneOf(&["sticky"]), "the task assignor") },
+acting(number("streams.heartbeat.interval.ms", "group.streams.heartbeat.interval.ms", "5000", HEARTBEAT_INTERVALS, HEARTBEAT_INTERVAL)),
+    acting(number("streams.initial.rebalance.delay.ms", "group.streams.initial.rebalance.delay.ms", "3000", Constraint::Min(0), "how long a new group waits for more members")),
+    acting(number("streams.num.standby.replicas", "group.streams.num.standby.replicas", "0", Constraint::Range(0, 2), "copies of each task's state")),
+    TopicKey { broker_key: Some("group.streams.rack.aware.assignment.tags"), ..own("streams.rack.aware.assignment.tags", List, "", Constraint::Any, "the client tags in which a standby task should differ from its active task") },
+acting(number("streams.session.timeout.ms", "group.streams.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT)),
     own("tidemark.share.dead.letters.owner", String, "", Constraint::Any, "the address and the principal that chose the dead letters; the broker sets it"),
     own("tidemark.share.ordered.keys", Boolean, "false", Constraint::Any, "whether only the first unfinished record of each key is delivered"),
     own("tidemark.share.record.age.max.ms", Long, "-1", Constraint::Min(-1), "the age at which a record expires, or -1"),

@@ -1,6 +1,6 @@
-//! The topic settings of Kafka 4.3 and Tidemark's own, with their types, defaults and valid values.
+//! The topic settings of Kafka 4.4 and Tidemark's own, with their types, defaults and valid values.
 //!
-//! The source is the DescribeConfigs response of Apache Kafka 4.3.1. `settings` resolves a topic's values.
+//! The source is the DescribeConfigs response of Apache Kafka 4.4.0. `settings` resolves a topic's values.
 
 use super::{
     ConfigKind::{Boolean, Double, Int, List, Long, String},
@@ -158,6 +158,15 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         doc: "longest time a record may wait for compaction",
     },
     TopicKey {
+        name: "max.decompressed.message.bytes",
+        kind: Int,
+        default: "2147483639",
+        broker_key: Some("max.decompressed.message.bytes"),
+        valid: Constraint::Range(1, 2_147_483_639),
+        acts: true,
+        doc: "largest record in a compressed batch; a lower value makes the broker decompress each produced batch",
+    },
+    TopicKey {
         name: "max.message.bytes",
         kind: Int,
         default: "1048588",
@@ -228,6 +237,24 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         valid: Constraint::Any,
         acts: false,
         doc: "has no effect, because segments grow as they are written",
+    },
+    TopicKey {
+        name: "remote.copy.lag.bytes",
+        kind: Long,
+        default: "-1",
+        broker_key: Some("log.remote.copy.lag.bytes"),
+        valid: Constraint::Min(-1),
+        acts: false,
+        doc: "has no effect, because a slice is uploaded when it is full or old",
+    },
+    TopicKey {
+        name: "remote.copy.lag.ms",
+        kind: Long,
+        default: "0",
+        broker_key: Some("log.remote.copy.lag.ms"),
+        valid: Constraint::Min(-1),
+        acts: false,
+        doc: "has no effect, because a slice is uploaded when it is full or old",
     },
     TopicKey {
         name: "remote.log.copy.disable",

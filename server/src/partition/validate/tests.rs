@@ -180,6 +180,13 @@ fn wrong_offset_deltas_are_renumbered() {
 }
 
 #[test]
+fn the_size_of_a_compressed_record_can_be_limited() {
+    let code =
+        |max| refusal(packed(Compression::Lz4), &topic(&[("max.decompressed.message.bytes", max)]), &options()).0;
+    assert_eq!([code("5"), code("100000")], [87, 0]);
+}
+
+#[test]
 fn corruption_in_compressed_records_is_found_if_validation_is_enabled() {
     let requested = topic(&[("tidemark.validate.compressed", "true")]);
     for codec in Compression::ALL.into_iter().skip(1) {

@@ -1,0 +1,8 @@
+# shellcheck shell=bash
+# The story of streams.sh with a streams group, in which the broker assigns the tasks and creates the internal topics.
+export membership=group.protocol=streams
+# shellcheck source=/dev/null
+. "$(dirname "$0")/streams.sh"
+
+ask group describe word-count | grep '^streams group word-count'
+kafka kafka-streams-groups --bootstrap-server "${address:?}" --describe --group word-count | grep -- -repartition
