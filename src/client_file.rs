@@ -4,7 +4,7 @@ use tidemark_client::ClientConfig;
 use tidemark_properties::Property;
 use tidemark_server::config::fill_placeholders;
 
-use crate::{address, output};
+use crate::address;
 
 /// The settings of a client file. The default is that of a command without a file.
 #[derive(Debug, Clone)]
@@ -24,9 +24,6 @@ impl ClientFile {
             return Ok(Self::default());
         }
         let properties = read_properties(path)?;
-        if properties.iter().any(|own| own.key.eq_ignore_ascii_case("ssl.crl.location") && !own.value.is_empty()) {
-            output::note("warning: ssl.crl.location has no effect, so a broker's revoked certificate is accepted");
-        }
         let pairs = properties.iter().map(|property| (&property.key, &property.value));
         let mut config = Self::default().config().with_properties(pairs).map_err(|error| {
             match properties.iter().rfind(|property| property.key.eq_ignore_ascii_case(&error.key)) {

@@ -31,7 +31,7 @@ With --json, a line per certificate; `days_left` is negative once it has expired
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Show {
-    /// A PEM, DER or PKCS12 file, or a directory with such files in it or in its folders
+    /// A PEM, DER, PKCS12 or JKS file, or a directory with such files in it or in its folders
     path: PathBuf,
     /// A file whose first line is the password of the PKCS12 files
     #[arg(long, value_name = "FILE")]

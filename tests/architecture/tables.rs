@@ -243,7 +243,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ("client/record", &[]),
     ("client/properties", &[]),
     ("client/wire", &["tidemark-record"]),
-    ("client/tls", &["tidemark-properties"]),
+    ("client/tls", &["tidemark-properties", "tidemark-record"]),
     ("client/web", &["tidemark-tls"]),
     ("client/store", &["tidemark-system", "tidemark-web"]),
     (

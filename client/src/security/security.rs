@@ -17,7 +17,7 @@ pub struct Security {
 
 impl Security {
     /// Reads `security.protocol`, `ssl.*` and `sasl.*` under the names of the Java client or of librdkafka, and loads
-    /// the PEM, DER or PKCS12 files that they name. Other keys are ignored.
+    /// the PEM, DER, PKCS12 or JKS files that they name. Other keys are ignored.
     ///
     /// # Errors
     /// A setting is invalid or missing, or its file cannot be used.

@@ -31,6 +31,10 @@ pub(super) fn truststore(properties: &Properties, keys: &[&'static str]) -> Opti
     find(properties, keys, &["ssl.truststore.password"]).filter(|_| !is_probe)
 }
 
+pub(super) fn revocations(properties: &Properties) -> Option<Store> {
+    find(properties, &["ssl.crl.location"], &[])
+}
+
 /// Keys that end in `.location` name files, unless their value is PEM text.
 fn find(properties: &Properties, keys: &[&'static str], passwords: &[&str]) -> Option<Store> {
     let (key, value) = properties.first(keys)?;

@@ -46,7 +46,7 @@ struct Settings {
     /// The place where errors advise adding a CA.
     truststore_name: String,
     keystore: Option<Keystore>,
-    verify_host: bool,
+    revocations: Option<Store>, verify_host: bool,
     versions: Vec<&'static SupportedProtocolVersion>,
     provider: Arc<CryptoProvider>,
     alpn: Option<String>,
@@ -102,7 +102,7 @@ impl Tls {
             truststore,
             truststore_name,
             keystore,
-            verify_host: !ignores_host,
+            revocations: None, verify_host: !ignores_host,
             versions,
             provider,
             alpn,
@@ -185,7 +185,7 @@ impl Settings {
             truststore_name: truststore.as_ref().map_or(TRUST_KEYS[0], Store::key).to_owned(),
             truststore,
             keystore,
-            verify_host: !matches!(properties.raw("ssl.endpoint.identification.algorithm"), Some("" | "none")),
+            revocations: stores::revocations(properties), verify_host: !matches!(properties.raw("ssl.endpoint.identification.algorithm"), Some("" | "none")),
             versions,
             provider: Arc::new(provider),
             alpn: None,
@@ -193,7 +193,7 @@ impl Settings {
     }
 
     fn snapshot(&self) -> Snapshot {
-        Snapshot::read(self.keystore.as_ref(), self.truststore.as_ref())
+        Snapshot::read(self.keystore.as_ref(), self.truststore.as_ref()).with_revocations(self.revocations.as_ref())
     }
 
     fn load(&self, stores: &Snapshot) -> Result<Arc<Loaded>, SettingError> {
@@ -201,7 +201,7 @@ impl Settings {
             .with_protocol_versions(&self.versions)
             .map_err(|_| SettingError::new(SUITES_KEY, "no listed suite is supported; add TLS_AES_256_GCM_SHA384"))?;
         let identity = stores.identity(&self.provider).map_err(setting_error)?;
-        let trust = stores.trust().map_err(setting_error)?.unwrap_or_else(Trust::system);
+        let trust = stores.trust_or(Trust::system).map_err(setting_error)?;
         let mut verifier = Verifier::new(trust.named(self.truststore_name.clone()), &self.provider);
         verifier.checks_host = self.verify_host;
         let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));

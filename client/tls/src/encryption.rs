@@ -20,6 +20,11 @@ const ITERATIONS_MAX: u64 = 3_000_000;
 const SCRYPT_BLOCKS_MAX: u64 = 1 << 19;
 const SALT_BYTES_MAX: usize = 1024;
 
+/// The scheme with which a JKS file protects its keys.
+const JKS: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.4.1.42.2.17.1.1");
+/// The scheme of a JCEKS file.
+const JCEKS: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.4.1.42.2.19.1");
+
 /// Takes the key, the IV and the data.
 type Decrypt = fn(&[u8], &[u8], &[u8]) -> Result<Vec<u8>, Failure>;
 
@@ -71,21 +76,30 @@ impl<'a> Attempt<'a> {
         units.flat_map(u16::to_be_bytes).collect()
     }
 
-    fn bytes(&self) -> &[u8] {
+    /// Returns the password as JKS encodes it.
+    pub fn java_chars(&self) -> Vec<u8> {
+        self.password.unwrap_or_default().encode_utf16().flat_map(u16::to_be_bytes).collect()
+    }
+
+fn bytes(&self) -> &[u8] {
         self.password.unwrap_or_default().as_bytes()
     }
 
-    /// Decrypts with PBES2, or with one of the older schemes of PKCS12.
+    /// Decrypts with PBES2, or with one of the older schemes of PKCS12 and Java.
     pub fn decrypt(
         &mut self,
         scheme: ObjectIdentifier,
         parameters: Option<&der::Any>,
         data: &[u8],
     ) -> Result<Vec<u8>, Failure> {
-        let parameters = AnyRef::from(parameters.ok_or(Failure::Damaged)?);
+        if scheme == JKS {
+            return self.jks(data);
+        }
+let parameters = AnyRef::from(parameters.ok_or(Failure::Damaged)?);
         let key_len = match scheme {
             PBES2_OID => return self.pbes2(&parameters.try_into().map_err(|_| Failure::Unsupported)?, data),
-            SHA1_3DES => 24,
+            JCEKS => return self.jceks(&parameters.decode_as()?, data),
+SHA1_3DES => 24,
             SHA1_RC2_128 => 16,
             SHA1_RC2_40 => 5,
             _ => return Err(Failure::Unsupported),
@@ -97,7 +111,27 @@ impl<'a> Attempt<'a> {
         if scheme == SHA1_3DES { cbc::<des::TdesEde3>(&key, &iv, data) } else { cbc::<rc2::Rc2>(&key, &iv, data) }
     }
 
-    fn pbes2(&mut self, parameters: &Parameters<'_>, data: &[u8]) -> Result<Vec<u8>, Failure> {
+    /// The data are a salt, the key under a chain of SHA-1 digests, and a digest of the key.
+    fn jks(&self, data: &[u8]) -> Result<Vec<u8>, Failure> {
+        let (salt, rest) = data.split_first_chunk::<20>().ok_or(Failure::Damaged)?;
+        let (encrypted, check) = rest.split_last_chunk::<20>().ok_or(Failure::Damaged)?;
+        let digest = |bytes: &[u8]| Sha1::digest([&self.java_chars(), bytes].concat());
+        let masks = std::iter::successors(Some(digest(salt)), |last| Some(digest(last))).flatten();
+        let plain: Vec<u8> = encrypted.iter().zip(masks).map(|(byte, mask)| byte ^ mask).collect();
+        if digest(&plain)[..] == *check { Ok(plain) } else { Err(Failure::WrongPassword) }
+    }
+
+    /// Each half of the salt yields half of the key and the IV for triple DES.
+    fn jceks(&mut self, Pkcs12PbeParams { salt, iterations }: &Pkcs12PbeParams, data: &[u8]) -> Result<Vec<u8>, Failure> {
+        let salt: [u8; 8] = salt.as_bytes().try_into().map_err(|_| Failure::Damaged)?;
+        self.spend(*iterations, &salt)?;
+        let digest = |bytes: &[u8]| Md5::new_with_prefix(bytes).chain_update(self.bytes()).finalize();
+        let halves = salt.chunks(4).map(|half| (1..*iterations).fold(digest(half), |last, _| digest(&last)));
+        let derived: Vec<u8> = halves.flatten().collect();
+        cbc::<des::TdesEde3>(&derived[..24], &derived[24..], data)
+    }
+
+fn pbes2(&mut self, parameters: &Parameters<'_>, data: &[u8]) -> Result<Vec<u8>, Failure> {
         match &parameters.kdf {
             Kdf::Pbkdf2(kdf) => self.spend(kdf.iteration_count, kdf.salt)?,
             Kdf::Scrypt(kdf) => {

@@ -4,7 +4,7 @@
 use der::{AnyRef, Decode, Reader, SliceReader, Tag, Tagged};
 use rustls::pki_types::CertificateDer;
 
-use crate::{Content, StoreError, certificate::Certificate, pem, pkcs12, private_key::StoredKey};
+use crate::{Content, StoreError, certificate::Certificate, jks, pem, pkcs12, private_key::StoredKey};
 
 pub(crate) const PKCS7: &str = "the content is a PKCS#7 bundle; convert it with `openssl pkcs7 -print_certs -in FILE \
                                 -out certificates.pem`, and add `-inform DER` for a binary file";
@@ -13,7 +13,7 @@ pub(crate) const PKCS7: &str = "the content is a PKCS#7 bundle; convert it with 
 #[derive(Default)]
 pub(crate) struct Entries {
     pub certificates: Vec<CertificateDer<'static>>,
-    /// The CAs that a PKCS12 file has only as the chain of a key. Java does not trust them.
+    /// The CAs that a PKCS12 or JKS file has only as the chain of a key. Java does not trust them.
     pub chain_only: Vec<CertificateDer<'static>>,
     pub keys: Vec<StoredKey>,
     pub revocation_lists: Vec<Vec<u8>>,
@@ -33,11 +33,7 @@ impl Content {
     pub(crate) fn entries(&self) -> Result<Entries, StoreError> {
         let entries = match self.bytes[..] {
             [] => Err("the file is empty".to_owned()),
-            [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => Err(format!(
-                "the file has Java's format JKS or JCEKS; convert it with `keytool -importkeystore -srckeystore {} \
-                 -destkeystore store.p12 -deststoretype PKCS12`, and name store.p12 instead",
-                self.store.path().map_or("FILE".into(), |path| path.to_string_lossy())
-            )),
+            [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => jks::read(&self.bytes, &self.store.passwords),
             // A DER sequence begins with the character `0`, but text does not continue with these bytes.
             [0x30, 0x80..=0x84, ..] | [0x30, _, 0x02 | 0x30, ..] if !self.is_text() => self.binary(),
             _ => pem::read(&self.bytes),
@@ -67,7 +63,8 @@ impl Content {
                 ([Tag::Sequence, Tag::OctetString], _) => entries.keys.push(StoredKey::Pkcs8(value.to_vec())),
                 ([Tag::ObjectIdentifier, ..], _) => return Err(PKCS7.to_owned()),
                 _ if Certificate::parse(value).is_some() => entries.certificates.push(value.to_vec().into()),
-                _ => return Err(DAMAGED.to_owned()),
+                _ if x509_parser::parse_x509_crl(value).is_ok() => entries.revocation_lists.push(value.to_vec()),
+_ => return Err(DAMAGED.to_owned()),
             }
         }
         Ok(entries)

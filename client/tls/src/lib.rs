@@ -1,6 +1,6 @@
 //! Keystores, truststores and the verification of certificates, for every TLS connection of the client and the broker.
 //!
-//! `store` reads a file, and `format` recognizes its content: `pem`, `pkcs12` or DER, with `encryption` for all three.
+//! `store` reads a file, and `format` recognizes its content: `pem`, `pkcs12`, `jks` or DER, with `encryption` for all.
 //! `identity` pairs a key with its chain, and `trust` holds the trusted certificates. `verifier` decides about a peer,
 //! `diagnosis` and `defects` put a refusal into words, and `handshake` hands those words to the caller. Callers read
 //! the settings and open the connections. `anchor` and `token_key` verify what a registry of devices holds, and `jwt`
@@ -14,6 +14,8 @@ mod encryption;
 mod format;
 mod handshake;
 mod identity;
+mod jks;
+mod revocations;
 mod jwt;
 mod name;
 mod pem;

@@ -19,7 +19,7 @@ pub struct Keystore {
 pub struct Snapshot {
     main: Option<Reading>,
     key: Option<Reading>,
-    truststore: Option<Reading>,
+    truststore: Option<Reading>, revocations: Option<Reading>,
 }
 
 #[derive(Debug, Clone)]
@@ -34,16 +34,22 @@ impl Snapshot {
         Self {
             main: keystore.map(|keystore| Reading::of(&keystore.main)),
             key: keystore.and_then(|keystore| keystore.key.as_ref()).map(Reading::of),
-            truststore: truststore.map(Reading::of),
+            truststore: truststore.map(Reading::of), revocations: None,
         }
     }
 
-    /// Reads the same stores again. A pipe, such as a shell's `<(…)`, keeps its first content.
+    /// Also reads a PEM or DER file with revocation lists, which [`Self::trust_or`] applies.
+    #[must_use]
+    pub fn with_revocations(self, lists: Option<&Store>) -> Self {
+        Self { revocations: lists.map(Reading::of), ..self }
+    }
+
+/// Reads the same stores again. A pipe, such as a shell's `<(…)`, keeps its first content.
     #[must_use]
     pub fn read_again(&self) -> Self {
         let again = |last: &Reading| if last.store.is_pipe() { last.clone() } else { Reading::of(&last.store) };
-        let [main, key, truststore] = [&self.main, &self.key, &self.truststore].map(|last| last.as_ref().map(again));
-        Self { main, key, truststore }
+        let [main, key, truststore, revocations] = [&self.main, &self.key, &self.truststore, &self.revocations].map(|last| last.as_ref().map(again));
+        Self { main, key, truststore, revocations }
     }
 
     /// Returns the key with its chain, or `None` if there is no keystore.
@@ -55,7 +61,16 @@ impl Snapshot {
         self.main.as_ref().map(|main| Identity::load(main.content()?, key, provider)).transpose()
     }
 
-    /// Returns the trusted certificates, or `None` if there is no truststore.
+    /// Returns the certificates of the truststore, or else those of `fallback`, without the revoked ones.
+    ///
+    /// # Errors
+    /// The truststore or the revocation lists cannot be read.
+    pub fn trust_or(&self, fallback: fn() -> Trust) -> Result<Trust, StoreError> {
+        let trust = self.trust()?.unwrap_or_else(fallback);
+        self.revocations.iter().try_fold(trust, |trust, lists| trust.without(lists.content()?))
+    }
+
+/// Returns the trusted certificates, or `None` if there is no truststore.
     ///
     /// # Errors
     /// The store cannot be read or decrypted, or it has no certificate.

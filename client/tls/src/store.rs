@@ -43,12 +43,11 @@ impl Password {
 pub struct Store {
     key: String,
     origin: Origin,
-    /// The passwords to try. The first is meant for a PKCS12 file, and the last for a private key.
+    /// The passwords to try. The first is meant for the file, and the last for a private key.
     pub(crate) passwords: Vec<Password>,
     /// Further files or directories, whose PEM sections follow those of the origin.
     more: Vec<PathBuf>,
     pub(crate) is_lenient: bool,
-    pub(crate) has_revocations: bool,
 }
 
 #[derive(Clone)]
@@ -77,7 +76,7 @@ impl Store {
     }
 
     fn of(key: String, origin: Origin) -> Self {
-        Self { key, origin, passwords: Vec::new(), more: Vec::new(), is_lenient: false, has_revocations: false }
+        Self { key, origin, passwords: Vec::new(), more: Vec::new(), is_lenient: false }
     }
 
     /// Adds a PEM file, or a directory of CAs.
@@ -85,13 +84,6 @@ impl Store {
     pub fn and(mut self, path: impl Into<PathBuf>) -> Self {
         self.more.push(path.into());
         self
-    }
-
-    /// Adds a PEM file with revocation lists to a truststore. The operator vouches for them, so neither their signatures
-    /// nor their dates count.
-    #[must_use]
-    pub fn with_revocations(self, path: impl Into<PathBuf>) -> Self {
-        Self { has_revocations: true, ..self.and(path) }
     }
 
     /// Accepts what programs with OpenSSL accept: a key that every user can read, a certificate of version 1 that a CA

@@ -51,7 +51,7 @@ proptest! {
 
     #[test]
     fn a_damaged_key_causes_no_panic(
-        name in prop::sample::select(&["key.der", "legacy-aes.key", "self-version1.pem", "root.der"][..]),
+        name in prop::sample::select(&["key.der", "legacy-aes.key", "self-version1.pem", "root.der", "real-key.jks"][..]),
         changes in prop::collection::vec(any::<(Index, u8)>(), 1..4),
     ) {
         let mut key = content(name);

@@ -6,7 +6,7 @@ use rustls::{DistinguishedName, RootCertStore};
 
 use crate::{
     Content, StoreError,
-    certificate::{Certificate, comparable},
+    certificate::Certificate, revocations::Revocations,
 };
 
 /// Java accepts a handshake message of 32 KiB.
@@ -26,8 +26,7 @@ pub struct Trust {
     pub(crate) key: String,
     pub(crate) is_system: bool,
     pub(crate) is_lenient: bool,
-    /// The issuer and the serial number of each revoked certificate.
-    revoked: BTreeSet<(String, Vec<u8>)>,
+    pub(crate) revoked: Revocations,
 }
 
 /// Certificates by their subjects. A peer that has not logged in must not make a broker search a large store.
@@ -72,7 +71,7 @@ impl Trust {
         }
         if trust.exact.is_empty() {
             return Err(content.store.error(match entries.certificates.is_empty() {
-                true => entries.lack("certificate", "name the certificate of the CA, as PEM, DER or PKCS12"),
+                true => entries.lack("certificate", "name the certificate of the CA, as PEM, DER, PKCS12 or JKS"),
                 false => "the certificate is damaged; copy it again".to_owned(),
             }));
         }
@@ -82,28 +81,11 @@ impl Trust {
             trust.issuers = issuers.into_iter().map(Into::into).collect();
         }
         trust.is_lenient = content.store.is_lenient;
-        if content.store.has_revocations {
-            let advice = "the revocation list is missing or damaged; name a PEM file of `openssl ca -gencrl`";
-            trust.revoke(&entries.revocation_lists).ok_or_else(|| content.store.error(advice))?;
-        }
         Ok(trust)
     }
 
-    fn revoke(&mut self, lists: &[Vec<u8>]) -> Option<()> {
-        for der in lists {
-            let (_, list) = x509_parser::parse_x509_crl(der).ok()?;
-            let issuer = comparable(list.issuer());
-            self.revoked
-                .extend(list.iter_revoked_certificates().map(|one| (issuer.clone(), one.serial().to_bytes_be())));
-        }
-        lists.first().map(drop)
-    }
-
-    /// Returns the certificate if a list has revoked it.
-    pub(crate) fn revoked<'a>(&self, der: &'a [u8]) -> Option<Certificate<'a>> {
-        self.revoked.first()?;
-        Certificate::parse(der)
-            .filter(|own| self.revoked.contains(&(own.issuer.clone(), own.x509.serial.to_bytes_be())))
+    pub(crate) fn without(self, revocations: &Content) -> Result<Self, StoreError> {
+        Ok(Self { revoked: Revocations::load(revocations, self.exact.iter())?, ..self })
     }
 
     /// Sets the place where errors advise adding a CA, such as an option of a login module.

@@ -58,9 +58,8 @@ impl Verifier {
         role: Role,
         now: UnixTime,
     ) -> Result<(), Refusal> {
-        if let Some(revoked) = issuers.iter().chain([own]).find_map(|der| self.trust.revoked(der)) {
-            return Err(Refusal::new(CertificateError::Revoked, format!("{revoked} is revoked")));
-        } else if let Some(own) = self.trusted_as_itself(own).or_else(|| self.trusted_version_1(own)) {
+        self.trust.revoked.check(issuers.iter().chain([own]))?;
+        if let Some(own) = self.trusted_as_itself(own).or_else(|| self.trusted_version_1(own)) {
             return trusted::verify(&own, role, now);
         }
         let usage = if role == Role::Server { KeyUsage::server_auth() } else { KeyUsage::client_auth() };
@@ -71,7 +70,15 @@ impl Verifier {
         verified.map_err(|error| diagnosis::chain(&error, (own, issuers), &self.trust, role, now))
     }
 
-    fn trusted_as_itself<'a>(&self, own: &'a CertificateDer<'a>) -> Option<Certificate<'a>> {
+    /// Checks a chain only against the revocation lists.
+    ///
+    /// # Errors
+    /// One of its certificates is revoked.
+    pub fn check_revocations(&self, chain: &[CertificateDer<'_>]) -> Result<(), Refusal> {
+        self.trust.revoked.check(chain.iter())
+    }
+
+fn trusted_as_itself<'a>(&self, own: &'a CertificateDer<'a>) -> Option<Certificate<'a>> {
         self.trust.holds(own).then(|| Certificate::parse(own)).flatten()
     }
 
@@ -180,7 +187,9 @@ impl ClientCertVerifier for Verifier {
         issuers: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if !self.defers_client {
+        if self.defers_client {
+            self.trust.revoked.check(issuers.iter().chain([own])).map_err(Refusal::report)?;
+        } else {
             self.verify_chain(own, issuers, Role::Client, now).map_err(Refusal::report)?;
         }
         Ok(ClientCertVerified::assertion())

@@ -47,7 +47,7 @@ const KEYS: &[(&str, KeyUse, &str)] = &[
     ("security.protocol sasl.* ssl.keystore.location ssl.keystore.password ssl.keystore.type ssl.keystore.key \
       ssl.keystore.certificate.chain ssl.truststore.location ssl.truststore.password ssl.truststore.type \
       ssl.truststore.certificates ssl.key.location ssl.key.password ssl.key.pem ssl.certificate.location \
-      ssl.certificate.pem ssl.ca.location ssl.ca.pem ssl.enabled.protocols ssl.cipher.suites \
+      ssl.certificate.pem ssl.ca.location ssl.ca.pem ssl.crl.location ssl.enabled.protocols ssl.cipher.suites \
       ssl.endpoint.identification.algorithm ssl.engine.factory.class", Used, "a security setting of the client"),
     ("refresh.groups.enabled refresh.groups.interval.seconds", Ignored, "groups are listed again for every checkpoint"),
     ("tasks.max tasks.max.enforce", Ignored, "one process copies all partitions of a flow concurrently"),

@@ -122,9 +122,9 @@ fn show_reads_every_format_and_names_defects() {
     assert!(workspace.run("cert show files/root.der").success().contains("CN=root"));
     assert!(workspace.run("cert show files/openssl1.p12 --password-file password").success().contains("CN=middle"));
     workspace.run("cert show files/openssl1.p12").fails_with("set --password-file");
-    workspace.run("cert show files/real.jks").fails_with("keytool -importkeystore");
+    assert!(workspace.run("cert show files/real.jks").success().contains("CN=root"));
     assert!(workspace.run("cert show files/sha1.pem --json").success().contains("SHA-1"));
     workspace.run("cert show files").success();
     let printed = workspace.transcript.lock();
-    assert!(printed.contains("skipped files/real.jks") && printed.contains("X.509 version 1"), "{printed}");
+    assert!(printed.contains("skipped files/keytool.jks") && printed.contains("X.509 version 1"), "{printed}");
 }

@@ -28,7 +28,22 @@ impl Authority {
         self.issue_with(name, |_| {})
     }
 
-    pub fn issue_with(&self, name: &str, edit: impl FnOnce(&mut CertificateParams)) -> String {
+    /// Returns a revocation list that is long out of date.
+    pub fn revoke(&self, serials: &[u64]) -> rcgen::CertificateRevocationList {
+        let [then, later] = [2001, 2002].map(|year| rcgen::date_time_ymd(year, 1, 1));
+        let revoked = serials.iter().map(|serial| rcgen::RevokedCertParams { serial_number: (*serial).into(), revocation_time: then, reason_code: None, invalidity_date: None });
+        let list = rcgen::CertificateRevocationListParams {
+            this_update: then,
+            next_update: later,
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: revoked.collect(),
+            key_identifier_method: rcgen::KeyIdMethod::Sha256,
+        };
+        list.signed_by(&self.issuer).unwrap()
+    }
+
+pub fn issue_with(&self, name: &str, edit: impl FnOnce(&mut CertificateParams)) -> String {
         let (mut params, key) = (params(name), KeyPair::generate().unwrap());
         edit(&mut params);
         key.serialize_pem() + &params.signed_by(&key, &self.issuer).unwrap().pem()

@@ -10,7 +10,8 @@ use crate::security::listeners::authority::split;
 
 const SEPARATE: &str = "ssl.certificate.location=reversed.crt ssl.key.password=key-secret ssl.key.location";
 
-const TRUSTSTORES: [&str; 7] = [
+const TRUSTSTORES: [&str; 9] = [
+"ssl.truststore.location=real.jks", "ssl.truststore.location=real.jks ssl.truststore.password=store-secret",
     "ssl.truststore.location=root.crt",
     "ssl.truststore.location=root.der",
     "ssl.truststore.location=keytool-trust.jks ssl.truststore.password=store-secret ssl.truststore.type=JKS",
@@ -39,7 +40,7 @@ async fn brokers_and_clients_read_every_usual_format() {
         "openssl1.p12 ssl.keystore.password=store-secret",
         "openssl3.p12 ssl.keystore.password=store-secret ssl.keystore.type=PKCS12",
         "keytool.jks ssl.keystore.password=store-secret ssl.key.password=store-secret ssl.keystore.type=JKS",
-        "reversed.crt ssl.key.location=aes.key ssl.keystore.password=key-secret",
+        "reversed.crt ssl.key.location=aes.key ssl.keystore.password=key-secret", "real-key.jks ssl.keystore.password=store-secret ssl.key.password=key-secret", "real-key.jceks ssl.key.password=key-secret",
     ];
     let keys = "leaf.key key.der aes.key encrypted.der scrypt.key sha1-3des.key legacy-aes.key legacy-3des.key";
     let keystores = whole.iter().map(|store| format!("ssl.keystore.location={store}"));
@@ -52,15 +53,17 @@ async fn brokers_and_clients_read_every_usual_format() {
     for (index, settings) in cases.iter().enumerate() {
         assert_eq!(connect(&dir, server.address(&format!("L{index}")), settings).await, Ok(()), "{settings}");
     }
-    server.await_log(&["L8", "ssl.key.password is set, but the private key is not encrypted"]);
+    server.await_log(&["L10", "ssl.key.password is set, but the private key is not encrypted"]);
     server.await_log(&["L1", "the separate one is not used"]);
     server.await_log(&["L2", "has 2 keys"]);
 }
 
 /// The settings, and a part of the error.
 const REFUSED: &[(&str, &str)] = &[
-    ("ssl.keystore.location=real.jks", "keytool -importkeystore -srckeystore"),
-    ("ssl.truststore.location=real.jks", "keytool -importkeystore -srckeystore"),
+    ("ssl.keystore.location=real.jks", "no complete private key"),
+("ssl.keystore.location=real-key.jks ssl.keystore.password=store-secret", "check ssl.key.password"),
+("ssl.truststore.location=real.jks ssl.truststore.password=hunter2", "check ssl.truststore.password"),
+("ssl.crl.location=root.crt", "openssl ca -gencrl"),
     ("ssl.keystore.location=openssl3.p12", "protected by a password; set ssl.keystore.password"),
     ("ssl.keystore.location=openssl1.p12 ssl.keystore.password=hunter2", "check ssl.keystore.password"),
     ("ssl.truststore.location=openssl-trust.p12", "set ssl.truststore.password"),

@@ -5,5 +5,6 @@
 mod endpoints;
 mod formats;
 mod peers;
+mod revocations;
 mod secrets;
 mod setup;

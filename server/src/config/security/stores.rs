@@ -44,7 +44,7 @@ pub(super) fn keystore(scope: &Scope<'_>) -> Result<Keystore, ConfigError> {
         }
         (None, None) => Err(scope.missing(
             CHAIN_KEYS[0],
-            "TLS needs a PEM or PKCS12 file with a private key and its certificate chain, which `tidemark cert init` \
+            "TLS needs a PEM, PKCS12 or JKS file with a private key and its certificate chain, which `tidemark cert init` \
              can create",
         )),
     }
@@ -60,6 +60,10 @@ pub(super) fn truststore(scope: &Scope<'_>) -> Result<Store, ConfigError> {
     }
     let missing = || scope.missing(TRUST_KEYS[0], "name the file of the authority that signs the peers' certificates");
     Ok(store(first(scope, &TRUST_KEYS).ok_or_else(missing)?).with_passwords([password]))
+}
+
+pub(super) fn revocations(scope: &Scope<'_>) -> Option<Store> {
+    scope.get("ssl.crl.location").map(store)
 }
 
 /// Returns the truststore that the options of a login module name.

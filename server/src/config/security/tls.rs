@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{
     scope::{Entry, Scope},
-    stores::{has_truststore, keystore, truststore},
+    stores::{has_truststore, keystore, revocations, truststore},
 };
 use crate::{
     auth::MappingRules,
@@ -75,7 +75,8 @@ pub(super) fn context(
     let truststore =
         matches!(client_auth, ClientAuth::Requested | ClientAuth::Required).then(|| truststore(trusted)).transpose()?;
     let cipher_suites = cipher_suites(scope, &versions)?;
-    Ok(Arc::new(TlsContext::load(TlsSettings { keystore, truststore, client_auth, versions, cipher_suites })?))
+    let revocations = (client_auth != ClientAuth::None).then(|| revocations(scope).or_else(|| revocations(trusted))).flatten();
+Ok(Arc::new(TlsContext::load(TlsSettings { keystore, truststore, revocations, client_auth, versions, cipher_suites })?))
 }
 
 fn client_auth(scope: &Scope<'_>) -> Result<ClientAuth, ConfigError> {

@@ -10,7 +10,7 @@ use crate::metadata::topic_config::{
 #[rustfmt::skip]
 pub(super) const TLS: &[BrokerSetting] = &[
     setting("ssl.keystore.location", String, None,
-        "A PEM or PKCS12 file with the private key and its certificate chain, in any order. If the key is not \
+        "A PEM, PKCS12 or JKS file with the private key and its certificate chain, in any order. If the key is not \
          encrypted, the file must not be readable by all users.")
         .per_listener(),
     setting("ssl.certificate.location", String, None,
@@ -20,13 +20,16 @@ pub(super) const TLS: &[BrokerSetting] = &[
         "A PEM or DER file with the private key, if the file with the certificates has none.")
         .per_listener().unlisted(),
     setting("ssl.truststore.location", String, None,
-        "A PEM, DER or PKCS12 file with the authorities that sign client certificates, or with those certificates \
+        "A PEM, DER, PKCS12 or JKS file with the authorities that sign client certificates, or with those certificates \
          themselves.")
         .per_listener(),
     setting("ssl.ca.location", String, None,
         "The name that librdkafka has for `ssl.truststore.location`, which takes precedence.")
         .per_listener().unlisted(),
-    setting("ssl.keystore.key", Password, None,
+    setting("ssl.crl.location", String, None,
+        "A PEM or DER file with revocation lists. A certificate that they name is refused, and loses its open connections.")
+        .per_listener().unlisted().added_later(),
+setting("ssl.keystore.key", Password, None,
         "The private key as PEM text, instead of `ssl.keystore.location`.")
         .per_listener(),
     setting("ssl.keystore.certificate.chain", Password, None,
@@ -36,18 +39,17 @@ pub(super) const TLS: &[BrokerSetting] = &[
         "The authorities as PEM text, instead of `ssl.truststore.location`.")
         .per_listener(),
     setting("ssl.keystore.type", String, Some("PEM"),
-        "`PEM`, `PKCS12` or `JKS`. Whichever is set, the content of the file decides about its format. The error for a \
-         file in the format JKS shows how to convert it.")
+        "`PEM`, `PKCS12` or `JKS`. Whichever is set, the content of the file decides about its format. ")
         .per_listener(),
     setting("ssl.truststore.type", String, Some("PEM"), "The same for the truststore.").per_listener(),
     setting("ssl.key.password", Password, None,
         "The password of an encrypted private key.")
         .per_listener().shown("`ssl.keystore.password`"),
     setting("ssl.keystore.password", Password, None,
-        "The password of a PKCS12 keystore.")
+        "The password of a PKCS12 or JKS keystore.")
         .per_listener(),
     setting("ssl.truststore.password", Password, None,
-        "The password of a PKCS12 truststore.")
+        "The password of a PKCS12 or JKS truststore.")
         .per_listener(),
     setting("ssl.client.auth", String, Some("none"),
         "`requested` or `required` asks clients for a certificate. On a `SASL_SSL` listener the key counts only with \

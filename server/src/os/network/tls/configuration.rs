@@ -25,7 +25,7 @@ impl Configuration {
         let identity = stores.identity(&provider)?.ok_or_else(|| keystore.error("there is no keystore"))?;
         identity.exposure.clone().map_or(Ok(()), Err)?;
         let resolver = Arc::new(SingleCertAndKey::from(identity.certified.clone()));
-        let mut verifier = Verifier::new(stores.trust()?.unwrap_or_else(Trust::none), &provider);
+        let mut verifier = Verifier::new(stores.trust_or(Trust::none)?, &provider);
         verifier.requires_client = settings.client_auth == ClientAuth::Required;
         verifier.defers_client = settings.client_auth == ClientAuth::Unverified;
         let (verifier, versions) = (Arc::new(verifier), settings.protocol_versions());

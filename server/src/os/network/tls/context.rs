@@ -11,18 +11,18 @@ use tokio::net::TcpStream;
 use super::{
     configuration::Configuration,
     settings::{ClientAuth, TlsSettings},
-    stream::TlsStream,
+    stream::TlsStream, revocation::RevocationWatch,
 };
 use crate::os::network::Stream;
 
 /// The content type of the record that starts every TLS connection.
 const HANDSHAKE_RECORD: u8 = 0x16;
 
-/// The TLS configuration of one port. A reload affects new connections only.
+/// The TLS configuration of one port. A reload affects open connections only if it revokes their certificates.
 #[derive(Debug)]
 pub struct TlsContext {
     settings: TlsSettings,
-    current: ArcSwap<Configuration>,
+    current: Arc<ArcSwap<Configuration>>,
     /// The content that was read last, and its result. An unchanged store is not decrypted again.
     latest: Mutex<(Snapshot, Result<Arc<Configuration>, StoreError>)>,
 }
@@ -33,9 +33,9 @@ impl TlsContext {
     /// # Errors
     /// A store cannot be read, or the key does not belong to the certificate.
     pub fn load(settings: TlsSettings) -> Result<Self, StoreError> {
-        let stores = Snapshot::read(Some(&settings.keystore), settings.truststore.as_ref());
+        let stores = Snapshot::read(Some(&settings.keystore), settings.truststore.as_ref()).with_revocations(settings.revocations.as_ref());
         let current = Arc::new(Configuration::new(&settings, &stores)?);
-        Ok(Self { settings, current: ArcSwap::new(current.clone()), latest: Mutex::new((stores, Ok(current))) })
+        Ok(Self { settings, current: Arc::new(ArcSwap::new(current.clone())), latest: Mutex::new((stores, Ok(current))) })
     }
 
     /// Returns whether a handshake without a client certificate fails.
@@ -114,8 +114,8 @@ impl TlsContext {
         if !starts_with_handshake(&socket).await? {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the peer sent plain text to a TLS port"));
         }
-        let config = self.current.load().server.clone();
-        Box::pin(TlsStream::accept(config, socket)).await
+        let used = self.current.load_full();
+        Ok(self.watched(Box::pin(TlsStream::accept(used.server.clone(), socket)).await?, used))
     }
 
     /// Connects to a server whose certificate must be valid for `name`, and presents this port's certificate.
@@ -123,8 +123,16 @@ impl TlsContext {
     /// # Errors
     /// `InvalidData` if the handshake fails; otherwise the socket's error.
     pub async fn connect(&self, host: &str, port: u16, name: &str) -> io::Result<Stream> {
-        let config = self.current.load().client.clone();
-        Box::pin(TlsStream::connect(config, host, port, name)).await
+        let used = self.current.load_full();
+        Ok(self.watched(Box::pin(TlsStream::connect(used.client.clone(), host, port, name)).await?, used))
+    }
+
+    fn watched(&self, mut stream: Stream, checked: Arc<Configuration>) -> Stream {
+        if let (Stream::Tls(tls), Some(_)) = (&mut stream, &self.settings.revocations) {
+            let chain = tls.peer_chain().to_vec();
+            tls.watch(RevocationWatch { chain, current: self.current.clone(), checked });
+        }
+        stream
     }
 }
 

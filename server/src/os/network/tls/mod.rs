@@ -8,6 +8,7 @@ mod context;
 mod deprecated;
 mod failure;
 mod read_ahead;
+mod revocation;
 mod settings;
 mod stream;
 

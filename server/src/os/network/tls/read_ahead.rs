@@ -14,23 +14,30 @@ use tokio::{
     net::TcpStream,
 };
 
+use super::revocation::RevocationWatch;
+
 const BUFFER_BYTES: usize = 64 * 1024;
 
 #[derive(Debug)]
 pub(super) struct ReadAhead {
     pub(super) socket: TcpStream,
-    buffer: BytesMut,
+    buffer: BytesMut, pub(super) watch: Option<RevocationWatch>,
 }
 
 impl ReadAhead {
     pub(super) fn new(socket: TcpStream) -> Self {
-        Self { socket, buffer: BytesMut::new() }
+        Self { socket, buffer: BytesMut::new(), watch: None }
+    }
+
+    fn check_peer(&mut self) -> io::Result<()> {
+        self.watch.as_mut().map_or(Ok(()), RevocationWatch::check)
     }
 }
 
 impl AsyncRead for ReadAhead {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let Self { socket, buffer } = self.get_mut();
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.check_peer()?;
+        let Self { socket, buffer, .. } = self.get_mut();
         while buffer.is_empty() {
             ready!(socket.poll_read_ready(cx))?;
             buffer.reserve(BUFFER_BYTES);
@@ -49,7 +56,7 @@ impl AsyncRead for ReadAhead {
 
 impl AsyncWrite for ReadAhead {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write(cx, bytes)
+        self.check_peer()?; Pin::new(&mut self.socket).poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
@@ -57,7 +64,7 @@ impl AsyncWrite for ReadAhead {
         cx: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write_vectored(cx, parts)
+        self.check_peer()?; Pin::new(&mut self.socket).poll_write_vectored(cx, parts)
     }
 
     fn is_write_vectored(&self) -> bool {

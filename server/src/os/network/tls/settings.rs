@@ -37,7 +37,9 @@ pub struct TlsSettings {
     pub keystore: Keystore,
     /// The authorities that sign the certificates of peers.
     pub truststore: Option<Store>,
-    /// Whether clients present a certificate.
+    /// The revocation lists for the certificates of peers.
+    pub revocations: Option<Store>,
+/// Whether clients present a certificate.
     pub client_auth: ClientAuth,
     /// The enabled protocol versions.
     pub versions: Vec<TlsVersion>,

@@ -16,7 +16,7 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::{failure::explain, read_ahead::ReadAhead};
+use super::{failure::explain, read_ahead::ReadAhead, revocation::RevocationWatch};
 use crate::os::network::{Stream, stream::connect_tcp};
 
 /// Encrypted bytes that may wait for the socket. One write of a response fits, so it takes one system call.
@@ -72,7 +72,11 @@ impl TlsStream {
         }
     }
 
-    pub(in crate::os::network) fn socket(&self) -> &TcpStream {
+    pub(super) fn watch(&mut self, watch: RevocationWatch) {
+        self.0.get_mut().0.watch = Some(watch);
+    }
+
+pub(in crate::os::network) fn socket(&self) -> &TcpStream {
         &self.0.get_ref().0.socket
     }
 
