@@ -25,3 +25,16 @@ jobs:
       # The tests of deploy/ take Helm and Docker Compose from conda-forge, and the stage `buckets` its servers.
       - uses: mamba-org/setup-micromamba@v2
       - run: bash .ci/run ${{ matrix.stages }}
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      # The tests tell clients apart by their addresses, and macOS has only one on loopback.
+      - run: sudo ifconfig lo0 alias 127.0.0.2 up
+      # The other suites watch their brokers through /proc.
+      - run: |
+          ulimit -n 10240
+          cargo test --workspace --locked --lib
+          cargo test --workspace --locked --test suites -- single_broker:: cli::produce cli::topic replication::local

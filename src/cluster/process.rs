@@ -9,6 +9,7 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use tidemark_client::{Client, ClientConfig};
+use tidemark_server::os::platform::{has_argument, is_exiting};
 use tokio::time::Instant;
 
 use super::local::{LocalCluster, LocalNode};
@@ -20,7 +21,7 @@ const START_MAX: Duration = Duration::from_secs(30);
 const STOP_MAX: Duration = Duration::from_secs(30);
 /// The timeout of one readiness check.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a new process may take to show its own command line in `/proc`.
+/// How long a new process may take to show its own command line .
 const EXEC_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -83,11 +84,7 @@ impl LocalNode {
     /// Returns whether the broker's process is running. A process id that another program has reused does not count.
     pub fn is_running(&self, cluster: &LocalCluster) -> bool {
         let Some(pid) = Pid::from_raw(self.pid).filter(|_| self.pid > 0) else { return false };
-        let data = cluster.data(self.id);
-        #[allow(clippy::disallowed_methods, reason = "this reads the system's process table")]
-        let line = std::fs::read(format!("/proc/{}/cmdline", self.pid)).unwrap_or_default();
-        let named = line.split(|byte| *byte == 0).any(|argument| argument == data.as_os_str().as_encoded_bytes());
-        named && test_kill_process(pid).is_ok()
+        has_argument(self.pid, &cluster.data(self.id)) && test_kill_process(pid).is_ok()
     }
 
     /// Starts the broker in the background, in its own process group.
@@ -163,17 +160,10 @@ impl LocalNode {
         Ok(true)
     }
 
-    /// An exiting process loses its memory and command line first, but keeps its ports until its last thread has ended.
-    fn is_exiting(&self) -> bool {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid)).unwrap_or_default();
-        let has_ended = status.contains("State:\tZ") && status.contains("Threads:\t1\n");
-        status.starts_with("Name:\ttidemark") && !status.contains("VmSize:") && !has_ended
-    }
-
     /// Waits until the process has exited.
     pub async fn wait_for_exit(&self, cluster: &LocalCluster) -> Result<(), Failure> {
         let deadline = Instant::now() + STOP_MAX;
-        while self.is_running(cluster) || self.is_exiting() {
+        while self.is_running(cluster) || is_exiting(self.pid) {
             if Instant::now() > deadline {
                 return Err(Failure::new(format!("broker {} (process {}) does not stop", self.id, self.pid))
                     .next(format!("`tidemark cluster kill {}` ends it at once", self.id)));

@@ -6,6 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use tidemark_server::os::platform::DESCRIPTORS;
+
 use super::output::parent;
 
 /// What a path leads to.
@@ -25,13 +27,13 @@ impl Destination {
             Err(missing) if missing.kind() == ErrorKind::NotFound => true,
             found => found?.is_file(),
         };
-        let (descriptors, mut target) = (fs::canonicalize("/proc/self/fd").ok(), path.to_owned());
-        while let Ok(next) = fs::read_link(&target) {
-            let directory = parent(&target).canonicalize()?;
+        let (descriptors, mut target) = (fs::canonicalize(DESCRIPTORS).ok(), path.to_owned());
+        while let Ok(directory) = parent(&target).canonicalize() {
             if Some(&directory) == descriptors.as_ref() {
                 return Ok(if target.ends_with("1") { Self::Stdout } else { Self::Stream(target) });
             }
-            target = directory.join(next);
+            let Ok(next) = fs::read_link(&target) else { break };
+target = directory.join(next);
         }
         Ok(if is_regular { Self::File(target) } else { Self::Stream(target) })
     }

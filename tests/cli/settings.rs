@@ -1,7 +1,6 @@
 //! A setting or a limit takes effect, or the operator is told that it does not.
 
 use harness::free_ports;
-use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use super::{broker, tidemark};
 
@@ -43,8 +42,10 @@ fn a_released_directory_starts_with_an_unsafe_setting_and_says_so_until_it_is_go
     assert!(options.set(POLICY, "a.B").try_start().unwrap_err().contains(POLICY));
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_topic_is_refused_if_its_partitions_would_exceed_the_limit_of_open_files() {
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
     let broker = broker().start();
     let limit = Rlimit { current: Some(128), maximum: Some(128) };
     prlimit(Pid::from_raw(broker.id().cast_signed()), Resource::Nofile, limit).unwrap();

@@ -1,6 +1,6 @@
 //! A broker that must stop exits with a meaningful code and loses no data.
 
-use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
+use rustix::process::Signal;
 use tidemark_client::Start;
 
 use super::{
@@ -17,8 +17,10 @@ const AT_ONCE: i32 = 130;
 
 /// A file size limit makes the next write fail with EFBIG. A full disk would not do, because the broker waits for
 /// space.
+#[cfg(target_os = "linux")]
 #[test]
 fn a_failed_write_ends_the_broker_and_loses_nothing() {
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
     let mut first = broker().start();
     write(&first, 0, 20);
     let limit = Rlimit { current: Some(4096), maximum: None };

@@ -79,11 +79,9 @@ impl Connection {
     /// # Panics
     /// If the connection fails.
     pub fn open_from(source: Ipv4Addr, address: SocketAddr) -> Self {
-        use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, connect, socket_with};
-        let socket =
-            socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None).expect("a socket");
-        bind(&socket, &SocketAddr::from((source, 0))).expect("a loopback address");
-        connect(&socket, &address).unwrap_or_else(|error| panic!("cannot connect to {address}: {error}"));
+        let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).expect("a socket");
+        socket.bind(&SocketAddr::from((source, 0)).into()).expect("a loopback address");
+        socket.connect(&address.into()).unwrap_or_else(|error| panic!("cannot connect to {address}: {error}"));
         Self::over(socket.into()).expect("socket options")
     }
 

@@ -297,7 +297,12 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_i
 /// This seeds the hash maps, tokio's `select!` and openraft's timeouts.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(bytes: *mut u8, len: usize, _flags: c_uint) -> isize {
-    let random = RANDOM.get().cloned().unwrap_or_default();
+    // The default of `Random` would call this function again.
+    let random = RANDOM.get().cloned().unwrap_or_else(|| {
+        let mut seed = [0; 8];
+        rustix::rand::getrandom(&mut seed, rustix::rand::GetRandomFlags::empty()).unwrap();
+        Random::seeded(u64::from_ne_bytes(seed))
+    });
     // SAFETY: the caller has room for `len` bytes.
     (0..len).for_each(|place| unsafe { bytes.add(place).write(random.u64() as u8) });
     len as isize

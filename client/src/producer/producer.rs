@@ -66,7 +66,7 @@ impl Producer {
     )]
     pub fn new(client: Client, config: ProducerConfig) -> Self {
         // `acquire_many` takes a 32-bit count.
-        let buffer_bytes = config.buffer_bytes.clamp(1, u32::MAX as usize / 2);
+        let buffer_bytes = config.buffer_bytes.clamp(1, Semaphore::MAX_PERMITS.min(u32::MAX as usize / 2));
         let buffer = Arc::new(Semaphore::new(buffer_bytes));
         let config = Arc::new(config);
         let accumulator =

@@ -31,12 +31,8 @@ impl Random {
     #[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
     pub fn u64(&self) -> u64 {
         match &self.0 {
-            Kind::Os => {
-                let mut bytes = [0; 8];
-                // The call cannot fail for 8 bytes once the kernel's pool is up, long before a broker starts.
-                let _ = rustix::rand::getrandom(&mut bytes, rustix::rand::GetRandomFlags::empty());
-                u64::from_ne_bytes(bytes)
-            }
+            // The call cannot fail once the kernel's pool is up, long before a broker starts.
+            Kind::Os => getrandom::u64().unwrap_or_default(),
             Kind::Seeded(state) => {
                 let mut z =
                     state.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed).wrapping_add(0x9e37_79b9_7f4a_7c15);

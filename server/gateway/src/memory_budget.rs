@@ -37,7 +37,7 @@ pub struct Reservation(Option<OwnedSemaphorePermit>);
 impl MemoryBudget {
     /// Creates a budget in which up to 64 KiB need no reservation.
     pub fn new(bytes: usize) -> Self {
-        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+        let bytes = u32::try_from(bytes.min(Semaphore::MAX_PERMITS)).unwrap_or(u32::MAX);
         Self { bytes, exempt_bytes: FREE_BYTES, free: Arc::new(Semaphore::new(bytes as usize)) }
     }
 

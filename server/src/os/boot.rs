@@ -1,14 +1,13 @@
 //! The machine's boot id. If it has changed, data that was only in the page cache is lost.
 
-use std::{fs, io};
+use std::io;
 
 /// The random id that the kernel generates at each boot.
 ///
 /// # Errors
 /// Fails if the kernel does not provide one.
-#[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
 pub fn id() -> io::Result<String> {
-    Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
+    super::platform::boot_id()
 }
 
 #[cfg(test)]

@@ -16,12 +16,7 @@ impl MappedFile {
     pub(crate) fn populated(file: &dyn File, offset: u64, len: usize) -> Option<Self> {
         // SAFETY: the callers hold the lock of the data directory, so no broker writes or truncates the file.
         let map = unsafe { memmap2::MmapOptions::new().offset(offset).len(len).map(&file.as_fd()?) }.ok()?;
-        // Unlike an access, this reports a bad sector as an error. Linux has had it since 5.14.
-        #[cfg(target_os = "linux")]
-        if map.advise(memmap2::Advice::PopulateRead).is_ok() {
-            return Some(Self(map));
-        }
-        None
+        super::platform::calls().populate(&map).then_some(Self(map))
     }
 
     /// Maps the file as it is now.

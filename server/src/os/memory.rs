@@ -6,17 +6,20 @@ use std::path::Path;
 const CGROUPS: &str = "/sys/fs/cgroup";
 
 /// The memory available to this process.
+#[allow(unsafe_code, reason = "no safe wrapper offers this call")]
 pub fn total_bytes() -> u64 {
-    let info = rustix::system::sysinfo();
-    let machine = (info.totalram as u64).saturating_mul(u64::from(info.mem_unit));
+    // SAFETY: the call takes no pointer.
+    let pages = unsafe { libc::sysconf(libc::_SC_PHYS_PAGES) };
+    // A 32-bit process cannot address all the memory of a large machine.
+    let machine = pages.unsigned_abs() as usize;
+    let machine = machine.saturating_mul(rustix::param::page_size()).min(usize::MAX / 2) as u64;
     let own = read("/proc/self/cgroup".as_ref()).unwrap_or_default();
     limits(&own, Path::new(CGROUPS)).fold(machine, u64::min)
 }
 
-/// The resident memory of this process, if `/proc` is mounted.
+/// The resident memory of this process, if the system reports it.
 pub fn resident_bytes() -> Option<u64> {
-    let pages: u64 = read("/proc/self/statm".as_ref())?.split(' ').nth(1)?.parse().ok()?;
-    Some(pages * rustix::param::page_size() as u64)
+    super::platform::resident_bytes()
 }
 
 /// Returns free pages from the middle of the heap to the system, which glibc does not do by itself.

@@ -16,6 +16,7 @@ pub mod memory;
 pub mod network;
 #[cfg(any(test, feature = "test-hooks"))]
 pub mod planted;
+pub mod platform;
 pub mod random;
 #[cfg(feature = "test-hooks")]
 pub(crate) mod test_hooks;

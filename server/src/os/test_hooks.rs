@@ -6,6 +6,7 @@
 //! - `TIDEMARK_TEST_CLOCK=FILE` shifts the wall clock by the number of milliseconds in the file.
 //! - `TIDEMARK_TEST_PANIC=NAME` makes the vital thread of that name panic.
 //! - `TIDEMARK_TEST_LEVEL=N` makes the broker register as a release whose highest level of `tidemark.version` is N.
+//! - `TIDEMARK_TEST_PORTABLE=1` replaces the calls that only Linux has with the forms that macOS uses (`platform`).
 //! - `TIDEMARK_TEST_PORTS=N` makes `tidemark cluster` take its ports from N on, because a test has reserved them.
 
 use std::{fs, os::unix::fs::FileExt, path::Path, sync::OnceLock};

@@ -9,8 +9,6 @@ use std::{
 
 /// The exit code after a panic in a vital thread or task.
 const EXIT_PANIC: i32 = 70;
-/// The `nice` value of background threads.
-const BACK: i32 = 10;
 
 /// Starts a named thread.
 ///
@@ -54,8 +52,7 @@ pub(crate) fn exit_after_panic(name: &str, panic: &(dyn Any + Send)) -> ! {
 
 /// Lowers the priority of the calling thread permanently.
 pub fn lower_priority() {
-    // On Linux this affects only the calling thread. If it is not permitted, the priority stays unchanged.
-    let _ = rustix::process::setpriority_process(None, BACK);
+    super::platform::calls().lower_thread_priority();
 }
 
 /// Blocks the calling thread, which must not be a worker of the runtime.

@@ -26,7 +26,7 @@ const UNFINISHED: &str = "unfinished";
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
-    lock: File,
+    _lock: File,
     /// The files that have been found intact, each with the length that was read. Backups share most of them.
     verified: Mutex<BTreeSet<(u64, u64)>>,
 }
@@ -86,7 +86,7 @@ impl Directory {
     fn locked(path: &Path, lock: io::Result<File>, take: fn(&File) -> Result<(), TryLockError>) -> Result<Self> {
         let lock = lock.map_err(|cause| failed(path, &cause))?;
         match take(&lock) {
-            Ok(()) => Ok(Self { path: path.to_owned(), lock, verified: Mutex::default() }),
+            Ok(()) => Ok(Self { path: path.to_owned(), _lock: lock, verified: Mutex::default() }),
             Err(TryLockError::WouldBlock) => {
                 Err(refused(format!("another backup command is using {}", path.display()), "wait until it has ended"))
             }
@@ -163,7 +163,11 @@ impl Directory {
     pub(super) fn complete(&self, mut file: File, manifest: &Manifest) -> Result {
         let mut steps = || {
             file.write_all(manifest.encode().as_bytes())?;
-            rustix::fs::syncfs(&self.lock)?;
+            // This one call is faster than many, and leaves little to the syncs below.
+            #[cfg(target_os = "linux")]
+            rustix::fs::syncfs(&file)?;
+            let data = manifest.files().map(|file| self.data_path(file.number));
+            data.chain([self.path.join(DATA)]).try_for_each(|path| File::open(path)?.sync_all())?;
             file.sync_all()?;
             fs::rename(self.path.join(UNFINISHED), self.manifest_path(manifest.number))?;
             File::open(&self.path)?.sync_all()

@@ -216,7 +216,7 @@ impl TopicSettings {
             holds_until_mirrored: flag("tidemark.hold.until.mirrored"),
             hold_bytes: long("tidemark.hold.bytes").unsigned_abs(),
             hold_drops_oldest: text("tidemark.hold.full") == "drop-oldest",
-            decompressed_record_bytes_max: number("max.decompressed.message.bytes") as usize,
+            decompressed_record_bytes_max: long("max.decompressed.message.bytes") as usize,
             validates_compressed: flag("tidemark.validate.compressed"),
             is_tiered: flag("remote.storage.enable"),
             is_upload_disabled: flag("remote.log.copy.disable"),

@@ -21,7 +21,5 @@ pub fn is_shortage(cause: &io::Error) -> bool {
 /// descriptors or memory do not.
 pub fn is_unreadable(cause: &io::Error) -> bool {
     let number = cause.raw_os_error();
-    // These are the codes for an unreadable sector and for a failed file system checksum.
-    let lost = [Errno::IO, Errno::NODATA, Errno::UCLEAN, Errno::BADMSG, Errno::ILSEQ];
-    lost.iter().any(|lost| number == Some(lost.raw_os_error()))
+    crate::os::platform::UNREADABLE.iter().any(|lost| number == Some(lost.raw_os_error()))
 }

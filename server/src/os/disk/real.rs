@@ -2,8 +2,7 @@
 
 use std::{
     fs,
-    io::{self, IoSlice, IoSliceMut},
-    num::NonZeroU64,
+    io::{self, IoSlice},
     os::{
         fd::{AsFd, BorrowedFd},
         unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt},
@@ -13,13 +12,10 @@ use std::{
     time::SystemTime,
 };
 
-use rustix::{
-    fs::{Advice, CWD, FlockOperation, Mode, OFlags, ResolveFlags},
-    io::{Errno, ReadWriteFlags},
-};
+use rustix::fs::FlockOperation;
 
 use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedDisk, SharedFile, SharedFileSystem};
-use crate::os::{blocking::debug_assert_may_wait, boot};
+use crate::os::{blocking::debug_assert_may_wait, boot, platform::{self, calls}};
 
 /// The machine's file systems.
 #[derive(Debug, Clone, Copy, Default)]
@@ -67,12 +63,9 @@ impl Disk for RealDisk {
     }
 
     fn open_cached(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
-        let access = if mode == OpenMode::Read { OFlags::RDONLY } else { OFlags::RDWR };
-        match rustix::fs::openat2(CWD, path, access | OFlags::CLOEXEC, Mode::empty(), ResolveFlags::CACHED) {
-            Ok(file) => Ok(Arc::new(RealFile(file.into()))),
-            Err(Errno::AGAIN) => Err(io::ErrorKind::WouldBlock.into()),
-            // Linux has had the flag since 5.12, and a container may forbid the call.
-            Err(_) => self.open(path, mode),
+        match calls().open_cached(path, mode != OpenMode::Read) {
+            Some(file) => Ok(Arc::new(RealFile(file?))),
+            None => self.open(path, mode),
         }
     }
 
@@ -135,7 +128,7 @@ impl Disk for RealDisk {
 
     fn file_system(&self, path: &Path) -> io::Result<SharedFileSystem> {
         let dir = fs::File::open(path)?;
-        match reports_failed_writes() && has_reliable_syncfs(rustix::fs::fstatfs(&dir)?.f_type as u64) {
+        match calls().can_sync_file_system(&dir) {
             true => Ok(Arc::new(RealFileSystem(dir))),
             false => Err(io::ErrorKind::Unsupported.into()),
         }
@@ -178,31 +171,10 @@ fn mode_of(path: Option<&Path>) -> u32 {
     path.and_then(|path| path.metadata().ok()).map_or(0o777, |metadata| metadata.mode() & 0o777)
 }
 
-/// Whether syncfs(2) reports writeback errors, which it does since Linux 5.8.
-fn reports_failed_writes() -> bool {
-    let system = rustix::system::uname();
-    let mut numbers = system.release().to_str().unwrap_or_default().split('.').map(|part| part.parse::<u32>());
-    match (numbers.next(), numbers.next()) {
-        (Some(Ok(major)), Some(Ok(minor))) => (major, minor) >= (5, 8),
-        _ => false,
-    }
-}
-
-/// Whether syncfs(2) on this type of file system is known to wait for all writes and report every failure. FUSE and
-/// overlayfs, for example, do not. The numbers come from `linux/magic.h`.
-fn has_reliable_syncfs(file_system: u64) -> bool {
-    const EXT4: u64 = 0xef53;
-    const XFS: u64 = 0x5846_5342;
-    const BTRFS: u64 = 0x9123_683e;
-    const F2FS: u64 = 0xf2f5_2010;
-    // On some platforms the type is a signed 32-bit value.
-    [EXT4, XFS, BTRFS, F2FS].contains(&(file_system & 0xffff_ffff))
-}
-
 impl FileSystem for RealFileSystem {
     fn sync(&self) -> io::Result<()> {
         debug_assert_may_wait();
-        Ok(rustix::fs::syncfs(&self.0)?)
+        calls().sync_file_system(&self.0)
     }
 
     fn holds(&self, path: &Path) -> bool {
@@ -217,13 +189,7 @@ impl File for RealFile {
     }
 
     fn read_cached_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        match rustix::io::preadv2(&self.0, &mut [IoSliceMut::new(buf)], offset, ReadWriteFlags::NOWAIT) {
-            // Some file systems, such as tmpfs and ZFS, cannot tell what is cached.
-            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::PERM | Errno::INTR) => {
-                self.read_at(buf, offset)
-            }
-            read => Ok(read?),
-        }
+        calls().read_cached_at(&self.0, buf, offset).unwrap_or_else(|| self.read_at(buf, offset))
     }
 
     fn write_all_at(&self, parts: &[IoSlice<'_>], mut offset: u64) -> io::Result<()> {
@@ -249,7 +215,7 @@ impl File for RealFile {
 
     fn sync_data(&self) -> io::Result<()> {
         debug_assert_may_wait();
-        self.0.sync_data()
+        platform::sync_data(&self.0)
     }
 
     fn size(&self) -> io::Result<u64> {
@@ -266,8 +232,7 @@ impl File for RealFile {
     }
 
     fn start_writeback(&self, offset: u64, len: u64) {
-        // This advice starts writeback and drops only clean pages. A later sync reports any failure.
-        let _ = rustix::fs::fadvise(&self.0, offset, NonZeroU64::new(len), Advice::DontNeed);
+        calls().start_writeback(&self.0, offset, len);
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {
@@ -304,21 +269,8 @@ mod tests {
     }
 
     #[test]
-    fn syncfs_is_used_only_where_it_reports_failed_writes() {
-        for (file_system, trusted) in [
-            (0xef53, true),
-            (0x5846_5342, true),
-            (0x9123_683e, true),
-            (0xf2f5_2010, true),
-            (0xffff_ffff_f2f5_2010, true),
-            (0x6573_5546, false),
-            (0x794c_7630, false),
-            (0x6969, false),
-            (0x0102_1994, false),
-        ] {
-            assert_eq!(has_reliable_syncfs(file_system), trusted, "{file_system:#x}");
-        }
-        let refused = RealDisk.file_system(Path::new("/proc")).unwrap_err();
+    fn an_unknown_file_system_is_not_synced_as_a_whole() {
+        let refused = RealDisk.file_system(Path::new("/dev")).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::Unsupported);
     }
 
@@ -328,6 +280,6 @@ mod tests {
     fn a_file_system_recognises_its_own_paths() {
         let dir = tempfile::tempdir().unwrap();
         let here = RealFileSystem(fs::File::open(dir.path()).unwrap());
-        assert!(here.holds(dir.path()) && !here.holds(Path::new("/proc")) && !here.holds(&dir.path().join("gone")));
+        assert!(here.holds(dir.path()) && !here.holds(Path::new("/dev")) && !here.holds(&dir.path().join("gone")));
     }
 }

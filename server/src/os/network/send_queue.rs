@@ -20,11 +20,7 @@ impl SendQueue {
     }
 
     /// Returns the number of queued bytes, if the kernel reports it.
-    #[allow(unsafe_code, reason = "no safe wrapper offers this request")]
     pub fn bytes(self) -> Option<usize> {
-        let (socket, mut bytes): (_, libc::c_int) = (self.0?, 0);
-        // SAFETY: TIOCOUTQ writes one `int` through the pointer and changes nothing else, whatever the descriptor is.
-        let result = unsafe { libc::ioctl(socket, libc::TIOCOUTQ, &raw mut bytes) };
-        usize::try_from(bytes).ok().filter(|_| result == 0)
+        crate::os::platform::unacknowledged_bytes(self.0?)
     }
 }

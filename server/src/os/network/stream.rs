@@ -3,20 +3,19 @@
 use std::{
     io::{self, IoSlice},
     net::IpAddr,
-    pin::Pin,
+    os::fd::AsFd, pin::Pin,
     task::{Context, Poll},
 };
 
 use bytes::BytesMut;
 use futures_util::FutureExt;
-use rustix::net::SendFlags;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, Interest, ReadBuf},
     net::{TcpStream, lookup_host},
 };
 
 use super::tls::TlsStream;
-use crate::os::disk::File;
+use crate::os::{disk::File, platform::calls};
 
 /// The size of the copy buffer for streams that cannot use sendfile.
 const COPY_BYTES: usize = 64 * 1024;
@@ -123,8 +122,8 @@ impl Stream {
     /// The socket failed.
     pub fn hold(&self, on: bool) -> io::Result<()> {
         match self {
-            Self::Tcp(stream) => Ok(rustix::net::sockopt::set_tcp_cork(stream, on)?),
-            Self::Tls(stream) => Ok(rustix::net::sockopt::set_tcp_cork(stream.socket(), on)?),
+            Self::Tcp(stream) => calls().cork(stream.as_fd(), on),
+            Self::Tls(stream) => calls().cork(stream.socket().as_fd(), on),
             Self::InProcess(_) => Ok(()),
         }
     }
@@ -139,9 +138,7 @@ impl Stream {
         while !rest.is_empty() {
             let written = match self {
                 Self::Tcp(stream) if more => {
-                    let first: &[u8] = &rest[0];
-                    let flags = SendFlags::MORE | SendFlags::NOSIGNAL;
-                    stream.async_io(Interest::WRITABLE, || Ok(rustix::net::send(&*stream, first, flags)?)).await?
+                    stream.async_io(Interest::WRITABLE, || calls().send_before_more(stream.as_fd(), &rest[0])).await?
                 }
                 _ => self.write_vectored(rest).await?,
             };
@@ -161,10 +158,10 @@ impl Stream {
         if let (Self::Tcp(stream), Some(fd)) = (&*self, file.as_fd()) {
             while len > 0 {
                 let chunk = len.min(SENDFILE_BYTES);
-                let call = || Ok(rustix::fs::sendfile(stream, fd, Some(&mut offset), chunk)?);
+                let call = || calls().send_file(stream.as_fd(), fd, offset, chunk);
                 match stream.async_io(Interest::WRITABLE, call).await? {
                     0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-                    sent => len -= sent,
+                    sent => (offset, len) = (offset + sent as u64, len - sent),
                 }
             }
             return Ok(());

@@ -7,6 +7,7 @@ use std::{
     os::unix::fs::FileExt,
 };
 
+#[cfg(target_os = "linux")]
 use rustix::fs::{FallocateFlags, fallocate};
 use tidemark_system::{Mutex, RwLock};
 
@@ -76,7 +77,8 @@ impl CutFile {
     fn reserve(&self, state: &mut State, end: u64) -> io::Result<()> {
         if end > state.reserved {
             let end = end.next_multiple_of(16 * PAGE);
-            fallocate(&self.real, FallocateFlags::KEEP_SIZE, state.reserved, end - state.reserved)?;
+            #[cfg(target_os = "linux")]
+fallocate(&self.real, FallocateFlags::KEEP_SIZE, state.reserved, end - state.reserved)?;
             state.reserved = end;
         }
         Ok(())
