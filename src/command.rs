@@ -1,6 +1,6 @@
 //! The subcommands of `tidemark`. Each one defines its arguments in its own module.
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 
 use crate::{
     acl::AclCommand,
@@ -63,13 +63,13 @@ enum Command {
     /// Lists, describes, resets and deletes consumer groups and share groups
     #[command(subcommand)]
     Group(GroupCommand),
-    /// Sets the retries of work queues, describes them, and redrives their dead letters
+    /// Lists and describes work queues, runs their jobs, and redrives their dead letters
     #[command(subcommand)]
     Queue(QueueCommand),
     /// Shows the clients and topics of MQTT, and manages bridges to other MQTT brokers
     #[command(subcommand)]
     Mqtt(MqttCommand),
-    /// Adds, lists, changes and deletes the tenants that own devices
+    /// Creates, lists, changes and deletes the tenants that own devices
     #[command(subcommand)]
     Tenant(TenantCommand),
     /// Registers devices, lists them with their last contact, and sends them commands
@@ -116,7 +116,7 @@ enum Command {
 }
 
 impl Cli {
-    pub(crate) fn run(self) -> Result<(), Failure> {
+    pub(crate) fn run(self, all_commands: fn() -> clap::Command) -> Result<(), Failure> {
         match self.command {
             Command::Server(server) => server.run(),
             Command::Bridge(bridge) => bridge.run(),
@@ -143,59 +143,7 @@ impl Cli {
             Command::Acl(acl) => acl.run(),
             Command::Quota(quota) => quota.run(),
             Command::Log(log) => log.run(),
-            Command::Completion(completion) => completion.run(Self::command()),
+            Command::Completion(completion) => completion.run(all_commands()),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_command_definitions_are_consistent() {
-        Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn commands_with_json_output_document_its_shape() {
-        fn check(command: &clap::Command) {
-            let prints = command.get_arguments().any(|one| one.get_long() == Some("json") && one.get_id() == "json");
-            let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-            let objects: Vec<_> = help.lines().map(str::trim).filter(|line| line.starts_with('{')).collect();
-            // For `produce` and `consume`, `--json` selects the format of records.
-            let is_about_records = ["produce", "consume"].contains(&command.get_name());
-            assert!(!prints || is_about_records || !objects.is_empty(), "{} shows no object", command.get_name());
-            for object in objects {
-                let read = serde_json::from_str::<serde_json::Value>(object);
-                assert!(read.is_ok(), "{}: {object}: {read:?}", command.get_name());
-            }
-            command.get_subcommands().for_each(check);
-        }
-        check(&Cli::command());
-    }
-
-    #[test]
-    fn every_leaf_command_supports_json() {
-        fn check(command: &clap::Command) {
-            let has_json = command.get_arguments().any(|one| one.get_long() == Some("json"));
-            let is_leaf = !command.has_subcommands();
-            // A completion script is not a result, and `mirror status` reports on a running mirror.
-            let has_none = ["completion", "run"].contains(&command.get_name());
-            assert!(!is_leaf || has_json || has_none, "{}", command.get_name());
-            command.get_subcommands().for_each(check);
-        }
-        check(&Cli::command());
-    }
-
-    #[test]
-    fn every_leaf_command_shows_examples() {
-        fn check(command: &clap::Command) {
-            let leaf = !command.has_subcommands();
-            let shown = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-            assert!(!leaf || shown.contains("tidemark "), "{} has no examples", command.get_name());
-            command.get_subcommands().for_each(check);
-        }
-        check(&Cli::command());
     }
 }

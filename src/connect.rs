@@ -17,6 +17,7 @@ pub(crate) struct Bootstrap {
     #[arg(
         long,
         short,
+        alias = "bootstrap-server",
         value_name = "HOST:PORT,…",
         env = "TIDEMARK_BOOTSTRAP",
         value_delimiter = ',',

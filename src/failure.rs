@@ -156,7 +156,7 @@ impl From<ClientError> for Failure {
                 "name the Kafka port: `tidemark server` prints it after `listening kafka=`, and it is 9092 unless changed",
             ),
             ClientError::UnsupportedVersion { .. } => {
-                failure.next("that broker is too old or is not Tidemark; `tidemark cluster upgrade --check` shows the releases")
+                failure.next("that broker is too old or is not Tidemark; `tidemark cluster upgrade --dry-run` shows the releases")
             }
             ClientError::Timeout { .. } => failure.next(
                 "check the network; a broker also answers only once more than half of its cluster's voters are up, and its log says what it waits for; if their disks are lost: `tidemark cluster recover`",

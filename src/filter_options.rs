@@ -122,7 +122,7 @@ pub(crate) fn copy_filter(
     match (query.is_empty(), &schemas) {
         _ if query.changes_rows() => {
             Err(Failure::new("a mirror copies single records, so its columns cannot have summaries or UNNEST")
-                .next("add a route with `tidemark route add`, and mirror its target"))
+                .next("add a route with `tidemark route create`, and mirror its target"))
         }
         (true, _) if query.clauses().iter().next().is_some() => {
             Err(Failure::new("a mirror decodes payloads only for a condition or for columns")
@@ -134,7 +134,7 @@ pub(crate) fn copy_filter(
         }
         (true, _) => Ok(None),
         _ if mode == Mode::Exact => Err(Failure::new("an exact copy has all records, so it cannot be filtered")
-            .next("use relay mode, or filter with `tidemark route add` and mirror the target of the route")),
+            .next("use relay mode, or filter with `tidemark route create` and mirror the target of the route")),
         _ => Ok(Some(CopyFilter { query: Arc::new(query), schemas })),
     }
 }

@@ -5,6 +5,7 @@
 
 mod acl;
 mod address;
+mod arguments;
 pub mod assembly;
 mod backup;
 mod cert;
@@ -47,24 +48,21 @@ mod store;
 mod time;
 mod topic;
 mod txn;
-mod usage;
 mod user;
 
 use std::process::ExitCode;
 
-use clap::Parser;
 pub use failure::Failure;
 use tidemark_query::position;
 
 /// Parses the arguments of the process, runs the command and returns its exit code.
 pub fn run() -> ExitCode {
-    match command::Cli::try_parse() {
-        Ok(cli) => match cli.run() {
+    match arguments::parse() {
+        Ok(cli) => match cli.run(arguments::with_help) {
             Ok(()) => ExitCode::SUCCESS,
             Err(failure) => failure.report(),
         },
         Err(usage) => {
-            let usage = usage::without_secrets(usage);
             // A closed pipe while printing help is not a failure.
             let _ = usage.print();
             if usage.use_stderr() { ExitCode::FAILURE } else { ExitCode::SUCCESS }

@@ -33,10 +33,10 @@ const LIST_EXAMPLES: &str = "
   tidemark acl list alice                           includes the ACLs for all users
   tidemark acl list --topic orders                  includes prefixes and '*'";
 
-const REMOVE_EXAMPLES: &str = "
-  tidemark acl remove alice consume orders --group billing          undoes `acl allow` with the same arguments
-  tidemark acl remove alice read salaries --deny                    undoes `acl deny`
-  tidemark acl remove alice --all";
+const DELETE_EXAMPLES: &str = "
+  tidemark acl delete alice consume orders --group billing          undoes `acl allow` with the same arguments
+  tidemark acl delete alice read salaries --deny                    undoes `acl deny`
+  tidemark acl delete alice --all";
 
 const COLUMNS: [&str; 7] = ["PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "NAME", "PATTERN", "HOST"];
 
@@ -56,9 +56,9 @@ pub(crate) enum AclCommand {
     /// Lists ACLs
     #[command(after_help = help(LIST_EXAMPLES))]
     List(List),
-    /// Removes ACLs and prints them
-    #[command(after_help = help(REMOVE_EXAMPLES))]
-    Remove(Remove),
+    /// Deletes ACLs and prints them
+    #[command(after_help = help(DELETE_EXAMPLES))]
+    Delete(Delete),
 }
 
 impl AclCommand {
@@ -67,7 +67,7 @@ impl AclCommand {
             Self::Allow(change) => change.create(AclPermission::Allow),
             Self::Deny(change) => change.create(AclPermission::Deny),
             Self::List(list) => list.run(),
-            Self::Remove(remove) => remove.run(),
+            Self::Delete(remove) => remove.run(),
         }
     }
 }
@@ -105,7 +105,7 @@ impl Change {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Remove {
+pub(crate) struct Delete {
     /// Remove ACLs that deny, instead of ACLs that allow
     #[arg(long)]
     deny: bool,
@@ -116,7 +116,7 @@ pub(crate) struct Remove {
     change: Change,
 }
 
-impl Remove {
+impl Delete {
     fn run(self) -> Result<(), Failure> {
         let Self { deny, all, change } = self;
         let permission = if deny { AclPermission::Deny } else { AclPermission::Allow };

@@ -105,14 +105,20 @@ fn port(MosquittoListener { place, host, port, tls, .. }: &MosquittoListener) ->
     }))
 }
 
-fn acceptor(ListenerTls { keystore, truststore, revocations, needs_tls13 }: ListenerTls) -> Result<TlsAcceptor, Failure> {
+fn acceptor(
+    ListenerTls { keystore, truststore, revocations, needs_tls13 }: ListenerTls,
+) -> Result<TlsAcceptor, Failure> {
     let client_auth = if truststore.is_some() { ClientAuth::Required } else { ClientAuth::None };
     let versions = if needs_tls13 { vec![TlsVersion::Tls13] } else { vec![TlsVersion::Tls12, TlsVersion::Tls13] };
-    let context =
-        TlsContext::load(TlsSettings { keystore, truststore, revocations, client_auth, versions, cipher_suites: Vec::new() })
-            .map_err(|error| {
-                Failure::new(format!("{}: {}: {}", error.key, error.path.unwrap_or_default(), error.problem))
-            })?;
+    let context = TlsContext::load(TlsSettings {
+        keystore,
+        truststore,
+        revocations,
+        client_auth,
+        versions,
+        cipher_suites: Vec::new(),
+    })
+    .map_err(|error| Failure::new(format!("{}: {}: {}", error.key, error.path.unwrap_or_default(), error.problem)))?;
     Ok(TlsAcceptor { context: Arc::new(context), rules: Arc::new("DEFAULT".parse().map_err(Failure::new)?) })
 }
 

@@ -71,8 +71,8 @@ pub(crate) enum BackupCommand {
     #[command(after_help = CONFIRM)]
     Confirm {
         /// Go on although managed sites may then lose settings that are newer than the backup
-        #[arg(long, short)]
-        yes: bool,
+        #[arg(long, alias = "yes", short_alias = 'y')]
+        force: bool,
         /// Print the result as JSON
         #[arg(long)]
         json: bool,
@@ -88,7 +88,7 @@ impl BackupCommand {
             Self::Verify(choice) => connect::run(verify(&choice)),
             Self::Create(create) => connect::run(create.run()),
             Self::Restore(restore) => connect::run(restore.run()),
-            Self::Confirm { yes, json, bootstrap } => connect::run(confirm(&bootstrap, yes, json)),
+            Self::Confirm { force, json, bootstrap } => connect::run(confirm(&bootstrap, force, json)),
         }
     }
 }

@@ -53,11 +53,11 @@ impl Restore {
     }
 }
 
-pub(super) async fn confirm(bootstrap: &Bootstrap, yes: bool, json: bool) -> Result<(), Failure> {
+pub(super) async fn confirm(bootstrap: &Bootstrap, force: bool, json: bool) -> Result<(), Failure> {
     let client = bootstrap.client().await?;
     let admin = client.admin();
     let topics = admin.list_topics().await?;
-    if !yes && topics.iter().any(|topic| topic.name == CORE_TOPIC) {
+    if !force && topics.iter().any(|topic| topic.name == CORE_TOPIC) {
         check_sites(&Operator(client)).await?;
     }
     backup::confirm(&admin).await?;
@@ -71,7 +71,7 @@ async fn check_sites(core: &Operator) -> Result<(), Failure> {
         Err(error) if error.kind == tidemark_link::ErrorKind::NoLink => return Ok(()),
         Err(error) => {
             return Err(Failure::new(format!("the managed sites cannot be checked: {error}"))
-                .next("try again; --yes goes on anyway"));
+                .next("try again; --force goes on anyway"));
         }
         Ok(overview) => overview.sites,
     };
@@ -81,7 +81,7 @@ async fn check_sites(core: &Operator) -> Result<(), Failure> {
         "{} of the managed sites, such as {first}, may have newer settings than the backup; they would lose these, which can delete records",
         sites.len()
     ))
-    .next("run `tidemark edge apply` with the current files, and check `tidemark edge list`; --yes goes on anyway"))
+    .next("run `tidemark edge apply` with the current files, and check `tidemark edge list`; --force goes on anyway"))
 }
 
 /// Says what a restore has taken back besides records.

@@ -55,7 +55,7 @@ async fn certified(config: &ClientConfig, broker: &Broker) -> Result<Option<Vec<
     let der = read.await.unwrap_or_else(|elapsed| Err(elapsed.into())).map_err(|cause| {
         Failure::new(format!("cannot read the certificate of broker {} at {address}: {cause}", broker.id))
     })?;
-    let names = |der: Vec<u8>| parse_x509_certificate(&der).map(|(_, own)| show::hosts(&own)).unwrap_or_default();
+    let names = |der: Vec<u8>| parse_x509_certificate(&der).map(|(_, own)| describe::hosts(&own)).unwrap_or_default();
     // A name for connections between brokers must never come from the CA for clients.
     Ok(der.map(|der| names(der).into_iter().filter(|name| !name.ends_with(".tidemark.internal")).collect()))
 }

@@ -5,9 +5,9 @@ use clap::{Args, Subcommand, value_parser};
 use super::{
     DEFAULT_DAYS,
     authority::CA_DAYS,
+    describe::Describe,
     init::Init,
     issue::{AddClient, AddNode, Renew},
-    show::Show,
 };
 use crate::{connect, failure::Failure};
 
@@ -17,7 +17,7 @@ pub(crate) enum CertCommand {
     Node(AddNode),
     Client(AddClient),
     Renew(Renew),
-    Show(Show),
+    Describe(Describe),
 }
 
 impl CertCommand {
@@ -27,7 +27,7 @@ impl CertCommand {
             Self::Node(node) => node.run(),
             Self::Client(client) => client.run(),
             Self::Renew(renew) => renew.run(),
-            Self::Show(show) => show.run(),
+            Self::Describe(describe) => describe.run(),
         }
     }
 }

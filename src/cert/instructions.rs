@@ -63,7 +63,7 @@ Copy {} to this path on its machine, check log.dirs, and {action}:
 {commands}
 Then add a user:
   export TIDEMARK_CLIENT_CONFIG={admin}
-  tidemark user add alice
+  tidemark user create alice
 {last_step}",
         if has_secured(nodes) { "the folder of each other broker" } else { "each broker's folder" },
         commands = commands.concat(),

@@ -8,6 +8,7 @@ mod aliases;
 mod authority;
 mod command;
 mod current;
+mod describe;
 mod files;
 mod init;
 mod instructions;
@@ -15,7 +16,6 @@ mod issue;
 mod manifest;
 mod migration;
 mod running;
-mod show;
 mod store;
 mod templates;
 

@@ -101,7 +101,7 @@ ssl.keystore.location={dir}/client.pem
 pub(super) fn password_client(manifest: &Manifest, dir: &Path) -> String {
     let (dir, bootstrap) = (escape(&dir.to_string_lossy()), bootstrap(manifest, |ports| ports.sasl));
     format!(
-        r#"# For a user from `tidemark user add`: copy this file and complete the last line.
+        r#"# For a user from `tidemark user create`: copy this file and complete the last line.
 bootstrap.servers={bootstrap}
 security.protocol=SASL_SSL
 ssl.truststore.type=PEM

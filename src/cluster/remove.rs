@@ -18,7 +18,7 @@ use crate::{connect::all_topics, failure::Failure, output};
 const EXAMPLES: &str = "\
 Examples:
   tidemark cluster drain 4 && tidemark cluster remove 4
-  tidemark cluster remove 4 --bootstrap core-1:9092 stop a broker on another machine yourself first
+  tidemark cluster remove 4 --bootstrap core-1:9092  stop a broker on another machine yourself first
 
 With --json:
   {\"broker\":4,\"removed\":true}";

@@ -12,7 +12,7 @@ use crate::{failure::Failure, output, time};
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark cluster scale 3 --check    fails unless all brokers from id 3 on are drained and have no vote
+  tidemark cluster scale 3 --dry-run    fails unless all brokers from id 3 on are drained and have no vote
   tidemark cluster scale 3            waits until exactly the brokers 0, 1 and 2 run, and removes the others
 
 The command starts and stops no process. With --json:
@@ -26,8 +26,8 @@ pub(crate) struct Scale {
     #[arg(value_parser = clap::value_parser!(i32).range(1..))]
     brokers: i32,
     /// Only check that the other brokers can be stopped
-    #[arg(long)]
-    check: bool,
+    #[arg(long, alias = "check")]
+    dry_run: bool,
     /// How long to wait for the brokers
     #[arg(long, value_name = "SPAN", default_value = "10m", value_parser = time::span)]
     timeout: Duration,
@@ -52,7 +52,7 @@ impl Scale {
                 .iter()
                 .find(|one| !one.is_fenced)
                 .map(|one| format!("broker {} has not stopped", one.broker.id));
-            match missing.or(running).filter(|_| !self.check) {
+            match missing.or(running).filter(|_| !self.dry_run) {
                 None => break (admin, Vec::from_iter(leaving.iter().map(|one| one.broker.id))),
                 Some(what) if began.elapsed() > self.timeout => return Err(Failure::new(what).next("look at its log")),
                 Some(what) if awaited.replace(what.clone()).as_ref() != Some(&what) => {
@@ -61,13 +61,14 @@ impl Scale {
                 Some(_) => sleep(Duration::from_secs(1)).await,
             }
         };
-        for id in leaving.iter().filter(|_| !self.check) {
+        for id in leaving.iter().filter(|_| !self.dry_run) {
             admin.unregister_broker(*id).await?;
         }
-        let text = format!("the cluster {} {} brokers", if self.check { "can run with" } else { "has" }, self.brokers);
+        let text =
+            format!("the cluster {} {} brokers", if self.dry_run { "can run with" } else { "has" }, self.brokers);
         Ok(output::result(
             self.json,
-            &json!({"brokers": self.brokers, "leaving": leaving, "done": !self.check}),
+            &json!({"brokers": self.brokers, "leaving": leaving, "done": !self.dry_run}),
             &text,
         )?)
     }

@@ -110,7 +110,7 @@ impl Up {
                 "  export TIDEMARK_CLIENT_CONFIG={}",
                 output::shell_word(&cluster.admin_file())
             ))?;
-            output::print_line("  tidemark user add alice\n  tidemark acl allow alice produce,consume orders")?;
+            output::print_line("  tidemark user create alice\n  tidemark acl allow alice produce,consume orders")?;
         } else {
             output::print_line(&format!("  export TIDEMARK_BOOTSTRAP={}", cluster.bootstrap()))?;
         }

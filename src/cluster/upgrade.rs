@@ -20,7 +20,7 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark cluster upgrade --check     shows the release of each broker, and whether the level can rise
+  tidemark cluster upgrade --dry-run     shows the release of each broker, and whether the level can rise
   tidemark cluster upgrade             raises the level
 
 With --json, one line; `level` is the level afterwards, and `level_max` the highest that any broker supports:
@@ -36,8 +36,8 @@ With --json, one line; `level` is the level afterwards, and `level_max` the high
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Upgrade {
     /// Only show the releases and check that the level can rise
-    #[arg(long)]
-    check: bool,
+    #[arg(long, alias = "check")]
+    dry_run: bool,
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
@@ -58,7 +58,7 @@ impl Upgrade {
         if level_max > *before {
             outcome = check_releases(releases, level_max).and_then(|()| check_settings(&descriptions, releases));
         }
-        let raises = level_max > *before && outcome.is_ok() && !self.check;
+        let raises = level_max > *before && outcome.is_ok() && !self.dry_run;
         if raises {
             admin.raise_feature_level(TIDEMARK_VERSION, level_max).await?;
         }

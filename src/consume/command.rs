@@ -7,7 +7,6 @@ use tidemark_query::Query;
 use super::{
     group::{Membership, share},
     print::{Format, Printer, TopicPrinter},
-    template::Template,
 };
 use crate::{
     connect::{self, Bootstrap},
@@ -33,7 +32,7 @@ Examples:
   tidemark consume sensors --where \"value.t > 30 AND key LIKE 'oven-%'\" --select \"timestamp, value.t\" --follow
   tidemark consume orders --schema-registry http://localhost:8081   Avro as JSON
   tidemark consume sensors --window 1m --group-by key --select \"AVG(value.t) AS t, COUNT(*) AS n\"
-  tidemark consume mqtt --payload sparkplug --select \"value.node, UNNEST(value.metrics).name, UNNEST(value.metrics).value\"
+  tidemark consume mqtt --payload sparkplug --select \"UNNEST(value.metrics).name, UNNEST(value.metrics).value\"
   tidemark consume orders payments --group billing   shares the partitions with the group's other members
   tidemark consume jobs --queue workers              shares single records with the queue's other workers
 
@@ -90,9 +89,9 @@ pub(crate) struct Consume {
     /// Print each record as JSON: topic, partition, offset, timestamp, time, key, value, headers
     #[arg(long, short)]
     json: bool,
-    /// Print each record with this template
+    /// Print each record with this template; `json` is the same as --json
     #[arg(long, short = 'o', value_name = "TEXT", conflicts_with = "json")]
-    format: Option<Template>,
+    format: Option<Format>,
     /// Print the key and this separator before each value
     #[arg(long, short, value_name = "TEXT", conflicts_with_all = ["json", "format"])]
     key_separator: Option<Separator>,
@@ -181,10 +180,10 @@ impl Consume {
             Some(_) if query.texts()[0].is_some() => Failure::new(
                 "--where cannot be used with --queue, because the other records would be lost to all workers",
             )
-            .next("`tidemark route add` copies the matching records into a topic of their own"),
+            .next("`tidemark route create` copies the matching records into a topic of their own"),
             _ if query.is_summary() && is_shared => {
                 Failure::new("a summary needs all records, so it cannot use --group or --queue")
-                    .next("`tidemark route add` writes a summary into a topic of its own")
+                    .next("`tidemark route create` writes a summary into a topic of its own")
             }
             _ if query.is_summary() && (self.last.is_some() || self.reverse) => {
                 Failure::new("a summary cannot use --last or --reverse")
@@ -215,7 +214,7 @@ impl Consume {
     fn output_format(&self) -> Format {
         match (&self.format, &self.key_separator) {
             _ if self.json => Format::Json,
-            (Some(template), _) => Format::Template(template.clone()),
+            (Some(format), _) => format.clone(),
             (None, Some(separator)) => Format::KeyValue(separator.0.clone()),
             (None, None) => Format::Value,
         }

@@ -27,6 +27,27 @@ pub(super) enum Format {
     Template(Template),
 }
 
+impl std::str::FromStr for Format {
+    type Err = String;
+
+    /// The name of a format would be a template that prints this name for each record.
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.to_ascii_lowercase().as_str() {
+            "json" | "jsonl" | "ndjson" => Ok(Self::Json),
+            "text" | "raw" => Ok(Self::Value),
+            table @ ("csv" | "parquet") => Err(format!("`tidemark export TOPIC --format {table}` writes a table")),
+            _ => {
+                if !text.contains('{') {
+                    output::note(
+                        "warning: --format has no placeholder such as {value}, so all records print the same text",
+                    );
+                }
+                text.parse().map(Self::Template)
+            }
+        }
+    }
+}
+
 /// A buffered writer of records.
 pub(super) struct Printer {
     out: BufWriter<Stdout>,

@@ -11,10 +11,10 @@ use super::{
 };
 use crate::{failure::Failure, output};
 
-const ADD: &str = "\
+const CREATE: &str = "\
 Examples:
-  tidemark device add acme pump-1
-  tidemark device add acme sensor-3 --via gateway-1
+  tidemark device create acme pump-1
+  tidemark device create acme sensor-3 --via gateway-1
 
 Only the password goes to stdout, and it cannot be shown again. The device logs in as pump-1@acme.
 
@@ -62,8 +62,8 @@ With --json:
 #[derive(Debug, Subcommand)]
 pub(crate) enum DeviceCommand {
     /// Registers a device, and prints its password
-    #[command(after_help = ADD)]
-    Add {
+    #[command(after_help = CREATE)]
+    Create {
         #[command(flatten)]
         named: Named,
         /// A gateway that may act for the device; may be repeated
@@ -110,7 +110,7 @@ pub(crate) struct Named {
 impl DeviceCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self {
-            Self::Add { named, via } => named.give_password(Some(via)),
+            Self::Create { named, via } => named.give_password(Some(via)),
             Self::Password(named) => named.give_password(None),
             Self::Import(import) => import.run(),
             Self::Command(send) => send.run(),
@@ -167,7 +167,7 @@ fn list(tenant: &str, access: &Access) -> Result<(), Failure> {
     let registry = access.connect()?;
     let devices = registry.list(Some(tenant))?;
     match devices.first().map(|first| first["edge"].as_str()) {
-        None => output::note(&format!("The tenant has no devices. `tidemark device add {tenant} NAME` adds one.")),
+        None => output::note(&format!("The tenant has no devices. `tidemark device create {tenant} NAME` adds one.")),
         Some(Some(edge)) => output::note(&format!(
             "The devices log in at the edge {edge}. The same command shows their last contact there."
         )),

@@ -8,11 +8,11 @@ use serde_json::Value;
 use super::registry::{Access, cell, id};
 use crate::{failure::Failure, output, quota::parse_size, time, user::user_name};
 
-const ADD: &str = "\
+const CREATE: &str = "\
 Examples:
-  tidemark tenant add acme
-  tidemark tenant add acme --user acme-app --quota 5MB
-  tidemark tenant add acme --edge plant-7
+  tidemark tenant create acme
+  tidemark tenant create acme --user acme-app --quota 5MB
+  tidemark tenant create acme --edge plant-7
 
 With --user, that user manages the tenant's devices, uses its topics, and owns the topics and groups that begin with \
 `acme.`. Such a tenant gets 10MB a second, 100 partitions, 100GB, 10000 devices and 2000 connections by default.
@@ -47,9 +47,9 @@ With --json:
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TenantCommand {
-    /// Adds a tenant and creates its topics
-    #[command(after_help = ADD)]
-    Add {
+    /// Creates a tenant and its topics
+    #[command(after_help = CREATE)]
+    Create {
         #[command(flatten)]
         change: Change,
         /// The devices log in at this edge, also while its link is down
@@ -115,13 +115,13 @@ pub(crate) struct Change {
 impl TenantCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self {
-            Self::Add { change, edge } => change.run(true, edge.as_deref()),
+            Self::Create { change, edge } => change.run(true, edge.as_deref()),
             Self::Set(change) => change.run(false, None),
             Self::List(access) => {
                 let registry = access.connect()?;
                 let tenants = registry.list(None)?;
                 if tenants.is_empty() {
-                    output::note("There are no tenants. `tidemark tenant add NAME` adds one.");
+                    output::note("There are no tenants. `tidemark tenant create NAME` adds one.");
                 }
                 let row = |one: Value| {
                     (one.clone(), ["id", "enabled", "devices", "user", "edge"].map(|name| cell(&one[name])))
@@ -182,7 +182,7 @@ impl Change {
         }
         if let Some(user) = self.user.as_ref().filter(|user| registry.lacks_password(user)) {
             output::note(&format!(
-                "The user {user} has no password. Unless it logs in otherwise, `tidemark user add {user}` gives it one."
+                "The user {user} has no password. Unless it logs in otherwise, `tidemark user create {user}` gives it one."
             ));
         }
         if self.quota.is_some() {

@@ -52,9 +52,9 @@ Examples:
 The link is closed when the command returns, and an unused token is withdrawn. With --json:
   {\"edge\":\"plant-7\",\"revoked\":true}";
 
-pub(super) const REMOVE_EXAMPLES: &str = "\
+pub(super) const DELETE_EXAMPLES: &str = "\
 Examples:
-  tidemark edge remove plant-7
+  tidemark edge delete plant-7
 
 With --json:
   {\"edge\":\"plant-7\",\"removed\":true}";
@@ -71,8 +71,8 @@ struct SiteOptions {
     #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = key_value)]
     label: Vec<(String, String)>,
     /// Change the labels even if the edge thereby loses settings
-    #[arg(long, short, requires = "label")]
-    yes: bool,
+    #[arg(long, alias = "yes", short_alias = 'y', requires = "label")]
+    force: bool,
 }
 
 pub(super) fn shown_labels(labels: &Labels) -> Option<String> {
@@ -86,7 +86,7 @@ impl SiteOptions {
 
     /// A mistyped label must not take a long retention away from a site.
     async fn check_documents(&self, OneEdge { name, shared }: &OneEdge) -> Result<(), Failure> {
-        if self.label.is_empty() || self.yes {
+        if self.label.is_empty() || self.force {
             return Ok(());
         }
         let operator = shared.operator().await?;
@@ -106,7 +106,7 @@ impl SiteOptions {
             "with these labels, {name} would lose the settings of {}; {REVERTED}",
             named(&site.documents)
         ))
-        .next("nothing was changed; add --yes to do this"))
+        .next("nothing was changed; add --force to do this"))
     }
 
     /// A core of release 0.1.1 ignores labels.

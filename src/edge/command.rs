@@ -43,8 +43,8 @@ pub(crate) enum EdgeCommand {
     #[command(after_help = change::REVOKE_EXAMPLES)]
     Revoke(OneEdge),
     /// Forgets an edge that is revoked or has never joined, and keeps its topics
-    #[command(after_help = change::REMOVE_EXAMPLES)]
-    Remove(OneEdge),
+    #[command(after_help = change::DELETE_EXAMPLES)]
+    Delete(OneEdge),
 }
 
 #[derive(Debug, Args)]
@@ -86,7 +86,7 @@ impl EdgeCommand {
             Self::Set(set) => connect::run(set.run()),
             Self::Rotate(edge) => connect::run(change::rotate(edge)),
             Self::Revoke(edge) => connect::run(change::revoke(edge)),
-            Self::Remove(edge) => connect::run(change::remove(edge)),
+            Self::Delete(edge) => connect::run(change::remove(edge)),
         }
     }
 }

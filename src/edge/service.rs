@@ -25,9 +25,9 @@ Examples:
 With --json, a line per name:
   {\"service\":\"ocr\",\"exposed_by\":[\"plant-7\"],\"providers\":[\"plant-7\",\"plant-8\"],\"consumers\":[\"plant-*\"]}";
 
-const REMOVE_EXAMPLES: &str = "\
+const DELETE_EXAMPLES: &str = "\
 Examples:
-  tidemark edge service remove ocr
+  tidemark edge service delete ocr
 
 With --json:
   {\"service\":\"ocr\",\"removed\":true}";
@@ -51,9 +51,9 @@ pub(crate) enum ServiceCommand {
     /// Lists the rules, and the services that connected sites expose
     #[command(after_help = LIST_EXAMPLES)]
     List(Shared),
-    /// Removes the rule for a service
-    #[command(after_help = REMOVE_EXAMPLES, alias = "delete")]
-    Remove {
+    /// Deletes the rule for a service
+    #[command(after_help = DELETE_EXAMPLES)]
+    Delete {
         /// The name of the service
         name: String,
         #[command(flatten)]
@@ -76,7 +76,7 @@ impl ServiceCommand {
                 }
                 print(&shared, &overview, Some(&name))
             }
-            Self::Remove { name, shared } => {
+            Self::Delete { name, shared } => {
                 shared.change(Change::Rule(name.clone(), None)).await?;
                 Ok(output::result(
                     shared.json,

@@ -17,9 +17,9 @@ Examples:
 With --json, a line per document:
   {\"document\":\"bakeries\",\"revision\":1,\"select\":{\"kind\":[\"bakery\"]},\"first_sites\":null,\"sites\":{\"plant-7\":\"applied\"}}";
 
-const SHOW_EXAMPLES: &str = "\
+const DESCRIBE_EXAMPLES: &str = "\
 Examples:
-  tidemark edge settings show bakeries
+  tidemark edge settings describe bakeries
 
 With --json:
   {\"select\":{\"kind\":[\"bakery\"]},\"settings\":{\"topics.sensors\":{\"retention.ms\":\"2592000000\"}}}";
@@ -31,9 +31,9 @@ Examples:
 The core keeps one earlier content, so a second rollback takes the first one back. With --json:
   {\"document\":\"bakeries\",\"revision\":2,\"committed\":true,\"changes\":[\"- [topics.sensors]\"],\"first_sites\":null,\"sites\":{\"plant-7\":\"none\"}}";
 
-const REMOVE_EXAMPLES: &str = "\
+const DELETE_EXAMPLES: &str = "\
 Examples:
-  tidemark edge settings remove bakeries --yes
+  tidemark edge settings delete bakeries --yes
 
 Its routes are removed, its values become what they were before, and its topics stay. With --json:
   {\"document\":\"bakeries\",\"revision\":2,\"committed\":true,\"changes\":[\"- [topics.sensors]\"],\"first_sites\":null,\"sites\":{\"plant-7\":\"none\"}}";
@@ -44,14 +44,14 @@ pub(crate) enum SettingsCommand {
     #[command(after_help = LIST_EXAMPLES)]
     List(Shared),
     /// Prints the values of a document
-    #[command(after_help = SHOW_EXAMPLES)]
-    Show(Named<Shared>),
+    #[command(after_help = DESCRIBE_EXAMPLES)]
+    Describe(Named<Shared>),
     /// Takes the last change of a document back
     #[command(after_help = ROLLBACK_EXAMPLES)]
     Rollback(Named<Rollout>),
-    /// Removes a document
-    #[command(after_help = REMOVE_EXAMPLES)]
-    Remove(Named<Rollout>),
+    /// Deletes a document
+    #[command(after_help = DELETE_EXAMPLES)]
+    Delete(Named<Rollout>),
 }
 
 #[derive(Debug, Args)]
@@ -66,7 +66,7 @@ impl SettingsCommand {
     pub(super) async fn run(self) -> Result<(), Failure> {
         match self {
             Self::List(shared) => list(&shared).await,
-            Self::Show(Named { name, options }) => {
+            Self::Describe(Named { name, options }) => {
                 let missing = || {
                     Failure::new(format!("there is no document {name}"))
                         .next("`tidemark edge settings list` shows them")
@@ -86,7 +86,7 @@ impl SettingsCommand {
                 )?)
             }
             Self::Rollback(Named { name, options }) => options.run(name, SettingsChange::RollBack).await,
-            Self::Remove(Named { name, options }) => options.run(name, SettingsChange::Remove).await,
+            Self::Delete(Named { name, options }) => options.run(name, SettingsChange::Remove).await,
         }
     }
 }

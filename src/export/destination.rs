@@ -33,7 +33,7 @@ impl Destination {
                 return Ok(if target.ends_with("1") { Self::Stdout } else { Self::Stream(target) });
             }
             let Ok(next) = fs::read_link(&target) else { break };
-target = directory.join(next);
+            target = directory.join(next);
         }
         Ok(if is_regular { Self::File(target) } else { Self::Stream(target) })
     }

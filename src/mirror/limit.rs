@@ -11,8 +11,8 @@ use crate::{failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark mirror limit 500kB --to core.example:9092
-  tidemark mirror limit none --to core.example:9092 --source 5L6g3nShT-eMCtK--X86sw
+  tidemark mirror limit 500kB -b core.example:9092
+  tidemark mirror limit none -b core.example:9092 --source 5L6g3nShT-eMCtK--X86sw
 
 The limit is stored at the target and applies to each mirror process of the source cluster, also after a restart.
 

@@ -21,7 +21,7 @@ pub(super) struct Security {
     #[arg(long, value_name = "FILE", value_parser = ClientFile::read)]
     from_config: Option<ClientFile>,
     /// A client.properties with TLS and login settings for the target
-    #[arg(long, value_name = "FILE", value_parser = ClientFile::read)]
+    #[arg(long, alias = "client-config", value_name = "FILE", value_parser = ClientFile::read)]
     to_config: Option<ClientFile>,
 }
 
@@ -67,30 +67,26 @@ pub(super) fn broker_or_edge(text: &str) -> Result<String, String> {
 
 // The options of commands that need only the target.
 #[derive(Debug, Clone, Args)]
+#[command(mut_arg("bootstrap", |one| one.alias("to")), mut_arg("client_config", |one| one.alias("to-config")))]
 pub(super) struct Target {
-    /// Brokers of the cluster that has the copies [default: 127.0.0.1:9092]
-    #[arg(long, value_name = "HOST:PORT,…", env = "TIDEMARK_BOOTSTRAP", value_delimiter = ',', value_parser = address::with_port)]
-    to: Vec<String>,
-    /// A client.properties with TLS and login settings for that cluster
-    #[arg(long, value_name = "FILE", value_parser = ClientFile::read)]
-    to_config: Option<ClientFile>,
-    /// Work on the copies at this edge of that cluster; an edge of release 0.1.1 needs --expose kafka, or kafka=write for changes
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+    /// Work on the copies at this edge; an edge of release 0.1.1 needs --expose kafka, or kafka=write for changes
     #[arg(long, value_name = "NAME")]
     edge: Option<String>,
 }
 
 impl Target {
     pub async fn client(&self) -> Result<Client, Failure> {
-        let named =
-            connect_to(Bootstrap::of(self.to.clone()).with_file(self.to_config.clone()).config(), "--to").await?;
+        let named = self.bootstrap.client().await?;
         match &self.edge {
-            Some(edge) => connect_to(Operator(named).client_config_for_copies(edge).await?, "--to").await,
+            Some(edge) => connect::reach(Operator(named).client_config_for_copies(edge).await?, || None).await,
             None => Ok(named),
         }
     }
 }
 
-/// Connects to one of the two clusters. An error names its `option`, because mirror commands have no `--bootstrap`.
+/// Connects to one of the two clusters. An error names its `option`.
 pub(super) async fn connect_to(config: ClientConfig, option: &str) -> Result<Client, Failure> {
     connect::reach(config, || None).await.map_err(|failure| {
         failure.next(format!(

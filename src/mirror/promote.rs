@@ -34,6 +34,7 @@ pub(crate) struct Promote {
     topics: Vec<String>,
     /// Brokers of the cluster that has the copies
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = broker_or_edge, required = true)]
+    #[arg(short = 'b', alias = "bootstrap")]
     to: Vec<String>,
     #[command(flatten)]
     security: Security,

@@ -9,9 +9,9 @@ use crate::{failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark mirror resume plant-7.sensors --continue --to core.example:9092
-  tidemark mirror resume plant-7.sensors --new-name plant-7.sensors-2 --to core.example:9092
-  tidemark mirror resume plant-7.sensors --overwrite --to core.example:9092
+  tidemark mirror resume plant-7.sensors --continue -b core.example:9092
+  tidemark mirror resume plant-7.sensors --new-name plant-7.sensors-2 -b core.example:9092
+  tidemark mirror resume plant-7.sensors --overwrite -b core.example:9092
 
 A copy stops if its source topic was created again, lost the end of its log, or is on a replaced disk. \
 With --continue, the records that the copy lacks follow its old ones; the edge link does that by itself. Otherwise the \

@@ -42,6 +42,7 @@ pub(crate) struct Reverse {
     from: Vec<String>,
     /// Brokers of the former source, or SITE/kafka for an edge with --expose kafka=write
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', required = true, value_parser = broker_or_edge)]
+    #[arg(short = 'b', alias = "bootstrap")]
     to: Vec<String>,
     #[command(flatten)]
     security: Security,

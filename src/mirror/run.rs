@@ -58,6 +58,7 @@ pub(crate) struct Run {
     /// Brokers of the target
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port)]
     #[arg(required_unless_present = "file")]
+    #[arg(short = 'b', alias = "bootstrap")]
     to: Vec<String>,
     #[command(flatten)]
     security: Security,

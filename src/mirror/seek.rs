@@ -38,6 +38,7 @@ pub(crate) struct Seek {
     from: Vec<String>,
     /// Brokers of the target
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port, required = true)]
+    #[arg(short = 'b', alias = "bootstrap")]
     to: Vec<String>,
     #[command(flatten)]
     security: Security,

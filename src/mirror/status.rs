@@ -21,9 +21,9 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark mirror status --to core.example:9092
-  tidemark mirror status --to core.example:9092 plant-7.sensors --watch
-  tidemark mirror status --to core.example:9092 --json | jq 'select(.lag_records > 0)'
+  tidemark mirror status -b core.example:9092
+  tidemark mirror status -b core.example:9092 plant-7.sensors --watch
+  tidemark mirror status -b core.example:9092 --json | jq 'select(.lag_records > 0)'
 
 The figures are from the mirror's last report, and LAST CONTACT is the time of that report.
 

@@ -34,6 +34,7 @@ pub(crate) struct Verify {
     from: Vec<String>,
     /// Brokers of the target
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = broker_or_edge, required = true)]
+    #[arg(short = 'b', alias = "bootstrap")]
     to: Vec<String>,
     #[command(flatten)]
     security: Security,

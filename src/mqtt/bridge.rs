@@ -17,11 +17,11 @@ use crate::{
 };
 
 const CONNECT_WAIT: Duration = Duration::from_secs(10);
-const ADD: &str = "\
+const CREATE: &str = "\
 Examples:
-  tidemark mqtt bridge add old 127.0.0.1:1883 --both '#'
-  tidemark mqtt bridge add cloud mqtts://mqtt.example --out 'tele/#' --remote-prefix plant-7/ --user p7
-  tidemark mqtt bridge add old 127.0.0.1 --in '#' --set keepalive_interval=20
+  tidemark mqtt bridge create old 127.0.0.1:1883 --both '#'
+  tidemark mqtt bridge create cloud mqtts://mqtt.example --out 'tele/#' --remote-prefix plant-7/ --user p7
+  tidemark mqtt bridge create old 127.0.0.1 --in '#' --set keepalive_interval=20
 
 A bridge with the same name is replaced, and keeps its backlog. One that cannot connect is stored all the same, and \
 keeps trying; the exit code is 1 then.
@@ -38,9 +38,9 @@ Examples:
 With --json, a line per bridge:
   {\"bridge\":\"old\",\"state\":\"connected\",\"problem\":null,\"broker\":1,\"from_file\":false,\"client_id\":\"old-5f3a9c01\",\
 \"addresses\":[\"127.0.0.1:1883\"],\"topics\":[{\"direction\":\"both\",\"local\":\"#\",\"remote\":\"#\",\"qos\":1}]}";
-const REMOVE: &str = "\
+const DELETE: &str = "\
 Examples:
-  tidemark mqtt bridge remove old
+  tidemark mqtt bridge delete old
 
 Its backlog is not sent any more, but stays in the log.
 
@@ -50,14 +50,14 @@ With --json:
 #[derive(Debug, Subcommand)]
 pub(crate) enum BridgeCommand {
     /// Connects the cluster to another MQTT broker; messages for it wait in the log during an outage
-    #[command(after_help = ADD)]
-    Add(Box<Add>),
+    #[command(after_help = CREATE)]
+    Create(Box<Create>),
     /// Lists the bridges with their states
     #[command(after_help = LIST)]
     List(Target),
-    /// Removes a bridge, and its session at the other broker
-    #[command(after_help = REMOVE)]
-    Remove {
+    /// Deletes a bridge, and its session at the other broker
+    #[command(after_help = DELETE)]
+    Delete {
         /// The bridge's name
         name: String,
         #[command(flatten)]
@@ -67,7 +67,7 @@ pub(crate) enum BridgeCommand {
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("filters").required(true).multiple(true)))]
-pub(crate) struct Add {
+pub(crate) struct Create {
     /// A name for the bridge
     name: String,
     /// The other broker as HOST[:PORT]; mqtts:// before it uses TLS
@@ -123,15 +123,15 @@ fn word(text: &str) -> Result<String, &'static str> {
 impl BridgeCommand {
     pub(super) async fn run(self) -> Result<(), Failure> {
         match self {
-            Self::Add(add) => add.run().await,
+            Self::Create(add) => add.run().await,
             Self::List(target) => {
                 let listed = mqtt::bridges(&target.admin().await?).await?;
                 if items(&listed["bridges"]).is_empty() {
-                    output::note("There are no bridges. `tidemark mqtt bridge add` adds one.");
+                    output::note("There are no bridges. `tidemark mqtt bridge create` adds one.");
                 }
                 print(target.json, items(&listed["bridges"])).and_then(|()| check_complete(&listed))
             }
-            Self::Remove { name, target } => Ok(output::result(
+            Self::Delete { name, target } => Ok(output::result(
                 target.json,
                 &target.ask(REMOVE_BRIDGE, &name, "").await?,
                 &format!("bridge {name} removed"),
@@ -160,7 +160,7 @@ fn print(as_json: bool, bridges: &[Value]) -> Result<(), Failure> {
     Ok(output::list(as_json, ["BRIDGE", "STATE", "ADDRESS", "TOPICS", "PROBLEM"], bridges.iter().map(row))?)
 }
 
-impl Add {
+impl Create {
     async fn run(self) -> Result<(), Failure> {
         self.target.ask(ADD_BRIDGE, &self.name, &self.block()?).await?;
         let inward = [&self.inward[..], &self.both].concat();

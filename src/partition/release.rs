@@ -32,7 +32,7 @@ pub(crate) struct Release {
     /// Only this partition
     #[arg(value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
-    /// Release the partitions, and accept that acknowledged records may be lost
+    /// Release the partitions instead of only printing them, and accept that acknowledged records may be lost
     #[arg(long)]
     yes: bool,
     /// Print JSON, one object per line

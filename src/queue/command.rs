@@ -2,15 +2,17 @@
 
 use clap::Subcommand;
 
-use super::{describe::Describe, redrive::Redrive, set::Set, work::Work};
+use super::{delete::Delete, describe::Describe, list::List, redrive::Redrive, set::Set, work::Work};
 use crate::{connect, failure::Failure};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {
     Work(Work),
     Set(Set),
+    List(List),
     Describe(Describe),
     Redrive(Redrive),
+    Delete(Delete),
 }
 
 impl QueueCommand {
@@ -18,6 +20,8 @@ impl QueueCommand {
         match self {
             Self::Work(work) => connect::run(work.run()),
             Self::Set(set) => connect::run(set.run()),
+            Self::List(list) => connect::run(list.run()),
+            Self::Delete(delete) => connect::run(delete.run()),
             Self::Describe(describe) => connect::run(describe.run()),
             Self::Redrive(redrive) => connect::run(redrive.run()),
         }

@@ -51,7 +51,7 @@ pub(super) async fn members(admin: &Admin, group: &str) -> Result<Option<usize>,
 
 pub(super) fn missing(group: &str) -> Failure {
     Failure::new(format!("there is no queue named {group}"))
-        .next("`tidemark group list` shows the groups; a queue's first worker creates it")
+        .next("`tidemark queue list` shows them; a queue's first worker creates it")
 }
 
 impl Describe {
@@ -84,27 +84,29 @@ impl Describe {
     }
 }
 
+/// Returns a table with these counts, and with the age of the oldest record.
+pub(super) fn cells(columns: &[&str], rows: &[Value]) -> Vec<Vec<String>> {
+    let heads = columns.iter().chain(&["oldest"]).map(|name| name.to_uppercase().replace('_', " ")).collect();
+    let rows = rows.iter().map(|row| {
+        let cells = columns.iter().map(|name| row[name].as_str().map_or_else(|| row[name].to_string(), str::to_owned));
+        cells.chain([row["oldest_age_ms"].as_i64().map_or("-".to_owned(), |ms| span(ms / 1000 * 1000))]).collect()
+    });
+    std::iter::once(heads).chain(rows).collect()
+}
+
 fn print(all: &Value, mut partitions: Vec<Value>, problems: &[String]) -> std::io::Result<()> {
     const COLUMNS: [&str; 8] =
         ["topic", "partition", "waiting", "in_progress", "delayed", "dead", "removed", "accepted"];
     if partitions.is_empty() && problems.is_empty() {
         return output::print_line("the queue has read no topic yet, or none that you may describe");
     }
-    let mut rows =
-        vec![COLUMNS.iter().chain(&["oldest"]).map(|name| name.to_uppercase().replace('_', " ")).collect::<Vec<_>>()];
     if partitions.len() > 1 {
         let mut sums = all.clone();
         (sums["topic"], sums["partition"]) = ("(all)".into(), "-".into());
         partitions.push(sums);
     }
-    for row in &partitions {
-        let cells = COLUMNS.iter().map(|name| row[name].as_str().map_or_else(|| row[name].to_string(), str::to_owned));
-        rows.push(
-            cells.chain([row["oldest_age_ms"].as_i64().map_or("-".to_owned(), |ms| span(ms / 1000 * 1000))]).collect(),
-        );
-    }
     let mut out = output::stdout();
-    output::table(&mut out, &rows)?;
+    output::table(&mut out, &cells(&COLUMNS, &partitions))?;
     if all["dead"] != 0 || all["redriven"] != 0 {
         writeln!(
             out,

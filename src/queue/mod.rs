@@ -1,8 +1,10 @@
-//! `tidemark queue`, with one file for each subcommand. `tidemark group` lists, resets and deletes share groups.
+//! `tidemark queue`, with one file for each subcommand. `tidemark group reset` moves the start of a queue.
 
 mod command;
+mod delete;
 mod describe;
 mod job;
+mod list;
 mod redrive;
 mod set;
 mod settings;

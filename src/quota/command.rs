@@ -32,9 +32,9 @@ const SET_EXAMPLES: &str = "
   tidemark quota set alice --client-id importer --produce 200kB/s
   tidemark quota set --ip 10.0.0.7 --connections 5/s";
 
-const REMOVE_EXAMPLES: &str = "
-  tidemark quota remove alice                       all of the user's quotas
-  tidemark quota remove alice --produce";
+const DELETE_EXAMPLES: &str = "
+  tidemark quota delete alice                       all of the user's quotas
+  tidemark quota delete alice --produce";
 
 fn help(examples: &str) -> String {
     let object = r#"{"user":"alice","client_id":null,"ip":null,"configs":{"producer_byte_rate":1000000.0}}"#;
@@ -49,9 +49,9 @@ pub(crate) enum QuotaCommand {
     /// Lists quotas
     #[command(after_help = help("\n  tidemark quota list\n  tidemark quota list alice"))]
     List(Selection),
-    /// Removes quotas and prints those that remain
-    #[command(after_help = help(REMOVE_EXAMPLES))]
-    Remove(Remove),
+    /// Deletes quotas and prints those that remain
+    #[command(after_help = help(DELETE_EXAMPLES))]
+    Delete(Delete),
 }
 
 impl QuotaCommand {
@@ -59,7 +59,7 @@ impl QuotaCommand {
         match self {
             Self::Set(set) => connect::run(set.run()),
             Self::List(selection) => connect::run(selection.list()),
-            Self::Remove(remove) => connect::run(remove.run()),
+            Self::Delete(remove) => connect::run(remove.run()),
         }
     }
 }
@@ -165,7 +165,7 @@ impl Set {
 
 #[derive(Debug, Args)]
 #[command(group = entity_required())]
-pub(crate) struct Remove {
+pub(crate) struct Delete {
     /// Only the quota on bytes written
     #[arg(long)]
     produce: bool,
@@ -185,7 +185,7 @@ pub(crate) struct Remove {
     selection: Selection,
 }
 
-impl Remove {
+impl Delete {
     async fn run(self) -> Result<(), Failure> {
         let admin = self.selection.bootstrap.client().await?.admin();
         let current = self.selection.values(&admin).await?;

@@ -5,31 +5,31 @@ use serde_json::json;
 use tidemark_client::ClientError;
 use tidemark_operations::route;
 
-use super::{add::Add, list::List};
+use super::{create::Create, list::List};
 use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
     output, time,
 };
 
-const REMOVE_EXAMPLES: &str = "\
+const DELETE_EXAMPLES: &str = "\
 Examples:
-  tidemark route remove hot
+  tidemark route delete hot
 
 The records that the route has copied stay. With --json:
   {\"route\":\"hot\",\"removed\":true}";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RouteCommand {
-    Add(Box<Add>),
+    Create(Box<Create>),
     List(List),
-    Remove(Remove),
+    Delete(Delete),
 }
 
-/// Removes a route
+/// Deletes a route
 #[derive(Debug, Args)]
-#[command(after_help = REMOVE_EXAMPLES, alias = "delete")]
-pub(crate) struct Remove {
+#[command(after_help = DELETE_EXAMPLES)]
+pub(crate) struct Delete {
     /// The name of the route
     name: String,
     /// Print JSON
@@ -42,14 +42,14 @@ pub(crate) struct Remove {
 impl RouteCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self {
-            Self::Add(add) => connect::run(add.run()),
+            Self::Create(create) => connect::run(create.run()),
             Self::List(list) => connect::run(list.run()),
-            Self::Remove(remove) => connect::run(remove.run()),
+            Self::Delete(delete) => connect::run(delete.run()),
         }
     }
 }
 
-impl Remove {
+impl Delete {
     async fn run(self) -> Result<(), Failure> {
         let client = self.bootstrap.client().await?;
         let known = client

@@ -77,7 +77,7 @@ impl List {
         }
         output::list(self.json, ["ROUTE", "FROM", "TO", "STATE", "LAG", "WHERE", "SELECT"], items)?;
         if routes.is_empty() && !self.json {
-            output::note("no routes; `tidemark route add NAME --from TOPIC --to TOPIC --where CONDITION` adds one");
+            output::note("no routes; `tidemark route create NAME --from TOPIC --to TOPIC --where CONDITION` adds one");
         }
         for remark in remarks.iter().filter(|_| !self.json) {
             output::print_line(&remark.replace(char::is_control, "\u{fffd}"))?;

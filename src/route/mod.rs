@@ -1,7 +1,7 @@
 //! `tidemark route`, with one file per subcommand.
 
-mod add;
 mod command;
+mod create;
 mod list;
 
 pub(crate) use command::RouteCommand;

@@ -155,7 +155,7 @@ pub(crate) struct Server {
     #[arg(long, env = "TIDEMARK_CONTAINER")]
     pub container: bool,
     /// Only check the settings; this works beside a running broker
-    #[arg(long)]
+    #[arg(long, alias = "dry-run")]
     pub check: bool,
     /// One setting; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]

@@ -1,6 +1,9 @@
 //! Tells systemd that the service has started.
 
-use std::os::unix::{ffi::OsStrExt, net::{SocketAddr, UnixDatagram}};
+use std::os::unix::{
+    ffi::OsStrExt,
+    net::{SocketAddr, UnixDatagram},
+};
 
 /// A member of a cluster does not wait for the others first, because a site must also boot while they are away.
 pub(super) fn notify_waiting() {

@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 
-use super::{alter::Alter, config::ConfigCommand, create::Create, delete::Delete, describe::Describe, list::List};
+use super::{config::ConfigCommand, create::Create, delete::Delete, describe::Describe, list::List, set::Set};
 use crate::{connect, failure::Failure};
 
 #[derive(Debug, Subcommand)]
@@ -10,7 +10,7 @@ pub(crate) enum TopicCommand {
     Create(Create),
     List(List),
     Describe(Describe),
-    Alter(Alter),
+    Set(Set),
     Delete(Delete),
     /// Shows and changes settings of a topic
     #[command(subcommand)]
@@ -23,7 +23,7 @@ impl TopicCommand {
             Self::Create(create) => connect::run(create.run()),
             Self::List(list) => connect::run(list.run()),
             Self::Describe(describe) => connect::run(describe.run()),
-            Self::Alter(alter) => connect::run(alter.run()),
+            Self::Set(set) => connect::run(set.run()),
             Self::Delete(delete) => connect::run(delete.run()),
             Self::Config(config) => connect::run(config.run()),
         }

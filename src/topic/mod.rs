@@ -1,11 +1,11 @@
 //! `tidemark topic`, with one file per subcommand.
 
-mod alter;
 mod command;
 mod config;
 mod create;
 mod delete;
 mod describe;
 mod list;
+mod set;
 
 pub(crate) use command::TopicCommand;

@@ -14,9 +14,9 @@ use crate::{
     output,
 };
 
-const ADD_EXAMPLES: &str = r#"Examples:
-  tidemark user add alice                           prompts for the password
-  tidemark user add alice --password-file secret.txt
+const CREATE_EXAMPLES: &str = r#"Examples:
+  tidemark user create alice                           prompts for the password
+  tidemark user create alice --password-file secret.txt
 
 With --json:
   {"user":"alice","result":"added"}"#;
@@ -34,36 +34,36 @@ const LIST_EXAMPLES: &str = r#"Examples:
 With --json, a line per user:
   {"user":"alice","mechanisms":["SCRAM-SHA-256","SCRAM-SHA-512"]}"#;
 
-const REMOVE_EXAMPLES: &str = r#"Examples:
-  tidemark user remove alice                        prevents new logins
-  tidemark acl remove alice --all                   also stops the connections that are open
+const DELETE_EXAMPLES: &str = r#"Examples:
+  tidemark user delete alice                        prevents new logins
+  tidemark acl delete alice --all                   also stops the connections that are open
 
 With --json:
   {"user":"alice","result":"removed"}"#;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
-    /// Adds a user who can log in with SCRAM, PLAIN or HTTP Basic
-    #[command(after_help = ADD_EXAMPLES)]
-    Add(SetPassword),
+    /// Creates a user who can log in with SCRAM, PLAIN or HTTP Basic
+    #[command(after_help = CREATE_EXAMPLES)]
+    Create(SetPassword),
     /// Lists the users who have a password
     #[command(after_help = LIST_EXAMPLES)]
     List(List),
     /// Changes a user's password
     #[command(after_help = PASSWORD_EXAMPLES)]
     Password(SetPassword),
-    /// Removes a user's password; the user's ACLs and quotas remain
-    #[command(after_help = REMOVE_EXAMPLES)]
-    Remove(User),
+    /// Deletes a user's password; the user's ACLs and quotas remain
+    #[command(after_help = DELETE_EXAMPLES)]
+    Delete(User),
 }
 
 impl UserCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self {
-            Self::Add(command) => connect::run(command.add()),
+            Self::Create(command) => connect::run(command.add()),
             Self::List(command) => connect::run(command.run()),
             Self::Password(command) => connect::run(command.change()),
-            Self::Remove(user) => connect::run(user.remove()),
+            Self::Delete(user) => connect::run(user.remove()),
         }
     }
 }
@@ -185,7 +185,7 @@ impl List {
     async fn run(self) -> Result<(), Failure> {
         let credentials = self.bootstrap.client().await?.admin().describe_scram_credentials().await?;
         if credentials.is_empty() && !self.json {
-            output::note("no users; `tidemark user add NAME` adds one");
+            output::note("no users; `tidemark user create NAME` adds one");
         }
         let rows = credentials.chunk_by(|one, next| one.user == next.user).map(|credentials| {
             let user = credentials[0].user.clone();

@@ -80,6 +80,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
         include_str!("../../src/lib.rs"),
         &[
             "lib main",
+            "arguments",
             "command",
             "acl mqtt",
             "device edge produce server",
@@ -94,7 +95,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "completion logging report signals",
             "filter_options",
             "client_file failure json",
-            "address key_value mqtt_rules output progress separator socket time usage",
+            "address key_value mqtt_rules output progress separator socket time",
         ],
     ),
     (
@@ -133,7 +134,8 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
         include_str!("../../mirror/link/src/lib.rs"),
         &[
             "lib",
-            "fuzz link operator",
+            "copies",
+"fuzz link operator",
             "core_role edge_role",
             "port site",
             "config overview",

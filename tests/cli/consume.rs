@@ -210,3 +210,12 @@ fn a_template_formats_each_record() {
         values(&broker, &["-o", "{value}"]).split(' ').map(|value| (value.to_owned(), ())).collect();
     assert_eq!(counted.len(), 10);
 }
+
+#[test]
+fn the_name_of_a_format_is_no_template() {
+    let broker = ten();
+    assert_eq!(values(&broker, &["--format", "JSON"]), values(&broker, &["--json"]));
+    tidemark(&broker, &["consume", "t", "--format", "csv"]).fails_with("tidemark export");
+    let constant = tidemark(&broker, &["consume", "t", "-n", "2", "--format", "%s"]);
+    assert!(constant.err.contains("no placeholder") && constant.out == "%s\n%s\n", "{constant:?}");
+}

@@ -45,7 +45,7 @@ fn a_released_directory_starts_with_an_unsafe_setting_and_says_so_until_it_is_go
 #[cfg(target_os = "linux")]
 #[test]
 fn a_topic_is_refused_if_its_partitions_would_exceed_the_limit_of_open_files() {
-use rustix::process::{Pid, Resource, Rlimit, prlimit};
+    use rustix::process::{Pid, Resource, Rlimit, prlimit};
     let broker = broker().start();
     let limit = Rlimit { current: Some(128), maximum: Some(128) };
     prlimit(Pid::from_raw(broker.id().cast_signed()), Resource::Nofile, limit).unwrap();

@@ -20,7 +20,7 @@ const AT_ONCE: i32 = 130;
 #[cfg(target_os = "linux")]
 #[test]
 fn a_failed_write_ends_the_broker_and_loses_nothing() {
-use rustix::process::{Pid, Resource, Rlimit, prlimit};
+    use rustix::process::{Pid, Resource, Rlimit, prlimit};
     let mut first = broker().start();
     write(&first, 0, 20);
     let limit = Rlimit { current: Some(4096), maximum: None };

@@ -115,12 +115,12 @@ fn a_change_that_fails_at_its_first_site_does_not_spread_and_can_be_taken_back()
     assert!(apply(&core, BAKERIES, "--yes").failed().contains("does not spread"));
     assert!(has_retention(&a, 2_592_000_000) && has_retention(&b, 111_000));
     cli(&core, "edge set a --label kind=other").fails_with("would lose the settings of bakeries");
-    cli(&core, "edge set a --label kind=other --yes").success();
+    cli(&core, "edge set a --label kind=other --force").success();
     // This takes longer than the failed change would have to be watched.
     apply(&core, "select.kind = \"other\"\n[topics.x]", "--yes --name later --first a --watch 3s").success();
     assert!(has_retention(&b, 111_000));
     assert!(apply(&core, BAKERIES, "--yes").failed().contains("waits for a, which it no longer selects"));
-    cli(&core, "edge set a --label kind=bakery --yes").success();
+    cli(&core, "edge set a --label kind=bakery --force").success();
     assert!(cli(&core, "edge settings rollback bakeries --yes").success().contains("2 applied"));
     assert!(has_retention(&a, 111_000));
     apply(&core, &retention(222_000), "--yes --name other").fails_with("disagree about retention.ms");
@@ -193,7 +193,7 @@ fn a_site_keeps_its_settings_until_the_restore_of_its_core_is_confirmed() {
     await_output(&core, "edge list", "differ from the documents of the restored core");
     assert!(has_retention(&edge, 111_000));
     cli(&core, "backup confirm").fails_with("newer settings than the backup");
-    cli(&core, "backup confirm --yes").success();
+    cli(&core, "backup confirm --force").success();
     until("the site follows the backup", || !has_retention(&edge, 111_000));
 }
 

@@ -85,3 +85,15 @@ fn a_redrive_takes_a_removed_original_from_its_letter() {
     cli(&broker, "topic config set t cleanup.policy=compact").success();
     cli(&broker, "queue redrive q").fails_with("the topic is compacted");
 }
+
+#[test]
+fn queues_are_listed_and_deleted_apart_from_consumer_groups() {
+    let broker = start(5);
+    cli(&broker, "group reset readers --topic t --to earliest -y").success();
+    work(&broker, "-n 2", "true").success();
+    let only = cli(&broker, "queue list --json").json();
+    assert_eq!((&only["group"], &only["waiting"]), (&json!("q"), &json!(3)));
+    cli(&broker, "queue delete readers").fails_with("not a queue");
+    cli(&broker, "queue remove q").success();
+    assert_eq!(cli(&broker, "queue list").success(), "");
+}

@@ -29,7 +29,8 @@ impl SpoolSpace {
     }
 
     fn with_limits(directory: PathBuf, memory_bytes: usize, disk_bytes: usize) -> Self {
-        let [memory, disk] = [memory_bytes, disk_bytes].map(|bytes| Arc::new(Semaphore::new(bytes.min(Semaphore::MAX_PERMITS))));
+        let [memory, disk] =
+            [memory_bytes, disk_bytes].map(|bytes| Arc::new(Semaphore::new(bytes.min(Semaphore::MAX_PERMITS))));
         Self { memory, disk, directory: Arc::new(directory) }
     }
 }

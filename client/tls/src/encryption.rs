@@ -81,7 +81,7 @@ impl<'a> Attempt<'a> {
         self.password.unwrap_or_default().encode_utf16().flat_map(u16::to_be_bytes).collect()
     }
 
-fn bytes(&self) -> &[u8] {
+    fn bytes(&self) -> &[u8] {
         self.password.unwrap_or_default().as_bytes()
     }
 
@@ -95,11 +95,11 @@ fn bytes(&self) -> &[u8] {
         if scheme == JKS {
             return self.jks(data);
         }
-let parameters = AnyRef::from(parameters.ok_or(Failure::Damaged)?);
+        let parameters = AnyRef::from(parameters.ok_or(Failure::Damaged)?);
         let key_len = match scheme {
             PBES2_OID => return self.pbes2(&parameters.try_into().map_err(|_| Failure::Unsupported)?, data),
             JCEKS => return self.jceks(&parameters.decode_as()?, data),
-SHA1_3DES => 24,
+            SHA1_3DES => 24,
             SHA1_RC2_128 => 16,
             SHA1_RC2_40 => 5,
             _ => return Err(Failure::Unsupported),
@@ -122,7 +122,11 @@ SHA1_3DES => 24,
     }
 
     /// Each half of the salt yields half of the key and the IV for triple DES.
-    fn jceks(&mut self, Pkcs12PbeParams { salt, iterations }: &Pkcs12PbeParams, data: &[u8]) -> Result<Vec<u8>, Failure> {
+    fn jceks(
+        &mut self,
+        Pkcs12PbeParams { salt, iterations }: &Pkcs12PbeParams,
+        data: &[u8],
+    ) -> Result<Vec<u8>, Failure> {
         let salt: [u8; 8] = salt.as_bytes().try_into().map_err(|_| Failure::Damaged)?;
         self.spend(*iterations, &salt)?;
         let digest = |bytes: &[u8]| Md5::new_with_prefix(bytes).chain_update(self.bytes()).finalize();
@@ -131,7 +135,7 @@ SHA1_3DES => 24,
         cbc::<des::TdesEde3>(&derived[..24], &derived[24..], data)
     }
 
-fn pbes2(&mut self, parameters: &Parameters<'_>, data: &[u8]) -> Result<Vec<u8>, Failure> {
+    fn pbes2(&mut self, parameters: &Parameters<'_>, data: &[u8]) -> Result<Vec<u8>, Failure> {
         match &parameters.kdf {
             Kdf::Pbkdf2(kdf) => self.spend(kdf.iteration_count, kdf.salt)?,
             Kdf::Scrypt(kdf) => {

@@ -33,7 +33,9 @@ impl Content {
     pub(crate) fn entries(&self) -> Result<Entries, StoreError> {
         let entries = match self.bytes[..] {
             [] => Err("the file is empty".to_owned()),
-            [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => jks::read(&self.bytes, &self.store.passwords),
+            [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => {
+                jks::read(&self.bytes, &self.store.passwords)
+            }
             // A DER sequence begins with the character `0`, but text does not continue with these bytes.
             [0x30, 0x80..=0x84, ..] | [0x30, _, 0x02 | 0x30, ..] if !self.is_text() => self.binary(),
             _ => pem::read(&self.bytes),
@@ -64,7 +66,7 @@ impl Content {
                 ([Tag::ObjectIdentifier, ..], _) => return Err(PKCS7.to_owned()),
                 _ if Certificate::parse(value).is_some() => entries.certificates.push(value.to_vec().into()),
                 _ if x509_parser::parse_x509_crl(value).is_ok() => entries.revocation_lists.push(value.to_vec()),
-_ => return Err(DAMAGED.to_owned()),
+                _ => return Err(DAMAGED.to_owned()),
             }
         }
         Ok(entries)

@@ -3,7 +3,12 @@
 use sha1::{Digest, Sha1};
 use tidemark_record::FieldReader;
 
-use crate::{Password, encryption::{Attempt, password_problem}, format::Entries, private_key::StoredKey};
+use crate::{
+    Password,
+    encryption::{Attempt, password_problem},
+    format::Entries,
+    private_key::StoredKey,
+};
 
 const PRIVATE_KEY: u32 = 1;
 const TRUSTED_CERTIFICATE: u32 = 2;
@@ -16,7 +21,8 @@ pub(crate) fn read(bytes: &[u8], passwords: &[Password]) -> Result<Entries, Stri
                            `keytool -importkeystore -srckeystore FILE -destkeystore store.p12`";
     let (content, digest) = bytes.split_last_chunk::<20>().ok_or(DAMAGED)?;
     let entries = entries(&mut FieldReader::new(content)).ok_or(DAMAGED)?;
-    let fits = |attempt: &Attempt<'_>| Sha1::digest([&attempt.java_chars(), DIGEST_SALT, content].concat())[..] == *digest;
+    let fits =
+        |attempt: &Attempt<'_>| Sha1::digest([&attempt.java_chars(), DIGEST_SALT, content].concat())[..] == *digest;
     if passwords.first().is_some_and(|own| own.value.is_some()) && !Attempt::all(passwords.iter()).iter().any(fits) {
         return Err(password_problem("the JKS file", passwords.first(), passwords));
     }
@@ -25,8 +31,11 @@ pub(crate) fn read(bytes: &[u8], passwords: &[Password]) -> Result<Entries, Stri
 
 fn entries(fields: &mut FieldReader<'_>) -> Option<Entries> {
     let (_magic, version, count): (u32, u32, u32) = (fields.be()?, fields.be()?, fields.be()?);
-    let skip_text = |fields: &mut FieldReader<'_>| fields.be::<u16>().and_then(|len| fields.bytes(len.into())).map(drop);
-    let der = |fields: &mut FieldReader<'_>| fields.be::<u32>().and_then(|len| fields.bytes(len as usize)).map(<[u8]>::to_vec);
+    let skip_text =
+        |fields: &mut FieldReader<'_>| fields.be::<u16>().and_then(|len| fields.bytes(len.into())).map(drop);
+    let der = |fields: &mut FieldReader<'_>| {
+        fields.be::<u32>().and_then(|len| fields.bytes(len as usize)).map(<[u8]>::to_vec)
+    };
     let mut entries = Entries::default();
     for _ in 0..count {
         let (kind, _alias, _created_ms): (u32, (), i64) = (fields.be()?, skip_text(fields)?, fields.be()?);

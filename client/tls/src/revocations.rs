@@ -23,14 +23,16 @@ pub(crate) struct Revocations {
 
 impl Revocations {
     pub fn load<'a>(content: &Content, trusted: impl Iterator<Item = &'a Vec<u8>>) -> Result<Self, StoreError> {
-        let damaged = || content.store.error("the revocation list is missing or damaged; name a file of `openssl ca -gencrl`");
+        let damaged =
+            || content.store.error("the revocation list is missing or damaged; name a file of `openssl ca -gencrl`");
         let lists = content.entries()?.revocation_lists;
         lists.first().ok_or_else(damaged)?;
         let mut all = Self { key: content.store.key().to_owned(), ..Self::default() };
         for der in &lists {
             let (_, list) = x509_parser::parse_x509_crl(der).map_err(|_| damaged())?;
             let issuer = comparable(list.issuer());
-            all.revoked.extend(list.iter_revoked_certificates().map(|one| (issuer.clone(), one.serial().to_bytes_be())));
+            all.revoked
+                .extend(list.iter_revoked_certificates().map(|one| (issuer.clone(), one.serial().to_bytes_be())));
         }
         let authorities = trusted.filter_map(|der| Certificate::parse(der)).filter(Certificate::may_issue);
         let mut valid: Vec<_> = authorities.collect();
@@ -41,7 +43,8 @@ impl Revocations {
     }
 
     fn names(&self, own: &Certificate<'_>) -> bool {
-        self.authorities.contains(&own.issuer) || self.revoked.contains(&(own.issuer.clone(), own.x509.serial.to_bytes_be()))
+        self.authorities.contains(&own.issuer)
+            || self.revoked.contains(&(own.issuer.clone(), own.x509.serial.to_bytes_be()))
     }
 
     pub fn check<'a>(&self, chain: impl Iterator<Item = &'a CertificateDer<'a>>) -> Result<(), Refusal> {

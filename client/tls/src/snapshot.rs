@@ -19,7 +19,8 @@ pub struct Keystore {
 pub struct Snapshot {
     main: Option<Reading>,
     key: Option<Reading>,
-    truststore: Option<Reading>, revocations: Option<Reading>,
+    truststore: Option<Reading>,
+    revocations: Option<Reading>,
 }
 
 #[derive(Debug, Clone)]
@@ -34,7 +35,8 @@ impl Snapshot {
         Self {
             main: keystore.map(|keystore| Reading::of(&keystore.main)),
             key: keystore.and_then(|keystore| keystore.key.as_ref()).map(Reading::of),
-            truststore: truststore.map(Reading::of), revocations: None,
+            truststore: truststore.map(Reading::of),
+            revocations: None,
         }
     }
 
@@ -44,11 +46,12 @@ impl Snapshot {
         Self { revocations: lists.map(Reading::of), ..self }
     }
 
-/// Reads the same stores again. A pipe, such as a shell's `<(…)`, keeps its first content.
+    /// Reads the same stores again. A pipe, such as a shell's `<(…)`, keeps its first content.
     #[must_use]
     pub fn read_again(&self) -> Self {
         let again = |last: &Reading| if last.store.is_pipe() { last.clone() } else { Reading::of(&last.store) };
-        let [main, key, truststore, revocations] = [&self.main, &self.key, &self.truststore, &self.revocations].map(|last| last.as_ref().map(again));
+        let [main, key, truststore, revocations] =
+            [&self.main, &self.key, &self.truststore, &self.revocations].map(|last| last.as_ref().map(again));
         Self { main, key, truststore, revocations }
     }
 
@@ -70,7 +73,7 @@ impl Snapshot {
         self.revocations.iter().try_fold(trust, |trust, lists| trust.without(lists.content()?))
     }
 
-/// Returns the trusted certificates, or `None` if there is no truststore.
+    /// Returns the trusted certificates, or `None` if there is no truststore.
     ///
     /// # Errors
     /// The store cannot be read or decrypted, or it has no certificate.

@@ -4,10 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rustls::{DistinguishedName, RootCertStore};
 
-use crate::{
-    Content, StoreError,
-    certificate::Certificate, revocations::Revocations,
-};
+use crate::{Content, StoreError, certificate::Certificate, revocations::Revocations};
 
 /// Java accepts a handshake message of 32 KiB.
 const ISSUERS_BYTES_MAX: usize = 30_000;

@@ -78,7 +78,7 @@ impl Verifier {
         self.trust.revoked.check(chain.iter())
     }
 
-fn trusted_as_itself<'a>(&self, own: &'a CertificateDer<'a>) -> Option<Certificate<'a>> {
+    fn trusted_as_itself<'a>(&self, own: &'a CertificateDer<'a>) -> Option<Certificate<'a>> {
         self.trust.holds(own).then(|| Certificate::parse(own)).flatten()
     }
 

@@ -41,7 +41,7 @@ fields! {
 
     /// A clause of a route's query besides `where` and `select`.
     RouteOption {
-        /// The name of its option in `tidemark route add`, such as `window`.
+        /// The name of its option in `tidemark route create`, such as `window`.
         name: String,
         /// Its text.
         text: String,

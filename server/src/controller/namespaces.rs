@@ -112,7 +112,7 @@ pub(super) fn check_namespace(image: &Image, topic: &str, more: usize) -> Result
 pub(super) fn check_deletion(image: &Image, topic: &str) -> Result<(), ControllerError> {
     if topic == CORE_TOPIC && image.has_namespaces() {
         return Err(PolicyViolation(
-            "The topic has the keys of all edges. Run `tidemark edge remove` for each of them first.".into(),
+            "The topic has the keys of all edges. Run `tidemark edge delete` for each of them first.".into(),
         ));
     }
     Ok(())

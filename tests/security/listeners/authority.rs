@@ -31,7 +31,12 @@ impl Authority {
     /// Returns a revocation list that is long out of date.
     pub fn revoke(&self, serials: &[u64]) -> rcgen::CertificateRevocationList {
         let [then, later] = [2001, 2002].map(|year| rcgen::date_time_ymd(year, 1, 1));
-        let revoked = serials.iter().map(|serial| rcgen::RevokedCertParams { serial_number: (*serial).into(), revocation_time: then, reason_code: None, invalidity_date: None });
+        let revoked = serials.iter().map(|serial| rcgen::RevokedCertParams {
+            serial_number: (*serial).into(),
+            revocation_time: then,
+            reason_code: None,
+            invalidity_date: None,
+        });
         let list = rcgen::CertificateRevocationListParams {
             this_update: then,
             next_update: later,
@@ -43,7 +48,7 @@ impl Authority {
         list.signed_by(&self.issuer).unwrap()
     }
 
-pub fn issue_with(&self, name: &str, edit: impl FnOnce(&mut CertificateParams)) -> String {
+    pub fn issue_with(&self, name: &str, edit: impl FnOnce(&mut CertificateParams)) -> String {
         let (mut params, key) = (params(name), KeyPair::generate().unwrap());
         edit(&mut params);
         key.serialize_pem() + &params.signed_by(&key, &self.issuer).unwrap().pem()

@@ -11,7 +11,8 @@ use crate::security::listeners::authority::split;
 const SEPARATE: &str = "ssl.certificate.location=reversed.crt ssl.key.password=key-secret ssl.key.location";
 
 const TRUSTSTORES: [&str; 9] = [
-"ssl.truststore.location=real.jks", "ssl.truststore.location=real.jks ssl.truststore.password=store-secret",
+    "ssl.truststore.location=real.jks",
+    "ssl.truststore.location=real.jks ssl.truststore.password=store-secret",
     "ssl.truststore.location=root.crt",
     "ssl.truststore.location=root.der",
     "ssl.truststore.location=keytool-trust.jks ssl.truststore.password=store-secret ssl.truststore.type=JKS",
@@ -40,7 +41,9 @@ async fn brokers_and_clients_read_every_usual_format() {
         "openssl1.p12 ssl.keystore.password=store-secret",
         "openssl3.p12 ssl.keystore.password=store-secret ssl.keystore.type=PKCS12",
         "keytool.jks ssl.keystore.password=store-secret ssl.key.password=store-secret ssl.keystore.type=JKS",
-        "reversed.crt ssl.key.location=aes.key ssl.keystore.password=key-secret", "real-key.jks ssl.keystore.password=store-secret ssl.key.password=key-secret", "real-key.jceks ssl.key.password=key-secret",
+        "reversed.crt ssl.key.location=aes.key ssl.keystore.password=key-secret",
+        "real-key.jks ssl.keystore.password=store-secret ssl.key.password=key-secret",
+        "real-key.jceks ssl.key.password=key-secret",
     ];
     let keys = "leaf.key key.der aes.key encrypted.der scrypt.key sha1-3des.key legacy-aes.key legacy-3des.key";
     let keystores = whole.iter().map(|store| format!("ssl.keystore.location={store}"));
@@ -61,9 +64,9 @@ async fn brokers_and_clients_read_every_usual_format() {
 /// The settings, and a part of the error.
 const REFUSED: &[(&str, &str)] = &[
     ("ssl.keystore.location=real.jks", "no complete private key"),
-("ssl.keystore.location=real-key.jks ssl.keystore.password=store-secret", "check ssl.key.password"),
-("ssl.truststore.location=real.jks ssl.truststore.password=hunter2", "check ssl.truststore.password"),
-("ssl.crl.location=root.crt", "openssl ca -gencrl"),
+    ("ssl.keystore.location=real-key.jks ssl.keystore.password=store-secret", "check ssl.key.password"),
+    ("ssl.truststore.location=real.jks ssl.truststore.password=hunter2", "check ssl.truststore.password"),
+    ("ssl.crl.location=root.crt", "openssl ca -gencrl"),
     ("ssl.keystore.location=openssl3.p12", "protected by a password; set ssl.keystore.password"),
     ("ssl.keystore.location=openssl1.p12 ssl.keystore.password=hunter2", "check ssl.keystore.password"),
     ("ssl.truststore.location=openssl-trust.p12", "set ssl.truststore.password"),

@@ -16,7 +16,11 @@ fn a_revoked_certificate_loses_its_connections_and_others_keep_theirs() {
     dir.write("ca.pem", root.pem.clone() + &middle.pem);
     dir.write("crl", root.revoke(&[]).pem().unwrap());
     let server = dir.start(&[SSL, "ssl.client.auth=required", "ssl.crl.location=crl"]);
-    let keystores = [root.issue_with("honest", serial(1)), root.issue_with("stolen", serial(2)), middle.issue_with("below", serial(1))];
+    let keystores = [
+        root.issue_with("honest", serial(1)),
+        root.issue_with("stolen", serial(2)),
+        middle.issue_with("below", serial(1)),
+    ];
     let open = || keystores.each_ref().map(|own| Client::tls(server.address("SSL"), root, Some(own)));
     let served = |clients: &mut [Client; 3]| clients.each_mut().map(|client| client.metadata().is_some());
     let mut established = open();

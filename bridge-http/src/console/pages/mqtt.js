@@ -102,7 +102,7 @@ function bridges(view) {
       empty(
         'There are no bridges.',
         'A bridge exchanges messages with another MQTT broker.',
-        "tidemark mqtt bridge add NAME HOST --both '#'",
+        "tidemark mqtt bridge create NAME HOST --both '#'",
       ),
   });
   return async () => {

@@ -36,7 +36,7 @@ function add(view) {
       'Name',
       'tenant',
       { required: true, placeholder: 'acme' },
-      '`tidemark tenant add` can also give it a user, quotas or an edge.',
+      '`tidemark tenant create` can also give it a user, quotas or an edge.',
     ),
     async run({ tenant }) {
       await request(path`v1/tenants/${tenant}`, { json: {} });

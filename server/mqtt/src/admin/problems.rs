@@ -46,7 +46,7 @@ fn open_user_levels(services: &Services) -> Vec<String> {
         Some(format!(
             "{{user}} in --mqtt-map confines users such as {} only over MQTT, and an ACL that covers {topic} opens the messages of \
              others over HTTP and Kafka; add one like `tidemark acl allow '{}' {operations} --mqtt '{filter}'{host}`, and take the former ACL \
-             away with `tidemark acl remove`; or add Alter if the user may have them all",
+             away with `tidemark acl delete`; or add Alter if the user may have them all",
             actor.principal,
             actor.user()
         ))

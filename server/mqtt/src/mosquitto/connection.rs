@@ -1,4 +1,4 @@
-//! A `connection` block. The bridges of `tidemark mqtt bridge add` are stored in the same form.
+//! A `connection` block. The bridges of `tidemark mqtt bridge create` are stored in the same form.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 

@@ -42,7 +42,7 @@ pub struct ListenerTls {
     pub truststore: Option<Store>,
     /// The revocation lists for those certificates.
     pub revocations: Option<Store>,
-/// Whether TLS 1.2 is refused.
+    /// Whether TLS 1.2 is refused.
     pub needs_tls13: bool,
 }
 
@@ -182,14 +182,15 @@ fn add_plugin_options<'a>(section: &mut Section<'a>, plugins: &[Section<'a>]) {
 fn tls(own: &Section<'_>) -> Option<ListenerTls> {
     let required = own.line("require_certificate").filter(|_| own.is_set("require_certificate"));
     let Some(keystore) = keystore(own, "") else { return required?.refuse("the listener has no `certfile`") };
-    let truststore = required.and_then(|line| {
-        truststore(own, "").or_else(|| line.refuse("the listener has neither `cafile` nor `capath`"))
-    });
-    let revocations = required.and_then(|_| Some(Store::file(own.line("crlfile")?.place.clone(), own.text("crlfile")?)));
+    let truststore = required
+        .and_then(|line| truststore(own, "").or_else(|| line.refuse("the listener has neither `cafile` nor `capath`")));
+    let revocations =
+        required.and_then(|_| Some(Store::file(own.line("crlfile")?.place.clone(), own.text("crlfile")?)));
     // OpenSSL takes the issuers of the broker's own certificate from that file, too.
     let main = own.text("cafile").into_iter().fold(keystore.main, Store::and);
     Some(ListenerTls {
-        keystore: Keystore { main, ..keystore }, revocations,
+        keystore: Keystore { main, ..keystore },
+        revocations,
         truststore,
         needs_tls13: own.needs_tls13("tls_version"),
     })

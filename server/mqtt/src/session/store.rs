@@ -34,7 +34,7 @@ use crate::{
 const TOPIC: &str = MQTT_SESSIONS.name;
 const OWNER: &str = "o/";
 const STATE: &str = "s/";
-/// The table also has the bridges of `tidemark mqtt bridge add`, the former settings of all bridges, and what a core
+/// The table also has the bridges of `tidemark mqtt bridge create`, the former settings of all bridges, and what a core
 /// knows about the topics of its edges.
 pub(crate) const BRIDGE_ROWS: &str = "g/";
 pub(crate) const BRIDGE_PAST_ROWS: &str = "u/";

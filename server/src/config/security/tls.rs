@@ -75,8 +75,16 @@ pub(super) fn context(
     let truststore =
         matches!(client_auth, ClientAuth::Requested | ClientAuth::Required).then(|| truststore(trusted)).transpose()?;
     let cipher_suites = cipher_suites(scope, &versions)?;
-    let revocations = (client_auth != ClientAuth::None).then(|| revocations(scope).or_else(|| revocations(trusted))).flatten();
-Ok(Arc::new(TlsContext::load(TlsSettings { keystore, truststore, revocations, client_auth, versions, cipher_suites })?))
+    let revocations =
+        (client_auth != ClientAuth::None).then(|| revocations(scope).or_else(|| revocations(trusted))).flatten();
+    Ok(Arc::new(TlsContext::load(TlsSettings {
+        keystore,
+        truststore,
+        revocations,
+        client_auth,
+        versions,
+        cipher_suites,
+    })?))
 }
 
 fn client_auth(scope: &Scope<'_>) -> Result<ClientAuth, ConfigError> {

@@ -162,7 +162,7 @@ fn check_release(error: &CallError) -> Result<(), StartError> {
         {
             Err(StartError::Cluster(format!(
                 "release {} does not support the cluster's level of tidemark.version; start the release that broker \
-                 {broker_id} runs, which `tidemark cluster upgrade --check` shows",
+                 {broker_id} runs, which `tidemark cluster upgrade --dry-run` shows",
                 Release::OWN
             )))
         }

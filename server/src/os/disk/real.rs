@@ -15,7 +15,11 @@ use std::{
 use rustix::fs::FlockOperation;
 
 use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedDisk, SharedFile, SharedFileSystem};
-use crate::os::{blocking::debug_assert_may_wait, boot, platform::{self, calls}};
+use crate::os::{
+    blocking::debug_assert_may_wait,
+    boot,
+    platform::{self, calls},
+};
 
 /// The machine's file systems.
 #[derive(Debug, Clone, Copy, Default)]

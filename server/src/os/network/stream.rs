@@ -3,7 +3,8 @@
 use std::{
     io::{self, IoSlice},
     net::IpAddr,
-    os::fd::AsFd, pin::Pin,
+    os::fd::AsFd,
+    pin::Pin,
     task::{Context, Poll},
 };
 

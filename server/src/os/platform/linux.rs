@@ -105,7 +105,13 @@ impl Calls for Linux {
         Ok(rustix::net::send(socket, bytes, SendFlags::MORE | SendFlags::NOSIGNAL)?)
     }
 
-    fn send_file(&self, socket: BorrowedFd<'_>, file: BorrowedFd<'_>, mut offset: u64, len: usize) -> io::Result<usize> {
+    fn send_file(
+        &self,
+        socket: BorrowedFd<'_>,
+        file: BorrowedFd<'_>,
+        mut offset: u64,
+        len: usize,
+    ) -> io::Result<usize> {
         Ok(rustix::fs::sendfile(socket, file, Some(&mut offset), len)?)
     }
 
@@ -143,7 +149,7 @@ fn has_reliable_syncfs(file_system: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
-use super::*;
+    use super::*;
 
     #[test]
     fn syncfs_is_used_only_where_it_reports_failed_writes() {
@@ -160,5 +166,5 @@ use super::*;
         ] {
             assert_eq!(has_reliable_syncfs(file_system), trusted, "{file_system:#x}");
         }
-}
+    }
 }

@@ -22,7 +22,8 @@ pub(in crate::os) fn sync_data(file: &File) -> io::Result<()> {
 fn sysctl<const N: usize>(name: &CStr) -> io::Result<[u8; N]> {
     let (mut value, mut len) = ([0; N], N);
     // SAFETY: the name ends with a zero byte, the kernel writes at most `len` bytes, and no new value is passed.
-    let result = unsafe { libc::sysctlbyname(name.as_ptr(), value.as_mut_ptr().cast(), &raw mut len, std::ptr::null_mut(), 0) };
+    let result =
+        unsafe { libc::sysctlbyname(name.as_ptr(), value.as_mut_ptr().cast(), &raw mut len, std::ptr::null_mut(), 0) };
     if result == 0 { Ok(value) } else { Err(io::Error::last_os_error()) }
 }
 
@@ -36,7 +37,8 @@ pub(in crate::os) fn open_files_max() -> Option<u64> {
 }
 
 pub(in crate::os) fn resident_bytes() -> Option<u64> {
-    let (mut info, len) = (MaybeUninit::<libc::proc_taskinfo>::uninit(), size_of::<libc::proc_taskinfo>() as libc::c_int);
+    let (mut info, len) =
+        (MaybeUninit::<libc::proc_taskinfo>::uninit(), size_of::<libc::proc_taskinfo>() as libc::c_int);
     // SAFETY: the kernel writes at most `len` bytes, and the struct is read only if it has written all of them.
     unsafe {
         let written = libc::proc_pidinfo(libc::getpid(), libc::PROC_PIDTASKINFO, 0, info.as_mut_ptr().cast(), len);
@@ -47,7 +49,8 @@ pub(in crate::os) fn resident_bytes() -> Option<u64> {
 pub(in crate::os) fn unacknowledged_bytes(socket: RawFd) -> Option<usize> {
     let (mut bytes, mut len): (libc::c_int, _) = (0, size_of::<libc::c_int>() as libc::socklen_t);
     // SAFETY: the kernel writes at most `len` bytes and changes nothing else, whatever the descriptor is.
-    let result = unsafe { libc::getsockopt(socket, libc::SOL_SOCKET, libc::SO_NWRITE, (&raw mut bytes).cast(), &raw mut len) };
+    let result =
+        unsafe { libc::getsockopt(socket, libc::SOL_SOCKET, libc::SO_NWRITE, (&raw mut bytes).cast(), &raw mut len) };
     usize::try_from(bytes).ok().filter(|_| result == 0)
 }
 

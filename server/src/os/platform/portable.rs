@@ -65,7 +65,8 @@ impl Calls for Portable {}
 pub(in crate::os) fn calls() -> &'static dyn Calls {
     #[cfg(target_os = "linux")]
     {
-        static IS_PORTABLE: std::sync::LazyLock<bool> = std::sync::LazyLock::new(|| std::env::var_os("TIDEMARK_TEST_PORTABLE").is_some());
+        static IS_PORTABLE: std::sync::LazyLock<bool> =
+            std::sync::LazyLock::new(|| std::env::var_os("TIDEMARK_TEST_PORTABLE").is_some());
         if !(cfg!(feature = "test-hooks") && *IS_PORTABLE) {
             return &super::linux::Linux;
         }

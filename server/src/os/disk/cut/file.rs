@@ -78,7 +78,7 @@ impl CutFile {
         if end > state.reserved {
             let end = end.next_multiple_of(16 * PAGE);
             #[cfg(target_os = "linux")]
-fallocate(&self.real, FallocateFlags::KEEP_SIZE, state.reserved, end - state.reserved)?;
+            fallocate(&self.real, FallocateFlags::KEEP_SIZE, state.reserved, end - state.reserved)?;
             state.reserved = end;
         }
         Ok(())

@@ -10,8 +10,9 @@ use tokio::net::TcpStream;
 
 use super::{
     configuration::Configuration,
+    revocation::RevocationWatch,
     settings::{ClientAuth, TlsSettings},
-    stream::TlsStream, revocation::RevocationWatch,
+    stream::TlsStream,
 };
 use crate::os::network::Stream;
 
@@ -33,9 +34,14 @@ impl TlsContext {
     /// # Errors
     /// A store cannot be read, or the key does not belong to the certificate.
     pub fn load(settings: TlsSettings) -> Result<Self, StoreError> {
-        let stores = Snapshot::read(Some(&settings.keystore), settings.truststore.as_ref()).with_revocations(settings.revocations.as_ref());
+        let stores = Snapshot::read(Some(&settings.keystore), settings.truststore.as_ref())
+            .with_revocations(settings.revocations.as_ref());
         let current = Arc::new(Configuration::new(&settings, &stores)?);
-        Ok(Self { settings, current: Arc::new(ArcSwap::new(current.clone())), latest: Mutex::new((stores, Ok(current))) })
+        Ok(Self {
+            settings,
+            current: Arc::new(ArcSwap::new(current.clone())),
+            latest: Mutex::new((stores, Ok(current))),
+        })
     }
 
     /// Returns whether a handshake without a client certificate fails.

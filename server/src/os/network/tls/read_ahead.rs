@@ -21,7 +21,8 @@ const BUFFER_BYTES: usize = 64 * 1024;
 #[derive(Debug)]
 pub(super) struct ReadAhead {
     pub(super) socket: TcpStream,
-    buffer: BytesMut, pub(super) watch: Option<RevocationWatch>,
+    buffer: BytesMut,
+    pub(super) watch: Option<RevocationWatch>,
 }
 
 impl ReadAhead {
@@ -56,7 +57,8 @@ impl AsyncRead for ReadAhead {
 
 impl AsyncWrite for ReadAhead {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.check_peer()?; Pin::new(&mut self.socket).poll_write(cx, bytes)
+        self.check_peer()?;
+        Pin::new(&mut self.socket).poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
@@ -64,7 +66,8 @@ impl AsyncWrite for ReadAhead {
         cx: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.check_peer()?; Pin::new(&mut self.socket).poll_write_vectored(cx, parts)
+        self.check_peer()?;
+        Pin::new(&mut self.socket).poll_write_vectored(cx, parts)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -39,7 +39,7 @@ pub struct TlsSettings {
     pub truststore: Option<Store>,
     /// The revocation lists for the certificates of peers.
     pub revocations: Option<Store>,
-/// Whether clients present a certificate.
+    /// Whether clients present a certificate.
     pub client_auth: ClientAuth,
     /// The enabled protocol versions.
     pub versions: Vec<TlsVersion>,

@@ -76,7 +76,7 @@ impl TlsStream {
         self.0.get_mut().0.watch = Some(watch);
     }
 
-pub(in crate::os::network) fn socket(&self) -> &TcpStream {
+    pub(in crate::os::network) fn socket(&self) -> &TcpStream {
         &self.0.get_ref().0.socket
     }
 

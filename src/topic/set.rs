@@ -1,4 +1,4 @@
-//! `tidemark topic alter`.
+//! `tidemark topic set`.
 
 use clap::Args;
 use serde_json::json;
@@ -7,7 +7,7 @@ use crate::{connect::Bootstrap, failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark topic alter sensors --partitions 16
+  tidemark topic set sensors --partitions 16
 
 Existing records are not moved, so new records of a key may go to another partition. This cannot be undone.
 
@@ -17,7 +17,7 @@ With --json; `altered` is false with --dry-run:
 /// Increases the number of partitions
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub(crate) struct Alter {
+pub(crate) struct Set {
     /// Name of the topic
     topic: String,
     /// The new total number of partitions
@@ -33,7 +33,7 @@ pub(crate) struct Alter {
     bootstrap: Bootstrap,
 }
 
-impl Alter {
+impl Set {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
         admin.create_partitions(&self.topic, self.partitions, self.dry_run).await?;

@@ -1,4 +1,4 @@
-//! `tidemark route add`.
+//! `tidemark route create`.
 
 use std::time::Duration;
 
@@ -20,9 +20,9 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark route add hot --from sensors --to alarms --where \"value.t > 90\"
-  tidemark route add small --from sensors --to temperatures --select \"timestamp, value.t\" --start latest
-  tidemark route add minutes --from sensors --to sensors-1m --window 1m --group-by key --select \"AVG(value.t) AS t\"
+  tidemark route create hot --from sensors --to alarms --where \"value.t > 90\"
+  tidemark route create small --from sensors --to temperatures --select \"timestamp, value.t\" --start latest
+  tidemark route create minutes --from sensors --to sensors-1m --window 1m --group-by key --select \"AVG(value.t) AS t\"
 
 The cluster runs the route with your permissions, and writes in transactions: a consumer that reads committed records gets \
 each record once. A target that does not exist is created with the partitions, the retention and the cleanup policy of the source.
@@ -33,10 +33,10 @@ With --json:
 /// How long the command waits for the route to start.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Adds a route
+/// Creates a route
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES, alias = "create")]
-pub(crate) struct Add {
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Create {
     /// The name of the route
     name: String,
     /// The topic that is read
@@ -59,7 +59,7 @@ pub(crate) struct Add {
     bootstrap: Bootstrap,
 }
 
-impl Add {
+impl Create {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let query = self.query.query(&self.summary)?.endless()?;
         let (begun, client) =

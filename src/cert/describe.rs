@@ -1,4 +1,4 @@
-//! `tidemark cert show`.
+//! `tidemark cert describe`.
 
 use std::{
     net::IpAddr,
@@ -19,10 +19,10 @@ const EXTENSIONS: [&str; 7] = ["pem", "crt", "cer", "der", "p12", "pfx", "jks"];
 const DAY_MS: i64 = 86_400_000;
 
 const EXAMPLES: &str = r#"Examples:
-  tidemark cert show certs
-  tidemark cert show /etc/tidemark/server.pem
-  tidemark cert show keystore.p12 --password-file password.txt
-  tidemark cert show certs --json | jq 'select(.days_left < 30)'
+  tidemark cert describe certs
+  tidemark cert describe /etc/tidemark/server.pem
+  tidemark cert describe keystore.p12 --password-file password.txt
+  tidemark cert describe certs --json | jq 'select(.days_left < 30)'
 
 With --json, a line per certificate; `days_left` is negative once it has expired:
   {"file":"certs/a/server.pem","subject":"CN=a","issuer":"CN=…","hosts":["a"],"expires":"2030-01-01T00:00:00Z","days_left":729,"defects":[]}"#;
@@ -30,7 +30,7 @@ With --json, a line per certificate; `days_left` is negative once it has expired
 /// Lists certificates with their subjects, issuers and expiry, and warns of weak or outdated ones
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub(crate) struct Show {
+pub(crate) struct Describe {
     /// A PEM, DER, PKCS12 or JKS file, or a directory with such files in it or in its folders
     path: PathBuf,
     /// A file whose first line is the password of the PKCS12 files
@@ -52,7 +52,7 @@ struct Summary {
     defects: Vec<String>,
 }
 
-impl Show {
+impl Describe {
     pub(super) fn run(self) -> Result<(), Failure> {
         let password = self.password_file.as_deref().map(read_file).transpose().map_err(Failure::new)?;
         let password = password.as_deref().map(String::from_utf8_lossy);
