@@ -4,7 +4,7 @@ use tidemark_client::{ClientConfig, cluster::Broker};
 use tokio::time::timeout;
 use x509_parser::parse_x509_certificate;
 
-use super::{current::CurrentSettings, manifest::Hosts, show};
+use super::{current::CurrentSettings, describe, manifest::Hosts};
 use crate::failure::Failure;
 
 /// Returns the names that `--node` gives, or else all that the broker is known by. `warnings` gets those that the new

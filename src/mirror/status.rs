@@ -3,14 +3,10 @@
 use std::{io::Write, time::Duration};
 
 use clap::Args;
-use serde_json::json;
-use tidemark_client::{
-    Client,
-    admin::MirrorState,
-    wire::continuation::{BROKEN, OffsetMap},
-};
-use tidemark_link::{EdgeDescription, EdgeState, Operator};
-use tidemark_mirror::{Condition, CopyDetails, Mode, Report, status_details};
+use serde_json::Value;
+use tidemark_client::{Client, wire::continuation::OffsetMap};
+use tidemark_link::copies::{awaits_source, continued, describe};
+use tidemark_mirror::{CopyDetails, Report};
 
 use super::options::Target;
 use crate::{
@@ -67,22 +63,14 @@ impl Status {
 
     async fn show(&self, target: &Client) -> Result<(), Failure> {
         let topics: Vec<&str> = self.topics.iter().map(String::as_str).collect();
-        let copies = status_details(target, &topics).await?;
+        let (lines, copies): (Vec<_>, Vec<_>) = describe(target, &topics).await?.into_iter().unzip();
         if let Some(missing) = topics.iter().find(|topic| !copies.iter().any(|one| one.status.copy.topic == **topic)) {
             return Err(Failure::new(format!("topic {missing} is not a mirrored copy"))
                 .next("`tidemark mirror status` without a topic lists all copies"));
         }
-        // A mirror that has lost its link cannot report that. Without an answer, its silence shows it later.
-        let (operator, has_prefix) =
-            (Operator(target.clone()), copies.iter().any(|one| one.status.copy.topic.contains('.')));
-        let described =
-            if has_prefix { tokio::time::timeout(WATCH_EVERY, operator.describe(None)).await.ok() } else { None };
-        let edges = described.and_then(Result::ok).unwrap_or_default().edges;
         let mut out = output::stdout();
         if self.json {
-            for status in &copies {
-                writeln!(out, "{}", line(status, &edges))?;
-            }
+            lines.iter().try_for_each(|line| writeln!(out, "{line}"))?;
             return Ok(out.flush()?);
         }
         if copies.is_empty() {
@@ -90,7 +78,7 @@ impl Status {
         }
         let head = ["TOPIC", "STATE", "SOURCE", "RECORDS BEHIND", "BYTES", "SECONDS", "LAST CONTACT", "MODE"];
         let mut rows = vec![head.map(str::to_owned).to_vec()];
-        rows.extend(copies.iter().map(|details| row(details, &edges)));
+        rows.extend(copies.iter().zip(&lines).map(row));
         table(&mut out, if copies.is_empty() { &[] } else { &rows })?;
         for details @ CopyDetails { status, deleted, warning, continuation, .. } in &copies {
             if let Some(last) = continuation.breaks.last() {
@@ -138,42 +126,9 @@ impl Status {
     }
 }
 
-fn mode(details: &CopyDetails) -> &'static str {
-    if details.status.mode == Mode::Relay { "relay" } else { "exact" }
-}
-
-fn continued(CopyDetails { continuation, .. }: &CopyDetails) -> impl Iterator<Item = &OffsetMap> {
-    continuation.maps.iter().filter(|map| !continuation.breaks.is_empty() && map.stage != BROKEN)
-}
-
-fn awaits_source(details: &CopyDetails) -> bool {
-    details.condition == Condition::SourceMissing && details.status.copy.state == MirrorState::Waiting
-}
-
-fn state<'a>(details: &'a CopyDetails, edges: &[EdgeDescription]) -> (&'static str, Option<&'a str>) {
-    let prefix = details.status.copy.topic.split_once('.').map(|(prefix, _)| prefix);
-    let edge = edges.iter().find(|edge| Some(&*edge.name) == prefix).map(|edge| edge.state);
-    match &details.status.copy.state {
-        MirrorState::Mirroring | MirrorState::Waiting if edge == Some(EdgeState::Revoked) => {
-            ("waiting", Some("its edge was revoked"))
-        }
-        MirrorState::Mirroring if edge == Some(EdgeState::Offline) => ("silent", Some("its edge is offline")),
-        _ if awaits_source(details) => ("waiting", Some("its source topic does not exist")),
-        _ if details.condition == Condition::Stalled => ("stalled", None),
-        _ if details.condition == Condition::Exited => ("waiting", Some("its mirror has exited")),
-        _ if details.condition == Condition::Silent => ("silent", Some("its mirror has not reported for 3 minutes")),
-        MirrorState::Mirroring => ("mirroring", None),
-        MirrorState::Stopped(why) => ("stopped", Some(why)),
-        MirrorState::Promoting => ("promoting", None),
-        MirrorState::Writable => ("promoted", None),
-        MirrorState::Reversing => ("reversing", None),
-        MirrorState::Waiting => ("waiting", None),
-    }
-}
-
-fn row(details: &CopyDetails, edges: &[EdgeDescription]) -> Vec<String> {
+fn row((details, line): (&CopyDetails, &Value)) -> Vec<String> {
     let (status, source) = (&details.status, &details.status.copy.source);
-    let (state, why) = state(details, edges);
+    let (state, why) = (line["state"].as_str().unwrap_or_default(), line["reason"].as_str());
     let state = why.map_or_else(|| state.to_owned(), |why| format!("{state}: {why}"));
     let number =
         |value: fn(&Report) -> i64| status.report.as_ref().map_or("-".to_owned(), |report| value(report).to_string());
@@ -186,44 +141,6 @@ fn row(details: &CopyDetails, edges: &[EdgeDescription]) -> Vec<String> {
         number(|report| report.lag_bytes),
         number(|report| report.lag_ms / 1000),
         contact,
-        mode(details).to_owned(),
+        line["mode"].as_str().unwrap_or_default().to_owned(),
     ]
-}
-
-fn line(details: &CopyDetails, edges: &[EdgeDescription]) -> serde_json::Value {
-    let (state, why) = state(details, edges);
-    let (status, source) = (&details.status, &details.status.copy.source);
-    let deleted = details.deleted.iter();
-    let deleted =
-        deleted.map(|(partition, offsets)| json!({ "partition": partition, "from": offsets.start, "to": offsets.end }));
-    let report = status.report.as_ref();
-    let gaps: Vec<_> = status
-        .gaps
-        .iter()
-        .map(|(partition, gap)| json!({ "partition": partition, "from": gap.from, "to": gap.to, "found_ms": gap.found_ms }))
-        .collect();
-    let mut line = json!({
-        "topic": status.copy.topic,
-        "mode": mode(details),
-        "state": state,
-        "reason": why,
-        "source_cluster": source.cluster_id,
-        "source_topic": source.topic,
-        "partitions": status.copy.partitions,
-        "lag_records": report.map(|report| report.lag_records),
-        "lag_bytes": report.map(|report| report.lag_bytes),
-        "lag_ms": report.map(|report| report.lag_ms),
-        "last_contact_ms": report.map(|report| report.at_ms),
-        "trouble": report.and_then(|report| report.trouble.as_ref()),
-        "gaps": gaps,
-        "deleted": deleted.collect::<Vec<_>>(),
-        "warning": details.warning,
-    });
-    if !details.continuation.breaks.is_empty() {
-        line["breaks"] =
-            details.continuation.breaks.iter().map(|one| json!({ "at_ms": one.at_ms, "cause": one.cause })).collect();
-        let place = |map: &OffsetMap| json!({ "partition": map.partition, "source_offset": map.source_offset, "offset": map.copy_offset });
-        line["continues"] = continued(details).map(place).collect();
-    }
-    line
 }

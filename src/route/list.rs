@@ -1,11 +1,7 @@
 //! `tidemark route list`.
 
 use clap::Args;
-use serde_json::json;
-use tidemark_client::{
-    Admin, Isolation,
-    admin::{DescribedRoute, OffsetSpec},
-};
+use tidemark_operations::route::describe;
 
 use super::command::failed;
 use crate::{connect::Bootstrap, failure::Failure, output};
@@ -38,25 +34,17 @@ impl List {
         let admin = self.bootstrap.client().await?.admin();
         let (routes, mut items, mut remarks) = (admin.describe_routes().await.map_err(failed)?, Vec::new(), Vec::new());
         for route in &routes {
-            let (state, reason) = match (&route.stopped, &route.problem) {
-                (Some(reason), _) => ("stopped", Some(reason)),
-                (_, Some(reason)) => ("retrying", Some(reason)),
-                _ => (if route.positions.is_empty() { "starting" } else { "running" }, None),
-            };
-            let (lag, broker) = (lag(&admin, route).await, Some(route.broker_id).filter(|id| *id >= 0));
-            let options: serde_json::Map<_, _> =
-                route.options.iter().map(|one| (one.name.clone(), one.text.clone().into())).collect();
-            let object = json!({
-                "route": route.name, "from": route.source, "to": route.target, "where": route.condition,
-                "select": route.columns, "schemas_topic": route.schemas_topic, "creator": route.principal, "broker": broker,
-                "state": state, "lag": lag, "reason": reason, "missed_offsets": route.missed_offsets, "note": route.note, "options": options, "late_records": route.late_records,
-                "records_without_room": route.records_without_room,
-            });
+            let object = describe(&admin, route).await;
+            let (state, reason, lag) =
+                (object["state"].as_str().unwrap_or_default(), object["reason"].as_str(), object["lag"].as_i64());
             let text = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
             let (name, source, target) = (route.name.clone(), route.source.clone(), route.target.clone());
             let (lag, condition, columns) =
                 (lag.map(|lag| lag.to_string()), route.condition.clone(), route.columns.clone());
-            items.push((object, [name, source, target, state.to_owned(), text(lag), text(condition), text(columns)]));
+            items.push((
+                object.clone(),
+                [name, source, target, state.to_owned(), text(lag), text(condition), text(columns)],
+            ));
             let shown = route
                 .options
                 .iter()
@@ -68,7 +56,7 @@ impl List {
                 .then(|| format!("{} offsets were deleted before the route read them", route.missed_offsets));
             remarks.extend(
                 reason
-                    .cloned()
+                    .map(str::to_owned)
                     .into_iter()
                     .chain(missed)
                     .chain(route.note.clone())
@@ -84,15 +72,4 @@ impl List {
         }
         Ok(())
     }
-}
-
-/// Compares the positions with the ends of the source as they are now.
-async fn lag(admin: &Admin, route: &DescribedRoute) -> Option<i64> {
-    route.positions.first()?;
-    let (_, topic) = admin.describe_topics(&[&route.source]).await.ok()?.pop()?;
-    let partitions =
-        (0..topic.ok()?.partitions.len() as i32).map(|index| (route.source.as_str(), index, OffsetSpec::Latest));
-    let ends = admin.list_offsets_for(&partitions.collect::<Vec<_>>(), Isolation::ReadUncommitted).await;
-    let position = |index: i32| route.positions.get(index as usize).map_or(0, |position| position.offset);
-    ends.into_iter().map(|(_, index, end)| Some((end.ok()?.offset? - position(index)).max(0))).sum()
 }

@@ -93,7 +93,7 @@ impl fmt::Display for Banner {
         if let Some(http) = http {
             writeln!(f, "the console is at {}://{}/", if self.is_https { "https" } else { "http" }, reachable(*http))?;
         }
-let near = reachable(*kafka);
+        let near = reachable(*kafka);
         let bootstrap = if self.needs_client_config {
             " --client-config client.properties".to_owned()
         } else if near.to_string() == "127.0.0.1:9092" {
@@ -147,7 +147,7 @@ mod tests {
         assert!(text.contains("\nlistening kafka=0.0.0.0:19092 http=127.0.0.1:8080\n"), "{text}");
         assert!(text.contains("--bootstrap 127.0.0.1:19092") && text.contains("7.3 ms"), "{text}");
         assert!(text.contains("console is at http://127.0.0.1:8080/\n"), "{text}");
-banner.http = None;
+        banner.http = None;
         let text = banner.to_string();
         assert!(text.contains("\nlistening kafka=0.0.0.0:19092\n") && !text.contains("curl"), "{text}");
     }

@@ -18,7 +18,7 @@ fn notify(state: &str) {
     let Some(name) = std::env::var_os("NOTIFY_SOCKET") else { return };
     let address = match name.as_bytes() {
         #[cfg(target_os = "linux")]
-        [b'@', rest @ ..] => std::os::linux::net::SocketAddrExt::from_abstract_name(rest),
+        [b'@', rest @ ..] => <SocketAddr as std::os::linux::net::SocketAddrExt>::from_abstract_name(rest),
         path => SocketAddr::from_pathname(std::ffi::OsStr::from_bytes(path)),
     };
     if let Err(error) = address.and_then(|address| UnixDatagram::unbound()?.send_to_addr(state.as_bytes(), &address)) {

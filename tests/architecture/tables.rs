@@ -135,7 +135,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
         &[
             "lib",
             "copies",
-"fuzz link operator",
+            "fuzz link operator",
             "core_role edge_role",
             "port site",
             "config overview",

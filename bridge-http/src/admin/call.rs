@@ -31,7 +31,7 @@ pub(super) type Handler = fn(&Call) -> BoxFuture<'_, Result<Value, Problem>>;
 pub(super) struct Call {
     pub bridge: Bridge,
     pub admin: Admin,
-    /// The topic or the edge in the path, or the value of the query's parameter, which can have slashes.
+    /// The topic, the route or the edge in the path, or the value of the query's parameter, which can have slashes.
     pub name: String,
     pub body: Value,
 }
@@ -86,6 +86,15 @@ pub(super) fn wrong_member(detail: &str) -> Problem {
 }
 
 impl Call {
+    /// Returns a member unless it is missing or empty.
+    pub fn text(&self, name: &str) -> Option<&str> {
+        self.body[name].as_str().filter(|text| !text.is_empty())
+    }
+
+    pub fn required(&self, name: &str) -> Result<&str, Problem> {
+        self.text(name).ok_or_else(|| wrong_member(&format!("the body needs the member {name}")))
+    }
+
     /// Returns a member that must be a positive number.
     pub fn count<N: TryFrom<i64>>(&self, name: &str) -> Result<Option<N>, Problem> {
         let checked = |number: i64| {

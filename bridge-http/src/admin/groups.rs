@@ -1,5 +1,6 @@
 //! Describes, resets and deletes groups, and redrives the dead letters of queues.
 
+use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
 use tidemark_client::{admin::GroupListing, queue::Queue, wire::queue::DEAD_LETTER_TOPIC};
 use tidemark_operations::group::{
@@ -13,6 +14,24 @@ use crate::http::error::{Kind, Problem};
 pub(super) async fn list(call: &Call) -> Result<Value, Problem> {
     let row = |one: GroupListing| json!({"group": one.group, "state": one.state, "protocol_type": one.protocol_type});
     Ok(Value::from_iter([("groups", call.admin.list_groups().await?.into_iter().map(row).collect::<Value>())]))
+}
+
+/// Kafka has no request for this, so each group is asked.
+pub(super) async fn of_topic(call: &Call) -> Result<Value, Problem> {
+    const GROUPS_AT_ONCE: usize = 8;
+    let topic = call.topic()?;
+    only(call.admin.describe_topics(&[topic]).await?)?;
+    let ask = |one: GroupListing| async move {
+        let group = only(call.admin.describe_groups(&[&one.group]).await).ok()?;
+        GroupProgress::in_topic(&call.admin, group, topic).await.ok()
+    };
+    let mut all = stream::iter(call.admin.list_groups().await?).map(ask).buffered(GROUPS_AT_ONCE);
+    let (mut groups, mut unknown) = (Vec::new(), 0);
+    while let Some(progress) = all.next().await {
+        unknown += u32::from(progress.is_none());
+        groups.extend(progress.filter(|own| !own.partitions.is_empty()).map(|own| own.json()));
+    }
+    Ok(json!({"groups": groups, "unknown_groups": unknown}))
 }
 
 async fn dead_letter_topic(call: &Call) -> Result<Option<String>, Problem> {

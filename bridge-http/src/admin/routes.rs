@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 use tidemark_operations::health::ClusterState;
 
 use super::{
+    access,
     call::{Call, Handler, serve},
-    edges, groups, mqtt, topics,
+    copying, edges, groups, mqtt, topics,
 };
 use crate::{
     bridge::route::Route,
@@ -23,7 +24,7 @@ use crate::{
 type Row = (Method, &'static str, &'static str, &'static str, &'static [(&'static str, &'static str)], Handler);
 
 #[rustfmt::skip]
-static ROWS: [Row; 18] = [
+static ROWS: [Row; 28] = [
     (Method::GET, "/v1/admin/session", "getSession", "Returns who the caller is, and what this bridge offers.",
         &[], |call| async { Ok(session(call)) }.boxed()),
     (Method::GET, "/v1/admin/cluster", "getClusterState", "Returns what needs attention, and the brokers.",
@@ -39,7 +40,9 @@ static ROWS: [Row; 18] = [
         &[("partitions", "integer"), ("settings", "object")], |call| topics::change(call).boxed()),
     (Method::DELETE, "/v1/admin/topics/{topic}", "removeTopic", "Deletes a topic with its records.",
         &[], |call| topics::delete(call).boxed()),
-    (Method::GET, "/v1/admin/groups", "listGroups", "Lists the consumer groups and the queues.",
+    (Method::GET, "/v1/admin/topics/{topic}/consumers", "listTopicConsumers", "Lists the groups that read a topic.",
+        &[], |call| groups::of_topic(call).boxed()),
+(Method::GET, "/v1/admin/groups", "listGroups", "Lists the consumer groups and the queues.",
         &[], |call| groups::list(call).boxed()),
     (Method::GET, "/v1/admin/groups:describe", "getGroup", "Returns the members and the lag, and a queue's counts.",
         &[], |call| groups::describe(call).boxed()),
@@ -49,7 +52,26 @@ static ROWS: [Row; 18] = [
         &[], |call| groups::redrive(call).boxed()),
     (Method::POST, "/v1/admin/groups:delete", "deleteGroup", "Deletes a group without members.",
         &[], |call| groups::delete(call).boxed()),
-    (Method::GET, "/v1/admin/edges", "listEdges", "Lists the edges of a core, and an edge's own link.",
+    (Method::GET, "/v1/admin/mirrors", "listMirrors", "Lists the mirrored topics with their state and lag.",
+        &[], |call| copying::mirrors(call).boxed()),
+    (Method::GET, "/v1/admin/routes", "listRoutes", "Lists the routes between topics.",
+        &[], |call| copying::routes(call).boxed()),
+    (Method::PUT, "/v1/admin/routes/{route}", "createRoute", "Creates a route, and its target if that is missing.",
+        &[("from", "string"), ("to", "string"), ("where", "string"), ("select", "string"), ("start", "string")],
+        |call| copying::create_route(call).boxed()),
+    (Method::DELETE, "/v1/admin/routes/{route}", "deleteRoute", "Deletes a route, and keeps its target.",
+        &[], |call| copying::delete_route(call).boxed()),
+    (Method::GET, "/v1/admin/users", "listUsers", "Lists the users that have a password in the cluster.",
+        &[], |call| access::users(call).boxed()),
+    (Method::POST, "/v1/admin/users:delete", "deleteUser", "Deletes a user's password, and keeps the ACLs.",
+        &[("user", "string")], |call| access::delete_user(call).boxed()),
+    (Method::GET, "/v1/admin/acls", "listAcls", "Lists the ACLs.",
+        &[], |call| access::acls(call).boxed()),
+    (Method::POST, "/v1/admin/acls:create", "createAcl", "Creates one ACL.",
+        access::ACL_MEMBERS, |call| access::create_acl(call).boxed()),
+    (Method::POST, "/v1/admin/acls:delete", "deleteAcl", "Deletes one ACL.",
+        access::ACL_MEMBERS, |call| access::delete_acl(call).boxed()),
+(Method::GET, "/v1/admin/edges", "listEdges", "Lists the edges of a core, and an edge's own link.",
         &[], |call| edges::list(call).boxed()),
     (Method::POST, "/v1/admin/edges/{edge}/invite", "inviteEdge", "Returns a token with which one edge joins.",
         &[("valid_hours", "integer"), ("replace", "boolean"), ("adopt", "boolean"), ("labels", "object")], |call| edges::invite(call).boxed()),

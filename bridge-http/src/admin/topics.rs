@@ -8,7 +8,7 @@ use super::call::{Call, only, refusal, wrong_member};
 use crate::http::{error::Problem, path};
 
 impl Call {
-    fn topic(&self) -> Result<&str, Problem> {
+    pub(super) fn topic(&self) -> Result<&str, Problem> {
         path::topic(&self.name).map(|()| self.name.as_str())
     }
 

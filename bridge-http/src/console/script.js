@@ -4,12 +4,15 @@ import { request } from './lib/api.js';
 import { byId, h } from './lib/dom.js';
 import { View, href } from './lib/view.js';
 import { empty, heading } from './lib/widgets.js';
+import { accessPage } from './pages/access.js';
 import { devicesPage } from './pages/devices.js';
 import { edgesPage } from './pages/edges.js';
 import { groupPage } from './pages/group.js';
 import { groupsPage } from './pages/groups.js';
+import { mirrorsPage } from './pages/mirrors.js';
 import { mqttPage } from './pages/mqtt.js';
 import { overviewPage } from './pages/overview.js';
+import { routesPage } from './pages/routes.js';
 import { tenantsPage } from './pages/tenants.js';
 import { topicPage } from './pages/topic.js';
 import { topicsPage } from './pages/topics.js';
@@ -21,9 +24,12 @@ const PAGES = new Map([
   ['', [overviewPage]],
   ['topics', [topicsPage, topicPage]],
   ['groups', [groupsPage, groupPage]],
-  ['edges', [edgesPage]],
+  ['routes', [routesPage]],
+  ['mirrors', [mirrorsPage]],
+['edges', [edgesPage]],
   ['mqtt', [mqttPage]],
   ['devices', [tenantsPage, devicesPage]],
+  ['access', [accessPage]],
 ]);
 
 /** @type {Page} */

@@ -1,8 +1,9 @@
-//! Adds a route, and its target if that is missing.
+//! Adds a route, and its target if that is missing. Describes a route.
 
+use serde_json::{Value, json};
 use tidemark_client::{
-    Bound, Client, Event, Isolation, KafkaError, TopicReader, TopicReaderConfig,
-    admin::{ConfigResource, ConfigSource, NewRoute, NewTopic},
+    Admin, Bound, Client, Event, Isolation, KafkaError, TopicReader, TopicReaderConfig,
+    admin::{ConfigResource, ConfigSource, DescribedRoute, NewRoute, NewTopic, OffsetSpec},
 };
 use tidemark_query::Query;
 
@@ -101,4 +102,33 @@ pub async fn newest_row_ms(client: &Client, topic: &str) -> Result<Option<i64>> 
         }
     }
     Ok(newest)
+}
+
+/// Returns the object that `route list --json` documents.
+pub async fn describe(admin: &Admin, route: &DescribedRoute) -> Value {
+    let (state, reason) = match (&route.stopped, &route.problem) {
+        (Some(reason), _) => ("stopped", Some(reason)),
+        (_, Some(reason)) => ("retrying", Some(reason)),
+        _ => (if route.positions.is_empty() { "starting" } else { "running" }, None),
+    };
+    let (lag, broker) = (lag(admin, route).await, Some(route.broker_id).filter(|id| *id >= 0));
+    let options: serde_json::Map<_, _> =
+        route.options.iter().map(|one| (one.name.clone(), one.text.clone().into())).collect();
+    json!({
+        "route": route.name, "from": route.source, "to": route.target, "where": route.condition,
+        "select": route.columns, "schemas_topic": route.schemas_topic, "creator": route.principal, "broker": broker,
+        "state": state, "lag": lag, "reason": reason, "missed_offsets": route.missed_offsets, "note": route.note, "options": options, "late_records": route.late_records,
+        "records_without_room": route.records_without_room,
+    })
+}
+
+/// Compares the positions with the ends of the source as they are now.
+async fn lag(admin: &Admin, route: &DescribedRoute) -> Option<i64> {
+    route.positions.first()?;
+    let (_, topic) = admin.describe_topics(&[&route.source]).await.ok()?.pop()?;
+    let partitions =
+        (0..topic.ok()?.partitions.len() as i32).map(|index| (route.source.as_str(), index, OffsetSpec::Latest));
+    let ends = admin.list_offsets_for(&partitions.collect::<Vec<_>>(), Isolation::ReadUncommitted).await;
+    let position = |index: i32| route.positions.get(index as usize).map_or(0, |position| position.offset);
+    ends.into_iter().map(|(_, index, end)| Some((end.ok()?.offset? - position(index)).max(0))).sum()
 }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::ExportError;
 
-/// A timeline reads a topic with up to this many offsets. For a larger one it asks the index.
+/// A timeline reads up to this many offsets from the start of its range on. With more, it asks the index.
 const COUNTED_MAX: i64 = 50_000;
 /// It gives up buckets so that it needs no more lookups than this.
 const LOOKUPS_MAX: usize = 20_000;
@@ -82,9 +82,9 @@ async fn look_up(
         .collect()
 }
 
-async fn timestamps(client: &Client, topic: &str) -> Result<Vec<i64>, ReadError> {
-    let (mut reader, mut all) =
-        (TopicReader::open(client.clone(), topic, reading(Default::default())).await?, Vec::new());
+async fn timestamps(client: &Client, topic: &str, from_ms: i64) -> Result<Vec<i64>, ReadError> {
+    let config = TopicReaderConfig { from: Bound::Timestamp(from_ms), ..Default::default() };
+    let (mut reader, mut all) = (TopicReader::open(client.clone(), topic, reading(config)).await?, Vec::new());
     while let Some(event) = reader.next().await? {
         if let Event::Record(_, record) = event
             && record.timestamp_ms >= 0
@@ -115,7 +115,8 @@ pub async fn timeline(
         .transpose()?
         .map_or(0, |found| found.partitions.len());
     let ask = |spec| look_up(&admin, (topic, partitions), spec);
-    let (firsts, ends) = (ask(OffsetSpec::Timestamp(0)).await?, ask(OffsetSpec::Latest).await?);
+    let from_ms = from.unwrap_or(0).max(0);
+    let (firsts, ends) = (ask(OffsetSpec::Timestamp(from_ms)).await?, ask(OffsetSpec::Latest).await?);
     let after = |found: &[[Option<i64>; 2]]| {
         found.iter().zip(&ends).filter_map(|(own, end)| Some((end[0]? - own[0]?).max(0))).sum::<i64>()
     };
@@ -124,7 +125,7 @@ pub async fn timeline(
         Buckets::new(from, to.or(newest.map(|ms| ms.saturating_add(1))).unwrap_or(from), count)
     };
     let read = if after(&firsts) <= COUNTED_MAX {
-        timeout(READ_TIME, timestamps(client, topic)).await.ok().transpose()?
+        timeout(READ_TIME, timestamps(client, topic, from_ms)).await.ok().transpose()?
     } else {
         None
     };

@@ -17,6 +17,7 @@
 //! | `error`, `tasks` | the error type; the only place that starts a task |
 
 mod config;
+pub mod copies;
 mod core_role;
 mod edge_role;
 mod error;

@@ -86,4 +86,28 @@ walk(async (visit) => {
   await go('#/devices/hidden');
   await isRefused();
   assert.equal(own.cli('consume open'), '{"t":7}\n');
+  await follow('Users and ACLs');
+  await isRefused();
+
+  const admin = await visit(own, { username: 'admin', password: 'secret' });
+  await admin.follow('Users and ACLs');
+  await admin.row('reader SCRAM-SHA-256');
+  await admin.inspect('users');
+  await admin.follow('reader');
+  await admin.press('Create an ACL');
+  await admin.fill('User', 'reader');
+  await admin.fill('Name', 'hid*');
+  await admin.inspect('acl');
+  await admin.press('Create');
+  await admin.row('User:reader allow read each topic that begins with hid');
+  await admin.inspect('acls');
+  await go('#/topics/hidden');
+  await row('{"t":7}');
+  await admin.press('Delete allow User:reader read on each topic that begins with hid');
+  await admin.press('Delete the ACL');
+  await isRefused();
+  await admin.follow('Users');
+  await admin.press('Delete reader');
+  await admin.press('Delete the user');
+  await admin.see('No user has a password');
 });

@@ -23,6 +23,9 @@ walk(async (visit) => {
   await see('2 of 2 online');
   assert.doesNotMatch(await page.innerText('main'), /link to the core is down/);
   await inspect('overview');
+  await follow('Mirrors');
+  await row('plant-7.sensors sensors exact mirroring');
+  await inspect('mirrors');
   await go('#/topics/plant-7.sensors?tab=plot');
   await row(/^oven-1 /);
   await inspect('plot');
@@ -94,6 +97,14 @@ walk(async (visit) => {
   await press('Close');
   await row(/pump-1 enabled (just now|.* ago)/);
   await inspect('devices');
+  await page.route('**/v1/commands/**', (route) => route.continue({ url: route.request().url().replace('=20s', '=1s') }));
+  await page.getByRole('button', { name: /command.* pump-1/i }).click();
+  await fill('Name', 'stop');
+  await press('Send');
+  await see('when it wakes up within 5 minutes');
+  assert.equal(await page.locator('dialog .bad').count(), 0);
+  await inspect('asleep');
+  await press('Close');
   await follow('pump-1');
   await row('{"t":21.5}');
   await page.goBack();

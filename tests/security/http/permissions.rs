@@ -20,7 +20,9 @@ const PUBLIC_PATHS: [&str; 10] = [
     "/console/style.css",
     "/console/{folder}/{file}",
 ];
-const GUARDED_LISTS: [&str; 7] = [
+const GUARDED_LISTS: [&str; 9] = [
+    "/v1/admin/users",
+    "/v1/admin/acls",
     "/v1/tenants",
     "/v1/admin/mqtt:clients",
     "/v1/admin/mqtt:bridges",
@@ -45,6 +47,11 @@ fn valid_request(method: &str, path: &str) -> (&'static str, &'static str) {
         ("POST", "groups:reset") => ("?group=g", r#"{"to":"earliest"}"#),
         (_, last) if last.starts_with("groups:") => ("?group=g", ""),
         ("POST", "t") if path.starts_with("/v1/admin/") => ("", r#"{"partitions":2}"#),
+        ("PUT", _) if path.starts_with("/v1/admin/routes/") => ("", r#"{"from":"t","to":"u"}"#),
+        (_, "users:delete") => ("", r#"{"user":"alice"}"#),
+        (_, "acls:create" | "acls:delete") => {
+            ("", r#"{"principal":"User:bob","permission":"allow","operation":"all","resource":"topic","name":"t"}"#)
+        }
         (_, "records:plot") => ("?from=-1h&to=-1s&select=value", "{}"),
         ("GET" | "HEAD" | "DELETE", _) => ("", ""),
         _ if path.starts_with("/topics/") => ("", r#"{"records":[{"value":1}]}"#),
@@ -80,6 +87,7 @@ fn every_described_route_rejects_a_bad_login_and_a_user_without_acls() {
     admin.expect(201, WRITE, "1");
     admin.expect(201, "PUT /v1/ds/s", "[1]");
     admin.expect(200, "GET /v1/ds/s", "");
+    admin.expect(200, "PUT /v1/admin/routes/s", r#"{"from":"t","to":"u"}"#);
     subscribe(&admin);
     let clusters = admin.expect(200, "GET /v3/clusters", "").json();
     let description = https.expect(200, "GET /v1/openapi.json", "").json();

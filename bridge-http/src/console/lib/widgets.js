@@ -2,6 +2,7 @@
 
 import { RequestError } from './api.js';
 import { byId, h } from './dom.js';
+import { sentence } from './format.js';
 
 /** @import {Attributes, Content} from './dom.js' */
 /** @typedef {'good' | 'warning' | 'bad' | 'plain'} Tone */
@@ -48,6 +49,9 @@ export const badge = (tone, text) => h('span', { class: `badge ${tone}` }, text)
 
 /** Shows the parts between backticks as code. @param {string} text */
 export const prose = (text) => text.split('`').map((part, place) => (place % 2 ? h('code', {}, part) : part));
+
+/** Explains a state in a table. @param {(string | false | null)[]} texts */
+export const remarks = (...texts) => texts.map((text) => text && h('p', {}, h('small', {}, prose(sentence(text)))));
 
 /** @param {Tone} tone @param {string} text @param {Content} [more] */
 export const notice = (tone, text, more) => h('p', { class: `notice ${tone}` }, prose(text), ' ', more);

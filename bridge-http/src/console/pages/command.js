@@ -1,6 +1,6 @@
 // Sends a command to a device.
 
-import { path, send } from '../lib/api.js';
+import { RequestError, path, send } from '../lib/api.js';
 import { ask, tell } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
 import { contentType, laidOut } from '../lib/json.js';
@@ -13,6 +13,21 @@ const LIFETIMES = [
   ['7d', '7 days'],
   ['', "The tenant's default, or not at all if it has none"],
 ];
+
+/** A proxy's timeout has the same status, but says nothing about the command. @param {unknown} error */
+const isStored = (error) =>
+  error instanceof RequestError && error.status === 504 && error.message.includes('is stored');
+
+/** @param {string} device @param {string} ttl @param {string} detail */
+function tellStored(device, ttl, detail) {
+  const lifetime = ttl && LIFETIMES.find(([value]) => value === ttl)?.[1];
+  const waits = lifetime ? `within ${lifetime}` : "within the tenant's default time, if it has one";
+  tell(
+    `The command for ${device} is stored`,
+    h('p', {}, `The device has not responded yet. If it is asleep, it gets the command when it wakes up ${waits}.`),
+    h('small', {}, detail),
+  );
+}
 
 /** @param {import('../lib/view.js').View} view @param {string} device */
 export function sendCommand(view, device) {
@@ -31,7 +46,8 @@ export function sendCommand(view, device) {
         query,
         body,
         headers: { 'Content-Type': contentType(body) },
-      });
+      }).catch((/** @type {Error} */ error) => (isStored(error) ? error : Promise.reject(error)));
+      if (response instanceof Error) return () => tellStored(device, query.ttl, response.message);
       if (response.status === 202)
         return 'The command is accepted. Only a response could show that the device has got it.';
       const text = await response.text();

@@ -32,6 +32,13 @@ export function totalLag({ partitions }) {
 /** @param {Listing} group */
 const kindOf = ({ protocol_type }) => (protocol_type === 'share' ? 'queue' : `${protocol_type || 'consumer'} group`);
 
+/** @type {import('../lib/table.js').Column<Listing>[]} */
+export const GROUP_COLUMNS = [
+  { title: 'Name', kind: 'name', cell: ({ group }) => link(href('groups', group), group), order: ({ group }) => group },
+  { title: 'Kind', kind: 'wide-only', cell: kindOf, order: kindOf },
+  { title: 'State', cell: stateBadge, order: ({ state }) => state },
+];
+
 /** @param {View} view */
 export function groupsPage(view) {
   /** Null stands for a group that cannot be described. @type {Map<string, ?Group>} */
@@ -47,14 +54,7 @@ export function groupsPage(view) {
   const list = new List(view, {
     label: 'Groups',
     columns: [
-      {
-        title: 'Name',
-        kind: 'name',
-        cell: ({ group }) => link(href('groups', group), group),
-        order: ({ group }) => group,
-      },
-      { title: 'Kind', kind: 'wide-only', cell: kindOf, order: kindOf },
-      { title: 'State', cell: stateBadge, order: ({ state }) => state },
+      ...GROUP_COLUMNS,
       { title: 'Topics', kind: 'wide-only', cell: detail(someTopics) },
       { title: 'Members', kind: 'number wide-only', cell: detail(({ members }) => count(members?.length)) },
       { title: 'Lag', kind: 'number', cell: detail(totalLag) },

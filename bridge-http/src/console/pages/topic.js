@@ -9,6 +9,8 @@ import { liveRecords } from '../records/live.js';
 import { plotTab } from '../records/plot.js';
 import { controls, msOf, timeline } from '../records/range.js';
 import { foundRecords } from '../records/search.js';
+import { condition } from '../records/words.js';
+import { consumersTab } from './consumers.js';
 import { partitionsTab } from './partitions.js';
 import { settingsTab } from './settings.js';
 import { topicPath } from './topics.js';
@@ -17,7 +19,7 @@ import { topicPath } from './topics.js';
 
 /** @param {View} view */
 function recordsTab(view) {
-  const { from, to, where } = view.params;
+  const [{ from, to }, where] = [view.params, condition(view.params)];
   const search = { title: 'Records', topic: view.name, from, where, fromMs: msOf(from), toMs: msOf(to) };
   return [
     controls(view, { verb: 'Search', offersLive: true }),
@@ -29,7 +31,8 @@ function recordsTab(view) {
 const TABS = [
   { tab: '', title: 'Records', content: recordsTab },
   { tab: 'plot', title: 'Plot', content: plotTab },
-  { tab: 'partitions', title: 'Partitions', content: partitionsTab },
+  { tab: 'consumers', title: 'Consumers', content: consumersTab },
+{ tab: 'partitions', title: 'Partitions', content: partitionsTab },
   { tab: 'settings', title: 'Settings', content: settingsTab },
 ];
 

@@ -6,8 +6,27 @@ import { h } from '../lib/dom.js';
 import { contentType } from '../lib/json.js';
 import { field, labelled } from '../lib/widgets.js';
 import { recordsPath } from './reader.js';
+import { condition } from './words.js';
 
 /** @import {View} from '../lib/view.js' */
+
+/** Without an end, a download has all records after the first one of its range, also those with older times. */
+const FAR_END = '9999-01-01';
+
+/** Turns lines such as `unit: C` into HTTP headers, whose names have no letter case. @param {string} lines */
+function recordHeaders(lines) {
+  const [headers, escape] = [new Headers(), (/** @type {string} */ one) => `%${one.charCodeAt(0).toString(16)}`];
+  for (const line of lines.split('\n').filter((one) => one.trim())) {
+    const [, name, value] = line.trim().match(/^([^:=]+?)\s*[:=]\s*(.*)$/) ?? [];
+    if (!name) throw new Error(`Write the header "${line.trim()}" as NAME: VALUE.`);
+    const encoded = name.replace(/./gu, (one) => (/[A-Z()]/.test(one) ? escape(one) : encodeURIComponent(one)));
+    const [own, text] =
+      name.toLowerCase() === 'content-type' ? [name, value] : [`Record-Header-${encoded}`, encodeURIComponent(value)];
+    if (headers.has(own)) throw new Error(`The header ${name} appears twice. Give each name once.`);
+    headers.set(own, text);
+  }
+  return headers;
+}
 
 /** @param {View} view */
 export function postRecord(view) {
@@ -17,9 +36,16 @@ export function postRecord(view) {
     content: [
       field('Key (optional)', 'key'),
       labelled('Value', h('textarea', { name: 'value', class: 'code', rows: 5, placeholder: '{"t":21.5}' })),
+    labelled(
+        'Headers (optional)',
+        h('textarea', { name: 'lines', class: 'code', rows: 2, placeholder: 'unit: C' }),
+        'Write one in each line.',
+      ),
     ],
-    async run({ key, value }) {
-      const headers = { 'Content-Type': contentType(value), ...(key && { 'Record-Key': encodeURIComponent(key) }) };
+    async run({ key, value, lines }) {
+      const headers = recordHeaders(lines);
+      if (!headers.has('Content-Type')) headers.set('Content-Type', contentType(value));
+      if (key) headers.set('Record-Key', encodeURIComponent(key));
       const { partition, offset } = await request(recordsPath(view.name), { method: 'POST', headers, body: value });
       return `The record is at offset ${offset} of partition ${partition}.`;
     },
@@ -27,7 +53,9 @@ export function postRecord(view) {
 }
 
 /** @param {View} view */
-export function offerDownloads({ name, params: { from, to, where } }) {
+export function offerDownloads({ name, params }) {
+  const [{ from }, where] = [params, condition(params)];
+  const to = params.to || (from && from !== 'earliest' ? FAR_END : '');
   const file = (/** @type {string} */ format) => {
     const href = withQuery(`${recordsPath(name)}.${format.toLowerCase()}`, { from, to, where });
     return h('a', { class: 'button', href, download: `${name}.${format.toLowerCase()}` }, format);

@@ -1,7 +1,7 @@
 // Finds the fields of a topic's newest records, so that the plot can offer them.
 
 import { isJson } from '../lib/json.js';
-import { Reader } from './reader.js';
+import { newest } from './newest.js';
 
 const FIELDS_MAX = 100;
 const DEPTH_MAX = 8;
@@ -22,7 +22,7 @@ export async function sampleFields(topic) {
       value.slice(0, 3).forEach((item, place) => visit(`${path}[${place}]`, item, depth + 1));
     else for (const [name, item] of Object.entries(value ?? {})) visit(`${path}.${quoted(name)}`, item, depth + 1);
   };
-  for (const { value, value_encoding } of await new Reader(topic, {}).newest(20)) {
+  for (const { value, value_encoding } of (await newest(topic, 200)).rows.reverse()) {
     if (value && value_encoding === 'text' && isJson(value)) visit('value', JSON.parse(value), 0);
   }
   return { numbers: [...numbers], texts: [...texts] };

@@ -3,8 +3,9 @@
 import { h } from '../lib/dom.js';
 import { table } from '../lib/table.js';
 import { badge, button, card, empty, notice } from '../lib/widgets.js';
-import { Reader } from './reader.js';
+import { distinct, newest } from './newest.js';
 import { RECORD_COLUMNS } from './rows.js';
+import { condition } from './words.js';
 
 const ROWS = 100;
 /** A reader that needs more pages than this to catch up skips to the end. */
@@ -12,25 +13,17 @@ const PAGES_MAX = 10;
 
 /** @param {import('../lib/view.js').View} view */
 export function liveRecords(view) {
-  const {
-    name,
-    params: { where },
-  } = view;
+  const [name, where] = [view.name, condition(view.params)];
   /** @type {import('./reader.js').StoredRecord[]} */
   let rows = [];
-  /** @type {Reader | undefined} */
+  /** @type {import('./reader.js').Reader |  undefined} */
   let reader;
   let [isPaused, hasSkipped] = [false, false];
 
   const catchUp = async () => {
-    if (!reader) {
-      const first = new Reader(name, {}, { where });
-      // A record from the future holds back the rest of its partition, which would then displace newer records.
-      rows = (await first.newest(ROWS)).reverse().sort((one, other) => Number(other.timestamp) - Number(one.timestamp));
-      reader = first;
-    }
+    if (!reader) ({ rows, reader, isCut: hasSkipped } = await newest(name, ROWS, where));
     for (let pages = 0; pages < PAGES_MAX && view.isOpen; pages++) {
-      rows = [...(await reader.next(1000)).reverse(), ...rows].slice(0, ROWS);
+      rows = distinct([...(await reader.next(1000)).reverse(), ...rows]).slice(0, ROWS);
       if (reader.isAtEnd) return;
     }
     [reader.cursor, reader.start, hasSkipped] = [undefined, { tail: 1 }, true];

@@ -10,6 +10,7 @@ import { sampleFields } from './fields.js';
 import { controls, countRecords, rangeText, selectRange } from './range.js';
 import { recordsPath } from './reader.js';
 import { Sums } from './sums.js';
+import { condition } from './words.js';
 
 /** @import {View} from '../lib/view.js' */
 
@@ -87,7 +88,7 @@ export function plotTab(view) {
         );
       const [{ from, to }, sums] = [await countRecords(view, 1), new Sums()];
       const select = `${params.field} AS number${params.by ? `, ${params.by} AS series` : ''}`;
-      const query = { from: `@${from}`, to: `@${to}`, buckets: 240, select, where: params.where };
+      const query = { from: `@${from}`, to: `@${to}`, buckets: 240, select, where: condition(params) };
       for (let cursor, isFirst = !chart.element.isConnected; ;) {
         /** @type {import('./sums.js').Part} */
         const part = await view.request(`${recordsPath(view.name)}:plot`, { query, json: { cursor } });

@@ -57,7 +57,7 @@ function askForRange(view) {
 
 /** @param {View} view @param {{verb: string, fields?: Node[], offersLive?: boolean}} options */
 export function controls(view, { verb, fields, offersLive }) {
-  const { from = offersLive ? '' : 'earliest', to, where } = view.params;
+  const { from = offersLive ? '' : 'earliest', to, where, words } = view.params;
   const ranges = offersLive ? [['', 'Live'], ...RANGES] : [...RANGES];
   if (!ranges.some(([value]) => value === from)) ranges.push([from, 'Selected range']);
   const onchange = () =>
@@ -66,7 +66,8 @@ export function controls(view, { verb, fields, offersLive }) {
     { class: 'controls', role: 'search' },
     (values) => view.go({ ...values, from: values.from || 'earliest', to }),
     fields,
-    field('Filter', 'where', {
+    field('Words', 'words', { id: 'words', value: words, placeholder: 'door open' }),
+field('Filter', 'where', {
       id: 'where',
       class: 'code long',
       value: where,
@@ -91,7 +92,7 @@ export function timeline(view) {
     const { counts = [], exact, ...range } = { ...(await counting) };
     const [from, to, step] = [range.from, range.to, range.step].map(Number);
     if (!sum(counts)) return null;
-    const label = `${exact ? '' : 'About '}${counted(sum(counts), 'record')} ${rangeText(from, to)}${view.params.where ? ', before the filter' : ''}`;
+    const label = `${exact ? '' : 'About '}${counted(sum(counts), 'record')} ${rangeText(from, to)}${view.params.where || view.params.words ? ', before the filter' : ''}`;
     // A single record must not fill the whole width.
     const places = Math.max(40, counts.length);
     const bars = chart.draw({

@@ -1,6 +1,6 @@
 // Reads a topic page by page. The cursor travels in the body, because it can be long.
 
-import { path, request, send } from '../lib/api.js';
+import { path, send } from '../lib/api.js';
 import { counted } from '../lib/format.js';
 import { parse } from '../lib/json.js';
 import { notice } from '../lib/widgets.js';
@@ -12,8 +12,6 @@ import { notice } from '../lib/widgets.js';
  * @typedef {{partition: number, offset: Int, timestamp: Int, key: ?string, key_encoding: ?string, value: ?string,
  *   value_encoding: ?string, headers: Header[]}} StoredRecord
  */
-
-const TAIL_MAX = 10_000;
 
 /** @param {string} topic */
 export const recordsPath = (topic) => path`v1/streams/${topic}/records`;
@@ -51,20 +49,6 @@ export class Reader {
     this.#missed.push(...(page.missed ?? []).map(({ detail }) => detail));
     this.#unreadable += Number(response.headers.get('Records-Unreadable'));
     return page.records;
-  }
-
-  /**
-   * Returns the newest records, and continues after them. Offsets can be unused or aborted, so it looks further back if it
-   * finds too few.
-   * @param {number} wanted
-   */
-  async newest(wanted) {
-    const { partitions } = await request(path`v1/streams/${this.topic}`);
-    for (let tail = Math.min(wanted, Math.ceil(1000 / partitions.length)); ; tail *= 10) {
-      [this.cursor, this.start, this.#unreadable, this.#missed] = [undefined, { tail }, 0, []];
-      const records = await this.next(1000);
-      if (records.length >= wanted || !this.isAtEnd || tail >= TAIL_MAX) return records;
-    }
   }
 
   /** Says what the reader could not return. */

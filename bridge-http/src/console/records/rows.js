@@ -5,6 +5,7 @@ import { h } from '../lib/dom.js';
 import { time } from '../lib/format.js';
 import { laidOut } from '../lib/json.js';
 import { table } from '../lib/table.js';
+import { hexDump, hexLine, isBinary } from './binary.js';
 
 /** @import {Column} from '../lib/table.js' */
 /** @import {Header, StoredRecord} from './reader.js' */
@@ -12,7 +13,7 @@ import { table } from '../lib/table.js';
 /** @param {?string} text @param {?string} encoding @param {(text: string) => import('../lib/dom.js').Content} show */
 function shown(text, encoding, show = String) {
   if (!text) return h('i', {}, text === null ? 'null' : 'empty');
-  return [encoding === 'base64' && h('i', {}, 'Base64 '), show(text)];
+  return isBinary(text, encoding) ? hexLine(text, encoding) : show(text);
 }
 
 /** @param {string} text */
@@ -24,13 +25,17 @@ const HEADERS = [
   { title: 'Value', kind: 'code', cell: ({ value, value_encoding }) => shown(value, value_encoding) },
 ];
 
+/** @param {string} title @param {?string} text @param {?string} encoding */
+const whole = (title, text, encoding) =>
+  h('div', {}, h('h3', {}, title), h('pre', {}, shown(text, encoding, laidOut)), text && hexDump(text, encoding));
+
 /** @param {StoredRecord} record */
 function open({ partition, offset, timestamp, key, key_encoding, value, value_encoding, headers }) {
   tell(
     `Offset ${offset} of partition ${partition}`,
     h('p', { class: 'muted', tabindex: -1, autofocus: true }, `Its timestamp is ${time(timestamp)} UTC.`),
-    h('div', {}, h('h3', {}, 'Key'), h('pre', {}, shown(key, key_encoding))),
-    h('div', {}, h('h3', {}, 'Value'), h('pre', {}, shown(value, value_encoding, laidOut))),
+    whole('Key', key, key_encoding),
+    whole('Value', value, value_encoding),
     headers.length > 0 && table('Headers', HEADERS, headers),
   );
 }

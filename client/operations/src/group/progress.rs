@@ -33,7 +33,7 @@ pub struct Progress {
     pub member: Option<usize>,
 }
 
-async fn group_progress(admin: &Admin, group: GroupDescription) -> Result<GroupProgress> {
+async fn group_progress(admin: &Admin, group: GroupDescription, only: Option<&str>) -> Result<GroupProgress> {
     let committed = match group.protocol_type.as_str() {
         SHARE => admin.share_group_offsets(&group.group).await?,
         _ => admin.group_offsets(&group.group).await?,
@@ -50,6 +50,7 @@ async fn group_progress(admin: &Admin, group: GroupDescription) -> Result<GroupP
         .keys()
         .map(|(topic, partition)| (topic.as_str(), *partition))
         .chain(readers.keys().map(|(topic, partition)| (topic.as_str(), *partition)))
+        .filter(|(topic, _)| only.is_none_or(|only| only == *topic))
         .collect();
     let requested: Vec<_> = all.iter().map(|(topic, partition)| (*topic, *partition, OffsetSpec::Latest)).collect();
     let ends = admin.list_offsets(&requested).await;
@@ -74,7 +75,12 @@ impl Progress {
 impl GroupProgress {
     /// Reads the offsets of a group, and the ends of its partitions.
     pub fn query(admin: &Admin, group: GroupDescription) -> Pending<'_, Self> {
-        Box::pin(group_progress(admin, group))
+        Box::pin(group_progress(admin, group, None))
+    }
+
+    /// Does the same for one topic.
+    pub fn in_topic<'a>(admin: &'a Admin, group: GroupDescription, topic: &'a str) -> Pending<'a, Self> {
+        Box::pin(group_progress(admin, group, Some(topic)))
     }
 
     /// Returns the object that `group describe --json` documents.

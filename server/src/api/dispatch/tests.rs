@@ -1,14 +1,14 @@
 //! Checks the shapes against the decoder, with random and mutated messages of every API and version.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::protocol::Request;
+use kafka_protocol::protocol::Encodable;
 use tidemark_wire::shape::{Field, Kind};
 
 use super::*;
 use crate::os::random::Random;
 
 /// Decodes, encodes and decodes again. The decoder must consume all bytes and preserve all known fields.
-pub(super) fn round_trip<R: Request + PartialEq>(bytes: Bytes, version: i16) -> Result<(), String> {
+pub(super) fn round_trip<R: Decodable + Encodable + PartialEq>(bytes: Bytes, version: i16) -> Result<(), String> {
     let first: R = decoded(bytes, version)?;
     let mut out = BytesMut::new();
     first.encode(&mut out, version).map_err(|error| error.to_string())?;

@@ -112,8 +112,8 @@ impl Group {
     }
 
     pub(super) fn named_tasks(&self, tasks: impl Iterator<Item = Task> + Clone) -> MemberTasks {
-        let [active, standby] = [false, true].map(|is_standby| {
-            let groups = self.by_subtopology(tasks.clone(), is_standby).into_iter();
+        let [active, standby] = [(tasks.clone(), false), (tasks, true)].map(|(tasks, is_standby)| {
+            let groups = self.by_subtopology(tasks, is_standby).into_iter();
             groups.map(|(part, partitions)| TaskIds { subtopology: part.id.clone(), partitions }).collect()
         });
         MemberTasks { active, standby, warmup: Vec::new() }

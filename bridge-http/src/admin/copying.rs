@@ -1,0 +1,53 @@
+//! Lists mirrored topics, and lists, creates and deletes the routes between topics.
+
+use serde_json::{Value, json};
+use tidemark_client::admin::NewRoute;
+use tidemark_link::copies::{self, StoreError};
+use tidemark_operations::route;
+use tidemark_query::{Clauses, Query, position::Position};
+
+use super::call::{Call, refusal, wrong_member};
+use crate::http::{
+    error::{Kind, Problem},
+    path,
+};
+
+pub(super) async fn mirrors(call: &Call) -> Result<Value, Problem> {
+    let copies = copies::describe(&call.bridge.session.client, &[]).await.map_err(|error| match error {
+        StoreError::Client(error) => refusal(error),
+        other => Problem::new(Kind::Refused, other.to_string()),
+    })?;
+    Ok(
+        json!({"copies": copies.into_iter().map(|(object, _)| object).collect::<Value>(), "now_ms": call.bridge.now_ms()}),
+    )
+}
+
+pub(super) async fn routes(call: &Call) -> Result<Value, Problem> {
+    let mut routes = Vec::new();
+    for one in call.admin.describe_routes().await.map_err(refusal)? {
+        routes.push(route::describe(&call.admin, &one).await);
+    }
+    Ok(Value::from_iter([("routes", routes)]))
+}
+
+pub(super) async fn create_route(call: &Call) -> Result<Value, Problem> {
+    let (client, source, target) = (&call.bridge.session.client, call.required("from")?, call.required("to")?);
+    path::topic(source).and(path::topic(target))?;
+    let query = Query::from_clauses(Clauses::from_fn(|name| call.text(name)))?.endless()?;
+    let start: Position =
+        call.text("start").unwrap_or("earliest").parse().map_err(|cause| wrong_member(&format!("start: {cause}")))?;
+    let starts = route::starts(client, source, start.bound(call.bridge.now_ms())).await?;
+    let new = NewRoute {
+        name: call.name.clone(),
+        source: source.to_owned(),
+        target: target.to_owned(),
+        starts,
+        ..route::with_query(&query, None)?
+    };
+    let created = route::add(client, &new, &query).await?;
+    Ok(json!({"route": call.name, "from": source, "to": target, "created_target": created.is_some()}))
+}
+
+pub(super) async fn delete_route(call: &Call) -> Result<Value, Problem> {
+    call.admin.remove_route(&call.name).await.map(|()| json!({"route": call.name, "deleted": true})).map_err(refusal)
+}
