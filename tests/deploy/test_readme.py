@@ -39,9 +39,13 @@ def test_every_command_works_in_its_order(network, tmp_path):
     path = f"{wrapper(tmp_path, [TIDEMARK]).parent}:{os.environ['PATH']}"
     result = attempt("bash -c", [PROLOGUE + "\n".join(lines)], env={"PATH": path}, cwd=tmp_path)
     assert result.returncode == 0, result.stdout + result.stderr[-5000:]
-    for shown in ["1 b'hello from Python'", "\n230\n", "command///req//stop", '\nworking on {"t":21.5}']:
+    for shown in ['0 b\'{"t":21.5}', "\nedge-1.sensors,", "\n230\n", '\nworking on {"t":21.5}']:
         assert shown in result.stdout
-    assert attempt("grep -rq orders backups", cwd=tmp_path).returncode == 0, "another cluster was saved"
+    assert attempt("grep -rq plant-7.mqtt backups", cwd=tmp_path).returncode == 0, "another cluster was saved"
+
+
+def test_the_readme_is_short():
+    assert README.count("\n") <= 100
 
 
 def test_every_figure_comes_from_the_manual():
