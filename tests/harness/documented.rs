@@ -7,13 +7,13 @@ use serde_json::Value;
 /// The objects whose keys are data and so may vary.
 const MAPS: [&str; 3] = ["configs", "labels", "lags"];
 
-/// The example objects in a command's help, one per line.
+/// The example objects in a command's help.
 ///
 /// # Panics
 /// Panics if there are none.
 pub fn objects(binary: &Path, words: &[&str]) -> Vec<Value> {
     let help = Command::new(binary).args(words).arg("--help").output().expect("the binary");
-    let help = String::from_utf8(help.stdout).expect("UTF-8");
+    let help = String::from_utf8(help.stdout).expect("UTF-8").replace(",\n   ", ",");
     let lines = help.lines().map(str::trim).filter(|line| line.starts_with("{\""));
     let objects: Vec<_> = lines.map(|line| serde_json::from_str(line).expect(line)).collect();
     assert!(!objects.is_empty(), "{words:?} shows no object:\n{help}");
