@@ -58,11 +58,10 @@ fn a_preview_is_called_dry_run_and_yes_carries_out_a_plan() {
 
 #[test]
 fn every_client_command_finds_its_cluster_in_the_same_way() {
-    const LOCAL: [&str; 20] = [
+    const LOCAL: [&str; 19] = [
         "server",
         "health",
         "completion",
-        "log ",
         "cert node",
         "cert client",
         "cert renew",
@@ -90,7 +89,7 @@ fn every_client_command_finds_its_cluster_in_the_same_way() {
         };
         let is_client =
             fits("bootstrap", Some('b'), "TIDEMARK_BOOTSTRAP") && fits("client-config", None, "TIDEMARK_CLIENT_CONFIG");
-        (is_client == LOCAL.iter().any(|local| name.starts_with(local)))
+        (is_client == (name.starts_with("log ") || LOCAL.contains(&name)))
             .then(|| "flatten `Bootstrap` into it".to_owned())
     });
 }
@@ -126,7 +125,7 @@ fn every_command_has_examples_that_fit_a_terminal_and_parse() {
             return Some("it has no example".to_owned());
         }
         help.replace("\\\n      ", "").lines().filter_map(examples::split).find_map(|(example, _)| {
-            let words = shlex::split(example).unwrap().into_iter().skip_while(|word| word != "tidemark");
+            let words = shlex::split(&example.replace("; tidemark", " && tidemark")).unwrap().into_iter().skip_while(|word| word != "tidemark");
             let words: Vec<_> =
                 words.take_while(|word| !["|", "<", ">", "&", "&&", "||"].contains(&word.as_str())).collect();
             let error = program.clone().try_get_matches_from(&words).err().filter(|_| !words.is_empty())?.to_string();

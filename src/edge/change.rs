@@ -130,8 +130,8 @@ Examples:
   tidemark edge list --refused
   tidemark edge admit plant-8 FINGERPRINT
 
-Anybody can knock under any name. Compare the fingerprint with one that you have from elsewhere: `tidemark edge status` \
-shows it on both sides, and the core logs each new one. With --json:
+Anybody can knock under any name. Compare the fingerprint with the one that `tidemark edge status` shows at the site, or with one that the \
+core showed or logged while that edge was connected. With --json:
   {\"edge\":\"plant-8\",\"admitted\":true}";
 
 /// Admits an edge that the core refuses, by the fingerprint of its key

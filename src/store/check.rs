@@ -21,7 +21,7 @@ With --json:
 pub(crate) struct Check {
     /// s3://BUCKET/PREFIX or file:///PATH
     url: String,
-    /// Accept a store without conditional writes, which can hold tiered records but no backups or exports
+    /// Accept a store without conditional writes, which can hold tiered records but no recovery points, backups or exports
     #[arg(long)]
     allow_overwrites: bool,
     /// Print JSON
@@ -43,7 +43,7 @@ impl Check {
         let conditions = if checked.refuses_overwrites {
             "and so do conditional writes"
         } else {
-            "but conditional writes do not, so it cannot hold backups or exports"
+            "but conditional writes do not, so it cannot hold backups or exports, and gets no recovery points"
         };
         let text = format!("{url}: writing, reading, listing and deleting work, {conditions}");
         Ok(output::result(self.json, &json!({"url": url, "refuses_overwrites": checked.refuses_overwrites}), &text)?)

@@ -50,7 +50,7 @@ pub(crate) struct Get {
 const SET_EXAMPLES: &str = "\
 Examples:
   tidemark topic config set sensors retention.ms=86400000
-  tidemark topic config set sensors cleanup.policy=compact,delete segment.bytes=67108864
+  tidemark topic config set state cleanup.policy=compact,delete segment.ms=60000
 
 With --json, a line per setting:
   {\"topic\":\"sensors\",\"name\":\"retention.ms\",\"value\":\"86400000\"}";

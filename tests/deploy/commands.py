@@ -71,7 +71,7 @@ def wrapper(folder, command):
 
 def first_session(folder, tidemark, network=""):
     until("the broker is ready", lambda: succeeds(tidemark, "health"))
-    section = (ROOT / "README.md").read_text().split("## A first session")[1].split("\n## ")[0]
+    section = (ROOT / "docs/install.md").read_text().split("## A first session")[1].split("\n## ")[0]
     commands = [
         line
         for line in re.findall(r"^    ((?:echo|tidemark|curl) .*)", section, re.MULTILINE)

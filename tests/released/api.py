@@ -21,7 +21,7 @@ DEFINED = {
 }
 # The compiler implements these traits, and programs on stable Rust cannot name them.
 UNSTABLE = {"Freeze", "StructuralPartialEq", "UnsafeUnpin"}
-# ARCHITECTURE.md explains why the broker's crate may differ in these lines, and why 627f525 has none of its lines.
+# ARCHITECTURE.md explains why the broker's crate may differ in these lines, and why the oldest list has none of them.
 EXCUSED = re.compile(
     r"^all .* tidemark_server::(?!.*PemSource)"
     r"|^(field|fn) \S*(TlsSettings|DocumentSource|TlsContext).*(PemSource|TlsError)"

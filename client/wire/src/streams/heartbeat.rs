@@ -3,6 +3,9 @@
 use super::topology::{KeyValue, Topology};
 use crate::own_message::{exchanges, fields};
 
+/// The type and the protocol type of these groups.
+pub const PROTOCOL_TYPE: &str = "streams";
+
 fields! {
     /// Joins a streams group, stays in it or leaves it.
     StreamsGroupHeartbeatRequest {

@@ -10,10 +10,7 @@ pub use describe::{
     StreamsGroupDescribeResponse, TopologyDescription,
 };
 pub use heartbeat::{
-    Endpoint, EndpointPartitions, Status, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TaskIds,
+    Endpoint, EndpointPartitions, PROTOCOL_TYPE, Status, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TaskIds,
     TaskOffset, TopicPartitions,
 };
 pub use topology::{CopartitionGroup, InternalTopic, KeyValue, Subtopology, Topology};
-
-/// The type and the protocol type of these groups.
-pub const PROTOCOL_TYPE: &str = "streams";

@@ -56,10 +56,10 @@ async fn trailing_bytes_of_a_request_are_ignored() {
 #[tokio::test]
 async fn api_versions_beyond_ours_is_answered_in_version_0_without_reading_the_body() {
     let client = Client::new(ApiConfig::default()).await;
-    for version in [5, 99, i16::MAX, -1] {
+    for version in [6, 99, i16::MAX, -1] {
         let frame = [header(18, version), vec![0xff; 50]].concat();
         let response = client.response(frame.into()).await.unwrap();
-        let expected: &[u8] = &[0, 0, 0, 16, 0, 0, 0, 7, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4];
+        let expected: &[u8] = &[0, 0, 0, 16, 0, 0, 0, 7, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 5];
         assert_eq!(response, expected, "version {version}");
     }
 }

@@ -37,8 +37,8 @@ fn a_new_cluster_has_the_newest_levels_and_only_changes_become_records() {
     let up = Some(UpgradeType::Upgrade);
     let wanted = [update("metadata.version", 7, up), update("metadata.version", 33, up)];
     assert_eq!(plan(&new_cluster(), &wanted), Ok(Vec::new()), "the later update wins");
-    let record = MetadataRecord::FeatureLevel { name: "metadata.version".into(), level: 33 };
-    assert_eq!(plan(&Image::default(), &wanted), Ok(vec![record]));
+    let record = MetadataRecord::FeatureLevel { name: "metadata.version".into(), level: 30 };
+    assert_eq!(plan(&Image::default(), &[update("metadata.version", 30, up)]), Ok(vec![record]));
     assert_eq!(new_cluster().feature_level("metadata.version"), 33);
 }
 

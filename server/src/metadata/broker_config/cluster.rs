@@ -57,7 +57,7 @@ pub(super) const CLUSTER: &[BrokerSetting] = &[
         .dynamic(),
     setting("controller.quorum.election.timeout.ms", Int, Some("1000"),
         "How long a leader may be silent before the others prepare an election, for the metadata and for all partitions. \
-         Give all brokers the same value, of at least four [round trips](clusters.md#slow-networks). Less than 1000 \
+         Give all brokers the same value, of at least five [round trips](clusters.md#slow-networks). Less than 1000 \
          counts as 1000."),
     setting("controller.quorum.fetch.timeout.ms", Int, Some("2000"),
         "Half of this takes the place of `controller.quorum.election.timeout.ms`, if that is shorter."),

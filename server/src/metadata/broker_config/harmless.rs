@@ -265,7 +265,7 @@ pub(super) const HARMLESS: &[BrokerSetting] = &[
     setting("sasl.oauthbearer.allow.unverified.issuer", Boolean, Some("false"),
         "Whether the broker may run without an expected issuer.")
         .per_listener().added_later(),
-setting("sasl.oauthbearer.assertion.algorithm", String, Some("RS256"),
+    setting("sasl.oauthbearer.assertion.algorithm", String, Some("RS256"),
         "How an assertion for OAuth is signed.")
         .per_listener(),
     setting("sasl.oauthbearer.assertion.claim.aud", String, None, "The audience of an OAuth assertion.").per_listener(),

@@ -29,7 +29,7 @@ pub(super) const TLS: &[BrokerSetting] = &[
     setting("ssl.crl.location", String, None,
         "A PEM or DER file with revocation lists. A certificate that they name is refused, and loses its open connections.")
         .per_listener().unlisted().added_later(),
-setting("ssl.keystore.key", Password, None,
+    setting("ssl.keystore.key", Password, None,
         "The private key as PEM text, instead of `ssl.keystore.location`.")
         .per_listener(),
     setting("ssl.keystore.certificate.chain", Password, None,
@@ -39,7 +39,7 @@ setting("ssl.keystore.key", Password, None,
         "The authorities as PEM text, instead of `ssl.truststore.location`.")
         .per_listener(),
     setting("ssl.keystore.type", String, Some("PEM"),
-        "`PEM`, `PKCS12` or `JKS`. Whichever is set, the content of the file decides about its format. ")
+        "`PEM`, `PKCS12`, `JKS` or `JCEKS`. Whichever is set, the content of the file decides about its format.")
         .per_listener(),
     setting("ssl.truststore.type", String, Some("PEM"), "The same for the truststore.").per_listener(),
     setting("ssl.key.password", Password, None,
