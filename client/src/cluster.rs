@@ -194,7 +194,13 @@ impl Cluster {
 
     /// A connection to a broker by node id.
     pub(crate) fn broker(&self, id: i32) -> BoxFuture<'_, Result<Connection, ClientError>> {
-        Box::pin(async move { self.pool.connection(&self.address_of(id)?, &self.config).await })
+        Box::pin(async move {
+            // The id may come from another response than Metadata, which this client has perhaps never asked for.
+            if self.address_of(id).is_err() {
+                self.describe(Some(&[])).await?;
+            }
+            self.pool.connection(&self.address_of(id)?, &self.config).await
+        })
     }
 
     /// Borrows an exclusive connection for a request that the broker may delay. Return it with [`Self::give_back`].
