@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::json;
 use tidemark_client::{
-    KafkaError,
+    ClientError, KafkaError,
     admin::{Admin, PartitionOutcomes},
 };
 
@@ -51,7 +51,7 @@ impl Elect {
         let misplaced = if one.is_none() { misplaced(&admin).await.unwrap_or_default() } else { Vec::new() };
         let mut failed = false;
         if misplaced.len() <= REQUEST_PARTITIONS_MAX {
-            let outcomes = admin.elect_leaders(one.as_ref().map(std::slice::from_ref)).await?;
+            let outcomes = elect(&admin, one.as_ref().map(std::slice::from_ref)).await?;
             if outcomes.is_empty() && !self.json {
                 output::print_line("every partition is led by its preferred replica")?;
             }
@@ -59,7 +59,14 @@ impl Elect {
         } else {
             for some in misplaced.chunks(REQUEST_PARTITIONS_MAX) {
                 let some: Vec<_> = some.iter().map(|(topic, partition)| (topic.as_str(), *partition)).collect();
-                failed |= self.print(admin.elect_leaders(Some(&some)).await?)?;
+                let mut outcomes = elect(&admin, Some(&some)).await?;
+                // Others led these partitions at the start, so an attempt that timed out has elected the leader.
+                for (.., outcome) in
+                    outcomes.iter_mut().filter(|(.., outcome)| outcome.as_ref().is_err_and(is_needless))
+                {
+                    *outcome = Ok(());
+                }
+                failed |= self.print(outcomes)?;
             }
         }
         if failed { Err(Failure::already_reported()) } else { Ok(()) }
@@ -69,7 +76,6 @@ impl Elect {
     fn print(&self, outcomes: PartitionOutcomes<()>) -> Result<bool, Failure> {
         let mut failed = false;
         for (topic, partition, outcome) in outcomes {
-            let idle = |error: &KafkaError| error.code == KafkaError::ELECTION_NOT_NEEDED;
             let print_line = |elected: bool, how: &str| {
                 let object = json!({ "topic": topic, "partition": partition, "elected": elected });
                 output::result(
@@ -80,7 +86,7 @@ impl Elect {
             };
             match outcome {
                 Ok(()) => print_line(true, "leads")?,
-                Err(error) if error.kafka_error().is_some_and(idle) => print_line(false, "led already")?,
+                Err(error) if is_needless(&error) => print_line(false, "led already")?,
                 Err(error) => {
                     failed = true;
                     Failure::from(error).report();
@@ -89,6 +95,25 @@ impl Elect {
         }
         Ok(failed)
     }
+}
+
+/// Repeats the failed elections as long as others succeed, because a busy broker wins only so many in one request's time.
+async fn elect(admin: &Admin, partitions: Option<&[(&str, i32)]>) -> Result<PartitionOutcomes<()>, Failure> {
+    let (mut finished, mut latest) = (Vec::new(), admin.elect_leaders(partitions).await?);
+    loop {
+        let (open, settled): (Vec<_>, Vec<_>) =
+            latest.into_iter().partition(|(.., outcome)| outcome.as_ref().is_err_and(|error| !is_needless(error)));
+        if open.is_empty() || settled.is_empty() {
+            return Ok([finished, settled, open].concat());
+        }
+        finished.extend(settled);
+        let again: Vec<_> = open.iter().map(|(topic, partition, _)| (topic.as_str(), *partition)).collect();
+        latest = admin.elect_leaders(Some(&again)).await?;
+    }
+}
+
+fn is_needless(error: &ClientError) -> bool {
+    error.kafka_error().is_some_and(|error| error.code == KafkaError::ELECTION_NOT_NEEDED)
 }
 
 /// Lists the partitions that their preferred replica does not lead.
