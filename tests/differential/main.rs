@@ -122,15 +122,15 @@ fn transactions_are_as_in_kafka() {
     assert_alike(&broker, &kafka, &unique("f-"), stories::transactions::run);
 }
 
-/// This difference is intended: the member takes its own place, so the group does not grow.
+/// The member takes its own place, so the group does not grow.
 #[test]
-fn a_static_member_returns_to_a_full_group_although_kafka_refuses_it() {
+fn a_static_member_returns_to_a_full_group() {
     const GROUP_MAX_SIZE_REACHED: i16 = 81;
     let (key, value) = ("group.consumer.max.size", "1");
     let kafka = kafka(&[(key, value)]);
     let broker = program::broker().set(key, value).start();
     let codes = |address| stories::consumer_groups::full_group(&mut Peer::new(address, &unique("s-")));
-    assert_eq!(codes(kafka.kafka()), [GROUP_MAX_SIZE_REACHED; 2]);
+    assert_eq!(codes(kafka.kafka()), [GROUP_MAX_SIZE_REACHED, 0]);
     assert_eq!(codes(broker.kafka()), [GROUP_MAX_SIZE_REACHED, 0]);
 }
 

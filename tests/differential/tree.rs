@@ -203,8 +203,9 @@ fn walk(tree: &Tree, path: &str, field: &str, name_value: NameValue, out: &mut L
         }
         Tree::List(elements) => {
             out.insert(format!("{path}.len"), elements.len().to_string());
-            for (at, element) in elements.iter().enumerate() {
-                let mut label = identity(element, name_value).unwrap_or_else(|| at.to_string());
+            let mut unnamed = 0..;
+            for element in elements {
+                let mut label = identity(element, name_value).unwrap_or_else(|| unnamed.next().unwrap().to_string());
                 while out.contains_key(&format!("{path}[{label}]")) {
                     label.push('\'');
                 }

@@ -5,4 +5,5 @@ export membership=group.protocol=streams
 . "$(dirname "$0")/streams.sh"
 
 ask group describe word-count | grep '^streams group word-count'
-kafka kafka-streams-groups --bootstrap-server "${address:?}" --describe --group word-count | grep -- -repartition
+ask group describe word-count | grep -- -repartition
+kafka kafka-streams-groups --bootstrap-server "${address:?}" --describe --state --group word-count | grep Empty

@@ -86,21 +86,21 @@ fn kafkas_tool_reads_what_the_transaction_coordinator_writes() {
         (began, serde_json::Value::Object(std::mem::take(value)))
     });
     let partitions = json!([{"topic": "t", "partitionIds": [0, 1]}]);
-    let state = |epoch: i32, status: i32, partitions: &serde_json::Value| {
+    let state = |epoch: i32, status: &str, partitions: &serde_json::Value| {
         let fields = json!({"producerEpoch": epoch, "transactionStatus": status, "transactionPartitions": partitions});
         let mut fields = fields.as_object().unwrap().clone();
-        if status > 0 {
+        if status != "Empty" {
             fields.insert("clientTransactionVersion".to_owned(), json!(2));
         }
-        (status > 0, serde_json::Value::Object(fields))
+        (status != "Empty", serde_json::Value::Object(fields))
     };
     let expected = [
-        state(0, 0, &json!(null)),
-        state(0, 1, &partitions),
-        state(1, 2, &partitions),
-        state(1, 4, &json!([])),
-        state(2, 3, &json!([])),
-        state(2, 5, &json!([])),
+        state(0, "Empty", &json!(null)),
+        state(0, "Ongoing", &partitions),
+        state(1, "PrepareCommit", &partitions),
+        state(1, "CompleteCommit", &json!([])),
+        state(2, "PrepareAbort", &json!([])),
+        state(2, "CompleteAbort", &json!([])),
     ];
     assert_eq!(values.collect::<Vec<_>>(), expected);
 }

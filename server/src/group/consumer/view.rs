@@ -84,7 +84,8 @@ impl Group {
             group_id: self.id.clone(),
             state: self.state(),
             epoch: self.epoch(),
-            assignment_epoch: self.assignment_epoch(),
+            // An empty group has nothing to assign.
+            assignment_epoch: if self.members.is_empty() { self.epoch() } else { self.assignment_epoch() },
             assignor: assignor.name(),
             members: self.members.iter().map(|(id, member)| self.described_member(id, member, topics)).collect(),
         }

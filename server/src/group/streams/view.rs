@@ -158,7 +158,8 @@ impl Group {
             group_id: self.id.clone(),
             state: self.state().to_owned(),
             epoch: self.epochs.epoch,
-            assignment_epoch: self.epochs.assignment_epoch,
+            // An empty group has nothing to assign.
+            assignment_epoch: if self.members.is_empty() { self.epochs.epoch } else { self.epochs.assignment_epoch },
             topology: Some(DescribedTopology {
                 epoch: self.topology.epoch,
                 subtopologies: Some(subtopologies.collect()),
