@@ -37,4 +37,4 @@ jobs:
       - run: |
           ulimit -n 10240
           cargo test --workspace --locked --lib
-          cargo test --workspace --locked --test suites -- single_broker:: cli::produce cli::topic replication::local
+          cargo test --workspace --locked --test suites -- single_broker:: cli::produce cli::topic replication::changes::

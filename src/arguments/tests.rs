@@ -125,7 +125,10 @@ fn every_command_has_examples_that_fit_a_terminal_and_parse() {
             return Some("it has no example".to_owned());
         }
         help.replace("\\\n      ", "").lines().filter_map(examples::split).find_map(|(example, _)| {
-            let words = shlex::split(&example.replace("; tidemark", " && tidemark")).unwrap().into_iter().skip_while(|word| word != "tidemark");
+            let words = shlex::split(&example.replace("; tidemark", " && tidemark"))
+                .unwrap()
+                .into_iter()
+                .skip_while(|word| word != "tidemark");
             let words: Vec<_> =
                 words.take_while(|word| !["|", "<", ">", "&", "&&", "||"].contains(&word.as_str())).collect();
             let error = program.clone().try_get_matches_from(&words).err().filter(|_| !words.is_empty())?.to_string();

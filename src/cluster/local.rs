@@ -107,12 +107,12 @@ impl LocalCluster {
         });
         let text = json!({ "nodes": nodes.collect::<Vec<_>>() }).to_string();
         let http = format!("127.0.0.1:{}\n", self.nodes.first().map_or(0, |node| node.http));
-let (path, temporary) = (self.dir.join(FILE), self.dir.join("cluster.json.tmp"));
+        let (path, temporary) = (self.dir.join(FILE), self.dir.join("cluster.json.tmp"));
         #[allow(clippy::disallowed_methods, reason = "this is the command's file, not a broker's data")]
         let saved = std::fs::create_dir_all(&self.dir)
             .and_then(|()| std::fs::write(self.dir.join("bootstrap"), self.bootstrap() + "\n"))
             .and_then(|()| std::fs::write(self.dir.join("http"), http))
-.and_then(|()| std::fs::write(&temporary, text))
+            .and_then(|()| std::fs::write(&temporary, text))
             .and_then(|()| std::fs::rename(&temporary, &path));
         saved.map_err(|cause| {
             Failure::new(format!("{}: {cause}", path.display())).next("choose another directory with --dir")

@@ -1,4 +1,4 @@
-"""Commands, waits, and the README's first session."""
+"""Commands, waits, and the manual's first session."""
 
 import os
 import re

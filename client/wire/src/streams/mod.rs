@@ -10,7 +10,7 @@ pub use describe::{
     StreamsGroupDescribeResponse, TopologyDescription,
 };
 pub use heartbeat::{
-    Endpoint, EndpointPartitions, PROTOCOL_TYPE, Status, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TaskIds,
-    TaskOffset, TopicPartitions,
+    Endpoint, EndpointPartitions, PROTOCOL_TYPE, Status, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
+    TaskIds, TaskOffset, TopicPartitions,
 };
 pub use topology::{CopartitionGroup, InternalTopic, KeyValue, Subtopology, Topology};
