@@ -84,3 +84,21 @@ fn partition_elect_returns_idle_partitions_to_a_restarted_broker() {
     assert!(printed.matches("the preferred replica leads").count() >= before, "{printed}");
     eventually("the preferred replicas lead", TIMEOUT, || (misplaced() == 0).then_some(()));
 }
+
+/// Java clients ignore a partition's metadata while its epoch is below one that they have seen.
+#[test]
+fn the_epoch_of_a_new_partition_never_falls() {
+    let broker = crate::program::broker().start();
+    for number in 0..20 {
+        let name = format!("t{number}");
+        let request = metadata_request(&harness::requests::name(&name)).with_allow_auto_topic_creation(false);
+        let mut connection = broker.connect();
+        let mut epoch = || connection.ask(&request, 9).topics[0].partitions.last().map(|one| one.leader_epoch);
+        std::thread::scope(|scope| {
+            let creation = scope.spawn(|| broker.connect().ask(&create_request(&name, 8, 1, &[]), 5));
+            let highest = std::iter::repeat_with(&mut epoch).take_while(|_| !creation.is_finished()).flatten().max();
+            assert_eq!(creation.join().unwrap().topics[0].error_code, 0);
+            assert!(highest <= epoch(), "{highest:?}");
+        });
+    }
+}

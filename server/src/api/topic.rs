@@ -90,8 +90,10 @@ pub(super) fn describe(
     let id = BrokerId;
     let available = |id: &i32| image.is_available(*id);
     let mut leader = image.leader_of(info);
-    // A Raft group's first leader is almost always elected in epoch 1.
-    let mut leader_epoch = if info.leader_epoch < 0 && leader.is_some() { 1 } else { info.leader_epoch.max(0) };
+    // A Raft group's first leader is almost always elected in epoch 1, but a sole replica can lead in epoch 0. The guess must
+    // never be too high, because Java clients ignore all metadata with a lower epoch than they have seen.
+    let is_first_election = info.leader_epoch < 0 && leader.is_some() && info.replicas.len() > 1;
+    let mut leader_epoch = if is_first_election { 1 } else { info.leader_epoch.max(0) };
     let replica = broker.partitions.get(topic_id, index);
     if info.replicas.len() == 1 && leader == Some(broker.node_id) {
         leader = leader.filter(|_| replica.is_some());
