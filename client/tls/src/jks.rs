@@ -17,7 +17,7 @@ const DIGEST_SALT: &[u8] = b"Mighty Aphrodite";
 
 /// As in Java, a store without a password is read unchecked, because only its keys are encrypted.
 pub(crate) fn read(bytes: &[u8], passwords: &[Password]) -> Result<Entries, String> {
-    const DAMAGED: &str = "the JKS file is incomplete or damaged, or it has a secret key; copy the needed entries with \
+    const DAMAGED: &str = "the JKS file is incomplete or damaged, or it is a JCEKS file with a secret key; copy the needed entries with \
                            `keytool -importkeystore -srckeystore FILE -destkeystore store.p12`";
     let (content, digest) = bytes.split_last_chunk::<20>().ok_or(DAMAGED)?;
     let entries = entries(&mut FieldReader::new(content)).ok_or(DAMAGED)?;

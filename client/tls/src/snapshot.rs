@@ -15,7 +15,7 @@ pub struct Keystore {
 
 /// The bytes of a keystore and a truststore. Comparing two snapshots also detects a replaced symbolic link or a
 /// preserved timestamp, and costs far less than decrypting a store.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Snapshot {
     main: Option<Reading>,
     key: Option<Reading>,
@@ -44,6 +44,11 @@ impl Snapshot {
     #[must_use]
     pub fn with_revocations(self, lists: Option<&Store>) -> Self {
         Self { revocations: lists.map(Reading::of), ..self }
+    }
+
+    /// Returns this content with the revocation lists of another snapshot, or `None` if they are the same.
+    pub fn with_revocations_of(&self, other: &Self) -> Option<Self> {
+        (self.revocations != other.revocations).then(|| Self { revocations: other.revocations.clone(), ..self.clone() })
     }
 
     /// Reads the same stores again. A pipe, such as a shell's `<(…)`, keeps its first content.

@@ -13,6 +13,7 @@ const WEB_TRUSTSTORE: &str = "the option ssl.truststore.location of the listener
 /// The configurations of one port for one content of its stores.
 #[derive(Debug)]
 pub(super) struct Configuration {
+    pub stores: Snapshot,
     pub identity: Identity,
     pub verifier: Arc<Verifier>,
     pub server: Arc<ServerConfig>,
@@ -49,7 +50,7 @@ impl Configuration {
             server.send_tls13_tickets = 0;
             server.session_storage = Arc::new(NoServerSessionStorage {});
         }
-        Ok(Self { identity, verifier, server: Arc::new(server), client: Arc::new(client) })
+        Ok(Self { stores: stores.clone(), identity, verifier, server: Arc::new(server), client: Arc::new(client) })
     }
 }
 

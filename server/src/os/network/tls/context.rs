@@ -14,7 +14,7 @@ use super::{
     settings::{ClientAuth, TlsSettings},
     stream::TlsStream,
 };
-use crate::os::network::Stream;
+use crate::os::{blocking::off_runtime, network::Stream};
 
 /// The content type of the record that starts every TLS connection.
 const HANDSHAKE_RECORD: u8 = 0x16;
@@ -58,15 +58,34 @@ impl TlsContext {
     /// `check` may reject it.
     ///
     /// # Errors
-    /// The new content is unusable. The previous configuration stays in use.
+    /// The new content is unusable. The previous stores stay in use, but new revocation lists apply to them.
     pub fn reload(&self, now_ms: i64, check: impl FnOnce(&[u8]) -> Result<(), String>) -> Result<bool, StoreError> {
         let mut latest = self.latest.lock();
         let stores = latest.0.read_again();
-        if stores != latest.0 {
-            latest.1 = Configuration::new(&self.settings, &stores).map(Arc::new);
+        // Decrypting a store can take seconds.
+        let configure = |stores: &Snapshot| off_runtime(|| Configuration::new(&self.settings, stores)).map(Arc::new);
+        let has_changed = stores != latest.0;
+        if has_changed {
+            latest.1 = configure(&stores);
             latest.0 = stores;
         }
-        let (new, current) = (latest.1.clone()?, self.current.load());
+        let result = latest.1.clone().and_then(|new| self.replace(new, now_ms, check));
+        if has_changed
+            && let Some(stores) = self.current.load_full().stores.with_revocations_of(&latest.0)
+            && let Ok(revoking) = configure(&stores)
+        {
+            self.current.store(revoking);
+        }
+        result
+    }
+
+    fn replace(
+        &self,
+        new: Arc<Configuration>,
+        now_ms: i64,
+        check: impl FnOnce(&[u8]) -> Result<(), String>,
+    ) -> Result<bool, StoreError> {
+        let current = self.current.load();
         if Arc::ptr_eq(&new, &current) {
             return Ok(false);
         }
