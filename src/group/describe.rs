@@ -78,6 +78,12 @@ fn print(found: &GroupProgress, out: &mut impl Write) -> io::Result<()> {
     };
     let count = members.len();
     writeln!(out, "{kind} {group}: {state}{protocol}, members {count}, coordinator {coordinator}")?;
+    if state == "NotReady" {
+        writeln!(
+            out,
+            "  a topic is missing or has the wrong partitions; the logs of the application and of the coordinator name it"
+        )?;
+    }
     let heads = ["  TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER", "HOST", "CLIENT"];
     let mut rows = vec![heads.map(str::to_owned).to_vec()];
     let known = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |number| number.to_string());

@@ -39,7 +39,7 @@ pub(crate) struct Reset {
     /// The position at which the group resumes
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     to: Position,
-    /// Only this topic; may be repeated
+    /// Only this topic; may be repeated [default: all of the group, except the internal topics of Kafka Streams]
     #[arg(long, short, value_name = "TOPIC")]
     topic: Vec<String>,
     /// Only this partition of the topics; may be repeated
@@ -61,6 +61,11 @@ impl Reset {
         let reset =
             OffsetReset::plan(&admin, &self.group, (&self.topic, &self.partition), self.to, time::now_ms()).await?;
         let changes = &reset.changes;
+        for topic in &reset.skipped {
+            output::note(&format!(
+                "topic {topic} keeps its offsets, because Kafka Streams fills it; --topic resets it"
+            ));
+        }
         if let Position::Offset(offset) = self.to
             && crate::position::looks_like_time(offset)
             && changes.iter().any(|change| change.to < offset)

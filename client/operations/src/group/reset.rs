@@ -32,6 +32,8 @@ pub struct OffsetReset {
     is_queue: bool,
     /// What it would change.
     pub changes: Vec<Change>,
+    /// The internal topics of Kafka Streams, whose offsets stay.
+    pub skipped: BTreeSet<String>,
 }
 
 impl Change {
@@ -42,7 +44,8 @@ impl Change {
 }
 
 impl OffsetReset {
-    /// Plans the reset of some topics and partitions, or of all that have an offset. It fails if the group has members.
+    /// Plans the reset of some topics and partitions, or of all that have an offset except the internal topics of Kafka
+    /// Streams. It fails if the group has members.
     pub fn plan<'a>(
         admin: &'a Admin,
         group: &'a str,
@@ -52,13 +55,16 @@ impl OffsetReset {
     ) -> Pending<'a, Self> {
         Box::pin(async move {
             let is_queue = refuse_members(admin, group).await?;
-            let committed =
+            let mut committed =
                 if is_queue { admin.share_group_offsets(group).await? } else { admin.group_offsets(group).await? };
+            let skipped =
+                committed.extract_if(.., |one| topics.is_empty() && is_internal_to_streams(group, &one.topic));
+            let skipped = skipped.map(|one| one.topic).collect();
             let places = partitions(admin, committed, topics, only).await?;
             if places.is_empty() {
                 return Err(refused(format!("group {group} has no committed offsets"), "name a topic: --topic TOPIC"));
             }
-            Ok(Self { group: group.to_owned(), is_queue, changes: plan(admin, places, to, now_ms).await? })
+            Ok(Self { group: group.to_owned(), is_queue, skipped, changes: plan(admin, places, to, now_ms).await? })
         })
     }
 
@@ -74,6 +80,14 @@ impl OffsetReset {
             })
         })
     }
+}
+
+/// Kafka Streams fills these topics from its input. If both were rewound, it would process each record twice.
+fn is_internal_to_streams(group: &str, topic: &str) -> bool {
+    const ENDINGS: [&str; 3] = ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
+    topic.strip_prefix(group).is_some_and(|rest| {
+        rest.starts_with('-') && (ENDINGS.iter().any(|end| rest.ends_with(end)) || rest.starts_with("-KTABLE-FK-JOIN-"))
+    })
 }
 
 /// Fails if the group has members, and returns whether it is a share group.
