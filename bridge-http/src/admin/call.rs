@@ -10,7 +10,7 @@ use axum::{
 };
 use futures_util::future::BoxFuture;
 use serde_json::Value;
-use tidemark_client::{Admin, ClientError, KafkaError, ReadError};
+use tidemark_client::{Admin, ClientError, KafkaError, ReadError, error::Subject};
 use tidemark_operations::OperationError;
 
 use crate::{
@@ -113,6 +113,13 @@ pub(super) fn refusal(error: ClientError) -> Problem {
     match known {
         Some(own) if own.code == KafkaError::GROUP_ID_NOT_FOUND => {
             Problem::new(Kind::NotFound, error.to_string()).kafka(own.code)
+        }
+        // A request can have several topics, and this message names the unknown one.
+        Some(own)
+            if own.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION
+                && matches!(error, ClientError::Kafka { subject: Subject::Topic(_), .. }) =>
+        {
+            Problem::new(Kind::UnknownTopic, error.to_string()).kafka(own.code)
         }
         // An unknown or invalid topic, a missing permission and a failed login have their own statuses.
         Some(own) if own.retryable || matches!(own.code, 3 | 17 | 29..=31 | 58) => general(),

@@ -1,7 +1,7 @@
 //! Lists mirrored topics, and lists, creates and deletes the routes between topics.
 
 use serde_json::{Value, json};
-use tidemark_client::admin::NewRoute;
+use tidemark_client::{ClientError, admin::NewRoute};
 use tidemark_link::copies::{self, StoreError};
 use tidemark_operations::route;
 use tidemark_query::{Clauses, Query, position::Position};
@@ -14,7 +14,8 @@ use crate::http::{
 
 pub(super) async fn mirrors(call: &Call) -> Result<Value, Problem> {
     let copies = copies::describe(&call.bridge.session.client, &[]).await.map_err(|error| match error {
-        StoreError::Client(error) => refusal(error),
+        // The mirror's own messages name the topic, and a missing permission.
+        StoreError::Client(error) if !matches!(error, ClientError::Invalid(_)) => refusal(error),
         other => Problem::new(Kind::Refused, other.to_string()),
     })?;
     Ok(

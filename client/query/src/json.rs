@@ -80,6 +80,22 @@ pub(crate) fn text(json: &str) -> Option<Cow<'_, str>> {
     }
 }
 
+/// Returns JSON with the characters that the escapes of its strings stand for.
+pub(crate) fn unescaped(mut json: &str) -> String {
+    let mut out = String::with_capacity(json.len());
+    while let Some(start) = json.find('"')
+        && let Some(Ok(string)) = serde_json::Deserializer::from_str(&json[start..]).into_iter::<&RawValue>().next()
+    {
+        let written = string.get();
+        match text(written) {
+            Some(plain) => out.extend([&json[..=start], &plain, "\""]),
+            None => out.extend([&json[..start], written]),
+        }
+        json = &json[start + written.len()..];
+    }
+    out + json
+}
+
 /// Whether the text is one JSON value.
 pub(crate) fn is_valid(text: &str) -> bool {
     serde_json::from_str::<&RawValue>(text).is_ok()

@@ -261,6 +261,20 @@ impl<'a> Value<'a> {
         }
     }
 
+    /// Returns the text that a person would look for. JSON loses its escapes, and bytes that are not UTF-8 count as Latin-1.
+    pub(crate) fn into_plain_text(self) -> Cow<'a, str> {
+        match self {
+            Self::Bytes(bytes) => {
+                let chunks = bytes.utf8_chunks();
+                chunks
+                    .flat_map(|one| one.valid().chars().chain(one.invalid().iter().map(|byte| char::from(*byte))))
+                    .collect()
+            }
+            Self::Json(text) if text.contains('\\') => json::unescaped(&text).into(),
+            other => other.into_text(),
+        }
+    }
+
     /// Returns text as it is, and other values as they are written in JSON, without quotes.
     pub fn into_text(self) -> Cow<'a, str> {
         let mut out = Vec::new();

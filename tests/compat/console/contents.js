@@ -65,6 +65,16 @@ walk(async (visit) => {
     await see(`The search is complete, with ${found} record`);
     assert.equal(await downloaded(), found, words);
   }
+  own.cli(
+    'produce spelled',
+    Buffer.from('Grüße aus Halle\n\xff\0 embedded\n{"odd":"\\ud800","url":"a\\/b"}', 'latin1'),
+  );
+  for (const words of ['grüße', 'embedded', 'a/b']) {
+    await go(`#/topics/spelled?from=earliest&words=${encodeURIComponent(words)}`);
+    await see('The search is complete, with 1 record');
+    assert.equal(await downloaded(), 1, words);
+  }
+  await go('#/topics/mixed');
 
   own.cli('group reset billing --topic late --topic mixed --to earliest --yes');
   own.cli('group reset unrelated --topic wide --to earliest --yes');
@@ -76,8 +86,11 @@ walk(async (visit) => {
   await follow('Routes');
   await press('Create a route');
   await fill('Name', 'fresh');
-  await fill('From topic', 'late');
+  await fill('From topic', 'absent');
   await fill('To topic', 'recent');
+  await press('Create');
+  await see(/topic absent/i);
+  await fill('From topic', 'late');
   await fill('Filter (optional)', "value = 'recent'");
   await press('Create');
   await row("fresh late → recent where value = 'recent' running 0");

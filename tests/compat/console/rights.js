@@ -89,6 +89,19 @@ walk(async (visit) => {
   await follow('Users and ACLs');
   await isRefused();
 
+  const settings = fs.readFileSync(process.env.TIDEMARK_CLIENT_CONFIG, 'utf8');
+  const ofReader = `${process.env.SCRATCH}/reader.properties`;
+  fs.writeFileSync(ofReader, settings.replace('admin', 'reader').replace('secret', 'a password'));
+  assert.match(own.cli(`cluster status --json --client-config ${ofReader}`), /"state":"up"/);
+
+  const edge = await broker(`tidemark.join.token=${own.cli('edge invite site').trim()}`, 'tidemark.join.proxy=none');
+  await edge.post('v1/streams/t/records', {});
+  own.cli('acl allow reader describe site.t');
+  await follow('Mirrors');
+  await see('needs Read on topic site.__mirror_state');
+  own.cli('acl allow reader read site.__mirror_state');
+  await row('site.t t exact mirroring');
+
   const admin = await visit(own, { username: 'admin', password: 'secret' });
   await admin.follow('Users and ACLs');
   await admin.row('reader SCRAM-SHA-256');

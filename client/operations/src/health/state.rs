@@ -133,11 +133,16 @@ impl ClusterState {
             for (broker, dirs) in admin.describe_all_log_dirs(BROKER_TIMEOUT).await? {
                 match dirs {
                     Ok(dirs) => state.add_replicas(broker, dirs),
-                    Err(error) => {
-                        state.is_denied |= error.kafka_error().is_some_and(|error| {
+                    Err(error)
+                        if error.kafka_error().is_some_and(|error| {
                             error.code == tidemark_client::KafkaError::CLUSTER_AUTHORIZATION_FAILED
-                        })
+                        }) =>
+                    {
+                        // A refusal is an answer, too.
+                        state.add_replicas(broker, Vec::new());
+                        state.is_denied = true;
                     }
+                    Err(_) => {}
                 }
             }
             if let Ok(Ok(quorum)) = quorum {

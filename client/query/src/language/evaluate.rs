@@ -113,6 +113,7 @@ fn apply<'a>(operator: &Operator, first: Value<'a>, second: &Value<'_>) -> Optio
         }
         (Operator::Like(pattern, _), Value::Text(text) | Value::Json(text)) => Value::Boolean(pattern.is_match(&text)),
         (Operator::Like(pattern, _), Value::Digits(digits)) => Value::Boolean(pattern.is_match(digits)),
+        (Operator::Plain, first) => Value::Text(first.into_plain_text()),
         (Operator::Lower, Value::Text(text) | Value::Json(text)) => Value::Text(text.to_lowercase().into()),
         (Operator::Upper, Value::Text(text) | Value::Json(text)) => Value::Text(text.to_uppercase().into()),
         (Operator::Abs, first) if first.double()? < 0.0 => {

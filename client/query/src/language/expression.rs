@@ -114,6 +114,7 @@ pub(super) enum Operator {
     /// Reads a time in the unit or the format that the second operand names.
     ToTimestamp,
     Coalesce,
+    Plain,
     Lower,
     Upper,
     Abs,
@@ -268,6 +269,7 @@ fn check(operator: &Operator, operands: &mut [Expression]) -> Result<Type, Mista
         },
         Operator::And | Operator::Or | Operator::Not => all(operands, Type::Boolean).map(|()| Type::Boolean)?,
         Operator::Like(..) => all(operands, Type::Text).map(|()| Type::Boolean)?,
+        Operator::Plain => Type::Text,
         Operator::Lower | Operator::Upper => all(operands, Type::Text).map(|()| Type::Text)?,
         Operator::Abs | Operator::Round | Operator::Floor => all(operands, Type::Number).map(|()| Type::Number)?,
         Operator::Compare(_) | Operator::In | Operator::Between => common(operands).map(|_| Type::Boolean)?,

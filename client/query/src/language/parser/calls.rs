@@ -10,7 +10,7 @@ const TYPES: [(&[&str], Type); 5] = [
     (&["BOOLEAN", "BOOL"], Type::Boolean),
     (&["TIMESTAMP"], Type::Time),
 ];
-const FUNCTIONS: &str = "the functions are CAST, COALESCE, LOWER, UPPER, ABS, FLOOR, ROUND, TO_TIMESTAMP and UNNEST, and \
+const FUNCTIONS: &str = "the functions are CAST, COALESCE, LOWER, UPPER, PLAIN, ABS, FLOOR, ROUND, TO_TIMESTAMP and UNNEST, and \
                          in summaries COUNT, SUM, MIN, MAX, AVG, FIRST and LAST";
 
 impl Parser<'_> {
@@ -21,6 +21,7 @@ impl Parser<'_> {
             "CAST" => return self.cast(at.start),
             "UNNEST" => return self.unnest(at.start),
             "COALESCE" => (Operator::Coalesce, usize::MAX),
+            "PLAIN" => (Operator::Plain, 1),
             "LOWER" => (Operator::Lower, 1),
             "UPPER" => (Operator::Upper, 1),
             "ABS" => (Operator::Abs, 1),
