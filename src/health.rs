@@ -14,12 +14,14 @@ Examples:
 It asks for /ready?scope=broker. `tidemark cluster status --check` judges the whole cluster. With --json:
   {\"ready\":true}";
 
+const LOCAL: &str = "http://127.0.0.1:8080";
+
 /// Succeeds if one broker serves and has caught up
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Health {
     /// The broker's HTTP port
-    #[arg(default_value = "http://127.0.0.1:8080")]
+    #[arg(default_value = LOCAL)]
     url: String,
     /// The authority that has signed its certificate [default: those of the system]
     #[arg(long, value_name = "FILE")]
@@ -31,6 +33,9 @@ pub(crate) struct Health {
 
 impl Health {
     pub(crate) fn run(self) -> Result<(), Failure> {
+        if self.url == LOCAL && std::env::var_os("TIDEMARK_BOOTSTRAP").is_some() {
+            output::note(&format!("this asks {LOCAL}, because TIDEMARK_BOOTSTRAP names no HTTP port"));
+        }
         let unreachable = |cause| Failure::new(cause).next("name the URL of the broker's HTTP port");
         let endpoint = HttpEndpoint::new(&self.url, self.ca.as_deref()).map_err(unreachable)?;
         let (status, body) =

@@ -3,6 +3,7 @@
 mod conventions;
 mod examples;
 mod secrets;
+mod tips;
 
 #[cfg(test)]
 mod tests;

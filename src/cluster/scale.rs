@@ -18,7 +18,7 @@ Examples:
 The command starts and stops no process. With --json:
   {\"brokers\":3,\"leaving\":[3],\"done\":true}";
 
-/// Accompanies a change of the size of a cluster whose ids count from 0, as those of a StatefulSet do
+/// Waits until a StatefulSet has its new number of brokers, and removes the others from the cluster
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Scale {

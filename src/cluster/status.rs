@@ -68,6 +68,8 @@ impl Status {
         let state = ClusterState::settled(&client.admin(), &client.with_own_connections().admin()).await?;
         if self.check {
             return self.report(&state, concerns_of_link(client, &state).await);
+        } else if state.is_denied {
+            output::note("warning: roles, lags and problems are left out, because you lack Describe on the cluster");
         } else if state.is_cut_off {
             output::note(
                 "warning: no majority of the metadata's voters answers, so leaders and in-sync replicas may be out of date",

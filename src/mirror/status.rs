@@ -74,7 +74,7 @@ impl Status {
             return Ok(out.flush()?);
         }
         if copies.is_empty() {
-            output::note("this cluster has no mirrored topics; `tidemark mirror run` creates them");
+            output::note("this cluster has no mirrored topics that you may see; `tidemark mirror run` creates them");
         }
         let head = ["TOPIC", "STATE", "SOURCE", "RECORDS BEHIND", "BYTES", "SECONDS", "LAST CONTACT", "MODE"];
         let mut rows = vec![head.map(str::to_owned).to_vec()];

@@ -62,6 +62,8 @@ impl Describe {
         let (members, settings) = (members(&admin, group).await?, Settings::read(&admin, group).await);
         if members.is_none() && !settings.as_ref().is_ok_and(Settings::has_own) {
             return Err(missing(group));
+        } else if members.is_none() {
+            output::note(&format!("queue {group} has only settings so far; its first worker creates it"));
         }
         let state = QueueState::query(&client, group).await?;
         let (mut all, rows) = (state.sums(json!({"group": group, "members": members.unwrap_or(0)})), state.rows());

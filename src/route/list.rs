@@ -65,7 +65,9 @@ impl List {
         }
         output::list(self.json, ["ROUTE", "FROM", "TO", "STATE", "LAG", "WHERE", "SELECT"], items)?;
         if routes.is_empty() && !self.json {
-            output::note("no routes; `tidemark route create NAME --from TOPIC --to TOPIC --where CONDITION` adds one");
+            output::note(
+                "there are no routes that you may see; `tidemark route create NAME --from TOPIC --to TOPIC --where CONDITION` adds one",
+            );
         }
         for remark in remarks.iter().filter(|_| !self.json) {
             output::print_line(&remark.replace(char::is_control, "\u{fffd}"))?;

@@ -64,11 +64,8 @@ pub(crate) struct Set {
     /// Kafka's keys and their values
     #[arg(required = true, value_name = "KEY=VALUE", value_parser = key_value)]
     settings: Vec<(String, String)>,
-    /// Print JSON, one object per line
-    #[arg(long)]
-    json: bool,
     #[command(flatten)]
-    bootstrap: Bootstrap,
+    change: Change,
 }
 
 const UNSET_EXAMPLES: &str = "\
@@ -87,45 +84,56 @@ pub(crate) struct Unset {
     /// Kafka's keys
     #[arg(required = true, value_name = "KEY")]
     keys: Vec<String>,
-    /// Print JSON, one object per line
-    #[arg(long)]
-    json: bool,
     #[command(flatten)]
-    bootstrap: Bootstrap,
+    change: Change,
 }
 
 impl ConfigCommand {
     pub(super) async fn run(self) -> Result<(), Failure> {
         match self {
             Self::Get(get) => get.run().await,
-            Self::Set(Set { topic, settings, json, bootstrap }) => {
-                let changes = settings.into_iter().map(|(name, value)| ConfigChange { name, op: ConfigOp::Set(value) });
-                change(&bootstrap, topic, changes.collect(), json).await
-            }
-            Self::Unset(Unset { topic, keys, json, bootstrap }) => {
+            Self::Set(Set { topic, settings, change }) => change.set(&topic, settings).await,
+            Self::Unset(Unset { topic, keys, change }) => {
                 let changes = keys.into_iter().map(|name| ConfigChange { name, op: ConfigOp::Delete });
-                change(&bootstrap, topic, changes.collect(), json).await
+                change.apply(&topic, changes.collect()).await
             }
         }
     }
 }
 
-async fn change(
-    bootstrap: &Bootstrap,
-    topic: String,
-    changes: Vec<ConfigChange>,
-    as_json: bool,
-) -> Result<(), Failure> {
-    let admin = bootstrap.client().await?.admin();
-    admin.alter_configs(&ConfigResource::Topic(topic.clone()), &changes, false).await?;
-    for change in &changes {
-        let (value, text) = match &change.op {
-            ConfigOp::Set(value) => (Some(value), format!("topic {topic}: {}={value}", change.name)),
-            _ => (None, format!("topic {topic}: {} is the default again", change.name)),
-        };
-        output::result(as_json, &json!({ "topic": topic, "name": change.name, "value": value }), &text)?;
+#[derive(Debug, Args)]
+pub(super) struct Change {
+    /// Only validate the request
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Print JSON, one object per line
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    pub bootstrap: Bootstrap,
+}
+
+impl Change {
+    pub async fn set(&self, topic: &str, settings: Vec<(String, String)>) -> Result<(), Failure> {
+        let changes = settings.into_iter().map(|(name, value)| ConfigChange { name, op: ConfigOp::Set(value) });
+        self.apply(topic, changes.collect()).await
     }
-    Ok(())
+
+    async fn apply(&self, topic: &str, changes: Vec<ConfigChange>) -> Result<(), Failure> {
+        let admin = self.bootstrap.client().await?.admin();
+        admin.alter_configs(&ConfigResource::Topic(topic.to_owned()), &changes, self.dry_run).await?;
+        for change in &changes {
+            let (value, text) = match &change.op {
+                ConfigOp::Set(value) => (Some(value), format!("topic {topic}: {}={value}", change.name)),
+                _ => (None, format!("topic {topic}: {} is the default again", change.name)),
+            };
+            output::result(self.json, &json!({ "topic": topic, "name": change.name, "value": value }), &text)?;
+        }
+        if self.dry_run {
+            output::note("these settings are valid, and --dry-run has changed nothing");
+        }
+        Ok(())
+    }
 }
 
 impl Get {

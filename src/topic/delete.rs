@@ -12,7 +12,7 @@ Examples:
 
 The records are deleted permanently. There is no confirmation.
 
-With --json, a line per topic that was deleted:
+With --json, a line per topic; `deleted` is false with --dry-run:
   {\"topic\":\"sensors\",\"deleted\":true}";
 
 /// Deletes topics with all their records
@@ -22,6 +22,9 @@ pub(crate) struct Delete {
     /// Names of the topics
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
+    /// Only print the topics that would be deleted
+    #[arg(long)]
+    dry_run: bool,
     /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
@@ -33,6 +36,12 @@ impl Delete {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
         let names: Vec<_> = self.topics.iter().map(String::as_str).collect();
+        if self.dry_run {
+            return report(admin.describe_topics(&names).await?, |name, topic| match self.json {
+                true => json!({ "topic": name, "deleted": false }).to_string(),
+                false => format!("topic {name} would be deleted: partitions {}", topic.partitions.len()),
+            });
+        }
         report(admin.delete_topics(&names).await?, |name, ()| match self.json {
             true => json!({ "topic": name, "deleted": true }).to_string(),
             false => format!("topic {name} deleted"),

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod consume;
+mod guesses;
 mod log_tools;
 mod missed;
 mod produce;

@@ -5,13 +5,11 @@ use tidemark_client::Start;
 
 use super::{
     broker,
-    records::{TOPIC, check_all, read, write, write_once},
+    records::{TOPIC, read, write},
 };
 
 /// EX_SOFTWARE.
 const DEFECT: i32 = 70;
-/// EX_IOERR.
-const DISK: i32 = 74;
 /// 128 + SIGINT, as shells show it.
 const AT_ONCE: i32 = 130;
 
@@ -21,6 +19,10 @@ const AT_ONCE: i32 = 130;
 #[test]
 fn a_failed_write_ends_the_broker_and_loses_nothing() {
     use rustix::process::{Pid, Resource, Rlimit, prlimit};
+
+    use super::records::{check_all, write_once};
+    /// EX_IOERR.
+    const DISK: i32 = 74;
     let mut first = broker().start();
     write(&first, 0, 20);
     let limit = Rlimit { current: Some(4096), maximum: None };
