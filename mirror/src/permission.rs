@@ -18,11 +18,14 @@ pub(crate) fn is_denied(error: &KafkaError) -> bool {
     AUTHORIZATION_FAILED.contains(&error.code)
 }
 
+/// These words are in every message about a missing permission.
+pub(crate) const DENIES: &str = "denies access";
+
 /// Returns the message for a missing permission on a resource such as `topic a`.
 pub(crate) fn denied(side: Side, operations: &str, resource: impl Display) -> String {
     let cluster = if side == Side::Source { "source" } else { "target" };
     format!(
-        "the {cluster} denies access: the user needs {operations} on {resource}; \
+        "the {cluster} {DENIES}: the user needs {operations} on {resource}; \
          grant it there with `tidemark acl`, or with --expose kafka=write if that is an edge behind its link"
     )
 }

@@ -12,7 +12,7 @@ pub(super) fn with_tips(mut error: Error, program: &Command, words: impl Iterato
         command = below;
     }
     let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
-    let previews = command.get_arguments().any(|one| one.get_long() == Some("dry-run"));
+    let has = |option| command.get_arguments().any(|one| one.get_long() == Some(option));
     let tip = match (error.kind(), argument.as_str()) {
         (ErrorKind::InvalidSubcommand, _) => {
             let names =
@@ -23,8 +23,8 @@ pub(super) fn with_tips(mut error: Error, program: &Command, words: impl Iterato
             "options follow the whole command, as in 'tidemark topic list -b HOST:PORT'".to_owned()
         }
         (ErrorKind::UnknownArgument, "--dry-run") => "this command has no preview, and acts at once".to_owned(),
-        (ErrorKind::UnknownArgument, "--yes" | "-y") => {
-            format!("this command needs no confirmation{}", if previews { "; --dry-run previews it" } else { "" })
+        (ErrorKind::UnknownArgument, "--yes" | "-y" | "--force") if !has("yes") => {
+            format!("this command needs no confirmation{}", if has("dry-run") { "; --dry-run previews it" } else { "" })
         }
         // The usual tip would turn the option into one more name, and the command would then act on the other names.
         (ErrorKind::UnknownArgument, option) if option.trim_start_matches('-').starts_with(char::is_alphabetic) => {

@@ -14,7 +14,7 @@ use crate::http::{
 
 pub(super) async fn mirrors(call: &Call) -> Result<Value, Problem> {
     let copies = copies::describe(&call.bridge.session.client, &[]).await.map_err(|error| match error {
-        // The mirror's own messages name the topic, and a missing permission.
+        _ if error.is_denied() => Problem::new(Kind::Forbidden, error.to_string()),
         StoreError::Client(error) if !matches!(error, ClientError::Invalid(_)) => refusal(error),
         other => Problem::new(Kind::Refused, other.to_string()),
     })?;

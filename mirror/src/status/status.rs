@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, ops::Range};
 
 use serde::Deserialize;
 use tidemark_client::{
-    Client,
+    Client, ClientError,
     admin::{MirrorState, MirroredTopic, OffsetSpec},
-    wire::continuation::Continuation,
+    wire::{continuation::Continuation, copy_history::own_state_topics},
 };
 
 use super::relay;
@@ -115,7 +115,7 @@ pub(crate) async fn reported(target: &Client, topics: &[&str]) -> Result<Vec<Cop
     let (states, mut values, mut all) = (StateTopic::of_each(target, &names).await?, BTreeMap::new(), Vec::new());
     for (copy, state) in copies.into_iter().zip(&states) {
         if !values.contains_key(state) {
-            values.insert(state, state.read_all(target).await?);
+            values.insert(state, state.read_all(target).await.map_err(|error| with_alternative(error, state, &copy))?);
         }
         all.push(exact_details(copy, &values[state], target.environment().now_ms()));
     }
@@ -126,6 +126,16 @@ pub(crate) async fn reported(target: &Client, topics: &[&str]) -> Result<Vec<Cop
         all.append(&mut relayed);
     }
     Ok(all)
+}
+
+/// A user who may not see the state topic of a prefix cannot know whether it exists, and is then refused the shared one.
+fn with_alternative(error: StoreError, tried: &StateTopic, copy: &MirroredTopic) -> StoreError {
+    match (error, own_state_topics(&copy.topic).last()) {
+        (StoreError::Client(ClientError::Invalid(refusal)), Some(own)) if tried.prefix().is_none() => {
+            ClientError::Invalid(format!("{refusal}. A copy from an edge needs Read on topic {own} instead")).into()
+        }
+        (error, _) => error,
+    }
 }
 
 /// Returns the offsets from each of the `starts` up to the log start offset of the copy. A partition that cannot be

@@ -36,6 +36,11 @@ pub enum StoreError {
 }
 
 impl StoreError {
+    /// Returns whether the message names a permission that the user lacks.
+    pub fn is_denied(&self) -> bool {
+        self.to_string().contains(crate::permission::DENIES)
+    }
+
     /// Names the topic of a prefix where the message has the shared one.
     pub(super) fn naming(self, topic: &StateTopic) -> Self {
         match self {

@@ -99,6 +99,7 @@ walk(async (visit) => {
   own.cli('acl allow reader describe site.t');
   await follow('Mirrors');
   await see('needs Read on topic site.__mirror_state');
+  await isRefused();
   own.cli('acl allow reader read site.__mirror_state');
   await row('site.t t exact mirroring');
 
