@@ -88,11 +88,6 @@ pub const DEVIATIONS: &[Deviation] = &[
     ),
     malformed("a tag twice", Metadata(9, &[0, 1, 1, 0, 0, 2, 50, 1, 1, 50, 1, 1]), "K6: duplicate tags"),
     malformed("tags out of order", Metadata(9, &[0, 1, 1, 0, 0, 2, 60, 1, 1, 50, 1, 1]), "K6: unordered tags"),
-    malformed(
-        "more tags than bytes",
-        Metadata(9, &[0, 1, 1, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f]),
-        "K5: the count exceeds the remaining bytes; Kafka reads it as -1",
-    ),
     Deviation {
         case: "an undefined codec",
         ask: Produce("delete", || Some(with_header(&batch(3), 22, &[5]))),
@@ -141,9 +136,9 @@ pub const DEVIATIONS: &[Deviation] = &[
     Deviation {
         case: "a topic grown to a million partitions",
         ask: Other(grow),
-        kafka: UNKNOWN_SERVER_ERROR,
+        kafka: Code(44),
         ours: Code(37),
-        rule: "K21; Kafka fails inside (BoundedListTooLongException)",
+        rule: "K21; releases have refused it with this code, which Kafka uses for other invalid counts",
     },
     Deviation {
         case: "a sequence that an aborted transaction had",
@@ -238,7 +233,7 @@ fn grow(peer: &mut Peer, case: &str) {
     let topic =
         CreatePartitionsTopic::default().with_name(peer.topic("grown")).with_count(1_000_000).with_assignments(None);
     let request = CreatePartitionsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
-    // Only validate, because Kafka 4.4.0 returns the error but still creates ten thousand of them.
+    // Only validate, because some versions of Kafka return an error but still create ten thousand of them.
     peer.ask(case, &request.with_validate_only(true), 3);
 }
 

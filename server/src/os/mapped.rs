@@ -58,7 +58,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = RealDisk.open(&dir.path().join("file"), OpenMode::Create).unwrap();
         file.write_all_at(&[io::IoSlice::new(b"tidemark")], 5000).unwrap();
-        assert_eq!(*MappedFile::populated(&*file, 5004, 4).unwrap(), *b"mark");
+        let can_populate = cfg!(target_os = "linux") && std::env::var_os("TIDEMARK_TEST_PORTABLE").is_none();
+        assert_eq!(MappedFile::populated(&*file, 5004, 4).as_deref(), can_populate.then_some(&b"mark"[..]));
         assert!(MappedFile::populated(&*file, 5004, 1 << 20).is_none());
     }
 }

@@ -51,6 +51,7 @@ pub fn run(peer: &mut Peer) {
         ("more bytes behind it", &[0, 1, 1, 0, 0, 0, 1, 2, 3]),
         ("an unknown tag", &[0, 1, 1, 0, 0, 1, 99, 2, 1, 2]),
         ("a tag in the header", &[1, 50, 1, 7, 1, 1, 0, 0, 0]),
+        ("more tags than bytes", &[0, 1, 1, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f]),
         ("a tag that goes on past the end", &[0, 1, 1, 0, 0, 1, 99, 9, 1]),
         ("a tag in the header that goes on past the end", &[1, 50, 100, 1]),
         ("a compact array past the end", &[0, 9, 1, 0, 0, 0]),
