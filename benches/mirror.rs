@@ -163,7 +163,7 @@ fn command(copier: Copier, source: &str, target: &str, dir: &Path, options: &Opt
                 &file,
                 format!("{MIRROR_MAKER}a.bootstrap.servers={source}\nb.bootstrap.servers={target}\n"),
             )?;
-            let jars = harness::apache::tool(Path::new(env!("CARGO_MANIFEST_DIR")), &["classpath"]).stdout;
+            let jars = harness::apache::tool(Path::new(env!("CARGO_MANIFEST_DIR")), &["connect-classpath"]).stdout;
             command = Command::new("java");
             command.args(["-Xms256M", "-Xmx2G", "-XX:+UseG1GC", "-cp", String::from_utf8(jars)?.trim()]);
             command.arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(file);

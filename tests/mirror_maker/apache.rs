@@ -25,7 +25,7 @@ refresh.topics.interval.seconds=3600
 ";
 
 fn java(arguments: &[&str]) -> Command {
-    let jars = String::from_utf8(tool(Path::new(ROOT), &["classpath"]).stdout).unwrap();
+    let jars = String::from_utf8(tool(Path::new(ROOT), &["connect-classpath"]).stdout).unwrap();
     let mut command = Command::new("java");
     command.args(["-Xmx384M", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", jars.trim()]).args(arguments);
     command

@@ -1,6 +1,7 @@
 # Kafka Connect carries lines from a file through a topic into another file, alone and as a distributed worker whose offsets, settings
 # and states are on Tidemark. Whoever ends comes back to where it was: no line is lost, and none comes twice.
 . "$(dirname "$0")/java.sh"
+jars=$(kafka connect-classpath)
 
 # the examples: of a key that is there twice the later value counts
 examples=$root/examples/connect

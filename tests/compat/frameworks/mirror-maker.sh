@@ -1,6 +1,7 @@
 # MirrorMaker 2 moves a topic from Apache Kafka to Tidemark, with its settings, every record once and as it was, and where a group had
 # read to: its consumer goes on here where it was there. Tidemark is killed meanwhile.
 . "$(dirname "$0")/java.sh"
+jars=$(kafka connect-classpath)
 
 ask() { timeout 90 "$tidemark" "$@" --bootstrap "$address"; } # of either
 
