@@ -101,6 +101,7 @@ walk(async (visit) => {
   await see('needs Read on topic site.__mirror_state');
   await isRefused();
   own.cli('acl allow reader read site.__mirror_state');
+  await page.reload();
   await row('site.t t exact mirroring');
 
   const admin = await visit(own, { username: 'admin', password: 'secret' });
