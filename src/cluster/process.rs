@@ -21,7 +21,7 @@ const START_MAX: Duration = Duration::from_secs(30);
 const STOP_MAX: Duration = Duration::from_secs(30);
 /// The timeout of one readiness check.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a new process may take to show its own command line .
+/// How long a new process may take to show its own command line.
 const EXEC_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

@@ -3,4 +3,4 @@
 /// The protocol type of share groups.
 pub const SHARE: &str = "share";
 /// The protocol type of streams groups.
-pub const STREAMS: &str = "streams";
+pub const STREAMS: &str = tidemark_client::wire::streams::PROTOCOL_TYPE;
