@@ -46,9 +46,10 @@ impl Snapshot {
         Self { revocations: lists.map(Reading::of), ..self }
     }
 
-    /// Returns this content with the revocation lists of another snapshot, or `None` if they are the same.
-    pub fn with_revocations_of(&self, other: &Self) -> Option<Self> {
-        (self.revocations != other.revocations).then(|| Self { revocations: other.revocations.clone(), ..self.clone() })
+    /// Returns this content with the revocation lists of another snapshot.
+    #[must_use]
+    pub fn with_revocations_of(&self, other: &Self) -> Self {
+        Self { revocations: other.revocations.clone(), ..self.clone() }
     }
 
     /// Reads the same stores again. A pipe, such as a shell's `<(…)`, keeps its first content.

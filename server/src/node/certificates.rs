@@ -70,7 +70,7 @@ impl CertificateWatch {
     fn reload(&mut self, now_ms: i64) {
         let mut new = None;
         let result = self.context.reload(now_ms, |der| self.check(der).map(|certificate| new = Some(certificate)));
-        let listener = &self.listener;
+        let (listener, is_reloaded) = (&self.listener, new.is_some() || matches!(result, Ok(true)));
         if let Some(new) = new {
             if (&new.subject, &new.dns_names) != (&self.certificate.subject, &self.certificate.dns_names) {
                 let (subject, names) = (&new.subject, &new.dns_names);
@@ -83,15 +83,14 @@ impl CertificateWatch {
             }
             self.certificate = new;
         }
-        match &result {
-            Ok(true) => {
-                tracing::info!(listener, "certificates reloaded");
-                self.report_defects(now_ms);
-            }
-            Err(error) if self.last_error.as_ref().is_none_or(|last| cause(last) != cause(error)) => {
-                tracing::warn!(listener, %error, "cannot reload the certificates; the previous ones stay in use");
-            }
-            _ => {}
+        if is_reloaded {
+            tracing::info!(listener, "certificates reloaded");
+            self.report_defects(now_ms);
+        }
+        if let Err(error) = &result
+            && self.last_error.as_ref().is_none_or(|last| cause(last) != cause(error))
+        {
+            tracing::warn!(listener, %error, "cannot reload the certificates; the previous ones stay in use");
         }
         self.last_error = result.err();
     }

@@ -34,6 +34,9 @@ fn a_revoked_certificate_loses_its_connections_and_others_keep_theirs() {
     dir.write("crl", "half a list");
     server.await_log(&["cannot reload", "revocation list"]);
     assert_eq!(served(&mut open()), [true, false, false]);
+    dir.write("ca.pem", &middle.pem);
+    until("an unusable list does not hold up the stores", || served(&mut open())[..2] == [false; 2]);
+    assert!(served(&mut established)[0]);
     dir.write("server.pem", "half a keystore");
     dir.write("crl", root.revoke(&[1, 2, 3]).der());
     until("an unusable keystore does not hold up the list", || served(&mut established) == [false; 3]);

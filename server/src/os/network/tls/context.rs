@@ -24,9 +24,11 @@ const HANDSHAKE_RECORD: u8 = 0x16;
 pub struct TlsContext {
     settings: TlsSettings,
     current: Arc<ArcSwap<Configuration>>,
-    /// The content that was read last, and its result. An unchanged store is not decrypted again.
-    latest: Mutex<(Snapshot, Result<Arc<Configuration>, StoreError>)>,
+    /// The last attempts with new revocation lists and with new stores. An unchanged store is not decrypted again.
+    attempts: Mutex<[Option<Attempt>; 2]>,
 }
+
+type Attempt = (Snapshot, Result<Arc<Configuration>, StoreError>);
 
 impl TlsContext {
     /// Reads the stores.
@@ -36,12 +38,8 @@ impl TlsContext {
     pub fn load(settings: TlsSettings) -> Result<Self, StoreError> {
         let stores = Snapshot::read(Some(&settings.keystore), settings.truststore.as_ref())
             .with_revocations(settings.revocations.as_ref());
-        let current = Arc::new(Configuration::new(&settings, &stores)?);
-        Ok(Self {
-            settings,
-            current: Arc::new(ArcSwap::new(current.clone())),
-            latest: Mutex::new((stores, Ok(current))),
-        })
+        let current = Arc::new(ArcSwap::from_pointee(Configuration::new(&settings, &stores)?));
+        Ok(Self { settings, current, attempts: Mutex::default() })
     }
 
     /// Returns whether a handshake without a client certificate fails.
@@ -58,42 +56,44 @@ impl TlsContext {
     /// `check` may reject it.
     ///
     /// # Errors
-    /// The new content is unusable. The previous stores stay in use, but new revocation lists apply to them.
+    /// Some new content is unusable, so the previous one stays in use. The revocation lists and the stores are replaced
+    /// separately, and neither holds up the other.
     pub fn reload(&self, now_ms: i64, check: impl FnOnce(&[u8]) -> Result<(), String>) -> Result<bool, StoreError> {
-        let mut latest = self.latest.lock();
-        let stores = latest.0.read_again();
-        // Decrypting a store can take seconds.
-        let configure = |stores: &Snapshot| off_runtime(|| Configuration::new(&self.settings, stores)).map(Arc::new);
-        let has_changed = stores != latest.0;
-        if has_changed {
-            latest.1 = configure(&stores);
-            latest.0 = stores;
+        let [of_lists, of_stores] = &mut *self.attempts.lock();
+        let used = self.current.load_full();
+        let read = used.stores.read_again();
+        if read == used.stores {
+            return Ok(false);
         }
-        let result = latest.1.clone().and_then(|new| self.replace(new, now_ms, check));
-        if has_changed
-            && let Some(stores) = self.current.load_full().stores.with_revocations_of(&latest.0)
-            && let Ok(revoking) = configure(&stores)
-        {
-            self.current.store(revoking);
-        }
-        result
+        let lists = self.replace(used.stores.with_revocations_of(&read), of_lists, |_| Ok(()));
+        let stores =
+            self.replace(read.with_revocations_of(&self.current.load_full().stores), of_stores, |certificate| {
+                validity_problem(certificate, unix_time(now_ms)).map_or_else(|| check(certificate), Err)
+            });
+        Ok(stores? | lists?)
     }
 
     fn replace(
         &self,
-        new: Arc<Configuration>,
-        now_ms: i64,
+        stores: Snapshot,
+        attempt: &mut Option<Attempt>,
         check: impl FnOnce(&[u8]) -> Result<(), String>,
     ) -> Result<bool, StoreError> {
-        let current = self.current.load();
-        if Arc::ptr_eq(&new, &current) {
+        let current = self.current.load_full();
+        if stores == current.stores {
             return Ok(false);
         }
-        let certificate = new.identity.certificate();
-        if certificate != current.identity.certificate() {
-            let checked = validity_problem(certificate, unix_time(now_ms)).map_or_else(|| check(certificate), Err);
-            checked.map_err(|problem| self.settings.keystore.main.error(problem))?;
+        attempt.take_if(|(tried, _)| *tried != stores);
+        let (_, result) = attempt.get_or_insert_with(|| {
+            // Decrypting a store can take seconds.
+            let result = off_runtime(|| Configuration::new(&self.settings, &stores));
+            (stores, result.map(Arc::new))
+        });
+        let new = result.clone()?;
+        if new.identity.certificate() != current.identity.certificate() {
+            check(new.identity.certificate()).map_err(|problem| self.settings.keystore.main.error(problem))?;
         }
+        *attempt = None;
         self.current.store(new);
         Ok(true)
     }
