@@ -59,11 +59,12 @@ pub fn create<'a>(
             // The disk may be full. Older backups stay if the last one is damaged, and an error recurs below.
             let _ = directory.prune(if notes.is_empty() { keep } else { usize::MAX });
         }
+        let synced = last.files().map(|file| (file.number, file.bytes)).collect();
         let manifest = Manifest {
             number: last_number.unwrap_or(0) + 1,
             ..copy_all(&copier, last, &SlicesByPartition::new()).await?
         };
-        directory.complete(unfinished, &manifest)?;
+        directory.complete(unfinished, &manifest, &synced)?;
         notes
             .extend(directory.prune(keep).err().map(|error| format!("unused files were not deleted, because {error}")));
         Ok(Created::new(manifest, copier.bytes.into_inner(), notes))

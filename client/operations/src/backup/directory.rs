@@ -159,14 +159,16 @@ impl Directory {
         private_file(&self.path.join(UNFINISHED)).map_err(|cause| failed(&self.path, &cause))
     }
 
-    /// Gives the manifest its name once everything is on the disk.
-    pub(super) fn complete(&self, mut file: File, manifest: &Manifest) -> Result {
+    /// Gives the manifest its name once everything is on the disk. The last backup has `synced` the files with these
+    /// numbers and lengths.
+    pub(super) fn complete(&self, mut file: File, manifest: &Manifest, synced: &BTreeSet<(u64, u64)>) -> Result {
         let mut steps = || {
             file.write_all(manifest.encode().as_bytes())?;
             // This one call is faster than many, and leaves little to the syncs below.
             #[cfg(target_os = "linux")]
             rustix::fs::syncfs(&file)?;
-            let data = manifest.files().map(|file| self.data_path(file.number));
+            let written = manifest.files().filter(|file| !synced.contains(&(file.number, file.bytes)));
+            let data = written.map(|file| self.data_path(file.number));
             data.chain([self.path.join(DATA)]).try_for_each(|path| File::open(path)?.sync_all())?;
             file.sync_all()?;
             fs::rename(self.path.join(UNFINISHED), self.manifest_path(manifest.number))?;
