@@ -49,25 +49,24 @@ impl Elect {
         let admin = self.bootstrap.client().await?.admin();
         let one = self.topic.as_deref().zip(self.partition);
         let misplaced = if one.is_none() { misplaced(&admin).await.unwrap_or_default() } else { Vec::new() };
+        let misplaced: Vec<_> = misplaced.iter().map(|(topic, partition)| (topic.as_str(), *partition)).collect();
+        let requests = match misplaced.len() <= REQUEST_PARTITIONS_MAX {
+            true => vec![one.as_ref().map(std::slice::from_ref)],
+            false => misplaced.chunks(REQUEST_PARTITIONS_MAX).map(Some).collect(),
+        };
         let mut failed = false;
-        if misplaced.len() <= REQUEST_PARTITIONS_MAX {
-            let outcomes = elect(&admin, one.as_ref().map(std::slice::from_ref)).await?;
+        for partitions in requests {
+            let mut outcomes = elect(&admin, partitions).await?;
             if outcomes.is_empty() && !self.json {
                 output::print_line("every partition is led by its preferred replica")?;
             }
-            failed = self.print(outcomes)?;
-        } else {
-            for some in misplaced.chunks(REQUEST_PARTITIONS_MAX) {
-                let some: Vec<_> = some.iter().map(|(topic, partition)| (topic.as_str(), *partition)).collect();
-                let mut outcomes = elect(&admin, Some(&some)).await?;
-                // Others led these partitions at the start, so an attempt that timed out has elected the leader.
-                for (.., outcome) in
-                    outcomes.iter_mut().filter(|(.., outcome)| outcome.as_ref().is_err_and(is_needless))
-                {
+            // If another replica led at the start, then an attempt that timed out has elected the leader.
+            for (topic, partition, outcome) in &mut outcomes {
+                if outcome.as_ref().is_err_and(is_needless) && misplaced.contains(&(topic, *partition)) {
                     *outcome = Ok(());
                 }
-                failed |= self.print(outcomes)?;
             }
+            failed |= self.print(outcomes)?;
         }
         if failed { Err(Failure::already_reported()) } else { Ok(()) }
     }
