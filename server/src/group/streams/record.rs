@@ -62,7 +62,9 @@ impl Group {
         });
         if result.is_err() {
             std::mem::take(&mut self.former).into_iter().for_each(|(id, member)| self.put(&id, member));
-            (self.epochs, self.topology, self.checked) = (epochs, topology, None);
+            if epochs != self.epochs || !Arc::ptr_eq(&topology, &self.topology) {
+                (self.epochs, self.topology, self.checked) = (epochs, topology, None);
+            }
             self.wakes_ms = self.wakes_ms.min(step.after(RETRY_MS));
         }
         self.former.clear();
