@@ -127,7 +127,8 @@ impl Trial {
             return;
         }
         let received = || self.book.open().received.entry(COMMANDS).or_default().ids();
-        let reports = || cli(self.site.broker(CORE), "consume copy.__mirror_state").out.matches("\"commands\"").count();
+        let reports =
+            || cli(self.site.broker(CORE), "consume copy.__mirror_state").success().matches("\"commands\"").count();
         let finished = received();
         until("the device gets a further command", || received().len() > finished.len());
         let before = reports();
