@@ -5,7 +5,7 @@ use super::{
     file::{FILE_HEADER_LEN, FileHeader, JournalFile},
     record::{Header, Lsn, RECORD_HEADER_LEN, ReplicaId, TornTail},
 };
-use crate::os::checksum;
+use crate::os::{checksum, zeros};
 
 /// Bytes read ahead at once.
 const WINDOW: usize = 256 * 1024;
@@ -272,7 +272,7 @@ impl<'a> Scanner<'a> {
             return Ok(true);
         }
         if offset < self.window_at || end > self.window_at + self.window.len() as u64 {
-            self.window.resize(WINDOW.min((part.file.len - offset) as usize), 0);
+            zeros::resize(&mut self.window, WINDOW.min((part.file.len - offset) as usize));
             self.window_at = offset;
             part.file.read(&mut self.window, offset)?;
         }

@@ -3,7 +3,7 @@
 use std::io;
 
 use super::{error::ReadError, log::Log, segment::Segment};
-use crate::os::{cached, disk::SharedFile};
+use crate::os::{cached, disk::SharedFile, zeros};
 
 /// A range of a segment. Its bytes do not change while it is held; it stays readable after the segment is deleted.
 #[derive(Debug, Clone)]
@@ -34,7 +34,7 @@ impl ReadSlices {
         let mut bytes = Vec::with_capacity(self.bytes);
         for slice in &self.slices {
             let start = bytes.len();
-            bytes.resize(start + slice.len, 0);
+            zeros::resize(&mut bytes, start + slice.len);
             cached::read_exact(&slice.file, &mut bytes[start..], slice.position)?;
         }
         Ok(bytes)

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use tidemark_record::{BatchHeader, HEADER_LEN};
 
 use super::error::{LogError, at};
-use crate::os::{cached, disk::SharedFile};
+use crate::os::{cached, disk::SharedFile, zeros};
 
 /// Bytes read ahead: a few headers of small batches, not a large batch's payload.
 const WINDOW: usize = 16 * 1024;
@@ -102,7 +102,7 @@ impl FrameWalk {
         if self.position < self.window_at || start + HEADER_LEN > self.window.len() {
             let window = if self.window.is_empty() { FIRST_WINDOW } else { WINDOW };
             let len = window.min((self.end - self.position) as usize);
-            self.window.resize(len, 0);
+            zeros::resize(&mut self.window, len);
             self.window_at = self.position;
             at(&self.path, cached::read_exact(&self.file, &mut self.window, self.position))?;
             head.copy_from_slice(&self.window[..HEADER_LEN]);

@@ -21,3 +21,4 @@ pub mod random;
 #[cfg(feature = "test-hooks")]
 pub(crate) mod test_hooks;
 pub mod thread;
+pub(crate) mod zeros;

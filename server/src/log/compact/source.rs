@@ -14,6 +14,7 @@ use super::{
 use crate::os::{
     checksum,
     disk::{OpenMode, SharedDisk, SharedFile},
+    zeros,
 };
 
 /// Bytes read at once; more where one frame is larger.
@@ -96,7 +97,7 @@ impl SourceReader<'_> {
         }
         let more = lacking.max(WINDOW.saturating_sub(self.window.len())).min(left);
         let from = self.window.len();
-        self.window.resize(from + more, 0);
+        zeros::resize(&mut self.window, from + more);
         self.file.read_exact_at(&mut self.window[from..], self.read).map_err(|_| self.source.damaged())?;
         self.read += more as u64;
         if pace(more as u64) { Ok(()) } else { Err(CompactionError::Abandoned) }

@@ -520,7 +520,7 @@ impl File for SimFile {
         let crash = state.step()?;
         state.writes += 1;
         let nth = state.writes;
-        let bytes: Vec<u8> = parts.iter().flat_map(|part| part.iter().copied()).collect();
+        let bytes = Vec::from_iter(parts.iter().map(|part| &**part)).concat();
         let planned = state.failing.iter().find_map(|fault| match fault {
             Fault::Write(at, error) if *at == nth => Some(*error),
             _ => None,

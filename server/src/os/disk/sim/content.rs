@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::BLOCK;
-use crate::os::random::Random;
+use crate::os::{random::Random, zeros};
 
 /// Unit in which a power cut tears a write.
 const SECTOR: usize = 512;
@@ -127,7 +127,7 @@ impl Content {
 
 fn apply(bytes: &mut Vec<u8>, change: &Change, keep_sector: impl Fn(usize) -> bool) {
     match change {
-        Change::SetLen(len) => bytes.resize(*len, 0),
+        Change::SetLen(len) => zeros::resize(bytes, *len),
         Change::Write { offset, bytes: new } => {
             let (first, rest) = new.split_at(new.len().min(SECTOR - offset % SECTOR));
             for (place, sector) in first.chunks(SECTOR).chain(rest.chunks(SECTOR)).enumerate() {
@@ -135,7 +135,7 @@ fn apply(bytes: &mut Vec<u8>, change: &Change, keep_sector: impl Fn(usize) -> bo
                     let at = ((offset / SECTOR + place) * SECTOR).max(*offset);
                     let end = at + sector.len();
                     if bytes.len() < end {
-                        bytes.resize(end, 0);
+                        zeros::resize(bytes, end);
                     }
                     bytes[at..end].copy_from_slice(sector);
                 }
