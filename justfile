@@ -1,13 +1,15 @@
 # Common development commands. Run `just` to list them.
 
+export CARGO_INCREMENTAL := "1"
+
 _default:
     @just --list
 
-# Check formatting and lints, and run the tests that need only Rust
+# Check formatting and lints, and run the quick tests
 check:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets -- -D warnings
-    cargo clippy --workspace --test differential --test simulation -- -D warnings
+    cargo clippy --workspace --test suites --test differential --test simulation -- -D warnings
     cargo test --workspace
 
 # Run one suite or test: `just test single_broker`, `just test wire::attacks`

@@ -1,5 +1,6 @@
 //! All suites that need only Rust, in one program: it is linked once, and tests that wait overlap with those that
-//! compute. `cargo test --workspace --test suites -- bridge::` runs one suite.
+//! compute. `cargo test --workspace --test suites -- bridge::` runs one suite. `quick.rs` lists the part that a plain
+//! `cargo test` runs.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,

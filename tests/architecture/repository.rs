@@ -1,6 +1,9 @@
 //! Applies the rules to the repository, and checks that each of them can fail.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use super::{rules, tables};
 
@@ -52,10 +55,11 @@ fn planted_bugs_are_in_builds_for_tests_only() {
         }
     }
     assert!(requested > 15, "only {requested} places were found");
-    let binary = std::fs::read(env!("CARGO_BIN_EXE_tidemark")).expect("the binary");
-    let variable = b"TIDEMARK_PLANTED";
-    let mut beginnings = binary.iter().enumerate().filter(|(_, byte)| **byte == variable[0]);
-    assert!(!beginnings.any(|(place, _)| binary[place..].starts_with(variable)), "the binary can have planted bugs");
+    let search = Command::new("grep")
+        .args(["-qF", "TIDEMARK_PLANTED", env!("CARGO_BIN_EXE_tidemark")])
+        .env("LC_ALL", "C")
+        .status();
+    assert_eq!(search.expect("grep runs").code(), Some(1), "the binary can have planted bugs");
 }
 
 #[test]

@@ -36,7 +36,7 @@ use crate::{
 };
 
 /// The default duration per target.
-const A_MOMENT: Duration = Duration::from_millis(500);
+const A_MOMENT: Duration = Duration::from_millis(100);
 /// An input that takes longer is a finding too; generous, for an unoptimised build on a loaded machine.
 const INPUT_MAX: Duration = Duration::from_secs(10);
 

@@ -218,6 +218,7 @@ async fn replicas_missing_from_the_image_are_set_aside_at_startup() {
 
 /// The crash may come at any step of the deletion, even before this broker has applied it.
 #[tokio::test]
+#[ignore = "it takes long: .ci/run suites"]
 async fn a_deletion_that_was_cut_short_is_carried_out_at_the_start() {
     let delete = [MetadataRecord::DeleteTopic { topic_id: ID }];
     for step in 0.. {

@@ -188,6 +188,7 @@ fn for_each_seed(count: u64, mut run: impl AsyncFnMut(Trial, Client)) {
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn every_record_is_returned_or_reported_whatever_happens_to_the_topic() {
     let mut causes = BTreeSet::new();
     for_each_seed(250, async |mut trial, client| {

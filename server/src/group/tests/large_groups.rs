@@ -22,6 +22,7 @@ async fn gather(fixture: &Fixture, members: usize) -> Vec<Result<SyncResponse, G
 }
 
 #[tokio::test]
+#[ignore = "it takes long: .ci/run suites"]
 async fn a_thousand_members_become_stable_and_ten_thousand_where_a_record_may_be_large() {
     let config = GroupConfig::default();
     for (members, batch_bytes_max) in [(1000, config.batch_bytes_max), (10_000, 4 << 20)] {
@@ -62,6 +63,7 @@ fn consumer(number: usize, member_epoch: i32, owned: OwnedPartitions) -> Consume
 }
 
 #[tokio::test]
+#[ignore = "it takes long: .ci/run suites"]
 async fn ten_thousand_consumers_share_the_partitions() {
     const MEMBERS: usize = 10_000;
     const AT_ONCE: usize = 500;

@@ -285,6 +285,7 @@ proptest! {
     /// For any order of writes and compactions, a consumer gets the last value of each key. Offsets, timestamps and the
     /// state for replication and recovery are unchanged.
     #[test]
+    #[ignore = "it takes long: .ci/run suites"]
     fn a_reader_ends_up_with_the_last_value_of_each_key(steps in prop::collection::vec(step(), 1..120)) {
         let mut story = Story::new(Arc::new(MemoryDisk::new()));
         story.send(&ModelBatch { records: vec![(0, Some(1), 0)], codec: 0, producer: 0 });

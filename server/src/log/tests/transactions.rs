@@ -329,6 +329,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
+    #[ignore = "it takes long: .ci/run suites"]
     fn transactions_follow_a_plain_model(steps in steps()) {
         story(steps);
     }

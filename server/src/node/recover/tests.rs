@@ -214,11 +214,13 @@ async fn cut_off_at_every_step(brokers: &[i32], lost: &[i32], of: i32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "it takes long: .ci/run suites"]
 async fn unneeded_metadata_logs_are_given_up_despite_a_crash_at_any_step() {
     cut_off_at_every_step(&[1, 2], &[3], 5).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "it takes long: .ci/run suites"]
 async fn one_log_becomes_the_sole_voter_despite_a_crash_at_any_step() {
     cut_off_at_every_step(&[1], &[2, 3], 3).await;
 }

@@ -97,6 +97,7 @@ fn damage(fixture: &Fixture, random: &Random) {
 }
 
 #[tokio::test]
+#[ignore = "it takes long: .ci/run suites"]
 async fn a_read_by_the_index_equals_a_scan() {
     let (mut found, mut merged, mut lost, mut compacted) = (0, false, false, false);
     for seed in 0..std::env::var("SEEDS").map_or(8, |count| count.parse().unwrap()) {

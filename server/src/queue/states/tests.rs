@@ -263,6 +263,7 @@ impl World {
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn every_record_ends_as_accepted_dead_or_counted() {
     for seed in 0..std::env::var("SEEDS").map_or(200, |seeds| seeds.parse().unwrap()) {
         println!("seed {seed}");
@@ -321,6 +322,7 @@ fn a_wrong_clock_never_lengthens_a_delay() {
 
 /// Fetches, some of which name offsets, meet keys, times, retries and new leaders that have lost the last changes.
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn keys_keep_their_order_and_no_record_comes_early() {
     const END: i64 = 120;
     for seed in 0..100 {

@@ -141,6 +141,7 @@ fn run(disk: &SimDisk) -> (i64, i64) {
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn committed_batches_survive_a_power_cut_and_written_ones_a_kill_at_every_step() {
     let whole = fresh();
     assert_eq!(run(&whole), (30, 30));

@@ -90,6 +90,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "it takes long: .ci/run suites"]
     fn a_changed_or_cut_frame_is_never_taken_for_another(
         frames in some_frames(), lens in lens(), at in any::<prop::sample::Index>(), flip in 1..=255_u8, cuts in any::<bool>(),
     ) {

@@ -33,6 +33,7 @@ fn a_member_whose_record_is_lost_owns_no_partitions() {
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn new_members_get_all_partitions_after_any_record_loss() {
     for seed in 0..300 {
         let random = Random::seeded(seed);

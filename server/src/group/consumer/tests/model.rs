@@ -247,6 +247,7 @@ pub fn flat(partitions: &Partitions) -> impl Iterator<Item = (uuid::Uuid, i32)> 
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn no_partition_ever_has_two_readers() {
     let mut seen = EventCounts::default();
     for seed in crate::os::random::seeds(60) {

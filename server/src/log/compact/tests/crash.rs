@@ -23,6 +23,7 @@ fn synced(disk: &SimDisk) -> (Story, super::super::super::LogEnd) {
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn a_crash_at_any_step_leaves_a_log_that_is_complete() {
     let (mut steps, mut ended, mut undone) = (0, 0, 0);
     for step in 1.. {

@@ -165,6 +165,7 @@ fn step() -> impl Strategy<Value = Step> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
     #[test]
+    #[ignore = "it takes long: .ci/run suites"]
     fn a_reader_of_committed_records_ends_up_with_the_same(steps in prop::collection::vec(step(), 1..250)) {
         let mut story = Story::new();
         for step in steps {

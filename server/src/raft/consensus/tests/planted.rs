@@ -51,7 +51,7 @@ fn finder(bug: Bug) -> &'static str {
 #[allow(clippy::disallowed_methods, reason = "the test runs itself")]
 fn run(test: &str, bug: Option<Bug>) -> Output {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", test, "--test-threads", "1"]).env("RUST_BACKTRACE", "0");
+    command.args(["--exact", test, "--include-ignored", "--test-threads", "1"]).env("RUST_BACKTRACE", "0");
     match bug {
         Some(bug) => command.env(VARIABLE, format!("{bug:?}")),
         None => command.env_remove(VARIABLE),

@@ -181,6 +181,7 @@ async fn story(seed: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "it takes long: .ci/run suites"]
 async fn nothing_acknowledged_is_lost_whatever_happens() {
     let stories = std::env::var("GROUP_STORIES").ok().and_then(|count| count.parse().ok()).unwrap_or(2_u64);
     let first = std::env::var("GROUP_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(1_u64);

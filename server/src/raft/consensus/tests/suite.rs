@@ -39,6 +39,7 @@ async fn our_store_passes_openrafts_suite() {
 }
 
 #[tokio::test]
+#[ignore = "it takes long: .ci/run suites"]
 async fn a_store_whose_syncs_come_late_passes_it_too() {
     Suite::test_all(Builder(Duration::from_millis(3))).await.unwrap();
 }

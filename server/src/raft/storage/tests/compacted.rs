@@ -163,6 +163,7 @@ impl Story {
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn compaction_changes_nothing_for_a_reader_after_a_crash_at_any_call() {
     let mut compactions = 0;
     for seed in seeds(SEEDS) {

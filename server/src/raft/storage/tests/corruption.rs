@@ -175,6 +175,7 @@ fn corrupt(disk: &SimDisk, random: &Random) -> Option<(PathBuf, String)> {
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn corruption_anywhere_is_repaired_or_reported() {
     let mut refused = 0;
     for seed in seeds(SEEDS) {

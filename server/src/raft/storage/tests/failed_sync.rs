@@ -45,6 +45,7 @@ fn unjournaled_records_are_synced_before_they_are_served() {
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn segments_that_replace_a_damaged_journal_are_synced_before_they_are_served() {
     let journal = Path::new(DIR).join("journal/00000000000000000001.journal");
     for nth in 1..12 {

@@ -315,6 +315,7 @@ fn check_log(log: &Log, known: &mut ReplicaModel, killed: bool, about: &str) {
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn random_work_agrees_with_a_model_after_a_crash_at_any_call() {
     for seed in seeds(SEEDS) {
         let (mut story, mut disk) = (Story::new(seed), fresh());

@@ -108,6 +108,7 @@ fn truncated_frames_stay_gone_after_write_caching_is_enabled() {
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn truncated_frames_stay_gone_under_write_caching() {
     let files = |disk: &SimDisk| segments(disk).iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
     let mut came_near = 0;

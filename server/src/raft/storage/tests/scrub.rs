@@ -46,6 +46,7 @@ pub(super) fn served(replica: &Replica, max_bytes: usize, end: i64) -> Vec<i64> 
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn any_corrupt_byte_of_a_sealed_segment_is_found_and_served_around() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
@@ -100,6 +101,7 @@ fn a_segment_that_changed_under_the_scrub_is_not_taken_for_corruption() {
 }
 
 #[test]
+#[ignore = "it takes long: .ci/run suites"]
 fn a_read_detects_corruption_outside_the_batch_checksum() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
