@@ -21,8 +21,9 @@ def test_all_rust_code_passes_clippy_for_macos():
     with_c = ["ring", "zstd-sys", "libz-sys", "rdkafka-sys"]
     libraries = [one["links"] for one in metadata()["packages"] if one["name"] in with_c]
     settings = [f"--config=target.{triple}.{name}.rustc-link-lib=[]" for name in libraries]
-    clippy = "cargo clippy --workspace --lib --bins --test suites --profile test --locked --target"
-    run(clippy, triple, settings, "-- -D warnings", env={"CARGO_INCREMENTAL": "0"}, cwd=ROOT, timeout=None)
+    for tests in ["--tests", "--test suites"]:
+        clippy = f"cargo clippy --workspace {tests} --locked --target"
+        run(clippy, triple, settings, "-- -D warnings", env={"CARGO_INCREMENTAL": "0"}, cwd=ROOT, timeout=None)
 
 
 def test_the_package_for_armv7_opens_released_data(tmp_path):
