@@ -36,5 +36,5 @@ jobs:
       # The other suites watch their brokers through /proc.
       - run: |
           ulimit -n 10240
-          cargo test --workspace --locked --lib
+          cargo test --workspace --locked --lib -- --include-ignored --skip={as_root,::planted::,::size::,::speed::}
           cargo test --workspace --locked --test suites -- single_broker:: cli::produce cli::topic replication::changes::
