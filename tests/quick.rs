@@ -1,4 +1,4 @@
-//! The part of the suites that a plain `cargo test` runs: the quick tests of each feature, with real brokers.
+//! The part of the suites that a plain `cargo test` runs: the quick tests of most features.
 //!
 //! `main.rs` has all suites, also with their faults, fleets and timeouts. `cargo test --workspace --test suites` runs them.
 #![allow(
