@@ -220,7 +220,7 @@ impl Log {
         Ok(self.note_put(&placed)?)
     }
 
-    /// Writes frames at the end of the active segment. The next write overwrites the remains of a failed one.
+    /// Writes frames at the end of the active segment.
     fn put(&mut self, frames: &[PlacedFrame<'_>]) -> Result<(), LogError> {
         if frames.iter().any(|placed| adds_slices(&placed.header, placed.frame)) {
             self.create_manifest()?;
@@ -229,9 +229,12 @@ impl Log {
         let file = active.file(&*self.disk, &self.dir)?;
         let parts = frames.iter().flat_map(|placed| [&placed.prefix[..], &placed.frame[PATCHED_LEN..]]);
         let parts: Vec<IoSlice<'_>> = parts.map(IoSlice::new).collect();
-        let written = file.write_all_at(&parts, active.size.into());
-        // Build the path only on failure.
-        written.map_err(|cause| LogError::Io { path: active.path(&self.dir), cause })?;
+        if let Err(cause) = file.write_all_at(&parts, active.size.into()) {
+            // A full disk takes a part of the bytes, which the offline tools would report as damage. If this fails too,
+            // the next startup cuts them off.
+            let _ = file.set_len(active.size.into());
+            return Err(LogError::Io { path: active.path(&self.dir), cause });
+        }
         if !self.dirty.last().is_some_and(|last| Arc::ptr_eq(last, &file)) {
             self.dirty.push(file);
         }

@@ -231,6 +231,19 @@ proptest! {
 }
 
 #[test]
+fn a_batch_that_does_not_fit_on_the_disk_leaves_no_bytes_in_its_segment() {
+    let disk = SimDisk::new();
+    let mut log = Log::create(Arc::new(disk.clone()), Path::new(DIR), identity(), config()).unwrap();
+    let bytes = records_of(3, 0, Compression::None);
+    append(&mut log, &bytes, 1);
+    let segment = log.active().file(&disk, Path::new(DIR)).unwrap();
+    let size = segment.size().unwrap();
+    disk.limit_free_space(Some(bytes.len() as u64 / 2));
+    assert!(log.append(&bytes, &batch::verify(&bytes).unwrap(), 1, 0).is_err());
+    assert_eq!(segment.size().unwrap(), size);
+}
+
+#[test]
 fn the_index_row_of_a_truncated_frame_is_not_reused() {
     let disk: SharedDisk = Arc::new(MemoryDisk::new());
     let mut log = Log::create(disk.clone(), Path::new(DIR), identity(), config()).unwrap();

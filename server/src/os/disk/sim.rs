@@ -531,10 +531,15 @@ impl File for SimFile {
         state.remap_blocks(&self.path, self.file, &(offset..offset + bytes.len() as u64))?;
         if let Some(free) = state.free_bytes {
             let grown = (offset + bytes.len() as u64).saturating_sub(state.files[self.file].len() as u64);
-            let Some(left) = free.checked_sub(grown) else {
+            state.free_bytes = Some(free.saturating_sub(grown));
+            if grown > free {
+                // Like a real file system, this one keeps the bytes that fit.
+                let fitting = bytes.len().saturating_sub((grown - free) as usize);
+                if fitting > 0 {
+                    state.files[self.file].write(offset as usize, bytes[..fitting].to_vec());
+                }
                 return Err(io::Error::from_raw_os_error(28));
-            };
-            state.free_bytes = Some(left);
+            }
         }
         state.files[self.file].write(offset as usize, bytes);
         if crash { Err(power_is_off()) } else { Ok(()) }
@@ -566,6 +571,8 @@ impl File for SimFile {
     fn set_len(&self, len: u64) -> io::Result<()> {
         let mut state = self.disk.0.lock();
         state.rename_step()?;
+        let freed = (state.files[self.file].len() as u64).saturating_sub(len);
+        state.free_bytes = state.free_bytes.map(|free| free + freed);
         state.files[self.file].set_len(len as usize);
         Ok(())
     }

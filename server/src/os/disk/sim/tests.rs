@@ -105,6 +105,9 @@ fn planned_errors_come_when_planned() {
     disk.limit_free_space(Some(1));
     file.write_all_at(&[IoSlice::new(b"3")], 2).unwrap();
     assert!(file.write_all_at(&[IoSlice::new(b"4")], 3).is_err());
+    disk.limit_free_space(Some(1));
+    assert!(file.write_all_at(&[IoSlice::new(b"45")], 3).is_err());
+    assert_eq!(file.size().unwrap(), 4, "a full disk keeps what fits");
     disk.fail(Fault::Read("/a".into(), 1));
     assert!(file.read_at(&mut [0; 4], 0).is_err());
     assert_eq!(file.read_at(&mut [0; 1], 0).unwrap(), 1);
