@@ -19,7 +19,7 @@ const SEEDS_USUAL: u64 = 40;
 const PLANTED_WITHIN: u64 = 1000;
 /// One in this many seeds runs twice, to compare the traces.
 const REPEATED_ONE_IN: u64 = 16;
-/// A shorter series need not reach every moment.
+/// A shorter series need not reach every moment, and leaves out the seeds of `seeds.txt`.
 const COMPLETE_FROM: u64 = 40;
 
 /// What a run simulates.
@@ -89,9 +89,9 @@ pub fn run(story: Story) -> bool {
     let (from, count, began) =
         (number("SEEDS_FROM").unwrap_or(0), number("SEEDS").unwrap_or(SEEDS_USUAL), Instant::now());
     let kept = match story {
-        Story::Cluster => KEPT,
+        Story::Cluster if count >= COMPLETE_FROM => KEPT,
         Story::Fleet => KEPT_OF_FLEET,
-        Story::Tiered => "",
+        Story::Cluster | Story::Tiered => "",
     };
     let kept = kept.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok());
     let seeds: Vec<u64> = kept.filter(|seed| !(from..from + count).contains(seed)).chain(from..from + count).collect();
