@@ -24,6 +24,8 @@ fn a_mirror_names_each_missing_permission_and_continues_once_it_is_granted() {
     until("the record is copied", || core.run("consume plant.a").success() == "21.5\n");
     assert_eq!(mirror.printed().matches("needs Create, Read and Write").count(), 1, "{}", mirror.printed());
     assert!(core.run(&format!("mirror verify {flow}")).success().starts_with("equal: 1 offsets"));
-    assert!(core.run(&format!("mirror status {target}")).success().contains("mirroring"));
+    until("the mirror reports its new state", || {
+        core.run(&format!("mirror status {target}")).success().contains("mirroring")
+    });
     core.run(&format!("mirror promote plant.a --now {target}")).success();
 }
