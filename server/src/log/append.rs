@@ -229,12 +229,9 @@ impl Log {
         let file = active.file(&*self.disk, &self.dir)?;
         let parts = frames.iter().flat_map(|placed| [&placed.prefix[..], &placed.frame[PATCHED_LEN..]]);
         let parts: Vec<IoSlice<'_>> = parts.map(IoSlice::new).collect();
-        if let Err(cause) = file.write_all_at(&parts, active.size.into()) {
-            // A full disk takes a part of the bytes, which the offline tools would report as damage. If this fails too,
-            // the next startup cuts them off.
-            let _ = file.set_len(active.size.into());
-            return Err(LogError::Io { path: active.path(&self.dir), cause });
-        }
+        let written = file.append_at(&parts, active.size.into());
+        // Build the path only on failure.
+        written.map_err(|cause| LogError::Io { path: active.path(&self.dir), cause })?;
         if !self.dirty.last().is_some_and(|last| Arc::ptr_eq(last, &file)) {
             self.dirty.push(file);
         }

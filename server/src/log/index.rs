@@ -152,7 +152,7 @@ impl SegmentIndex {
             None => self.keep(at(path, disk.open(path, mode))?),
         };
         let bytes: Vec<u8> = self.tail.iter().flat_map(Row::encode).collect();
-        at(path, file.write_all_at(&[IoSlice::new(&bytes)], (self.flushed * ROW_LEN) as u64))?;
+        at(path, file.append_at(&[IoSlice::new(&bytes)], (self.flushed * ROW_LEN) as u64))?;
         self.flushed += self.tail.len();
         self.tail = Vec::new();
         Ok(Some(file))
@@ -278,7 +278,20 @@ impl SegmentIndex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::disk::MemoryDisk;
+    use crate::os::disk::{MemoryDisk, sim::SimDisk};
+
+    #[test]
+    fn a_full_disk_keeps_no_part_of_a_row() {
+        let (disk, path) = (SimDisk::new(), Path::new("/i"));
+        let row = Row { index: 1, offset: 0, timestamp: 0, position: 0, running_crc: 0, internal_len: 0 };
+        let mut index = SegmentIndex::default();
+        index.push(row);
+        index.flush(&disk, path).unwrap();
+        disk.limit_free_space(Some(ROW_LEN as u64 / 2));
+        index.push(row);
+        assert!(index.flush(&disk, path).is_err());
+        assert_eq!(SegmentIndex::read_rows(&disk, path).unwrap(), [Some(row)]);
+    }
 
     #[test]
     fn rows_are_found_in_file_and_tail_and_bad_ones_noticed() {

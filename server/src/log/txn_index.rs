@@ -105,7 +105,7 @@ impl TxnIndex {
         }
         let file = self.file(disk, path)?;
         let bytes: Vec<u8> = self.unsaved.iter().flat_map(AbortedTransaction::encode).collect();
-        at(path, file.write_all_at(&[IoSlice::new(&bytes)], (self.saved * ENTRY_LEN) as u64))?;
+        at(path, file.append_at(&[IoSlice::new(&bytes)], (self.saved * ENTRY_LEN) as u64))?;
         self.saved += self.unsaved.len();
         self.unsaved.clear();
         Ok(Some(file))

@@ -171,6 +171,14 @@ pub trait File: Send + Sync + Debug {
     /// # Errors
     /// After an I/O error, it is unknown how much was written.
     fn write_all_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()>;
+    /// Writes at the end of the file.
+    ///
+    /// # Errors
+    /// A full disk takes a part of the bytes. They are removed, because the offline tools would report them as damage.
+    fn append_at(&self, parts: &[IoSlice<'_>], end: u64) -> io::Result<()> {
+        // If the bytes cannot be removed either, the next write or startup deals with them.
+        self.write_all_at(parts, end).inspect_err(|_| drop(self.set_len(end)))
+    }
     /// Makes the file's bytes and length durable.
     ///
     /// # Errors
