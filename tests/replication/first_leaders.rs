@@ -52,6 +52,7 @@ fn the_preferred_replica_leads_as_soon_as_the_topic_is_visible() {
         for broker in three.all_running() {
             for partition in partitions(broker, &topic) {
                 if (partition.error_code, partition.leader_id) != (0, partition.replica_nodes[0]) {
+                    assert!(partition.leader_epoch > 1, "the first leader is not the preferred one: {partition:?}");
                     return Err(format!("{partition:?}"));
                 }
             }
