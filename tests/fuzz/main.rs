@@ -27,8 +27,12 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
     process::ExitCode,
+    sync::mpsc,
+    thread,
     time::{Duration, Instant},
 };
+
+use tidemark_system::Mutex;
 
 use crate::{
     mutation::Random,
@@ -63,21 +67,35 @@ fn options() -> Options {
 
 fn main() -> ExitCode {
     let options = options();
-    let (mut passed, mut failed) = (0, 0);
-    for target in TARGETS.iter().filter(|target| options.target.as_deref().is_none_or(|name| name == target.name)) {
-        match run(target, &options) {
-            Ok(inputs) => {
-                println!("fuzz {:<14} seed {:<10} {inputs} inputs", target.name, options.seed);
-                passed += 1;
-            }
-            Err(finding) => {
-                println!("fuzz {:<14} seed {:<10} FAILED: {finding}", target.name, options.seed);
-                failed += 1;
-            }
+    let is_chosen = |target: &&Target| options.target.as_deref().is_none_or(|name| name == target.name);
+    let waiting = Mutex::new(TARGETS.iter().filter(is_chosen));
+    let next = || waiting.lock().next();
+    let (sender, outcomes) = mpsc::channel();
+    // Each core runs one target at a time.
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(|| {
+                while let Some(target) = next() {
+                    sender.send(report(target, &options)).unwrap();
+                }
+            });
         }
-    }
+    });
+    let outcomes: Vec<bool> = outcomes.try_iter().collect();
+    let passed = outcomes.iter().filter(|has_passed| **has_passed).count();
+    let failed = outcomes.len() - passed;
     println!("{passed} passed, {failed} failed");
     if failed == 0 && passed > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Runs a target, prints its outcome, and returns whether it has passed.
+fn report(target: &Target, options: &Options) -> bool {
+    let outcome = run(target, options);
+    match &outcome {
+        Ok(inputs) => println!("fuzz {:<14} seed {:<10} {inputs} inputs", target.name, options.seed),
+        Err(finding) => println!("fuzz {:<14} seed {:<10} FAILED: {finding}", target.name, options.seed),
+    }
+    outcome.is_ok()
 }
 
 /// The corpus and the good inputs as they are, then damaged ones until time is up.
