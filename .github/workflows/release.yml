@@ -18,7 +18,7 @@ jobs:
       - uses: actions/checkout@v4
       - name: Check that the tag names the version
         run: grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - run: sudo apt-get update && sudo apt-get install -y gcc-aarch64-linux-gnu gcc-arm-linux-gnueabihf qemu-user musl-tools
+      - run: sudo apt-get update && sudo apt-get install -y gcc-aarch64-linux-gnu gcc-arm-linux-gnueabihf qemu-user musl-tools libdeflate-tools
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target aarch64-unknown-linux-gnu,armv7-unknown-linux-gnueabihf,x86_64-unknown-linux-musl
       # A package needs the glibc of the system that has built it, and the runner's is too new for Debian 12.
       - name: Build the packages on Debian 12
