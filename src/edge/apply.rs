@@ -14,7 +14,7 @@ use tidemark_link::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::command::Shared;
+use super::{command::Shared, recovery::Recovery};
 use crate::{failure::Failure, managed, output, time};
 
 const EXAMPLES: &str = "\
@@ -169,8 +169,8 @@ impl Rollout {
 
     /// Updates the plan until the sites that are online have answered, or a first site has failed.
     async fn await_sites(&self, operator: &Operator, name: &str, plan: &mut SettingsPlan) -> Result<(), Failure> {
-        let (mut progress, mut line_due, mut failing_since) =
-            ((String::new(), Instant::now()), Instant::now() + LINE_INTERVAL, None);
+        let (mut progress, mut line_due, mut recovery) =
+            ((String::new(), Instant::now()), Instant::now() + LINE_INTERVAL, Recovery::default());
         loop {
             let stored = operator.documents().await?.remove(name).filter(|own| own.revision == plan.after.revision);
             plan.after = stored.ok_or_else(|| Failure::new(format!("somebody else has changed {name} meanwhile")))?;
@@ -185,13 +185,11 @@ impl Rollout {
                     .next("repeat the command with another --first, or with --all"));
             }
             let in_state = |state| plan.sites.iter().filter(move |(_, own)| own.state == state);
-            // A site may fail for a moment, as when one of its brokers restarts.
-            failing_since = in_state(SettingsState::Failed).next().map(|_| failing_since.unwrap_or_else(Instant::now));
-            let is_open = match failing_since {
-                Some(since) if since.elapsed() < LINE_INTERVAL / 2 => true,
-                _ if first.is_some() => failing_since.is_none(),
-                _ => in_state(SettingsState::Pending).any(|(_, own)| own.is_online),
-            };
+            let is_open = recovery.is_likely(plan.sites.iter().map(|(site, own)| (site, own.state)), Instant::now())
+                || match first {
+                    Some(_) => in_state(SettingsState::Failed).next().is_none(),
+                    None => in_state(SettingsState::Pending).any(|(_, own)| own.is_online),
+                };
             if self.no_wait || !is_open {
                 return conclude(name, plan);
             } else if std::mem::replace(&mut progress.0, tally(plan.sites.values())) != progress.0 {
@@ -264,5 +262,6 @@ fn conclude(name: &str, SettingsPlan { after, sites, .. }: &SettingsPlan) -> Res
         return Ok(());
     }
     Err(Failure::new(format!("the change has failed at {failed}{spread}"))
-        .next(format!("apply a corrected file, or run `tidemark edge settings rollback {name} --yes`")))
+        .next(format!("the sites keep trying, and `tidemark edge list --state failed` shows those that still fail; if the cause is in \
+         the file, apply a corrected one, or run `tidemark edge settings rollback {name} --yes`")))
 }

@@ -5,6 +5,7 @@ mod change;
 mod command;
 mod forward;
 mod list;
+mod recovery;
 mod service;
 mod settings;
 

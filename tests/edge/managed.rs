@@ -109,6 +109,8 @@ fn a_change_that_fails_at_its_first_site_does_not_spread_and_can_be_taken_back()
     assert!(apply(&core, &retention(111_000), "--yes --first 1 --watch 1s").success().contains("2 applied"));
     let failed = apply(&core, BAKERIES, "--yes --first a --watch 1s").failed();
     assert!(failed.contains("no port for MQTT") && failed.contains("does not spread"), "{failed}");
+    let advised = failed.split("keep trying, and `tidemark ").nth(1).and_then(|rest| rest.split('`').next()).unwrap();
+    assert!(cli(&core, advised).success().lines().any(|line| line.starts_with("a ")));
     let core = core.restart();
     ["a", "b"].iter().for_each(|name| drop(await_state(&core, name, "online")));
     await_settings(&core, "a", "failed");
