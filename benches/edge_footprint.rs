@@ -1,6 +1,6 @@
 //! What does one process with broker, HTTP bridge and mirror need at the edge?
 //!
-//! Budget: ready within 100 ms; idle below 20 MB resident and 0.5 % of a CPU; below 64 MB during a burst of 20 MB/s
+//! Budget: ready within 100 ms; idle below 0.5 % of a CPU; below 64 MB during a burst of 20 MB/s
 //! with the core unreachable. The core is frozen with SIGSTOP, so that the mirror's requests stay in its memory.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 

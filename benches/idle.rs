@@ -1,6 +1,6 @@
 //! Measures the cost of an idle broker.
 //!
-//! Budget: RSS ≤ 10 MB, 0 % CPU, and fewer than 5 wake-ups per second with 1,000 partitions.
+//! Budget: 0 % CPU, and fewer than 5 wake-ups per second with 1,000 partitions. docs/building.md has the limit for memory.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod floor;

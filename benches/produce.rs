@@ -1,8 +1,6 @@
 //! How much server CPU does a produced gigabyte cost, and how near is that to the least there is?
 //!
-//! Budget (server CPU against the floor in the same run): without a sync, 1.4 × for batches of 1 MB and 1.5 × for the others.
-//! With a sync before the response, 1.3 × the floor that syncs for batches of 1 MB, which are written once, and 1.4 × for
-//! batches of 16 KiB. Three nodes with a sync on two of them: 1.5 × three floors.
+//! docs/benchmarks.md has the goal of each scenario, as a ratio to the floor's CPU time in the same run.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod floor;

@@ -103,6 +103,7 @@ pub fn bench(question: &str, run: fn(&Options) -> Result<(), Failure>) -> ExitCo
             let _cleanup = machine::Cleanup;
             println!("{question}\n{}\n", machine::description());
             if !options.no_touch {
+                eprintln!("The free memory is filled first, which can take minutes. --no-touch skips this.");
                 machine::fill_page_cache()?;
             }
             run(&options)

@@ -44,7 +44,13 @@ struct Row {
     columns: Vec<(Unit, Vec<f64>)>,
 }
 
-/// The measurements for one table.
+impl Row {
+    fn has_units_of(&self, other: &Self) -> bool {
+        self.columns.iter().map(|column| column.0).eq(other.columns.iter().map(|column| column.0))
+    }
+}
+
+/// The measurements of one scenario.
 #[derive(Debug, Default)]
 pub struct Series(Vec<Row>);
 
@@ -112,9 +118,17 @@ impl Series {
         if most > FLOOR_MOVES_MAX { Verdict::Moved(most) } else { Verdict::Steady }
     }
 
-    /// Prints a Markdown table with each median, its range, and its ratio to the floor.
+    /// Prints Markdown tables with each median, its range, and its ratio to the floor. Rows with the same units share a table.
     pub fn print(&self) {
-        let Some(first) = self.0.first() else { return };
+        for (at, first) in self.0.iter().enumerate() {
+            if !self.0[..at].iter().any(|row| row.has_units_of(first)) {
+                self.print_table(first);
+                println!();
+            }
+        }
+    }
+
+    fn print_table(&self, first: &Row) {
         let mut heads = vec!["scenario", "an ack survives", "server"];
         for (unit, _) in &first.columns {
             heads.push(unit.name);
@@ -123,7 +137,7 @@ impl Series {
             }
         }
         println!("| {} |\n|{}", heads.join(" | "), " --- |".repeat(heads.len()));
-        for row in &self.0 {
+        for row in self.0.iter().filter(|row| row.has_units_of(first)) {
             let durability = row.durability.map_or("–", Durability::name);
             let mut cells = vec![row.name.clone(), durability.to_owned(), row.kind.name().to_owned()];
             for (unit, values) in &row.columns {
