@@ -37,12 +37,12 @@ impl Rebuild<'_> {
             };
             let (before, mut appended) = (log.end(), Ok(()));
             for frame in frames.iter().filter(|frame| frame.index >= before.next_index) {
-                // No other log has to match that of a solo replica.
-                let solo_epoch = frame.leader_epoch.min(self.last_boot_epoch);
-                let current = last.member.as_ref().map_or(solo_epoch, |member| member.epoch());
+                let current = last.member.as_ref().map_or(self.last_boot_epoch, |member| member.epoch());
                 let may_be_truncated =
                     frame.leader_epoch != current && self.truncates.lowest_since(replica, Lsn(0)).is_some();
-                if appended.is_err() || may_be_truncated || !frame.follows(log, current) {
+                // The tail is from the last run. Its start has cut off any older frame, and a power cut has undone that.
+                let was_cut = last.member.is_none() && frame.leader_epoch < self.last_boot_epoch;
+                if appended.is_err() || may_be_truncated || was_cut || !frame.follows(log, current) {
                     break;
                 }
                 appended = log.replay(frame.index, &frame.bytes, frame.opens_segment());

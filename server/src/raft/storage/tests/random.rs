@@ -12,6 +12,8 @@ use super::*;
 use crate::log::Log;
 
 const SEEDS: u64 = 120;
+/// With this seed, a second power cut brings back frames that the recovery from the first has cut off.
+const KEPT_SEED: u64 = 20_271_836;
 const GENERATIONS: u64 = 4;
 
 /// One batch that was sent.
@@ -317,7 +319,7 @@ fn check_log(log: &Log, known: &mut ReplicaModel, killed: bool, about: &str) {
 #[test]
 #[ignore = "it takes long: .ci/run suites"]
 fn random_work_agrees_with_a_model_after_a_crash_at_any_call() {
-    for seed in seeds(SEEDS) {
+    for seed in seeds(SEEDS).chain([KEPT_SEED]) {
         let (mut story, mut disk) = (Story::new(seed), fresh());
         for _ in 0..GENERATIONS {
             if story.random.below(8) > 0 {
