@@ -220,10 +220,9 @@ impl Model {
     fn heal(&mut self) {
         for _ in 0..40 {
             self.rig.pass(5000);
-            for client_index in 0..5 {
-                self.beat(client_index, true);
-                self.settle(client_index);
-            }
+            // A client that has just exceeded its rebalance timeout must learn of that before another takes over.
+            (0..5).for_each(|client_index| self.beat(client_index, true));
+            (0..5).for_each(|client_index| self.settle(client_index));
         }
         let living: Vec<&Client> = self.clients.iter().filter(|client| !client.is_gone).collect();
         if living.is_empty() {
