@@ -652,3 +652,18 @@ fn the_index_has_no_row_for_a_truncated_frame() {
         assert_eq!(read_batches(&log, 0, log.log_end_offset()).len(), 2, "power cut: {power_cut}");
     }
 }
+
+#[test]
+fn a_start_finds_the_first_slice_also_after_a_command_without_an_effect() {
+    let disk: SharedDisk = Arc::new(MemoryDisk::new());
+    let mut log = Log::create(disk.clone(), Path::new(DIR), identity(), config()).unwrap();
+    append(&mut log, &records_of(3, 0, Compression::None), 0);
+    let slices = vec![tidemark_wire::slice::Slice { end: 3, ..Default::default() }];
+    for change in [ManifestChange::Remove { end: 0 }, ManifestChange::Add { after: 0, slices, are_restored: false }] {
+        log.append_internal(InternalKind::Command, &change.encode(), 0).unwrap();
+        log.apply_to_manifest(&change, 3).unwrap();
+    }
+    let (mut log, _) = Log::open(disk, Path::new(DIR), identity(), config(), Extent::AllSegments).unwrap();
+    log.replay_manifest(u64::MAX).unwrap();
+    assert_eq!(log.manifest().end, 3);
+}

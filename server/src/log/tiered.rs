@@ -1,7 +1,7 @@
 //! Keeps the manifest of a log that has slices, and finds the segments that this replica no longer needs.
 //!
 //! The file is a snapshot of the manifest, and the commands in the segments continue it. No segment is deleted before
-//! the file has its commands. The first command creates an empty file, so a start searches only such logs for commands.
+//! the file has its commands. The first slice creates an empty file, so a start searches only such logs for commands.
 
 use std::{io::IoSlice, path::PathBuf, sync::Arc};
 
@@ -114,7 +114,7 @@ impl Log {
         Ok(())
     }
 
-    /// Creates the file before the first command is written.
+    /// Creates the file before the first slice is added.
     pub(super) fn create_manifest(&mut self) -> Result<(), LogError> {
         if self.tiered.is_none() {
             let path = self.dir.join(FILE);
@@ -126,6 +126,10 @@ impl Log {
 
     /// Applies a committed command whose frame has this offset.
     pub(crate) fn apply_to_manifest(&mut self, change: &ManifestChange, offset: i64) -> Result<(), LacksSlices> {
+        // An empty manifest has nothing to remove. With state in memory, the first slice would not create the file.
+        if self.tiered.is_none() && !matches!(change, ManifestChange::Add { .. }) {
+            return Ok(());
+        }
         let tiered = self.tiered.get_or_insert_default();
         tiered.unsynced = None;
         if tiered.manifest.apply(change)? {
