@@ -6,6 +6,7 @@ use harness::{
     until,
     wait::TIMEOUT,
 };
+use tidemark_client::admin::{MirrorClaim, MirroredTopic};
 
 use super::{
     pair::{Pair, cli, numbers, run, start, values, write},
@@ -34,6 +35,7 @@ fn records_that_the_source_deleted_before_they_were_copied_are_a_declared_gap() 
     delete_below(&pair, 12);
     let mirror = pair.mirror("t");
     await_output(&mirror, "offsets are missing in the copy");
+    await_output(&mirror, "the transactions that were open before the gap are aborted");
     let compared = pair.await_equal("t");
     let gap = &compared["gaps"][0];
     assert_eq!((gap["from"].as_i64(), gap["to"].as_i64()), (Some(1), Some(12)), "{compared}");
@@ -58,6 +60,46 @@ fn records_that_the_source_deleted_before_they_were_copied_are_a_declared_gap() 
 
 pub fn delete_below(pair: &Pair, offset: i64) {
     harness::requests::delete_records(&mut pair.edge.connect(), "t", offset);
+}
+
+/// Returns clusters without a mirror, whose copy has had a break and waits for a claim.
+fn with_a_waiting_copy() -> Pair {
+    let pair = Pair::start();
+    let mirror = pair.copy(0..10);
+    cli(&pair.edge, "topic delete a").success();
+    cli(&pair.edge, "topic create a").success();
+    await_output(&mirror, "created again");
+    drop(mirror);
+    cli(&pair.core, "mirror resume copy.a --continue").success();
+    pair
+}
+
+#[test]
+fn a_new_name_stops_a_copy_that_waits_for_its_mirror() {
+    let pair = with_a_waiting_copy();
+    cli(&pair.core, "mirror resume copy.a --new-name copy.b").success();
+    assert_eq!(pair.status("copy.a")["reason"], "it was resumed as copy.b");
+}
+
+#[test]
+fn a_new_name_stops_a_copy_that_a_mirror_claims_meanwhile() {
+    let pair = with_a_waiting_copy();
+    std::thread::scope(|scope| {
+        let command = scope.spawn(|| cli(&pair.core, "mirror resume copy.a --new-name copy.b").success());
+        harness::block_on(async {
+            // The claims go on for a while after the command has created the new copy.
+            let (admin, mut claims_left) = (pair.core.client().await.admin(), 100);
+            while claims_left > 0 && !command.is_finished() {
+                let copies = admin.describe_mirrors(&[]).await.unwrap();
+                claims_left -= copies.len() - 1;
+                let MirroredTopic { topic, source, partitions, epoch: known_epoch, .. } =
+                    copies.into_iter().find(|copy| copy.topic == "copy.a").unwrap();
+                let claim = MirrorClaim { topic, source, partitions, configs: Vec::new(), known_epoch };
+                admin.claim_continued_mirrors(&[claim]).await.unwrap();
+            }
+        });
+    });
+    assert_eq!(pair.status("copy.a")["reason"], "it was resumed as copy.b");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::{
 
 pub(super) const POLICY_VIOLATION: i16 = 44;
 const UNKNOWN_LEADER_EPOCH: i16 = 75;
-const PRODUCER_FENCED: i16 = 90;
+pub(crate) const PRODUCER_FENCED: i16 = 90;
 
 /// Why a partition or topic cannot continue at the moment.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

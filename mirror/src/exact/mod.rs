@@ -56,7 +56,7 @@ mod work;
 
 pub(crate) use breaks::{REPLACED_BY, declare};
 pub(crate) use continuity::find_fork;
-pub(crate) use error::CopyError;
+pub(crate) use error::{CopyError, PRODUCER_FENCED};
 pub(crate) use links::{CopyHandle, Links, leader_of};
 pub(crate) use marker::abort_marker;
 pub use run::{MirrorError, await_separate_state, run, run_recovering, run_supervised};

@@ -5,7 +5,11 @@ use std::time::Duration;
 use tidemark_client::{Client, ClientError, ReadError, admin::MirroredTopic};
 use tokio::time::{Instant, sleep};
 
-use crate::{exact::CopyError, lookup::exact_copies, store::StoreError};
+use crate::{
+    exact::{CopyError, PRODUCER_FENCED},
+    lookup::{exact_copies, has_code},
+    store::StoreError,
+};
 
 /// Long enough for a change of leader.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -54,6 +58,22 @@ pub enum FailoverError {
 pub(super) async fn describe_copy(client: &Client, topic: &str) -> Result<MirroredTopic, FailoverError> {
     let found = exact_copies(&client.admin(), &[topic]).await?.and_then(|mut copies| copies.pop());
     found.ok_or_else(|| FailoverError::NoCopy(topic.to_owned()))
+}
+
+/// Repeats a step that reads a copy and then changes it, if a mirror has claimed the copy in between.
+pub(super) async fn retry_if_fenced<T, F>(step: impl Fn() -> F) -> Result<T, FailoverError>
+where
+    F: Future<Output = Result<T, FailoverError>>,
+{
+    let started = Instant::now();
+    loop {
+        match step().await {
+            Err(FailoverError::Client(error) | FailoverError::Store(StoreError::Client(error)))
+                if has_code(&error, PRODUCER_FENCED) && started.elapsed() < RETRY_TIMEOUT => {}
+            result => return result,
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
 }
 
 /// Runs an idempotent step for each partition of a copy, with retries.

@@ -9,7 +9,7 @@ use tidemark_client::{
     wire::continuation::RESUME,
 };
 
-use super::error::{FailoverError, describe_copy};
+use super::error::{FailoverError, describe_copy, retry_if_fenced};
 use crate::{
     Condition,
     exact::{REPLACED_BY, declare},
@@ -42,6 +42,8 @@ async fn resumable(target: &Client, topic: &str) -> Result<Resumable, FailoverEr
     let copy = describe_copy(target, topic).await?;
     let store = Store::open(target, topic, &copy.source.cluster_id).await?;
     if let Some(name) = CopyNames::read(&store).await?.replacement(topic) {
+        // That run may have been interrupted before its last step.
+        stop_replaced(target, topic, name).await?;
         return Err(FailoverError::Refused(format!("topic {topic} was already resumed as {name}")));
     }
     let values = store.topic.read_all(target).await?;
@@ -65,6 +67,10 @@ async fn resumable(target: &Client, topic: &str) -> Result<Resumable, FailoverEr
 /// # Errors
 /// The copy is not stopped, the target's release or feature level is too low, or a request failed.
 pub async fn resume_continuing(target: &Client, topic: &str) -> Result<bool, FailoverError> {
+    retry_if_fenced(|| declare_break(target, topic)).await
+}
+
+async fn declare_break(target: &Client, topic: &str) -> Result<bool, FailoverError> {
     let Resumable { copy, store, source, reason: Some(reason) } = resumable(target, topic).await? else {
         return Ok(false);
     };
@@ -82,28 +88,45 @@ pub async fn resume_continuing(target: &Client, topic: &str) -> Result<bool, Fai
 /// # Errors
 /// The copy has done neither, the new name is in use, or a request failed.
 pub async fn resume(target: &Client, topic: &str, resumption: &Resumption) -> Result<(), FailoverError> {
-    let Resumable { copy, store, source, .. } = resumable(target, topic).await?;
     match resumption {
-        Resumption::Overwrite => {
-            let recreated = target.admin().recreate_mirror(&copy, &source, 1).await;
-            recreated.requires(Side::Target, "Alter and Delete", topic)?;
-            store.clear(copy.topic_id).await?;
+        Resumption::Overwrite => retry_if_fenced(|| overwrite(target, topic)).await,
+        Resumption::NewName(name) => rename(target, topic, name).await,
+    }
+}
+
+async fn overwrite(target: &Client, topic: &str) -> Result<(), FailoverError> {
+    let Resumable { copy, store, source, .. } = resumable(target, topic).await?;
+    let recreated = target.admin().recreate_mirror(&copy, &source, 1).await;
+    recreated.requires(Side::Target, "Alter and Delete", topic)?;
+    Ok(store.clear(copy.topic_id).await?)
+}
+
+async fn rename(target: &Client, topic: &str, name: &str) -> Result<(), FailoverError> {
+    let Resumable { copy, store, source, .. } = retry_if_fenced(|| resumable(target, topic)).await?;
+    if StateTopic::of(target, name).await? != store.topic {
+        return Err(FailoverError::Refused(format!(
+            "the state of {topic} is in topic {}, and that of {name} would not be; keep the prefix of the old name",
+            store.topic.name()
+        )));
+    }
+    create_replacement(target, &copy, name, source).await?;
+    CopyNames::replace(&store, topic, name).await?;
+    retry_if_fenced(|| stop_replaced(target, topic, name)).await
+}
+
+/// Stops a copy that has a replacement. The mirror looks for the new name only when it loses the old copy.
+async fn stop_replaced(target: &Client, topic: &str, name: &str) -> Result<(), FailoverError> {
+    let mut copy = describe_copy(target, topic).await?;
+    if copy.state == MirrorState::Waiting {
+        // A mirror may be about to claim it, and only a claimed copy can be stopped.
+        let MirroredTopic { topic, source, partitions, epoch: known_epoch, .. } = copy.clone();
+        let claim = MirrorClaim { topic, source, partitions, configs: Vec::new(), known_epoch };
+        for (topic, claimed) in target.admin().claim_continued_mirrors(&[claim]).await? {
+            copy = claimed.requires(Side::Target, "Create and Alter", &topic)?;
         }
-        Resumption::NewName(name) if StateTopic::of(target, name).await? != store.topic => {
-            return Err(FailoverError::Refused(format!(
-                "the state of {topic} is in topic {}, and that of {name} would not be; keep the prefix of the old name",
-                store.topic.name()
-            )));
-        }
-        Resumption::NewName(name) => {
-            create_replacement(target, &copy, name, source).await?;
-            CopyNames::replace(&store, topic, name).await?;
-            // The mirror looks for the new name only when it loses the old copy.
-            let copy = describe_copy(target, topic).await?;
-            if copy.state == MirrorState::Mirroring {
-                target.admin().stop_mirror(topic, copy.epoch, &format!("{REPLACED_BY}{name}")).await?;
-            }
-        }
+    }
+    if copy.state == MirrorState::Mirroring {
+        target.admin().stop_mirror(topic, copy.epoch, &format!("{REPLACED_BY}{name}")).await?;
     }
     Ok(())
 }
