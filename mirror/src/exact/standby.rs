@@ -9,9 +9,12 @@ use tokio::time::Instant;
 use super::{error::CopyError, topic::Clusters};
 use crate::{
     lookup::offsets_of,
-    report::{Report, SILENCE},
+    report::{SILENCE, StoredReport},
     store::Keys,
 };
+
+/// How long the link waits for the first report of a mirror process that has fenced it.
+const FIRST_REPORT_WAIT: Duration = Duration::from_secs(20);
 
 /// What was last seen of the other process.
 #[derive(Debug, Clone)]
@@ -45,8 +48,12 @@ impl Standby {
         let copied = offsets_of(&clusters.target.admin(), &copy.topic, copy.partitions, OffsetSpec::Latest).await?;
         let mut logs = starts.iter().zip(source_ends).zip(copied.iter().chain(std::iter::repeat(&0)));
         let is_behind = logs.any(|((start, end), copied)| end > start.max(copied));
-        let reported_ms = values.get(&keys.report()).and_then(Report::from_json).map(|report| report.at_ms);
-        Ok(self.observe((copy.epoch, reported_ms, copied), is_behind, patience))
+        let last = values.get(&keys.report()).and_then(StoredReport::from_json);
+        let reported_ms = last.as_ref().map(|last| last.report.at_ms);
+        // A site has one link. If nobody else reports, a restored target has brought back an earlier claim of that link.
+        let has_no_rival = clusters.recovery.is_some() && last.is_none_or(|last| last.is_of_link);
+        let is_over = self.observe((copy.epoch, reported_ms, copied), is_behind, patience);
+        Ok(is_over || (has_no_rival && self.changed.elapsed() >= FIRST_REPORT_WAIT))
     }
 
     fn observe(&mut self, sign_of_life: (i32, Option<i64>, Vec<i64>), is_behind: bool, patience: Duration) -> bool {
