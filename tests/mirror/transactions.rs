@@ -6,7 +6,7 @@ use harness::{
     until,
 };
 
-use super::pair::{Pair, run};
+use super::pair::{Pair, cli, run};
 use crate::program::BINARY;
 
 /// Reads with librdkafka and `read_committed` up to the value `last`.
@@ -54,4 +54,23 @@ fn readers_of_committed_records_see_in_the_copy_what_they_see_at_the_source() {
     assert_eq!(end(&mut edge, "t", (3, 0), true, 0), 0);
     until("the transaction's marker is copied", || latest(&mut core, "copy.t", true) == 11);
     assert_eq!(committed(&pair.core, "copy.t", "open").len(), 5);
+}
+
+#[test]
+fn a_promotion_waits_for_a_late_marker_and_reports_what_it_aborts() {
+    let pair = unverified();
+    write(&pair);
+    let mut edge = pair.edge.connect();
+    assert_eq!(produce(&mut edge, "t", within(4, 0, "abandoned")), (0, 10));
+    let _mirror = pair.mirror("t");
+    pair.await_equal("t");
+    let printed = std::thread::scope(|scope| {
+        let promotion = scope.spawn(|| cli(&pair.core, &format!("mirror promote copy.t {}", pair.forward())).success());
+        // The edge's disk is slow.
+        std::thread::sleep(std::time::Duration::from_secs(1));
+        assert_eq!(end(&mut edge, "t", (3, 0), true, 0), 0);
+        promotion.join().unwrap()
+    });
+    assert!(printed.contains("copy.t-0 had open transactions from offset 10 on"), "{printed}");
+    assert!(cli(&pair.core, "consume copy.t --read-committed").success().ends_with("last\nopen\n"));
 }

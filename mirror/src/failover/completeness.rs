@@ -24,6 +24,8 @@ use crate::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long open transactions get to end. A broker acknowledges a commit before it writes the markers.
+const MARKER_WAIT: Duration = Duration::from_secs(5);
 
 /// A copy that is about to be promoted.
 pub(super) struct Candidate<'a> {
@@ -43,11 +45,11 @@ pub(super) struct Missing {
 }
 
 impl Candidate<'_> {
-    /// Waits until the copy has the last record of its source.
+    /// Waits until the copy has the last record of its source, and a short time longer for open transactions.
     pub async fn await_last_record(&self, progress: Progress<'_>) -> Result<(), FailoverError> {
         let Self { store, copy, options, .. } = *self;
         let now_ms = || self.target.environment().now_ms();
-        let (started, mut after_ms) = (Instant::now(), None);
+        let (started, mut after_ms, mut complete_since) = (Instant::now(), None, None);
         loop {
             let values = store.read().await?;
             let details = exact_details(copy.clone(), &values, now_ms());
@@ -63,13 +65,34 @@ impl Candidate<'_> {
                 }
                 (None, Some(report)) => report.trouble,
             };
-            let Some(what) = missing else { return Ok(()) };
-            if started.elapsed() >= options.timeout {
-                return Err(FailoverError::Behind { topic: copy.topic.clone(), after: options.timeout, what });
-            }
+            let is_late = started.elapsed() >= options.timeout;
+            let what = match missing {
+                Some(what) if is_late => {
+                    return Err(FailoverError::Behind { topic: copy.topic.clone(), after: options.timeout, what });
+                }
+                Some(what) => what,
+                None if is_late || complete_since.get_or_insert_with(Instant::now).elapsed() >= MARKER_WAIT => {
+                    return Ok(());
+                }
+                None => match self.partition_with_open_transaction().await? {
+                    Some(partition) => format!("partition {partition} has an open transaction"),
+                    None => return Ok(()),
+                },
+            };
             progress(&format!("waiting for {}: {what}", copy.topic));
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    async fn partition_with_open_transaction(&self) -> Result<Option<i32>, FailoverError> {
+        let Self { target, copy, .. } = *self;
+        for partition in 0..describe_topic(target, &copy.topic).await?.partitions.len() as i32 {
+            let readable = |isolation| readable_offsets(target, &copy.topic, partition, isolation);
+            if readable(Isolation::ReadUncommitted).await?.end > readable(Isolation::ReadCommitted).await?.end {
+                return Ok(Some(partition));
+            }
+        }
+        Ok(None)
     }
 
     async fn missing_by_offsets(&self, source: &Client) -> Result<Option<String>, FailoverError> {

@@ -118,12 +118,14 @@ pub async fn promote_with(
     // An interrupted promotion may have written markers already, so the ends that it stored take precedence.
     let fork = ForkPoint::stored(&values, &keys).unwrap_or(ForkPoint { ends, is_verified: false, groups: None });
     store.write(keys.promotion(), json!(fork)).await?;
+    let aborted = for_each_partition(&copy, async |partition| abort_warning(&links, &handle, partition).await).await?;
     for_each_partition(&copy, async |partition| forget_producers(&links, &handle, partition).await).await?;
     let groups = groups.unwrap_or_else(|| group_offsets::stored(&values, &keys));
     let groups = with_former(groups, &values, &keys, &continuation_of(target, topic).await?);
     let report = move_groups((target, &store), &copy, groups, fork, rules).await?;
     target.admin().end_promotion(topic, copy.epoch).await?;
-    Ok(PromotionReport { warnings: [missing.deleted, missing.other, report.warnings].concat(), ..report })
+    let aborted = aborted.into_iter().flatten().collect();
+    Ok(PromotionReport { warnings: [missing.deleted, missing.other, aborted, report.warnings].concat(), ..report })
 }
 
 async fn source_groups(
@@ -195,6 +197,18 @@ async fn move_groups(
     }
     store.write(Keys::of(copy).promotion(), json!(fork)).await?;
     Ok(report)
+}
+
+/// Names the open transactions of a partition, which [`forget_producers`] is about to abort.
+async fn abort_warning(links: &Links, copy: &CopyHandle, partition: i32) -> Result<Option<String>, CopyError> {
+    let producers = links.producers(copy, partition).await?;
+    Ok(producers.iter().filter_map(|producer| producer.transaction_start).min().map(|first| {
+        format!(
+            "{}-{partition} had open transactions from offset {first} on: they are aborted here, even if the source has \
+             committed them",
+            copy.name
+        )
+    }))
 }
 
 /// Appends markers until the partition has no state of the source's producers left.
