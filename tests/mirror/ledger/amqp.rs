@@ -21,7 +21,7 @@ pub fn send(book: &Book, door: &Door) -> Option<Vec<u64>> {
     block_on(async {
         let (mut client, plain) = (open(door).await?, book.open().new_ids(2));
         client.send_all(door.topic, plain.clone().map(map)).await.ok()?;
-        let together = book.open().new_transaction(2, false);
+        let together = book.open().new_transaction(AMQP, 2, false);
         let committed = async {
             client.control(code::DECLARE, &[]).await?;
             for id in together.clone() {

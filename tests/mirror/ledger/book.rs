@@ -60,14 +60,14 @@ impl Received {
 
 #[derive(Debug, Default)]
 pub struct Entries {
-    next_id: u64,
+    pub next_id: u64,
     /// A long trial would otherwise spend its time on reading them.
     pub has_small_uploads: bool,
     /// The way in of each record that was answered with success.
     noted: BTreeMap<u64, &'static str>,
     aborted: BTreeSet<u64>,
-    /// The first record of its transaction, for each record of one.
-    transactions: BTreeMap<u64, u64>,
+    /// The way in and the first record of its transaction, for each record of one.
+    transactions: BTreeMap<u64, (&'static str, u64)>,
     /// For each record that was deleted at the edge: the offsets that a report must touch to cover it.
     deleted: BTreeMap<u64, Offsets>,
     /// The records that only a lost disk had.
@@ -95,9 +95,9 @@ impl Entries {
         self.next_id - count..self.next_id
     }
 
-    pub fn new_transaction(&mut self, count: u64, will_abort: bool) -> Range<u64> {
+    pub fn new_transaction(&mut self, way: &'static str, count: u64, will_abort: bool) -> Range<u64> {
         let ids = self.new_ids(count);
-        self.transactions.extend(ids.clone().map(|id| (id, ids.start)));
+        self.transactions.extend(ids.clone().map(|id| (id, (way, ids.start))));
         self.aborted.extend(ids.clone().filter(|_| will_abort));
         ids
     }
@@ -116,33 +116,52 @@ impl Entries {
     }
 
     /// Notes the records that are about to be deleted at the edge. A gap also aborts the transaction that is open where
-    /// it begins, so the record of a transaction reaches up to the next transaction in its partition.
+    /// it begins, so the record of a transaction reaches up to its writer's next transaction in its partition.
     pub fn doom(&mut self, records: &Received) {
         let transactional: Vec<_> =
             records.places.iter().filter_map(|(id, place)| Some((*self.transactions.get(id)?, *place))).collect();
         for (id, &(partition, offset)) in &records.places {
-            let end = self.transactions.get(id).map_or(offset + 1, |own| {
-                let later = transactional.iter().filter(|(other, place)| other > own && place.0 == partition);
+            let end = self.transactions.get(id).map_or(offset + 1, |(way, first)| {
+                let same = transactional.iter().filter(|((other, _), place)| other == way && place.0 == partition);
+                let later = same.filter(|((_, other), _)| other > first);
                 later.map(|(_, place)| place.1).min().unwrap_or(i64::MAX)
             });
             self.deleted.insert(*id, (partition, offset..end));
         }
     }
 
-    /// Counts, for each way in, the noted records that a reader has not received and was not told about.
-    pub fn unexplained(&self, reader: &str) -> BTreeMap<&'static str, usize> {
-        let (nothing, mut counts) = (Received::default(), BTreeMap::new());
+    /// Says where a record came from, and where a reader of uncommitted records has found it.
+    pub fn trace(&self, id: u64, stored: &Received) -> String {
+        let (way, transaction) = (self.noted[&id], self.transactions.get(&id));
+        let (place, deleted) = (stored.places.get(&id), self.deleted.get(&id));
+        format!("record {id} of {way}, transaction {transaction:?}: at {place:?}, deleted at the edge {deleted:?}")
+    }
+
+    /// Returns the noted records that a reader has not received and was not told about.
+    pub fn unexplained(&self, reader: &str) -> Vec<u64> {
+        let nothing = Received::default();
         let Received { places, reported, .. } = self.received.get(reader).unwrap_or(&nothing);
         assert_eq!(self.aborted.iter().find(|id| places.contains_key(id)), None, "{reader} got an aborted record");
         let is_reported = |(partition, own): &Offsets| {
             reported.iter().any(|(other, lost)| other == partition && lost.start < own.end && own.start < lost.end)
         };
         let is_meant = |way: &str| if [MQTT, COMMANDS].contains(&reader) { way == reader } else { way != COMMANDS };
-        for (id, way) in self.noted.iter().filter(|(id, way)| is_meant(way) && !self.vanished.contains(id)) {
-            if !places.contains_key(id) && !self.deleted.get(id).is_some_and(is_reported) {
-                *counts.entry(*way).or_default() += 1;
-            }
-        }
-        counts
+        let owed = self.noted.iter().filter(|(id, way)| is_meant(way) && !self.vanished.contains(id));
+        let is_lacking = |id: &u64| !places.contains_key(id) && !self.deleted.get(id).is_some_and(is_reported);
+        owed.map(|(id, _)| *id).filter(is_lacking).collect()
+    }
+}
+
+#[test]
+fn a_gap_explains_an_earlier_record_only_until_its_writer_begins_another_transaction() {
+    let (mut entries, mut at_edge) = (Entries::default(), Received::default());
+    for (offset, way) in [(0, "one"), (1, "other"), (5, "one")] {
+        at_edge.places.insert(entries.new_transaction(way, 1, false).start, (0, offset));
+    }
+    entries.note("one", [0]);
+    entries.doom(&at_edge);
+    for (gap, unexplained) in [(2..9, 0), (5..9, 1)] {
+        entries.received.entry("reader").or_default().reported = vec![(0, gap)];
+        assert_eq!(entries.unexplained("reader").len(), unexplained);
     }
 }

@@ -246,7 +246,7 @@ fn run(joins: bool) {
     trial.await_writes();
     let began = Instant::now();
     for condition in schedule(rounds, &Random::seeded(seed)) {
-        println!("seed {seed}, after {:.1?}: {condition:?}", began.elapsed());
+        println!("seed {seed}, after {:.1?} and {} ids: {condition:?}", began.elapsed(), trial.book.open().next_id);
         trial.cause(condition);
     }
     balance(trial, rounds);
@@ -274,6 +274,11 @@ pub fn balance(mut trial: Trial, rounds: u64) {
         entries.received[KAFKA].reported,
         entries.vanished.len()
     );
-    let lost: Vec<_> = names().chain(["consume"]).map(|name| (name, entries.unexplained(name))).collect();
-    assert!(lost.iter().all(|(_, lost)| lost.is_empty()), "each reader lacks these records without a report: {lost:?}");
+    let lacking = names().chain(["consume"]).map(|name| (name, entries.unexplained(name)));
+    let lost = lacking.filter(|(_, ids)| !ids.is_empty()).map(|(name, ids)| {
+        let stored = readers::consume(&trial.site.door(CORE), "");
+        (name, ids.len(), Vec::from_iter(ids.iter().take(8).map(|id| entries.trace(*id, &stored))))
+    });
+    let lost: Vec<_> = lost.collect();
+    assert!(lost.is_empty(), "each reader lacks these records without a report: {lost:#?}");
 }

@@ -18,7 +18,7 @@ pub type Write = fn(&Book, &Door) -> Option<Vec<u64>>;
 /// The name of each way, the pause between two writes in milliseconds, and its function.
 pub const WAYS_IN: &[(&str, u64, Write)] = &[
     ("Kafka", 0, produce),
-    ("Kafka transactions", 0, transact),
+    (TRANSACTIONS, 0, transact),
     ("single posts", 50, post),
     ("uploads", 1000, upload),
     ("REST", 100, rest),
@@ -26,6 +26,7 @@ pub const WAYS_IN: &[(&str, u64, Write)] = &[
     (amqp::AMQP, 200, amqp::send),
 ];
 
+const TRANSACTIONS: &str = "Kafka transactions";
 const PATIENCE: Duration = Duration::from_secs(3);
 const JSON: &str = "Content-Type: application/json";
 
@@ -68,7 +69,7 @@ fn transact(book: &Book, door: &Door) -> Option<Vec<u64>> {
         door.config().set("transactional.id", "ledger").create_with_context(Delivered::default()).unwrap();
     producer.init_transactions(PATIENCE).ok()?;
     let begin = |will_abort| {
-        let ids = book.open().new_transaction(4, will_abort);
+        let ids = book.open().new_transaction(TRANSACTIONS, 4, will_abort);
         producer.begin_transaction().ok()?;
         ids.clone().try_for_each(|id| send(&producer, door, id))?;
         producer.flush(PATIENCE).ok().map(|()| ids)
