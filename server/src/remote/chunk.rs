@@ -21,6 +21,8 @@ const INDEX_INTERVAL_BYTES: u64 = 16 << 10;
 #[derive(Debug)]
 pub(super) struct Chunk {
     pub file: SharedFile,
+    /// The references to the file while nobody reads it. A disk in memory keeps one of its own.
+    idle_references: usize,
     pub bytes: u64,
     pub disk: SharedDisk,
     path: PathBuf,
@@ -30,7 +32,7 @@ pub(super) struct Chunk {
 
 impl Cached for Chunk {
     fn is_being_sent(&self) -> bool {
-        Arc::strong_count(&self.file) > 1
+        Arc::strong_count(&self.file) > self.idle_references
     }
 
     fn discard(&self) {
@@ -54,7 +56,8 @@ impl Chunk {
     pub fn write(disk: SharedDisk, path: &Path, batches: &[u8]) -> io::Result<Self> {
         path.parent().map_or(Ok(()), |dir| disk.create_dir_all(dir))?;
         let file = disk.open(path, OpenMode::Create)?;
-        let mut chunk = Self { file, bytes: 0, disk, path: path.to_owned(), index: Vec::new() };
+        let idle_references = Arc::strong_count(&file);
+        let mut chunk = Self { file, idle_references, bytes: 0, disk, path: path.to_owned(), index: Vec::new() };
         for (header, batch) in whole_batches(batches, 0, i64::MAX) {
             if chunk.bytes >= chunk.index.last().map_or(0, |(_, position)| *position) + INDEX_INTERVAL_BYTES {
                 chunk.index.push((header.base_offset, chunk.bytes));
@@ -84,5 +87,20 @@ impl Chunk {
     /// Returns an offset that no batch before this position reaches, if the index has one.
     pub fn offset_behind(&self, position: u64) -> Option<i64> {
         self.index.get(self.index.partition_point(|(_, own)| *own < position)).map(|(base_offset, _)| *base_offset)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::os::disk::MemoryDisk;
+
+    #[test]
+    fn a_chunk_in_memory_is_in_use_only_while_a_response_has_it() {
+        let chunk = Chunk::write(Arc::new(MemoryDisk::new()), Path::new("/cache/0"), &[]).unwrap();
+        let response = chunk.file.clone();
+        assert!(chunk.is_being_sent());
+        drop(response);
+        assert!(!chunk.is_being_sent());
     }
 }
