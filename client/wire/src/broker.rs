@@ -92,7 +92,7 @@ pub mod kind {
     pub const RESTORE: &str = "restore";
     /// A route has stopped or is retrying.
     pub const ROUTE: &str = "route";
-    /// A certificate expires within two weeks.
+    /// A certificate expires within two weeks, or cannot be reloaded.
     pub const CERTIFICATE: &str = "certificate";
     /// A queue cannot write its dead letters.
     pub const QUEUE: &str = "queue";

@@ -56,6 +56,11 @@ impl BrokerServices {
         problems.extend(image.restore().problem().map(|message| BrokerProblem::new(kind::RESTORE, message)));
         problems.extend(controller.membership_problem());
         problems.extend(self.store_problems().into_iter().map(|message| BrokerProblem::new(kind::STORE, message)));
+        if self.metrics.has_unusable_tls_file() {
+            let message = "a changed keystore, truststore or revocation list is unusable, so the previous one is still in \
+                           use; correct the file that the broker's log names before the next start";
+            problems.push(BrokerProblem::new(kind::CERTIFICATE, message));
+        }
         if self.metrics.has_expiring_certificate() {
             let message = "a certificate has less than 14 days left; `tidemark cert renew` replaces it";
             problems.push(BrokerProblem::new(kind::CERTIFICATE, message));

@@ -42,4 +42,8 @@ impl HandlerMetrics {
     pub(super) fn has_expiring_certificate(&self) -> bool {
         self.registry.lowest("tidemark_certificate_expiry_days").is_some_and(|days| days < 14)
     }
+
+    pub(super) fn has_unusable_tls_file(&self) -> bool {
+        self.registry.lowest("tidemark_certificate_files_usable") == Some(0)
+    }
 }

@@ -26,6 +26,7 @@ pub struct CertificateWatch {
     required_name: Option<PeerName>,
     certificate: Certificate,
     days_left: Gauge,
+    files_usable: Gauge,
     last_warning: Option<i64>,
     last_error: Option<StoreError>,
 }
@@ -41,12 +42,17 @@ impl CertificateWatch {
         let ports = clients.chain(config.peers.iter().map(|tls| ("RAFT", &tls.context, Some(tls.name))));
         let help = "whole days until the certificate of a listener expires; negative after that";
         let watches = ports.filter_map(|(listener, context, required_name)| {
+            let usable_help = "1 unless a changed keystore, truststore or revocation list of a listener is unusable";
+            let files_usable =
+                registry.gauge("tidemark_certificate_files_usable", usable_help, &[("listener", listener)]);
+            files_usable.set(1);
             Some(Self {
                 listener: listener.to_owned(),
                 context: context.clone(),
                 required_name,
                 certificate: Certificate::parse(&context.certificate())?,
                 days_left: registry.gauge("tidemark_certificate_expiry_days", help, &[("listener", listener)]),
+                files_usable,
                 last_warning: None,
                 last_error: None,
             })
@@ -70,6 +76,7 @@ impl CertificateWatch {
     fn reload(&mut self, now_ms: i64) {
         let mut new = None;
         let result = self.context.reload(now_ms, |der| self.check(der).map(|certificate| new = Some(certificate)));
+        self.files_usable.set(result.is_ok().into());
         let (listener, is_reloaded) = (&self.listener, new.is_some() || matches!(result, Ok(true)));
         if let Some(new) = new {
             if (&new.subject, &new.dns_names) != (&self.certificate.subject, &self.certificate.dns_names) {

@@ -150,6 +150,24 @@ fn a_certificate_is_verified_again_after_the_session_limit() {
 }
 
 #[test]
+fn an_unusable_file_fails_the_check_until_it_is_corrected() {
+    let dir = Directory::new();
+    let server = dir.start(&["listeners=SSL://127.0.0.1:0,PLAINTEXT://127.0.0.1:0"]);
+    let address = server.address("PLAINTEXT").to_string();
+    let is_reported = || {
+        let mut check = std::process::Command::new(crate::program::BINARY);
+        let output = check.args(["cluster", "status", "--check", "-b", &address]).output().unwrap();
+        !output.status.success()
+            && String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).contains("is unusable")
+    };
+    assert!(!is_reported());
+    dir.write("server.pem", "half a keystore");
+    until("the check names the problem", is_reported);
+    dir.write("server.pem", dir.authority.issue("localhost"));
+    until("the problem has ended", || !is_reported());
+}
+
+#[test]
 fn changed_files_are_reloaded_without_a_failed_request() {
     let (dir, next) = (Directory::new(), Authority::new("next"));
     let server = dir.start(&[SSL, "ssl.client.auth=required", "tidemark.http.listener=http://127.0.0.1:0"]);
