@@ -6,6 +6,7 @@ use tidemark_client::Record;
 use crate::{
     message::{self, Message},
     mosquitto::BridgeConfig,
+    name,
     packet::{self, Packet, Publish, Version},
     policy::{AclFile, PasswordFile},
     retained,
@@ -24,6 +25,8 @@ pub fn packets(bytes: &[u8]) {
     {
         if let Packet::Publish(content) = packet
             && !content.name.is_empty()
+            // The broker stores no message with a reserved name.
+            && !name::is_reserved(&content.name)
         {
             let sent = Message { content: Publish { id: 0, alias: None, ..content }, ..Message::default() };
             let written = sent.clone().into_record(None);
