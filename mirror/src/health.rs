@@ -67,16 +67,25 @@ impl HealthSlot {
     }
 }
 
-/// Returns the gaps of a copy as one loss.
-pub(crate) fn gap_loss(copy: &str, copy_id: Uuid, gaps: &[(i32, Gap)]) -> Option<Loss> {
+/// Returns the gaps of a copy as one loss. `aborted` has the partitions in which they have aborted transactions, each
+/// with the first offset of those.
+pub(crate) fn gap_loss(copy: &str, copy_id: Uuid, gaps: &[(i32, Gap)], aborted: &[(i32, i64)]) -> Option<Loss> {
     let (partition, Gap { from, to, found_ms }) =
         gaps.iter().max_by_key(|(_, gap)| gap.found_ms).filter(|_| !Bug::GapNotReported.is_planted())?;
     let records = gaps.iter().map(|(_, gap)| gap.to.saturating_sub(gap.from)).fold(0, i64::saturating_add);
-    let message = format!(
+    let mut message = format!(
         "{copy} lacks {records} offsets that its source deleted before they were copied, last {from} to {} of partition {partition}",
         to.saturating_sub(1)
     );
-    Some(Loss { version: found_ms.wrapping_add(records), ..Loss::counted(format!("gap/{copy_id}"), records, message) })
+    if let [(partition, first), others @ ..] = aborted {
+        let others = if others.is_empty() { "" } else { " and in other partitions" };
+        message += &format!(
+            "; it has also aborted the transactions that were open where a gap began, from offset {first} of partition \
+             {partition} on{others}"
+        );
+    }
+    let version = found_ms.wrapping_add(records).wrapping_add(aborted.len() as i64);
+    Some(Loss { version, ..Loss::counted(format!("gap/{copy_id}"), records, message) })
 }
 
 /// Reports the records after a break of which it is unknown whether the copy had them before.

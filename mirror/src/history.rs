@@ -30,6 +30,8 @@ pub struct History {
     gaps: Vec<Gap>,
     /// Gaps below this offset are no loss, because the site has had the records or is younger than they are.
     pub not_owed_end: i64,
+    /// The first offset of the oldest transaction that a gap has aborted.
+    pub aborted_from: Option<i64>,
 }
 
 /// A source whose log is not the one that was copied.
@@ -70,6 +72,7 @@ impl History {
         self.cut_to(copied);
         self.epochs.retain(|(_, first)| map.stage != FOLLOWING || *first >= map.copy_offset);
         self.gaps.retain(|gap| gap.from <= copied);
+        self.aborted_from.take_if(|first| self.gaps.iter().all(|gap| gap.from <= *first));
     }
 
     /// Returns the last epoch up to a limit, with its offsets in the copy. Those of the newest have no end.
@@ -99,9 +102,10 @@ impl History {
     /// The source has lost records that were copied, or its log was replaced.
     pub fn check(&self, copied: i64, epoch_end: Option<(i32, i64)>) -> Result<(), SourceDivergence> {
         let Some((epoch, _)) = self.last_epoch() else { return Ok(()) };
-        let at = match epoch_end {
+        let fate = match epoch_end {
             Some((found, end)) if found == epoch && end >= copied => return Ok(()),
-            Some((_, end)) => end.min(copied),
+            Some((found, end)) if found == epoch => format!("ends at offset {end}"),
+            Some(_) => "is missing".to_owned(),
             None => {
                 return Err(SourceDivergence(format!(
                     "the source does not know leader epoch {epoch} of the copied records, so its log was replaced"
@@ -109,8 +113,7 @@ impl History {
             }
         };
         Err(SourceDivergence(format!(
-            "the source has lost the end of its log: leader epoch {epoch} ends at offset {at}, and was copied up to \
-             offset {copied}"
+            "the source has lost the end of its log: leader epoch {epoch} {fate}, and was copied up to offset {copied}"
         )))
     }
 
@@ -141,6 +144,9 @@ impl History {
         let gaps: Vec<Value> = self.gaps.iter().map(|gap| json!([gap.from, gap.to, gap.found_ms])).collect();
         let epochs: Vec<Value> = self.epochs.iter().map(|(epoch, offset)| json!([epoch, offset])).collect();
         let mut value = json!({ "epochs": epochs, "gaps": gaps });
+        if let Some(first) = self.aborted_from {
+            value["aborted_from"] = first.into();
+        }
         if self.not_owed_end > 0 {
             value["not_owed_end"] = self.not_owed_end.into();
         }
@@ -156,6 +162,7 @@ impl History {
             |entry: &Value| Some(Gap { from: number(entry, 0)?, to: number(entry, 1)?, found_ms: number(entry, 2)? });
         Some(Self {
             not_owed_end: value["not_owed_end"].as_i64().unwrap_or(0),
+            aborted_from: value["aborted_from"].as_i64(),
             epochs: list("epochs")?.iter().map(epoch).collect::<Option<_>>()?,
             gaps: list("gaps")?.iter().map(gap).collect::<Option<_>>()?,
         })

@@ -59,7 +59,7 @@ pub use exact::{
 };
 pub use failover::{
     FailoverError, GroupOutcome, Promotion, PromotionReport, PromotionRules, Resumption, Reversal, promote,
-    promote_with, resume, resume_continuing, reverse,
+    promote_all, promote_with, resume, resume_continuing, reverse,
 };
 pub use flow::{
     mode::{run_filtered, run_with_mode},

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::json;
-use tidemark_mirror::{FailoverError, GroupOutcome, Promotion, PromotionReport, PromotionRules, promote_with};
+use tidemark_mirror::{FailoverError, GroupOutcome, Promotion, PromotionReport, PromotionRules, promote_all};
 
 use super::{
     options::{Security, broker_or_edge, connect_to},
@@ -71,9 +71,23 @@ impl Promote {
             allows_shorter_history: self.allow_shorter_history,
             overwrites_group_offsets: self.overwrite_group_offsets,
         };
-        for topic in &self.topics {
-            let PromotionReport { groups, own_offsets, warnings, .. } =
-                with_spinner(async |progress| promote_with(&target, topic, &options, &rules, progress).await).await?;
+        let promoted =
+            with_spinner(async |progress| promote_all(&target, &self.topics, &options, &rules, progress).await).await;
+        if promoted.is_err() && self.topics.len() > 1 {
+            output::note("none of the topics was changed");
+        }
+        let mut first_error = None;
+        for (topic, result) in promoted? {
+            let PromotionReport { groups, own_offsets, warnings, .. } = match result {
+                Ok(report) => report,
+                Err(error) => {
+                    if self.topics.len() > 1 {
+                        output::note(&format!("the promotion of topic {topic} has failed: {error}"));
+                    }
+                    first_error.get_or_insert(error);
+                    continue;
+                }
+            };
             let groups = groups.iter().map(|group| (group, own_offsets.get(&group.group).map(Vec::as_slice)));
             if self.json {
                 let groups: Vec<_> = groups.map(group_json).collect();
@@ -84,7 +98,7 @@ impl Promote {
                 groups.map(group_line).chain(warnings).try_for_each(|line| output::print_line(&line))?;
             }
         }
-        Ok(())
+        first_error.map_or(Ok(()), |error| Err(error.into()))
     }
 }
 

@@ -47,7 +47,7 @@ impl Resume {
         if self.continues {
             let text = match resume_continuing(&self.target.client().await?, &self.topic).await? {
                 true => format!(
-                    "topic {} keeps its records; a running mirror appends the source's within a minute",
+                    "topic {} keeps its records; within a minute, a running mirror aborts its open transactions and appends the source's records",
                     self.topic
                 ),
                 false => format!("topic {} continues already, so nothing was changed", self.topic),

@@ -35,7 +35,9 @@ fn records_that_the_source_deleted_before_they_were_copied_are_a_declared_gap() 
     delete_below(&pair, 12);
     let mirror = pair.mirror("t");
     await_output(&mirror, "offsets are missing in the copy");
-    await_output(&mirror, "the transactions that were open before the gap are aborted");
+    until("the loss names the aborted record", || {
+        cli(&pair.core, "cluster losses").out.contains("open where a gap began, from offset 0 of partition 0 on")
+    });
     let compared = pair.await_equal("t");
     let gap = &compared["gaps"][0];
     assert_eq!((gap["from"].as_i64(), gap["to"].as_i64()), (Some(1), Some(12)), "{compared}");

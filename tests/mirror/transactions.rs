@@ -73,4 +73,28 @@ fn a_promotion_waits_for_a_late_marker_and_reports_what_it_aborts() {
     });
     assert!(printed.contains("copy.t-0 had open transactions from offset 10 on"), "{printed}");
     assert!(cli(&pair.core, "consume copy.t --read-committed").success().ends_with("last\nopen\n"));
+    cli(&pair.edge, "produce t forgotten").success();
+    let again = cli(&pair.core, &format!("mirror promote copy.t {}", pair.forward())).success();
+    assert!(again.starts_with(&printed) && again.contains("will never get offsets 12 to 12"), "{again}");
+    let compared = cli(&pair.core, &format!("mirror verify {} --topics t --prefix copy.", pair.forward()));
+    assert!(compared.out.contains("that the promoted copy will never get"), "{compared:?}");
+}
+
+#[test]
+fn several_copies_are_promoted_together_or_not_at_all() {
+    let pair = Pair::start();
+    ["a", "b"].iter().for_each(|topic| drop(cli(&pair.edge, &format!("produce {topic} first")).success()));
+    let mirror = pair.mirror("a,b");
+    ["a", "b"].iter().for_each(|topic| drop(pair.await_equal(topic)));
+    drop(mirror);
+    cli(&pair.edge, "produce b second").success();
+    let promote = |topics| cli(&pair.core, &format!("mirror promote {topics} {} --timeout 1s", pair.forward()));
+    for topics in ["copy.a copy.typo", "copy.a copy.b"] {
+        assert!(promote(topics).failed().contains("none of the topics was changed"));
+        assert_ne!(pair.status("copy.a")["state"], "writable");
+    }
+    let _mirror = pair.mirror("a,b");
+    pair.await_equal("b");
+    assert_eq!(promote("copy.a copy.b copy.a").success(), "topic copy.a is writable\ntopic copy.b is writable\n");
+    assert_eq!(pair.status("copy.a")["state"], "writable");
 }

@@ -34,6 +34,6 @@ pub(super) async fn abort_transactions(
     let Some(from) = open.first().and_then(|oldest| oldest.transaction_start) else { return Ok(gap.from) };
     let end = links.append(copy, partition, gap.from, markers.concat().into()).await?;
     let (copy, transactions) = (&copy.name, open.len());
-    tracing::warn!(copy, partition, from, transactions, "the transactions that were open before the gap are aborted");
+    tracing::warn!(copy, partition, from, transactions, "the copy has aborted transactions whose markers are lost");
     Ok(end)
 }

@@ -95,6 +95,11 @@ impl Links {
         let (.., producers) = described.ok_or(CopyError::Stale)?;
         Ok(producers.requires(Side::Target, "Read", &copy.name)?)
     }
+
+    /// Returns the first offset of the oldest open transaction in a partition of the copy.
+    pub async fn oldest_open_transaction(&self, copy: &CopyHandle, partition: i32) -> Result<Option<i64>, CopyError> {
+        Ok(self.producers(copy, partition).await?.iter().filter_map(|producer| producer.transaction_start).min())
+    }
 }
 
 pub(crate) fn leader_of(topic: &TopicMetadata, partition: i32) -> Result<i32, CopyError> {

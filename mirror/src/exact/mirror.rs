@@ -46,7 +46,7 @@ pub(super) enum Event {
     KeptOpen,
     FetchEnded { leader: (i32, Priority), partitions: Vec<(Key, Generation)> },
     Prepared { key: Key, generation: Generation, batches: Batches, had_open_transactions: Result<bool, CopyError> },
-    GapClosed { key: Key, generation: Generation, copied: Result<i64, CopyError> },
+    GapClosed { key: Key, generation: Generation, copied: Result<i64, CopyError>, aborted_from: Option<i64> },
     Appended { priority: Priority, sent: Vec<(Key, Generation, Progress)>, latency: Duration, response: AppendResponse },
     Surveyed(Survey),
     SettingsSurveyed(SettingsSurvey),

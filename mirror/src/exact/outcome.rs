@@ -55,11 +55,17 @@ impl Mirror {
                     (Some(_), Err(error)) => self.fail(&key, &error),
                 }
             }
-            Event::GapClosed { key, generation, copied } => match (self.current(&key, generation), copied) {
-                (None, _) => {}
-                (Some(partition), Ok(copied)) => partition.continue_after_gap(copied),
-                (Some(_), Err(error)) => self.fail(&key, &error),
-            },
+            Event::GapClosed { key, generation, copied, aborted_from } => {
+                // The markers may exist even if their response is lost or outdated.
+                if let Some(Partition { history, .. }) = self.partitions.get_mut(&key) {
+                    history.aborted_from = history.aborted_from.or(aborted_from);
+                }
+                match (self.current(&key, generation), copied) {
+                    (None, _) => {}
+                    (Some(partition), Ok(copied)) => partition.continue_after_gap(copied),
+                    (Some(_), Err(error)) => self.fail(&key, &error),
+                }
+            }
             Event::Appended { priority, sent, latency, response } => {
                 let bytes = sent.iter().map(|(.., progress)| progress.bytes).sum();
                 self.lane(priority).window.remove(bytes, response.is_ok().then_some(latency));
@@ -234,14 +240,17 @@ impl Mirror {
             let (topic, partition, from, to) = (&key.0, key.1, gap.from, gap.to);
             tracing::error!(topic, partition, from, to, "offsets are missing in the copy: the source has deleted them");
         }
-        let (generation, history) = (partition.generation, partition.history.to_json());
+        let (generation, mut history) = (partition.generation, partition.history.clone());
         let (clusters, copy) = (self.clusters.clone(), topic.copy.clone());
         self.start(async move {
-            let copied = match clusters.store.write(clusters.store.keys(copy.id).history(key.1), history).await {
-                Ok(()) => abort_transactions(&clusters.links, &copy, key.1, gap).await,
-                Err(error) => Err(error.into()),
+            let closed = async {
+                let open = clusters.links.oldest_open_transaction(&copy, key.1).await?;
+                history.aborted_from = history.aborted_from.or(open.filter(|first| *first < gap.from));
+                clusters.store.write(clusters.store.keys(copy.id).history(key.1), history.to_json()).await?;
+                abort_transactions(&clusters.links, &copy, key.1, gap).await
             };
-            Event::GapClosed { key, generation, copied }
+            let copied = closed.await;
+            Event::GapClosed { key, generation, copied, aborted_from: history.aborted_from }
         });
     }
 

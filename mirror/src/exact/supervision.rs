@@ -138,7 +138,8 @@ impl Mirror {
             }
             let gaps =
                 self.partitions_of(name).flat_map(|(index, one)| one.history.lost().map(move |gap| (index, gap)));
-            losses.extend(gap_loss(&topic.copy.name, topic.copy.id, &gaps.collect::<Vec<_>>()));
+            let aborted = self.partitions_of(name).filter_map(|(index, one)| Some((index, one.history.aborted_from?)));
+            losses.extend(gap_loss(copy, topic.copy.id, &Vec::from_iter(gaps), &Vec::from_iter(aborted)));
             losses.extend(
                 self.partitions_of(name).filter_map(|(_, one)| repeat_loss(&topic.copy.name, topic.copy.id, &one.map)),
             );

@@ -1,11 +1,12 @@
 //! Finds out before a promotion whether a copy has all records of its source: it waits for the last one, and names those
 //! that will stay missing.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use tidemark_client::{
     Client, Isolation,
     admin::{MirrorState, MirroredTopic, OffsetSpec},
+    cluster::TopicMetadata,
     wire::continuation::BROKEN,
 };
 use tokio::time::{Instant, sleep};
@@ -20,11 +21,11 @@ use crate::{
     report::Report,
     settings::TopicSettings,
     status::{deleted, exact_details},
-    store::{Keys, Store},
+    store::{ForkPoint, Keys, Store},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long open transactions get to end. A broker acknowledges a commit before it writes the markers.
+/// How long open transactions get to end after the start of a promotion. A broker acknowledges a commit before it writes the markers.
 const MARKER_WAIT: Duration = Duration::from_secs(5);
 
 /// A copy that is about to be promoted.
@@ -46,10 +47,10 @@ pub(super) struct Missing {
 
 impl Candidate<'_> {
     /// Waits until the copy has the last record of its source, and a short time longer for open transactions.
-    pub async fn await_last_record(&self, progress: Progress<'_>) -> Result<(), FailoverError> {
+    pub async fn await_last_record(&self, began: Instant, progress: Progress<'_>) -> Result<(), FailoverError> {
         let Self { store, copy, options, .. } = *self;
         let now_ms = || self.target.environment().now_ms();
-        let (started, mut after_ms, mut complete_since) = (Instant::now(), None, None);
+        let (started, mut after_ms) = (Instant::now(), None);
         loop {
             let values = store.read().await?;
             let details = exact_details(copy.clone(), &values, now_ms());
@@ -71,9 +72,7 @@ impl Candidate<'_> {
                     return Err(FailoverError::Behind { topic: copy.topic.clone(), after: options.timeout, what });
                 }
                 Some(what) => what,
-                None if is_late || complete_since.get_or_insert_with(Instant::now).elapsed() >= MARKER_WAIT => {
-                    return Ok(());
-                }
+                None if is_late || began.elapsed() >= MARKER_WAIT => return Ok(()),
                 None => match self.partition_with_open_transaction().await? {
                     Some(partition) => format!("partition {partition} has an open transaction"),
                     None => return Ok(()),
@@ -97,13 +96,7 @@ impl Candidate<'_> {
 
     async fn missing_by_offsets(&self, source: &Client) -> Result<Option<String>, FailoverError> {
         let Self { target, copy, .. } = *self;
-        let (topic, copied) =
-            (describe_topic(source, &copy.source.topic).await?, describe_topic(target, &copy.topic).await?);
-        if copy.source.topic_id.is_some() && topic.id != copy.source.topic_id {
-            let problem =
-                format!("topic {} at --from is not the topic that {} was copied from", topic.name, copy.topic);
-            return Err(FailoverError::Refused(problem));
-        }
+        let (topic, copied) = (self.source_topic(source).await?, describe_topic(target, &copy.topic).await?);
         if copied.partitions.len() < topic.partitions.len() {
             return Ok(Some("the source has more partitions".to_owned()));
         }
@@ -207,6 +200,11 @@ impl Candidate<'_> {
                 gap.end - 1
             )
         }));
+        missing.other.extend(details.aborted_at_gaps.iter().map(|(index, first)| {
+            format!(
+                "{name}-{index} has aborted the transactions that were open where a gap began, from offset {first} on"
+            )
+        }));
         if let MirrorState::Stopped(reason) = &details.status.copy.state {
             missing.other.push(format!("{name} had stopped: {reason}"));
         }
@@ -216,6 +214,49 @@ impl Candidate<'_> {
                 .push(format!("{name} was {} records behind its source at the last report", report.lag_records));
         }
         Ok(missing)
+    }
+
+    /// Names the records that a promotion has cut off: those of open transactions, and those that the source got too late.
+    pub async fn cut_off(&self, fork: &ForkPoint) -> Vec<String> {
+        let name = &self.copy.topic;
+        let aborted = fork.aborted.iter().map(|(index, first)| {
+            format!(
+                "{name}-{index} had open transactions from offset {first} on: they are aborted here, even if the source or \
+                 another partition has committed them"
+            )
+        });
+        let unknown =
+            |error| vec![format!("it is not known whether the source has records that {name} lacks: {error}")];
+        let left = self.left_at_source(fork).await.unwrap_or_else(unknown);
+        aborted.chain(left).collect()
+    }
+
+    async fn left_at_source(&self, fork: &ForkPoint) -> Result<Vec<String>, FailoverError> {
+        let (&Self { target, copy, options, .. }, mut left) = (self, Vec::new());
+        let Some(source) = &options.source else { return Ok(left) };
+        let (topic, continuation) = (self.source_topic(source).await?, continuation_of(target, &copy.topic).await?);
+        for index in 0..topic.partitions.len() as i32 {
+            let all = readable_offsets(source, &topic.name, index, Isolation::ReadUncommitted).await?;
+            let later = all.start.max(fork.end_of(index) - continuation.map(index).shift())..all.end;
+            left.extend(first_record_in(source, &topic.name, index, later).await?.map(|first| {
+                format!(
+                    "{}-{index} will never get offsets {first} to {} of its source; stop any producer that still writes there",
+                    copy.topic,
+                    all.end - 1
+                )
+            }));
+        }
+        Ok(left)
+    }
+
+    async fn source_topic(&self, source: &Client) -> Result<Arc<TopicMetadata>, FailoverError> {
+        let (copy, topic) = (self.copy, describe_topic(source, &self.copy.source.topic).await?);
+        if copy.source.topic_id.is_some() && topic.id != copy.source.topic_id {
+            let problem =
+                format!("topic {} at --from is not the topic that {} was copied from", topic.name, copy.topic);
+            return Err(FailoverError::Refused(problem));
+        }
+        Ok(topic)
     }
 }
 

@@ -10,6 +10,6 @@ mod reverse;
 
 pub use error::FailoverError;
 pub use groups::GroupOutcome;
-pub use promote::{Promotion, PromotionReport, PromotionRules, promote, promote_with};
+pub use promote::{Promotion, PromotionReport, PromotionRules, promote, promote_all, promote_with};
 pub use resume::{Resumption, resume, resume_continuing};
 pub use reverse::{Reversal, reverse};

@@ -6,7 +6,10 @@
 //! abort marker with epoch -1. The marker ends an open transaction and clears the producer's sequence numbers. It is
 //! part of the log, so it has the same effect on every replica and after every restart.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use serde_json::json;
 use tidemark_client::{
@@ -15,7 +18,7 @@ use tidemark_client::{
 };
 
 use super::{
-    completeness::{Candidate, does_not_follow},
+    completeness::{Candidate, Missing, does_not_follow},
     error::{FailoverError, describe_copy, for_each_partition},
     groups::{self, GroupOutcome},
 };
@@ -30,6 +33,7 @@ use crate::{
         group_offsets::{self, GroupOffsets},
     },
 };
+use tokio::time::Instant;
 
 /// The producer epoch that makes a log forget a producer.
 const FORGOTTEN: i16 = -1;
@@ -91,41 +95,128 @@ pub async fn promote_with(
     rules: &PromotionRules,
     progress: Progress<'_>,
 ) -> Result<PromotionReport, FailoverError> {
-    let copy = describe_copy(target, topic).await?;
-    let (store, keys) = (Store::open(target, topic, &copy.source.cluster_id).await?, Keys::of(&copy));
-    let candidate = Candidate { target, store: &store, copy: &copy, options };
-    let must_be_complete = match copy.state {
-        MirrorState::Writable => return overwrite_later(&candidate, rules).await,
-        _ if options.now => false,
-        MirrorState::Promoting => false,
-        MirrorState::Stopped(_) | MirrorState::Reversing => return Err(does_not_follow(&copy)),
-        MirrorState::Mirroring | MirrorState::Waiting => {
-            candidate.await_last_record(progress).await?;
-            !rules.allows_shorter_history
+    let mut plan = Plan::new(target, topic, options).await?;
+    plan.check(Instant::now(), rules, progress).await?;
+    plan.fence().await?;
+    plan.finish(rules).await
+}
+
+/// Makes copies writable, and returns a result for each name. Their mirrors are fenced only when all copies are ready, so
+/// that a transaction over several topics does not end between two promotions.
+///
+/// # Errors
+/// A copy is missing or not ready, and none was changed.
+pub async fn promote_all<'a>(
+    target: &Client,
+    topics: &'a [String],
+    options: &Promotion,
+    rules: &PromotionRules,
+    progress: Progress<'_>,
+) -> Result<Vec<(&'a str, Result<PromotionReport, FailoverError>)>, FailoverError> {
+    let (began, mut plans, mut named) = (Instant::now(), Vec::new(), BTreeSet::new());
+    for topic in topics {
+        if named.insert(topic) {
+            plans.push((topic.as_str(), Plan::new(target, topic, options).await?));
         }
-    };
-    let missing = candidate.missing().await?;
-    if let Some(first) = missing.deleted.first().filter(|_| must_be_complete) {
-        return Err(FailoverError::Refused(format!(
-            "{first}; use --allow-shorter-history to promote the copy without them"
-        )));
     }
-    let groups = source_groups(&candidate).await?;
-    let copy = target.admin().begin_promotion(topic).await.requires(Side::Target, "Alter", topic)?;
-    let (links, handle) = (Links::new(target.clone()), CopyHandle::of(&copy));
-    let ends = for_each_partition(&copy, async |partition| links.log_end(&handle, partition).await).await?;
-    let values = store.read().await?;
-    // An interrupted promotion may have written markers already, so the ends that it stored take precedence.
-    let fork = ForkPoint::stored(&values, &keys).unwrap_or(ForkPoint { ends, is_verified: false, groups: None });
-    store.write(keys.promotion(), json!(fork)).await?;
-    let aborted = for_each_partition(&copy, async |partition| abort_warning(&links, &handle, partition).await).await?;
-    for_each_partition(&copy, async |partition| forget_producers(&links, &handle, partition).await).await?;
-    let groups = groups.unwrap_or_else(|| group_offsets::stored(&values, &keys));
-    let groups = with_former(groups, &values, &keys, &continuation_of(target, topic).await?);
-    let report = move_groups((target, &store), &copy, groups, fork, rules).await?;
-    target.admin().end_promotion(topic, copy.epoch).await?;
-    let aborted = aborted.into_iter().flatten().collect();
-    Ok(PromotionReport { warnings: [missing.deleted, missing.other, aborted, report.warnings].concat(), ..report })
+    for (_, plan) in &mut plans {
+        plan.check(began, rules, progress).await?;
+    }
+    let (mut fenced, mut results) = (Vec::new(), Vec::new());
+    for (topic, mut plan) in plans {
+        fenced.push((topic, plan.fence().await.map(|()| plan)));
+    }
+    for (topic, plan) in fenced {
+        results.push((topic, async { plan?.finish(rules).await }.await));
+    }
+    Ok(results)
+}
+
+/// The promotion of one copy.
+struct Plan<'a> {
+    target: &'a Client,
+    options: &'a Promotion,
+    copy: MirroredTopic,
+    store: Store,
+    missing: Missing,
+    /// The groups of the source, if it is reachable.
+    groups: Option<GroupOffsets>,
+}
+
+impl<'a> Plan<'a> {
+    async fn new(target: &'a Client, topic: &str, options: &'a Promotion) -> Result<Self, FailoverError> {
+        let copy = describe_copy(target, topic).await?;
+        let store = Store::open(target, topic, &copy.source.cluster_id).await?;
+        Ok(Self { target, options, copy, store, missing: Missing::default(), groups: None })
+    }
+
+    fn candidate(&self) -> Candidate<'_> {
+        Candidate { target: self.target, store: &self.store, copy: &self.copy, options: self.options }
+    }
+
+    /// Waits until the copy is ready, and changes nothing.
+    async fn check(
+        &mut self,
+        began: Instant,
+        rules: &PromotionRules,
+        progress: Progress<'_>,
+    ) -> Result<(), FailoverError> {
+        let candidate = self.candidate();
+        let must_be_complete = match self.copy.state {
+            MirrorState::Writable => return Ok(()),
+            _ if self.options.now => false,
+            MirrorState::Promoting => false,
+            MirrorState::Stopped(_) | MirrorState::Reversing => return Err(does_not_follow(&self.copy)),
+            MirrorState::Mirroring | MirrorState::Waiting => {
+                candidate.await_last_record(began, progress).await?;
+                !rules.allows_shorter_history
+            }
+        };
+        let missing = candidate.missing().await?;
+        if let Some(first) = missing.deleted.first().filter(|_| must_be_complete) {
+            return Err(FailoverError::Refused(format!(
+                "{first}; use --allow-shorter-history to promote the copy without them"
+            )));
+        }
+        (self.groups, self.missing) = (source_groups(&candidate).await?, missing);
+        Ok(())
+    }
+
+    async fn fence(&mut self) -> Result<(), FailoverError> {
+        if self.copy.state != MirrorState::Writable {
+            let topic = &self.copy.topic;
+            self.copy = self.target.admin().begin_promotion(topic).await.requires(Side::Target, "Alter", topic)?;
+        }
+        Ok(())
+    }
+
+    async fn finish(mut self, rules: &PromotionRules) -> Result<PromotionReport, FailoverError> {
+        let groups = self.groups.take();
+        let candidate @ Candidate { target, store, copy, .. } = self.candidate();
+        let (keys, values) = (Keys::of(copy), store.read().await?);
+        let stored = ForkPoint::stored(&values, &keys);
+        if copy.state == MirrorState::Writable {
+            let mut report = overwrite_later(&candidate, rules).await?;
+            if let Some(fork) = stored {
+                report.warnings.extend(candidate.cut_off(&fork).await);
+            }
+            return Ok(report);
+        }
+        let (links, handle) = (Links::new(target.clone()), CopyHandle::of(copy));
+        let ends = for_each_partition(copy, async |index| links.log_end(&handle, index).await).await?;
+        let open = for_each_partition(copy, async |index| links.oldest_open_transaction(&handle, index).await).await?;
+        let aborted = (0..).zip(open).filter_map(|(index, first)| Some((index, first?))).collect();
+        // An interrupted promotion may have written markers already, so the ends that it stored take precedence.
+        let fork = stored.unwrap_or(ForkPoint { ends, aborted, ..ForkPoint::default() });
+        store.write(keys.promotion(), json!(fork)).await?;
+        for_each_partition(copy, async |partition| forget_producers(&links, &handle, partition).await).await?;
+        let groups = groups.unwrap_or_else(|| group_offsets::stored(&values, &keys));
+        let groups = with_former(groups, &values, &keys, &continuation_of(target, &copy.topic).await?);
+        let report = move_groups((target, store), copy, groups, fork.clone(), rules).await?;
+        target.admin().end_promotion(&copy.topic, copy.epoch).await?;
+        let (cut_off, Missing { deleted, other }) = (candidate.cut_off(&fork).await, self.missing);
+        Ok(PromotionReport { warnings: [deleted, other, cut_off, report.warnings].concat(), ..report })
+    }
 }
 
 async fn source_groups(
@@ -197,18 +288,6 @@ async fn move_groups(
     }
     store.write(Keys::of(copy).promotion(), json!(fork)).await?;
     Ok(report)
-}
-
-/// Names the open transactions of a partition, which [`forget_producers`] is about to abort.
-async fn abort_warning(links: &Links, copy: &CopyHandle, partition: i32) -> Result<Option<String>, CopyError> {
-    let producers = links.producers(copy, partition).await?;
-    Ok(producers.iter().filter_map(|producer| producer.transaction_start).min().map(|first| {
-        format!(
-            "{}-{partition} had open transactions from offset {first} on: they are aborted here, even if the source has \
-             committed them",
-            copy.name
-        )
-    }))
 }
 
 /// Appends markers until the partition has no state of the source's producers left.

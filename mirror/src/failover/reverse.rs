@@ -91,7 +91,7 @@ pub async fn reverse(
         }
         let fork = ForkPoint::stored(&store.read().await?, &keys);
         // Without a fork point nothing is common, unless the failback is done and the original has the newer records.
-        let unknown = || (!was_reversed).then(|| ForkPoint { ends: Vec::new(), is_verified: true, groups: None });
+        let unknown = || (!was_reversed).then(|| ForkPoint { is_verified: true, ..ForkPoint::default() });
         let Some(mut fork) = fork.or_else(unknown) else {
             return refused(format!(
                 "the failback of topic {topic} is already done; to mirror in the original direction again, reverse \
@@ -151,5 +151,5 @@ async fn verified(
             Some(_) => 0,
         });
     }
-    Ok(ForkPoint { ends, is_verified: true, groups: fork.groups.clone() })
+    Ok(ForkPoint { ends, is_verified: true, groups: fork.groups.clone(), aborted: fork.aborted.clone() })
 }

@@ -50,6 +50,8 @@ pub struct CopyDetails {
     /// The breaks of its source, and where the present source's records are. Only [`status_details`] fills this in.
     pub continuation: Continuation,
     pub(crate) is_of_link: bool,
+    /// The partitions in which a gap has aborted transactions, each with the first offset of the oldest.
+    pub(crate) aborted_at_gaps: Vec<(i32, i64)>,
 }
 
 impl CopyDetails {
@@ -78,6 +80,7 @@ impl CopyDetails {
             deleted: Vec::new(),
             source_starts: Vec::new(),
             is_contested: false,
+            aborted_at_gaps: Vec::new(),
             continuation: Continuation::default(),
             is_of_link,
         }
@@ -155,11 +158,12 @@ pub(crate) async fn deleted(target: &Client, copy: &str, starts: &[(i32, i64)]) 
 
 pub(crate) fn exact_details(mut copy: MirroredTopic, values: &Values, now_ms: i64) -> CopyDetails {
     let keys = Keys::of(&copy);
-    let gaps_of = |partition| {
+    let (mut gaps, mut aborted_at_gaps) = (Vec::new(), Vec::new());
+    for partition in 0..copy.partitions {
         let history = values.get(&keys.history(partition)).and_then(History::from_json).unwrap_or_default();
-        history.gaps().iter().map(|gap| (partition, *gap)).collect::<Vec<_>>()
-    };
-    let gaps = (0..copy.partitions).flat_map(gaps_of).collect();
+        gaps.extend(history.gaps().iter().map(|gap| (partition, *gap)));
+        aborted_at_gaps.extend(history.aborted_from.map(|first| (partition, first)));
+    }
     let rival =
         new_source(&copy, values).filter(|_| matches!(copy.state, MirrorState::Mirroring | MirrorState::Waiting));
     if let Some(cluster) = rival {
@@ -183,7 +187,7 @@ pub(crate) fn exact_details(mut copy: MirroredTopic, values: &Values, now_ms: i6
     let details =
         CopyDetails::new(CopyStatus { copy, mode: Mode::Exact, report: None, gaps }, report, has_exited, now_ms);
     let source_starts = (0..).zip(starts.unwrap_or_default()).collect();
-    CopyDetails { source_starts, is_contested: rival.is_some(), ..details }
+    CopyDetails { source_starts, aborted_at_gaps, is_contested: rival.is_some(), ..details }
 }
 
 /// Returns the id of another cluster whose mirror has tried to feed the copy since the copy's own mirror last reported.

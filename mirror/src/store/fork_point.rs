@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{Keys, Values};
 
 /// The point from which a failback continues. It is stored until the failback is prepared.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct ForkPoint {
     /// The offset after the last record that both clusters have, by partition.
     pub ends: Vec<i64>,
@@ -16,6 +16,9 @@ pub(crate) struct ForkPoint {
     /// The groups that continue at the source's offsets. An earlier release has moved all groups, and stored none.
     #[serde(default)]
     pub groups: Option<BTreeSet<String>>,
+    /// The partitions in which the promotion aborts transactions, each with the first offset of the oldest.
+    #[serde(default)]
+    pub aborted: Vec<(i32, i64)>,
 }
 
 impl ForkPoint {

@@ -182,6 +182,8 @@ impl Comparison<'_> {
         let earlier = of_source(Isolation::ReadCommitted).await?;
         let (copy, source) = (of_copy(Isolation::ReadUncommitted).await?, of_source(Isolation::ReadUncommitted).await?);
         let (mut common, mut open) = (source.start.max(copy.start)..source.end.min(copy.end), None);
+        // What follows a promotion was never copied, and `find_excess` reports it.
+        common.end = common.end.min(self.fork.unwrap_or(i64::MAX));
         if is_compacted {
             // The latest record of a key is decided only once its transaction has ended.
             let stable_end = of_copy(Isolation::ReadCommitted).await?.end;
