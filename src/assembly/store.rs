@@ -20,6 +20,14 @@ const RETRY_TICKS: u32 = 30;
 
 pub(super) fn open(settings: &Settings, config: &mut Config, machine: &Machine) -> Result<(), Failure> {
     if let Some(remote) = &mut config.remote {
+        if let Some(folder) =
+            remote.store.url.strip_prefix("file://").filter(|path| !std::path::Path::new(path).exists())
+        {
+            tracing::warn!(
+                folder,
+                "the store's folder is missing, and a new cluster creates it; if it belongs on a mount, stop the broker and mount that first"
+            );
+        }
         let opened = machine.network.open_store(&remote.store);
         remote.opened = Some(opened.map_err(|error| settings.refused("tidemark.remote.url", &error))?);
     }

@@ -29,11 +29,11 @@ The file selects sites by their labels, and has sections for topics, routes, que
   config = { \"retention.ms\" = \"2592000000\" }
   mirror = false
 
-Only sites that run with --managed take it. The command waits for those that are online, and its exit code is 1 if one \
+Only sites that run with --managed take it. The command waits for those that are online or go first, and its exit code is 1 if one \
 fails. The others get it when they connect. docs/fleet.md has all keys. With --json:
   {\"document\":\"bakeries\",\"revision\":1,\"committed\":true,\"changes\":[\"+ [topics.sensors]\"],\"first_sites\":null,\"sites\":{\"plant-7\":\"applied\"}}";
 
-pub(super) const REVERTED: &str = "a value that goes becomes what it was at the site: a shorter retention deletes records for good, and a \
+pub(super) const REVERTED: &str = "a site restores its earlier value for each one that is removed; a shorter retention deletes records for good, and a \
                                    topic that no longer has mirror = false goes up with all its records";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
@@ -200,11 +200,13 @@ impl Rollout {
             }
             if Instant::now() >= line_due {
                 line_due = Instant::now() + LINE_INTERVAL;
-                output::note(&format!(
-                    "{}{}",
-                    progress.0,
-                    first.map(|first| format!("; the others wait for {}", named(first))).unwrap_or_default()
-                ));
+                let mut line = progress.0.clone();
+                if let Some(first) = first {
+                    line += &format!("; the others wait for {}", named(first));
+                    let offline = named(first.iter().filter(|site| !plan.sites[*site].is_online));
+                    line.extend((!offline.is_empty()).then(|| format!("; these first sites are offline: {offline}")));
+                }
+                output::note(&line);
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -257,7 +259,7 @@ fn conclude(name: &str, SettingsPlan { after, sites, .. }: &SettingsPlan) -> Res
         output::note(&format!("these sites get the change when they connect: {offline}"));
     }
     let failed = named(sites.iter().filter(|(_, own)| own.state == SettingsState::Failed).map(|(site, _)| site));
-    let spread = if after.first_sites.is_some() { ", so it does not spread" } else { "" };
+    let spread = if after.first_sites.is_some() { ", so it does not spread until it succeeds there" } else { "" };
     if failed.is_empty() {
         return Ok(());
     }

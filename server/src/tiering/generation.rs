@@ -168,7 +168,8 @@ impl Tiering {
         match self.store.get(&name, None).await {
             Err(error) if error.kind == ErrorKind::Missing => {
                 let cause = format!(
-                    "{url} lacks the cluster's object {name}; every broker needs the same store in --remote, and a folder must be mounted"
+                    "{url} lacks the cluster's object {name}; every broker needs the same store in --remote, and a folder must be mounted; \
+                     if it was mounted after its first use, copy into it the files that the mount hides"
                 );
                 Err(StoreError::new(ErrorKind::Refused, cause).into())
             }
