@@ -73,11 +73,16 @@ fn a_promotion_waits_for_a_late_marker_and_reports_what_it_aborts() {
     });
     assert!(printed.contains("copy.t-0 had open transactions from offset 10 on"), "{printed}");
     assert!(cli(&pair.core, "consume copy.t --read-committed").success().ends_with("last\nopen\n"));
+    let assert_differs = |words| {
+        let compared = cli(&pair.core, &format!("mirror verify {} --topics t --prefix copy.", pair.forward()));
+        assert!(compared.code == Some(1) && compared.out.contains(words), "{compared:?}");
+    };
+    assert_eq!(end(&mut edge, "t", (4, 0), true, 0), 0);
+    assert_differs("the promotion has aborted a transaction");
     cli(&pair.edge, "produce t forgotten").success();
     let again = cli(&pair.core, &format!("mirror promote copy.t {}", pair.forward())).success();
-    assert!(again.starts_with(&printed) && again.contains("will never get offsets 12 to 12"), "{again}");
-    let compared = cli(&pair.core, &format!("mirror verify {} --topics t --prefix copy.", pair.forward()));
-    assert!(compared.out.contains("that the promoted copy will never get"), "{compared:?}");
+    assert!(again.starts_with(&printed) && again.contains("will never get offsets 13 to 13"), "{again}");
+    assert_differs("that the promoted copy will never get");
 }
 
 #[test]
@@ -91,10 +96,10 @@ fn several_copies_are_promoted_together_or_not_at_all() {
     let promote = |topics| cli(&pair.core, &format!("mirror promote {topics} {} --timeout 1s", pair.forward()));
     for topics in ["copy.a copy.typo", "copy.a copy.b"] {
         assert!(promote(topics).failed().contains("none of the topics was changed"));
-        assert_ne!(pair.status("copy.a")["state"], "writable");
+        assert_ne!(pair.status("copy.a")["state"], "promoted");
     }
     let _mirror = pair.mirror("a,b");
     pair.await_equal("b");
     assert_eq!(promote("copy.a copy.b copy.a").success(), "topic copy.a is writable\ntopic copy.b is writable\n");
-    assert_eq!(pair.status("copy.a")["state"], "writable");
+    assert_eq!(pair.status("copy.a")["state"], "promoted");
 }

@@ -249,6 +249,11 @@ impl Comparison<'_> {
         let left = self.first_source_record(copied_end.max(source.start)..source.end).await?;
         let what =
             format!("the source has records up to offset {} that the promoted copy will never get", source.end - 1);
-        Ok(own.into_iter().chain(left.map(|offset| (offset, what))).min())
+        // Without a record, the further offsets of the source are markers.
+        let ended = self
+            .fork
+            .filter(|fork| source.end > source.start.max(*fork))
+            .map(|fork| (fork, "the promotion has aborted a transaction that the source has ended since".to_owned()));
+        Ok(own.into_iter().chain(left.map(|offset| (offset, what)).or(ended)).min())
     }
 }
