@@ -252,11 +252,12 @@ fn conclude(name: &str, SettingsPlan { after, sites, .. }: &SettingsPlan) -> Res
         .iter()
         .flat_map(|(site, own)| own.failures.iter().chain(&own.notes).map(move |text| format!("{site}: {text}")));
     sentences.take(2 * NAMES_SHOWN_MAX).for_each(|line| output::note(&line));
-    let offline = named(
-        sites.iter().filter(|(_, own)| !own.is_online && own.state == SettingsState::Pending).map(|(site, _)| site),
-    );
-    if !offline.is_empty() && after.first_sites.is_none() {
-        output::note(&format!("these sites get the change when they connect: {offline}"));
+    let absent = sites.iter().filter(|(_, own)| !own.is_online && own.state == SettingsState::Pending);
+    let first = after.first_sites.as_ref();
+    let offline = named(absent.map(|(site, _)| site).filter(|site| first.is_none_or(|first| first.contains(*site))));
+    if !offline.is_empty() {
+        let others = if first.is_some() { "; the others wait for them" } else { "" };
+        output::note(&format!("these sites get the change when they connect: {offline}{others}"));
     }
     let failed = named(sites.iter().filter(|(_, own)| own.state == SettingsState::Failed).map(|(site, _)| site));
     let spread = if after.first_sites.is_some() { ", so it does not spread until it succeeds there" } else { "" };
