@@ -259,9 +259,14 @@ pub fn balance(mut trial: Trial, rounds: u64) {
 
     let names = || WAYS_OUT.iter().map(|(name, _)| *name).filter(|name| trial.site.has(name)).chain([COMMANDS]);
     assert!(book.open().count(COMMANDS) > 0);
-    let (ended, is_complete) = (Instant::now(), |name| book.open().unexplained(name).is_empty());
-    while !names().all(is_complete) && ended.elapsed() < TIMEOUT * rounds as u32 {
+    // On a busy machine a reader can be far behind, so the wait goes on while records arrive.
+    let (mut lacking, mut changed) = (usize::MAX, Instant::now());
+    while lacking > 0 && changed.elapsed() < TIMEOUT * rounds as u32 {
         thread::sleep(Duration::from_millis(200));
+        let count = names().map(|name| book.open().unexplained(name).len()).sum();
+        if count < lacking {
+            (lacking, changed) = (count, Instant::now());
+        }
     }
     queue::await_all_counted(&trial.site.door(CORE));
     trial.readers.stop();
