@@ -24,10 +24,10 @@ fn a_promoted_copy_takes_records_of_producers_that_have_the_ids_of_copied_ones()
     let mirror = pair.mirror("t");
     pair.await_equal("t");
     let from = pair.edge.kafka().to_string();
-    let printed = promote(&pair, &["copy.t", "--from", &from]).success();
-    assert!(
-        printed.starts_with("topic copy.t is writable\ncopy.t-0 had open transactions from offset 9 on"),
-        "{printed}"
+    assert_eq!(
+        promote(&pair, &["copy.t", "--from", &from]).success(),
+        "topic copy.t is writable\ncopy.t-0 had open transactions from offset 9 on: they are aborted here, even if the \
+         source or another partition has committed them\n"
     );
     assert_eq!(pair.status("copy.t")["state"], "promoted");
     let mut core = pair.core.connect();
