@@ -68,13 +68,15 @@ impl Mux {
         let mux = Self(Arc::new(Handle(shared.clone())));
         tasks::spawn(async move {
             let (reader, writer) = tokio::io::split(wire);
-            let ended = tokio::select! {
-                error = shared.unanswered() => Err(error),
-                error = shared.closed() => Err(error),
-                ended = shared.read(reader, silence_max) => ended,
-                ended = shared.write(writer, silence_max) => ended,
-            };
-            shared.close(&ended.err().map(|error| error.to_string()).unwrap_or_default());
+            let ends_all = |ended: Result<()>| Err::<(), _>(ended.err());
+            // These take turns. `select!` would poll them in a random order, and no simulated run could be repeated.
+            let ended = tokio::try_join!(
+                async { ends_all(Err(shared.unanswered().await)) },
+                async { ends_all(Err(shared.closed().await)) },
+                async { ends_all(shared.read(reader, silence_max).await) },
+                async { ends_all(shared.write(writer, silence_max).await) },
+            );
+            shared.close(&ended.err().flatten().map(|error| error.to_string()).unwrap_or_default());
         });
         (mux.clone(), mux.stream(FIRST))
     }
