@@ -55,6 +55,15 @@ impl TxnServices for BrokerTxnServices {
         .boxed()
     }
 
+    fn await_current_metadata(&self) -> BoxFuture<'_, bool> {
+        let controller = self.0.upgrade().map(|broker| broker.controller.clone());
+        async move {
+            let Some(controller) = controller else { return false };
+            controller.await_current_image().await.is_ok()
+        }
+        .boxed()
+    }
+
     fn write_marker(
         &self,
         marker: Marker,

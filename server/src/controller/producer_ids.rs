@@ -30,14 +30,29 @@ impl Controller {
     pub async fn allocate_producer_id(&self) -> Result<i64, ControllerError> {
         let mut block = self.producer_ids.lock().await;
         if block.next == block.end {
-            let (first, count) = match self.role() {
-                Role::Alone | Role::Active { .. } => self.take_producer_ids().await?,
-                Role::Observer { leader } => self.request_producer_ids(leader).await?,
-            };
+            let (first, count) = self.new_producer_ids().await?;
             *block = ProducerIdBlock { next: first, end: first + i64::from(count) };
         }
         block.next += 1;
         Ok(block.next - 1)
+    }
+
+    /// Waits until the image has every change that was committed before the call. A new block of ids marks that place in
+    /// the log, because the controllers of all releases commit one on request.
+    pub(crate) async fn await_current_image(&self) -> Result<(), ControllerError> {
+        if self.role() != Role::Alone {
+            let (first, _) = self.new_producer_ids().await?;
+            // This cannot fail, because the handle owns the sender.
+            let _ = self.image.follow().wait_for(|_| self.image.load().next_producer_id() > first).await;
+        }
+        Ok(())
+    }
+
+    async fn new_producer_ids(&self) -> Result<(i64, i32), ControllerError> {
+        match self.role() {
+            Role::Alone | Role::Active { .. } => self.take_producer_ids().await,
+            Role::Observer { leader } => self.request_producer_ids(leader).await,
+        }
     }
 
     /// Commits a new block, and returns its first id and its size.

@@ -11,7 +11,7 @@ use std::{
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tidemark_wire::own_topics::TRANSACTIONS;
-use tokio::{sync::watch, time::Instant};
+use tokio::sync::watch;
 
 use super::{
     config::TxnConfig,
@@ -41,9 +41,6 @@ pub const TRANSACTIONS_TOPIC: &str = TRANSACTIONS.name;
 /// The initial and maximum pause between attempts to write a marker or record.
 const RETRY: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(2);
-
-/// A partition that is still missing from this broker's metadata after this time counts as deleted.
-const METADATA_WAIT: Duration = Duration::from_secs(1);
 
 /// Transactions, for those partitions of [`TRANSACTIONS_TOPIC`] that this broker leads. Every operation on a
 /// transactional id whose partition is led elsewhere is refused with [`TxnError::NotCoordinator`], and while it is
@@ -242,13 +239,15 @@ impl TxnCoordinator {
     /// broker is no longer the coordinator, since the successor repeats the work.
     async fn finish(&self, id: &str, marker: Marker, mut left: TopicPartitions) {
         let (Ok(shard), Some(outside)) = (self.shard(id), self.outside.get()) else { return };
-        let (began, mut pause) = (Instant::now(), RETRY);
+        let (mut is_metadata_current, mut pause) = (false, RETRY);
         while shard.with(|active, _| active.is_ending(id, &marker)).unwrap_or(false) {
             if !left.is_empty() {
                 match outside.write_marker(marker, std::mem::take(&mut left)).await {
                     Ok(PendingMarkers { unwritten, unknown }) => {
                         left = unwritten;
-                        if began.elapsed() < METADATA_WAIT {
+                        // Raft can elect a coordinator whose metadata is old, so a missing partition may be a new one.
+                        if !unknown.is_empty() && !is_metadata_current {
+                            is_metadata_current = left.is_empty() && outside.await_current_metadata().await;
                             add_all(&mut left, unknown);
                         }
                     }

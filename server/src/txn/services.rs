@@ -38,6 +38,11 @@ pub trait TxnServices: fmt::Debug + Send + Sync {
     /// Allocates an unused producer id.
     fn new_producer_id(&self) -> BoxFuture<'_, Result<i64, TxnError>>;
 
+    /// Waits until this broker's metadata has every change from before the call. Returns false if no controller answers.
+    fn await_current_metadata(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { true })
+    }
+
     /// Writes a marker to the leaders of the partitions and waits for the commits. Returns the partitions that still
     /// lack it.
     fn write_marker(

@@ -39,6 +39,8 @@ struct World {
     next_id: AtomicI64,
     /// Makes all marker writes fail.
     is_unresponsive: AtomicBool,
+    /// The broker's metadata lacks all topics until it has asked the controller this often.
+    stale_for: AtomicI64,
     markers: Mutex<Vec<(Marker, TopicPartitions)>>,
 }
 
@@ -47,15 +49,22 @@ impl TxnServices for World {
         std::future::ready(Ok(self.next_id.fetch_add(1, Ordering::Relaxed))).boxed()
     }
 
+    fn await_current_metadata(&self) -> BoxFuture<'_, bool> {
+        std::future::ready(self.stale_for.fetch_sub(1, Ordering::Relaxed) <= 1).boxed()
+    }
+
     fn write_marker(
         &self,
         marker: Marker,
-        partitions: TopicPartitions,
+        mut partitions: TopicPartitions,
     ) -> BoxFuture<'_, Result<PendingMarkers, CoordinatorFenced>> {
         let mut left = PendingMarkers::default();
         if self.is_unresponsive.load(Ordering::Relaxed) {
             left.unwritten = partitions;
+        } else if self.stale_for.load(Ordering::Relaxed) > 0 {
+            left.unknown = partitions;
         } else {
+            left.unknown.extend(partitions.remove_entry("deleted"));
             self.markers.lock().push((marker, partitions));
         }
         std::future::ready(Ok(left)).boxed()

@@ -483,7 +483,7 @@ impl Peers for LocalPeers {
 }
 
 #[tokio::test]
-async fn producer_id_blocks_do_not_overlap() {
+async fn producer_id_blocks_do_not_overlap_and_show_when_an_image_is_current() {
     let cluster = Cluster::new().await;
     let boxed = || Box::new(cluster.log.clone());
     let image = ImageHandle::new(Image::default(), 0);
@@ -500,6 +500,15 @@ async fn producer_id_blocks_do_not_overlap() {
     let mine = [observer.allocate_producer_id().await, observer.allocate_producer_id().await];
     assert_eq!(mine, [Ok(0), Ok(1)]);
     assert_eq!(cluster.controllers[&1].allocate_producer_id().await, Ok(1000));
+
+    let mut current = Box::pin(observer.await_current_image());
+    assert!(futures_util::poll!(&mut current).is_pending());
+    let log = cluster.log.0.lock().clone();
+    for offset in length..log.len() as i64 {
+        assert!(futures_util::poll!(&mut current).is_pending(), "the image lacks offset {offset}");
+        assert!(observer.apply_committed(offset, &log[offset as usize..][..1], offset + 1));
+    }
+    assert_eq!(futures_util::poll!(current), std::task::Poll::Ready(Ok(())));
 }
 
 #[tokio::test]

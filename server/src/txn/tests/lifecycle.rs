@@ -26,6 +26,19 @@ async fn a_transaction_ends_in_every_partition_and_its_producer_continues() {
 }
 
 #[tokio::test]
+async fn a_partition_gets_no_marker_only_if_current_metadata_lacks_it() {
+    let fixture = Fixture::new(TxnConfig::default()).await;
+    let producer = fixture.take("a").await;
+    for topic in ["new", "deleted"] {
+        fixture.add("a", producer, topic).await.unwrap();
+    }
+    fixture.world.stale_for.store(3, Ordering::Relaxed);
+    fixture.end("a", producer, true).await.unwrap();
+    fixture.until(|| fixture.state("a") == Some(TransactionState::CompleteCommit)).await;
+    assert!(fixture.world.markers.lock().iter().flat_map(|(_, partitions)| partitions.keys()).eq(["new"]));
+}
+
+#[tokio::test]
 async fn a_decided_transaction_completes_after_a_power_cut() {
     let fixture = Fixture::new(TxnConfig::default()).await;
     let (committed, open) = (fixture.take("a").await, fixture.take("b").await);
