@@ -28,7 +28,7 @@ pub struct History {
     /// The source's leader epochs with the offset of their first copied batch, in ascending order.
     epochs: Vec<(i32, i64)>,
     gaps: Vec<Gap>,
-    /// Gaps below this offset are no loss, because the site has had the records or is younger than they are.
+    /// Gaps below this offset are no loss: the site has had the records, is younger than they are, or gets them in another topic.
     pub not_owed_end: i64,
     /// The first offset of the oldest transaction that a gap has aborted.
     pub aborted_from: Option<i64>,

@@ -5,6 +5,8 @@ use std::{fmt::Debug, sync::Arc};
 use regex::{Regex, RegexBuilder};
 use tidemark_client::wire::own_topics::is_reserved;
 
+/// The beginning of the name of a topic that a failback creates for the records beyond the fork point.
+pub(crate) const UNMIRRORED_PREFIX: &str = "unmirrored.";
 /// The memory limit for a compiled pattern.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
 

@@ -109,6 +109,14 @@ fn a_failback_moves_the_records_that_only_the_edge_has_to_another_topic() {
     fail_back(&pair);
     assert!(values(&pair.edge, "a").into_iter().eq(0..200));
     assert!(cli(&pair.edge, "topic config get a").success().contains("retention.ms=90000000"));
+
+    let backup = prepared["unmirrored"].as_str().unwrap();
+    let _mirror = pair.mirror(backup);
+    pair.await_equal(backup);
+    let status = format!("mirror status copy.{backup} --to {}", pair.core.kafka());
+    until("the mirror has reported", || json(&pair.core, &status)["lag_records"] == 0);
+    let checked = cli(&pair.core, "cluster status").success();
+    assert!(!checked.contains("lacks"), "the offsets before the fork point are no loss: {checked}");
 }
 
 #[test]

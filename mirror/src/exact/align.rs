@@ -28,6 +28,7 @@ use crate::{
     lookup::find_topic,
     permission::{PermissionContext, Side},
     retention::Retention,
+    selection::UNMIRRORED_PREFIX,
 };
 
 /// The number of a topic's partitions whose last batches are compared concurrently.
@@ -58,7 +59,7 @@ pub(super) struct Start {
     /// The source's metadata. Fetches carry its leader epoch, so a change of leader forces a new alignment.
     pub source: Option<Arc<TopicMetadata>>,
     pub map: OffsetMap,
-    /// A gap below this offset is no loss, because the site has had the records or is younger than they are.
+    /// A gap below this offset is no loss; see [`History::not_owed_end`].
     pub not_owed_end: i64,
 }
 
@@ -161,6 +162,8 @@ impl Responses<'_> {
         let [source_start, source_end] =
             [source_start, source_end].map(|offset| offset.max(map.source_offset).saturating_add(map.shift()));
         let source = Some(self.source.clone());
+        // A failback's backup begins at the fork point. The records before that are in the topic that it was made from.
+        let is_new_backup = copied == 0 && topic.source.name.starts_with(UNMIRRORED_PREFIX);
         Ok(Start {
             copied,
             source_start,
@@ -170,7 +173,7 @@ impl Responses<'_> {
             target_leader,
             source,
             map,
-            not_owed_end: 0,
+            not_owed_end: if is_new_backup { source_start } else { 0 },
         })
     }
 

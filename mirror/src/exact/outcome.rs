@@ -236,7 +236,7 @@ impl Mirror {
         let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get_mut(&key)) else { return };
         let Some((gap, is_new)) = partition.start(start) else { return };
         partition.stage = Stage::Busy;
-        if is_new {
+        if is_new && gap.to > start.not_owed_end {
             let (topic, partition, from, to) = (&key.0, key.1, gap.from, gap.to);
             tracing::error!(topic, partition, from, to, "offsets are missing in the copy: the source has deleted them");
         }

@@ -174,7 +174,7 @@ impl Partition {
         }
         let gap = Gap { from: start.copied, to: start.source_start, found_ms: self.environment.now_ms() };
         let counted_until = self.history.gaps().last().map_or(0, |last| last.to);
-        self.metrics.add_gap(gap.to - gap.from.max(counted_until));
+        self.metrics.add_gap(gap.to - gap.from.max(counted_until).max(self.history.not_owed_end));
         let is_new = self.history.note_gap(gap);
         self.is_unsaved |= is_new;
         Some((gap, is_new))

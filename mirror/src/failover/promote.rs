@@ -16,6 +16,7 @@ use tidemark_client::{
     Client,
     admin::{MirrorState, MirroredTopic, ProducerState},
 };
+use tokio::time::Instant;
 
 use super::{
     completeness::{Candidate, Missing, does_not_follow},
@@ -33,7 +34,6 @@ use crate::{
         group_offsets::{self, GroupOffsets},
     },
 };
-use tokio::time::Instant;
 
 /// The producer epoch that makes a log forget a producer.
 const FORGOTTEN: i16 = -1;

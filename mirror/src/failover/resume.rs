@@ -44,7 +44,9 @@ async fn resumable(target: &Client, topic: &str) -> Result<Resumable, FailoverEr
     if let Some(name) = CopyNames::read(&store).await?.replacement(topic) {
         // That run may have been interrupted before its last step.
         stop_replaced(target, topic, name).await?;
-        return Err(FailoverError::Refused(format!("topic {topic} was already resumed as {name}")));
+        return Err(FailoverError::Refused(format!(
+            "topic {topic} was already resumed as {name}, and gets no more records"
+        )));
     }
     let values = store.topic.read_all(target).await?;
     let details = exact_details(copy.clone(), &values, target.environment().now_ms());
