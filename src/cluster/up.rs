@@ -102,8 +102,12 @@ impl Up {
         if self.json { Ok(()) } else { Self::suggest(&cluster, grows) }
     }
 
-    /// Prints commands to try.
+    /// Prints the console's address and commands to try.
     fn suggest(cluster: &LocalCluster, grows: bool) -> Result<(), Failure> {
+        if let Some(LocalNode { http, .. }) = cluster.nodes.first() {
+            let scheme = if cluster.is_secure() { "https" } else { "http" };
+            output::print_line(&format!("the console is at {scheme}://127.0.0.1:{http}/"))?;
+        }
         output::print_line("try:")?;
         if cluster.is_secure() {
             output::print_line(&format!(

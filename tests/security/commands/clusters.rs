@@ -101,6 +101,7 @@ fn a_secure_trial_cluster_accepts_users_and_another_broker() {
     workspace.run("cluster status").success();
     workspace.client_config = "tidemark-cluster/certs/admin/client.properties";
     assert!(printed.contains(workspace.client_config), "{printed}");
+    assert!(printed.contains("the console is at https://127.0.0.1:"), "{printed}");
     create_topic(workspace, "");
     assert_eq!(add_alice(workspace, "tidemark-cluster/certs", 1), "hello\n");
     workspace.run("cluster voters --client-config client.properties").fails_with("CLUSTER_AUTHORIZATION_FAILED");
