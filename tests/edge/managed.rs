@@ -129,6 +129,16 @@ fn a_change_that_fails_at_its_first_site_does_not_spread_and_can_be_taken_back()
 }
 
 #[test]
+fn a_change_says_that_it_waits_for_an_offline_first_site() {
+    let core = core("").start();
+    let (mut a, _b) = (bakery(&core, "a", MANAGED), bakery(&core, "b", MANAGED));
+    a.kill();
+    await_settings(&core, "a", "offline");
+    let notes = apply(&core, &retention(111_000), "--yes --first a --no-wait").err;
+    assert!(notes.contains("when they connect: a; the others wait for them"), "{notes}");
+}
+
+#[test]
 fn a_mistake_in_the_file_names_its_line_and_changes_nothing() {
     let core = core("").start();
     for (right, wrong, line) in [

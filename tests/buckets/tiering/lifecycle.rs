@@ -9,6 +9,13 @@ use super::setup::*;
 use crate::{brokers::ThreeBrokers, operations::setup::fill, program::without_broker};
 
 #[test]
+fn a_missing_folder_for_the_store_is_reported() {
+    let mount = tempfile::tempdir().unwrap();
+    let broker = broker().argument("--remote").argument(&format!("file://{}/store", mount.path().display())).start();
+    until("the broker warns", || broker.printed().contains("the store's folder is missing"));
+}
+
+#[test]
 fn settings_follow_the_rules_of_kafka() {
     cli(&broker().start(), "topic create t --config remote.storage.enable=true").fails_with("--remote");
     let bucket = Bucket::new();
