@@ -5,10 +5,15 @@ use std::{fmt::Debug, sync::Arc};
 use regex::{Regex, RegexBuilder};
 use tidemark_client::wire::own_topics::is_reserved;
 
-/// The beginning of the name of a topic that a failback creates for the records beyond the fork point.
-pub(crate) const UNMIRRORED_PREFIX: &str = "unmirrored.";
 /// The memory limit for a compiled pattern.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
+
+/// Returns whether a name has the form `unmirrored.EPOCH.NAME`. Such a topic begins at the fork point of a failback, and
+/// the records before that are in the topic that it was made from.
+pub(crate) fn is_failback_backup(topic: &str) -> bool {
+    let parts = topic.strip_prefix("unmirrored.").and_then(|rest| rest.split_once('.'));
+    parts.is_some_and(|(epoch, _)| epoch.parse::<u32>().is_ok())
+}
 
 /// Decides which topics are mirrored and names their copies. The mirror asks again at every refresh.
 pub trait TopicRule: Debug + Send + Sync {
@@ -112,6 +117,14 @@ impl Selection {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_name_with_an_epoch_is_that_of_a_backup() {
+        assert!(is_failback_backup("unmirrored.2.a.b"));
+        assert!(
+            !["unmirrored.notes", "unmirrored.2", "unmirrored.my.notes", "a.2.b"].into_iter().any(is_failback_backup)
+        );
+    }
 
     #[test]
     fn patterns_match_whole_names_and_skip_internal_topics() {

@@ -115,8 +115,10 @@ fn a_failback_moves_the_records_that_only_the_edge_has_to_another_topic() {
     pair.await_equal(backup);
     let status = format!("mirror status copy.{backup} --to {}", pair.core.kafka());
     until("the mirror has reported", || json(&pair.core, &status)["lag_records"] == 0);
-    let checked = cli(&pair.core, "cluster status").success();
-    assert!(!checked.contains("lacks"), "the offsets before the fork point are no loss: {checked}");
+    for command in ["cluster status", &status] {
+        let printed = cli(&pair.core, command).success();
+        assert!(!printed.contains("lacks"), "the offsets before the fork point are no loss: {printed}");
+    }
 }
 
 #[test]

@@ -28,7 +28,7 @@ use crate::{
     lookup::find_topic,
     permission::{PermissionContext, Side},
     retention::Retention,
-    selection::UNMIRRORED_PREFIX,
+    selection::is_failback_backup,
 };
 
 /// The number of a topic's partitions whose last batches are compared concurrently.
@@ -162,8 +162,7 @@ impl Responses<'_> {
         let [source_start, source_end] =
             [source_start, source_end].map(|offset| offset.max(map.source_offset).saturating_add(map.shift()));
         let source = Some(self.source.clone());
-        // A failback's backup begins at the fork point. The records before that are in the topic that it was made from.
-        let is_new_backup = copied == 0 && topic.source.name.starts_with(UNMIRRORED_PREFIX);
+        let is_new_backup = copied == 0 && is_failback_backup(&topic.source.name);
         Ok(Start {
             copied,
             source_start,

@@ -25,7 +25,6 @@ use crate::{
     exact::{CopyError, CopyHandle, Links, leader_of},
     lookup::{describe_topic, readable_offsets},
     permission::{PermissionContext, Side},
-    selection::UNMIRRORED_PREFIX,
     store::ForkPoint,
 };
 
@@ -56,7 +55,7 @@ impl Rebuild<'_> {
         ends: &[i64],
     ) -> Result<(MirroredTopic, Option<String>), FailoverError> {
         let admin = self.target.admin();
-        let mut name = format!("{UNMIRRORED_PREFIX}{}.{}", self.promoted.epoch, topic.topic);
+        let mut name = format!("unmirrored.{}.{}", self.promoted.epoch, topic.topic);
         name.truncate(TOPIC_NAME_LEN_MAX);
         let is_ahead = (0..).zip(ends).any(|(partition, end)| *end > self.fork.end_of(partition));
         let backup = match admin.describe_mirrors(&[&name]).await?.pop() {

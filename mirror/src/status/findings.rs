@@ -33,7 +33,7 @@ pub async fn findings(target: &Client, topics: &[&str]) -> Result<Findings, Stor
         }
         found.losses.extend(details.warning.as_ref().and_then(|warning| retention_loss(name, warning)));
         // Only a report shows that the copy is not one of the link's.
-        let gaps = gap_loss(name, copy.topic_id, &details.lost, &details.aborted_at_gaps);
+        let gaps = gap_loss(name, copy.topic_id, &details.status.gaps, &details.aborted_at_gaps);
         found.losses.extend(gaps.filter(|_| details.status.report.is_some()));
         if names.as_ref().is_none_or(|names| names.replacement(name).is_none()) {
             found.problems.extend(problem_of(details).map(|problem| format!("the copy {name} {problem}")));

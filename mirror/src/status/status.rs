@@ -15,6 +15,7 @@ use crate::{
     history::{Gap, History},
     lookup::exact_copies,
     report::{Condition, Report, SOURCE_MISSING, StoredReport},
+    selection::is_failback_backup,
     store::{Keys, StateTopic, StoreError, Values, with_prefix},
 };
 
@@ -50,8 +51,6 @@ pub struct CopyDetails {
     /// The breaks of its source, and where the present source's records are. Only [`status_details`] fills this in.
     pub continuation: Continuation,
     pub(crate) is_of_link: bool,
-    /// The gaps that are losses.
-    pub(crate) lost: Vec<(i32, Gap)>,
     /// The partitions in which a gap has aborted transactions, each with the first offset of the oldest.
     pub(crate) aborted_at_gaps: Vec<(i32, i64)>,
 }
@@ -76,7 +75,6 @@ impl CopyDetails {
         let (report, warning) = stored.map(|stored| (stored.report, stored.warning)).unzip();
         let (status, warning) = (CopyStatus { report, ..status }, warning.flatten());
         Self {
-            lost: status.gaps.clone(),
             status,
             condition,
             warning,
@@ -161,11 +159,12 @@ pub(crate) async fn deleted(target: &Client, copy: &str, starts: &[(i32, i64)]) 
 
 pub(crate) fn exact_details(mut copy: MirroredTopic, values: &Values, now_ms: i64) -> CopyDetails {
     let keys = Keys::of(&copy);
-    let (mut gaps, mut lost, mut aborted_at_gaps) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut gaps, mut aborted_at_gaps) = (Vec::new(), Vec::new());
     for partition in 0..copy.partitions {
         let history = values.get(&keys.history(partition)).and_then(History::from_json).unwrap_or_default();
-        gaps.extend(history.gaps().iter().map(|gap| (partition, *gap)));
-        lost.extend(history.lost().map(|gap| (partition, gap)));
+        let shown =
+            if is_failback_backup(&copy.source.topic) { history.lost().collect() } else { history.gaps().to_vec() };
+        gaps.extend(shown.into_iter().map(|gap| (partition, gap)));
         aborted_at_gaps.extend(history.aborted_from.map(|first| (partition, first)));
     }
     let rival =
@@ -191,7 +190,7 @@ pub(crate) fn exact_details(mut copy: MirroredTopic, values: &Values, now_ms: i6
     let details =
         CopyDetails::new(CopyStatus { copy, mode: Mode::Exact, report: None, gaps }, report, has_exited, now_ms);
     let source_starts = (0..).zip(starts.unwrap_or_default()).collect();
-    CopyDetails { source_starts, lost, aborted_at_gaps, is_contested: rival.is_some(), ..details }
+    CopyDetails { source_starts, aborted_at_gaps, is_contested: rival.is_some(), ..details }
 }
 
 /// Returns the id of another cluster whose mirror has tried to feed the copy since the copy's own mirror last reported.

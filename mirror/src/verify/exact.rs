@@ -23,6 +23,7 @@ use crate::{
     log_view::LogView,
     lookup::{continuation_of, describe_topic, find_topic, first_record_in, is_out_of_range},
     permission::{PermissionContext, Side},
+    selection::is_failback_backup,
     settings::TopicSettings,
     store::{ForkPoint, Keys, StateTopic, Store},
 };
@@ -225,7 +226,8 @@ impl Comparison<'_> {
             );
         }
         let copied_end = self.fork.unwrap_or(copy.end);
-        if earlier.start > copied_end {
+        let is_new_backup = copied_end == 0 && is_failback_backup(&self.pair.source.topic.name);
+        if earlier.start > copied_end && !is_new_backup {
             verified.add_gap(
                 name,
                 partition,
