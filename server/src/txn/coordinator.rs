@@ -11,7 +11,7 @@ use std::{
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tidemark_wire::own_topics::TRANSACTIONS;
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 
 use super::{
     config::TxnConfig,
@@ -41,6 +41,8 @@ pub const TRANSACTIONS_TOPIC: &str = TRANSACTIONS.name;
 /// The initial and maximum pause between attempts to write a marker or record.
 const RETRY: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(2);
+/// Markers that are still unwritten after this time are logged. An election takes less.
+const SLOW_MARKERS: Duration = Duration::from_secs(30);
 
 /// Transactions, for those partitions of [`TRANSACTIONS_TOPIC`] that this broker leads. Every operation on a
 /// transactional id whose partition is led elsewhere is refused with [`TxnError::NotCoordinator`], and while it is
@@ -240,6 +242,7 @@ impl TxnCoordinator {
     async fn finish(&self, id: &str, marker: Marker, mut left: TopicPartitions) {
         let (Ok(shard), Some(outside)) = (self.shard(id), self.outside.get()) else { return };
         let (mut is_metadata_current, mut pause) = (false, RETRY);
+        let mut warn_at = Some(Instant::now() + SLOW_MARKERS);
         while shard.with(|active, _| active.is_ending(id, &marker)).unwrap_or(false) {
             if !left.is_empty() {
                 match outside.write_marker(marker, std::mem::take(&mut left)).await {
@@ -263,6 +266,13 @@ impl TxnCoordinator {
                     // The cause is already logged. Back off, because a full disk does not recover quickly.
                     Ok(Err(_)) => pause = RETRY_MAX.min(pause * 2),
                 }
+            } else if warn_at.take_if(|at| *at <= Instant::now()).is_some() {
+                tracing::warn!(
+                    transactional_id = id,
+                    partitions = ?left,
+                    "a transaction cannot end before these partitions have its marker, so its producer waits; \
+                     `tidemark cluster status` shows what is offline"
+                );
             }
             tokio::time::sleep(pause).await;
         }
