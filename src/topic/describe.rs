@@ -6,9 +6,10 @@ use clap::Args;
 use serde_json::{Value, json};
 use tidemark_client::{
     Admin, KafkaError,
-    admin::{ConfigEntry, ConfigResource, ConfigSource, ListedOffset, OffsetSpec},
+    admin::{ConfigEntry, ConfigResource, ConfigSource, OffsetSpec},
     cluster::TopicMetadata,
 };
+use tidemark_operations::topic::reachable_offsets;
 
 use crate::{
     connect::Bootstrap,
@@ -74,12 +75,10 @@ impl Describe {
 }
 
 async fn describe(admin: &Admin, topic: TopicMetadata) -> Result<Description, Failure> {
-    let requested =
-        |spec| -> Vec<_> { topic.partitions.iter().map(|at| (topic.name.as_str(), at.partition, spec)).collect() };
-    let found = |(_, _, offset): (String, i32, Result<ListedOffset, _>)| offset.ok().and_then(|offset| offset.offset);
-    let earliest = admin.list_offsets(&requested(OffsetSpec::Earliest)).await.into_iter().map(found);
-    let latest = admin.list_offsets(&requested(OffsetSpec::Latest)).await.into_iter().map(found);
-    let offsets = earliest.zip(latest).collect();
+    let bounds =
+        |partition| [OffsetSpec::Earliest, OffsetSpec::Latest].map(|spec| (topic.name.as_str(), partition, spec));
+    let requested: Vec<_> = topic.partitions.iter().flat_map(|one| bounds(one.partition)).collect();
+    let offsets = reachable_offsets(admin, &requested).await.chunks(2).map(|pair| (pair[0], pair[1])).collect();
     let configs = admin.describe_configs(&[ConfigResource::Topic(topic.name.clone())]).await?;
     let entries = match configs.into_iter().next().map_or_else(|| Ok(Vec::new()), |(_, entries)| entries) {
         Err(error) if error.kafka_error().is_some_and(|error| error.code == KafkaError::TOPIC_AUTHORIZATION_FAILED) => {

@@ -1,8 +1,9 @@
 //! The cluster commands report promptly and accurately, and their JSON matches their help.
 
-use std::path::Path;
+use std::{path::Path, time::Instant};
 
 use harness::documented::hold;
+use serde_json::Value;
 
 use super::local::LocalCluster;
 use crate::program::BINARY;
@@ -48,6 +49,24 @@ fn a_move_says_for_which_broker_it_waits() {
     assert!(output.is_some(), "the command ended without a message");
     local.cluster(&["start", "3"]).success();
     assert!(child.wait().unwrap().success());
+}
+
+#[test]
+fn reports_show_the_other_partitions_while_one_is_offline() {
+    let local = LocalCluster::new();
+    local.cluster(&["up"]).success();
+    local.run(&["topic", "create", "t", "-p", "3", "--replication-factor", "1"]).success();
+    local.run(&["group", "reset", "g", "--topic", "t", "--to", "earliest", "--yes"]).success();
+    local.cluster(&["kill", "3"]).success();
+    for (noun, name, member) in [("topic", "t", "latest"), ("group", "g", "end")] {
+        let begun = Instant::now();
+        let report: Value = serde_json::from_str(&local.run(&[noun, "describe", name, "--json"]).success()).unwrap();
+        let mut ends: Vec<_> =
+            report["partitions"].as_array().unwrap().iter().map(|one| one[member].as_i64()).collect();
+        ends.sort();
+        assert_eq!(ends, [None, Some(0), Some(0)]);
+        assert!(begun.elapsed().as_secs() < 55, "the report has waited for all of the client's retries");
+    }
 }
 
 #[test]

@@ -10,6 +10,7 @@ use tidemark_query::Query;
 use crate::{
     error::{Result, refused},
     only,
+    topic::reachable_offsets,
 };
 
 /// The settings that a new target takes from its source, so that it accepts and keeps the same records.
@@ -128,7 +129,7 @@ async fn lag(admin: &Admin, route: &DescribedRoute) -> Option<i64> {
     let (_, topic) = admin.describe_topics(&[&route.source]).await.ok()?.pop()?;
     let partitions =
         (0..topic.ok()?.partitions.len() as i32).map(|index| (route.source.as_str(), index, OffsetSpec::Latest));
-    let ends = admin.list_offsets_for(&partitions.collect::<Vec<_>>(), Isolation::ReadUncommitted).await;
-    let position = |index: i32| route.positions.get(index as usize).map_or(0, |position| position.offset);
-    ends.into_iter().map(|(_, index, end)| Some((end.ok()?.offset? - position(index)).max(0))).sum()
+    let ends = reachable_offsets(admin, &partitions.collect::<Vec<_>>()).await;
+    let position = |index: usize| route.positions.get(index).map_or(0, |position| position.offset);
+    ends.into_iter().enumerate().map(|(index, end)| Some((end? - position(index)).max(0))).sum()
 }

@@ -1,6 +1,11 @@
 //! Topics with their sizes and settings. What the caller may not see is null.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use futures_util::future::join_all;
 
 use serde_json::{Value, json};
 use tidemark_client::{
@@ -15,6 +20,9 @@ use crate::{
     BROKER_TIMEOUT,
     error::{Pending, only},
 };
+
+/// How long a report waits for a partition's leader. An election takes less.
+const LEADER_WAIT: Duration = Duration::from_secs(10);
 
 /// A number for each topic and partition.
 pub(crate) type ByPartition = BTreeMap<(String, i32), i64>;
@@ -40,6 +48,26 @@ pub(crate) async fn sizes(admin: &Admin, topic: Option<&TopicMetadata>) -> ByPar
         }
     }
     sizes
+}
+
+/// Returns offsets for a report, in the order of the questions. A partition that is offline has `None`, and does not
+/// hold up the others.
+pub async fn reachable_offsets(admin: &Admin, questions: &[(&str, i32, OffsetSpec)]) -> Vec<Option<i64>> {
+    let names = Vec::from_iter(questions.iter().map(|(topic, ..)| *topic).collect::<BTreeSet<_>>());
+    let topics = BTreeMap::from_iter(admin.describe_topics(&names).await.unwrap_or_default());
+    let mut by_leader: BTreeMap<Option<i32>, (Vec<usize>, Vec<_>)> = BTreeMap::new();
+    for (place, question @ (name, index, _)) in questions.iter().enumerate() {
+        let leader = topics.get(*name).and_then(|topic| topic.as_ref().ok()?.partition(*index)?.leader);
+        by_leader.entry(leader).or_default().extend([(place, *question)]);
+    }
+    let requests: Vec<_> = by_leader.values().map(|(_, own)| timeout(LEADER_WAIT, admin.list_offsets(own))).collect();
+    let (responses, mut offsets) = (join_all(requests).await, vec![None; questions.len()]);
+    for ((places, _), listed) in by_leader.values().zip(responses) {
+        for (place, (.., listed)) in places.iter().zip(listed.unwrap_or_default()) {
+            offsets[*place] = listed.ok().and_then(|listed| listed.offset);
+        }
+    }
+    offsets
 }
 
 /// Lists all topics.

@@ -9,7 +9,10 @@ use tidemark_client::{
 };
 
 use super::SHARE;
-use crate::error::{Pending, Result};
+use crate::{
+    error::{Pending, Result},
+    topic::reachable_offsets,
+};
 
 /// A consumer group and its progress.
 pub struct GroupProgress {
@@ -53,10 +56,11 @@ async fn group_progress(admin: &Admin, group: GroupDescription, only: Option<&st
         .filter(|(topic, _)| only.is_none_or(|only| only == *topic))
         .collect();
     let requested: Vec<_> = all.iter().map(|(topic, partition)| (*topic, *partition, OffsetSpec::Latest)).collect();
-    let ends = admin.list_offsets(&requested).await;
-    let progress = ends.into_iter().map(|(topic, partition, end)| Progress {
+    let ends = reachable_offsets(admin, &requested).await;
+    let named = all.iter().map(|(topic, partition)| ((*topic).to_owned(), *partition));
+    let progress = named.zip(ends).map(|((topic, partition), end)| Progress {
         offset: committed.get(&(&topic, partition)).copied(),
-        end: end.ok().and_then(|end| end.offset),
+        end,
         member: readers.get(&(topic.clone(), partition)).copied(),
         topic,
         partition,
