@@ -33,7 +33,7 @@ def check_emulated(architecture, program, image, folder):
         program,
         env={"QEMU_LD_PREFIX": str(folder / "libraries"), "TAR_OPTIONS": "--no-same-owner"},
         cwd=folder,
-        timeout=1800,
+        timeout=3600,
     )
 
 
