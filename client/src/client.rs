@@ -53,7 +53,7 @@ impl Client {
     /// Returns a client with the same settings that shares no connection with this one. It connects when it is first used.
     #[must_use]
     pub fn with_own_connections(&self) -> Self {
-        Self { cluster: Arc::new(Cluster::new(self.cluster.config.clone())), states: Arc::default() }
+        Self { cluster: Arc::new(self.cluster.without_connections()), states: Arc::default() }
     }
 
     /// Returns the clock and the source of random numbers that the client was given.

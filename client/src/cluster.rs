@@ -60,6 +60,13 @@ impl Cluster {
         Self { pool: Pool::new(), known: RwLock::default(), config }
     }
 
+    /// Returns a new view with the same settings. It first tries the bootstrap brokers that have responded to this one.
+    pub(crate) fn without_connections(&self) -> Self {
+        let mut config = self.config.clone();
+        config.bootstrap.sort_by_cached_key(|address| self.pool.open_one(address).is_none());
+        Self::new(config)
+    }
+
     /// Returns a topic from the cache if the entry is fresh.
     pub(crate) fn cached(&self, name: &str) -> Option<Arc<TopicMetadata>> {
         let known = self.known.read();

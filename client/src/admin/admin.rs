@@ -80,6 +80,21 @@ impl Admin {
         }
     }
 
+    /// Joins the lists of all brokers. A retry begins with new metadata, because others take over from a lost broker.
+    pub(super) async fn list_of_all_brokers<T, F>(&self, ask: impl Fn(i32) -> F) -> Result<Vec<T>, ClientError>
+    where
+        F: Future<Output = Result<Vec<T>, ClientError>>,
+    {
+        self.with_retries(|| async {
+            let mut all = Vec::new();
+            for broker in self.cluster().describe(Some(&[])).await?.brokers {
+                all.extend(ask(broker.id).await?);
+            }
+            Ok(all)
+        })
+        .await
+    }
+
     /// Sends a read-only request to any broker, with retries.
     pub(super) async fn query<C: Call + Clone>(&self, request: &C) -> Result<C::Response, ClientError> {
         self.with_retries(|| async { self.cluster().any().await?.call(|_| request.clone()).await }).await

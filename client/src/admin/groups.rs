@@ -94,11 +94,7 @@ impl Admin {
     /// # Errors
     /// The request to any of the brokers failed.
     pub async fn list_groups(&self) -> Result<Vec<GroupListing>, ClientError> {
-        let brokers = self.describe_cluster().await?.brokers;
-        let mut groups = Vec::new();
-        for broker in brokers {
-            groups.extend(self.with_retries(|| self.groups_of(broker.id)).await?);
-        }
+        let mut groups = self.list_of_all_brokers(|broker| self.groups_of(broker)).await?;
         groups.sort_by(|one: &GroupListing, other| one.group.cmp(&other.group));
         Ok(groups)
     }

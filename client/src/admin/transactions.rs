@@ -106,11 +106,7 @@ impl Admin {
     /// # Errors
     /// The request to any of the brokers failed.
     pub async fn list_transactions(&self, filter: &TransactionFilter) -> Result<Vec<TransactionListing>, ClientError> {
-        let brokers = self.describe_cluster().await?.brokers;
-        let mut transactions = Vec::new();
-        for broker in brokers {
-            transactions.extend(self.with_retries(|| self.transactions_of(broker.id, filter)).await?);
-        }
+        let mut transactions = self.list_of_all_brokers(|broker| self.transactions_of(broker, filter)).await?;
         transactions.sort_by(|one: &TransactionListing, other| one.transactional_id.cmp(&other.transactional_id));
         Ok(transactions)
     }
