@@ -37,6 +37,14 @@ pub(crate) fn note(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
+/// Explains the dashes or nulls in the report about a topic, a group or a route.
+pub(crate) fn warn_of_unknown_offsets(subject: &str) {
+    note(&format!(
+        "warning: the figures of {subject} are incomplete, because no leader has reported the offsets of some \
+         partitions; `tidemark cluster status` shows what is offline"
+    ));
+}
+
 /// Returns whether a progress bar on stderr would be visible without mixing with stdout.
 pub(crate) fn progress_is_seen() -> bool {
     io::stderr().is_terminal() && !io::stdout().is_terminal()

@@ -127,14 +127,24 @@ fn listed(state: &ClusterState, all: bool) -> Vec<&PartitionState> {
     state.partitions.iter().filter(|row| all || !row.is_healthy() || row.moves()).collect()
 }
 
-fn lag_cell(row: &PartitionState) -> String {
+fn has_silent_leader(state: &ClusterState, row: &PartitionState) -> bool {
+    row.leader.and_then(|id| state.broker(id)).is_some_and(|leader| !leader.is_reached)
+}
+
+fn lag_cell(state: &ClusterState, row: &PartitionState) -> String {
     let behind = row.behind().map(|lag| {
         let records = lag.records.map_or_else(|| "?".to_owned(), |records| records.to_string());
         let since = lag.caught_up_ms.map_or_else(|| "?".to_owned(), |ms| format!("{}s", ms / 1000));
         format!("{}:{records}/{since}", lag.broker)
     });
     let lags: Vec<_> = behind.chain(row.damaged.iter().map(|broker| format!("{broker}:down"))).collect();
-    if lags.is_empty() { "0".to_owned() } else { lags.join(" ") }
+    if !lags.is_empty() {
+        lags.join(" ")
+    } else if row.leader.is_none() || state.is_denied || has_silent_leader(state, row) {
+        "-".to_owned()
+    } else {
+        "0".to_owned()
+    }
 }
 
 fn move_cell(row: &PartitionState) -> String {
@@ -187,6 +197,10 @@ fn print(state: &ClusterState, out: &mut impl Write, all: bool) -> std::io::Resu
     let (unhealthy, moving) =
         (rows.iter().filter(|row| !row.is_healthy()).count(), rows.iter().filter(|row| row.moves()).count());
     writeln!(out, "{} partitions, {unhealthy} not well, {moving} being moved", rows.len())?;
+    let unknown = rows.iter().filter(|row| has_silent_leader(state, row)).count();
+    if unknown > 0 {
+        writeln!(out, "the state of {unknown} of them is unknown, because the leader does not answer")?;
+    }
     for row in rows.iter().filter(|row| row.is_lost()) {
         let (name, partition, all) = (&row.topic, row.partition, row.replicas.len());
         let damaged = row.damaged.len();
@@ -210,7 +224,7 @@ fn print(state: &ClusterState, out: &mut impl Write, all: bool) -> std::io::Resu
             row.leader_epoch.to_string(),
             ids(&row.replicas),
             ids(&row.isr),
-            lag_cell(row),
+            lag_cell(state, row),
             move_cell(row),
         ]
     }));

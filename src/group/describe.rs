@@ -3,8 +3,12 @@
 use std::io::{self, Write};
 
 use clap::Args;
+use futures_util::{StreamExt, stream};
 use tidemark_client::admin::{GroupDescription, GroupMember};
-use tidemark_operations::group::{GroupProgress, SHARE, STREAMS};
+use tidemark_operations::{
+    REPORTS_AT_ONCE,
+    group::{GroupProgress, SHARE, STREAMS},
+};
 
 use crate::{
     connect::Bootstrap,
@@ -47,19 +51,24 @@ impl Describe {
         let names: Vec<_> = self.groups.iter().map(String::as_str).collect();
         let mut out = output::stdout();
         let mut failed = false;
-        for (_, described) in admin.describe_groups(&names).await {
-            match described {
-                Ok(group) => {
-                    let group_progress = GroupProgress::query(&admin, group).await?;
+        let mut reports = stream::iter(admin.describe_groups(&names).await)
+            .map(|(_, group)| async { Ok::<_, Failure>(GroupProgress::query(&admin, group?).await?) })
+            .buffered(REPORTS_AT_ONCE);
+        while let Some(report) = reports.next().await {
+            match report {
+                Ok(group_progress) => {
+                    if group_progress.partitions.iter().any(|one| one.end.is_none()) {
+                        output::warn_of_unknown_offsets(&format!("the group {}", group_progress.group.group));
+                    }
                     if self.json {
                         writeln!(out, "{}", group_progress.json())?;
                     } else {
                         print(&group_progress, &mut out)?;
                     }
                 }
-                Err(error) => {
+                Err(failure) => {
                     failed = true;
-                    Failure::from(error).report();
+                    failure.report();
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! `tidemark route list`.
 
 use clap::Args;
-use tidemark_operations::route::describe;
+use tidemark_operations::route::describe_all;
 
 use super::command::failed;
 use crate::{connect::Bootstrap, failure::Failure, output};
@@ -33,10 +33,12 @@ impl List {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
         let (routes, mut items, mut remarks) = (admin.describe_routes().await.map_err(failed)?, Vec::new(), Vec::new());
-        for route in &routes {
-            let object = describe(&admin, route).await;
+        for (route, object) in routes.iter().zip(describe_all(&admin, &routes).await) {
             let (state, reason, lag) =
                 (object["state"].as_str().unwrap_or_default(), object["reason"].as_str(), object["lag"].as_i64());
+            if lag.is_none() && state == "running" {
+                output::warn_of_unknown_offsets(&format!("the route {}", route.name));
+            }
             let text = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
             let (name, source, target) = (route.name.clone(), route.source.clone(), route.target.clone());
             let (lag, condition, columns) =

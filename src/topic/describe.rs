@@ -3,13 +3,14 @@
 use std::io::Write;
 
 use clap::Args;
+use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
 use tidemark_client::{
     Admin, KafkaError,
     admin::{ConfigEntry, ConfigResource, ConfigSource, OffsetSpec},
     cluster::TopicMetadata,
 };
-use tidemark_operations::topic::reachable_offsets;
+use tidemark_operations::{REPORTS_AT_ONCE, topic::reachable_offsets};
 
 use crate::{
     connect::Bootstrap,
@@ -22,7 +23,7 @@ Examples:
   tidemark topic describe sensors
   tidemark topic describe sensors events --json
 
-With --json, a line per topic; `earliest` and `latest` are null if a partition has no leader:
+With --json, a line per topic; `earliest` and `latest` are null if no leader reports them:
   {\"name\":\"sensors\",\"id\":\"…\",\"internal\":false,\"partitions\":[{\"partition\":0,\"leader\":1,\"leader_epoch\":0,\
 \"replicas\":[1],\"isr\":[1],\"earliest\":0,\"latest\":7}],\"configs\":{\"retention.ms\":\"86400000\"}}";
 
@@ -40,7 +41,7 @@ pub(crate) struct Describe {
     bootstrap: Bootstrap,
 }
 
-/// A topic with its settings. `offsets` has the start and end of each partition, or `None` if it has no leader.
+/// A topic with its settings. `offsets` has the start and end of each partition, or `None` if they are unknown.
 struct Description {
     topic: TopicMetadata,
     offsets: Vec<(Option<i64>, Option<i64>)>,
@@ -53,19 +54,24 @@ impl Describe {
         let names: Vec<_> = self.topics.iter().map(String::as_str).collect();
         let mut out = output::stdout();
         let mut failed = false;
-        for (_, outcome) in admin.describe_topics(&names).await? {
-            match outcome {
-                Ok(topic) => {
-                    let description = describe(&admin, topic).await?;
+        let mut reports = stream::iter(admin.describe_topics(&names).await?)
+            .map(|(_, topic)| async { describe(&admin, topic?).await })
+            .buffered(REPORTS_AT_ONCE);
+        while let Some(report) = reports.next().await {
+            match report {
+                Ok(description) => {
+                    if description.offsets.iter().any(|(earliest, latest)| earliest.is_none() || latest.is_none()) {
+                        output::warn_of_unknown_offsets(&format!("the topic {}", description.topic.name));
+                    }
                     if self.json {
                         writeln!(out, "{}", description.json())?;
                     } else {
                         description.print(&mut out)?;
                     }
                 }
-                Err(error) => {
+                Err(failure) => {
                     failed = true;
-                    Failure::from(error).report();
+                    failure.report();
                 }
             }
         }

@@ -2,7 +2,8 @@
 
 use std::{path::Path, time::Instant};
 
-use harness::documented::hold;
+use harness::{documented::hold, wait::TIMEOUT};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::local::LocalCluster;
@@ -60,13 +61,48 @@ fn reports_show_the_other_partitions_while_one_is_offline() {
     local.cluster(&["kill", "3"]).success();
     for (noun, name, member) in [("topic", "t", "latest"), ("group", "g", "end")] {
         let begun = Instant::now();
-        let report: Value = serde_json::from_str(&local.run(&[noun, "describe", name, "--json"]).success()).unwrap();
+        let output = local.run(&[&[noun, "describe", "--json"][..], &[name; 6]].concat());
+        assert!(begun.elapsed().as_secs() < 55, "the report has waited for all retries, or once for each {noun}");
+        assert!(output.err.contains(&format!("the figures of the {noun} {name} are incomplete")), "{output:?}");
+        let report: Value = serde_json::from_str(output.success().lines().nth(5).unwrap()).unwrap();
         let mut ends: Vec<_> =
             report["partitions"].as_array().unwrap().iter().map(|one| one[member].as_i64()).collect();
         ends.sort();
         assert_eq!(ends, [None, Some(0), Some(0)]);
-        assert!(begun.elapsed().as_secs() < 55, "the report has waited for all of the client's retries");
     }
+    let status = local.cluster(&["status", "--all"]).success();
+    let mut lags: Vec<_> = status
+        .lines()
+        .filter(|line| line.starts_with("t "))
+        .flat_map(|line| line.split_whitespace().nth_back(1))
+        .collect();
+    lags.sort_unstable();
+    assert_eq!(lags, ["-", "0", "0"], "{status}");
+}
+
+#[test]
+fn lists_outlast_a_broker_that_was_just_killed() {
+    let local = LocalCluster::new();
+    local.cluster(&["up"]).success();
+    local.run(&["topic", "create", "t"]).success();
+    local.run(&["group", "reset", "billing", "--topic", "t", "--to", "earliest", "--yes"]).success();
+    local.cluster(&["kill", "3"]).success();
+    std::thread::scope(|scope| {
+        scope.spawn(|| local.run(&["txn", "list"]).success());
+        assert!(local.run(&["group", "list"]).success().contains("billing"));
+    });
+}
+
+#[test]
+fn a_frozen_first_broker_is_not_taken_for_a_lost_quorum() {
+    let local = LocalCluster::new();
+    local.cluster(&["up"]).success();
+    let first = Pid::from_raw(local.nodes()[0]["pid"].as_i64().unwrap() as i32).unwrap();
+    kill_process(first, Signal::STOP).unwrap();
+    harness::eventually("the status has a controller and no warning of the quorum", TIMEOUT, || {
+        let status = local.cluster(&["status", "--json"]);
+        (status.out.contains(r#""metadata":"controller""#) && !status.err.contains("no majority")).then_some(())
+    });
 }
 
 #[test]

@@ -24,11 +24,8 @@ pub(super) async fn mirrors(call: &Call) -> Result<Value, Problem> {
 }
 
 pub(super) async fn routes(call: &Call) -> Result<Value, Problem> {
-    let mut routes = Vec::new();
-    for one in call.admin.describe_routes().await.map_err(refusal)? {
-        routes.push(route::describe(&call.admin, &one).await);
-    }
-    Ok(Value::from_iter([("routes", routes)]))
+    let routes = call.admin.describe_routes().await.map_err(refusal)?;
+    Ok(Value::from_iter([("routes", route::describe_all(&call.admin, &routes).await)]))
 }
 
 pub(super) async fn create_route(call: &Call) -> Result<Value, Problem> {

@@ -23,3 +23,6 @@ pub use error::{OperationError, only};
 
 /// The timeout for each broker when all of them are asked, since the slowest one delays the result.
 pub const BROKER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
+
+/// How many topics, groups or routes a report describes at once, so that they wait for an offline partition together.
+pub const REPORTS_AT_ONCE: usize = 32;

@@ -1,5 +1,6 @@
 //! Adds a route, and its target if that is missing. Describes a route.
 
+use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
 use tidemark_client::{
     Admin, Bound, Client, Event, Isolation, KafkaError, TopicReader, TopicReaderConfig,
@@ -8,6 +9,7 @@ use tidemark_client::{
 use tidemark_query::Query;
 
 use crate::{
+    REPORTS_AT_ONCE,
     error::{Result, refused},
     only,
     topic::reachable_offsets,
@@ -105,8 +107,13 @@ pub async fn newest_row_ms(client: &Client, topic: &str) -> Result<Option<i64>> 
     Ok(newest)
 }
 
-/// Returns the object that `route list --json` documents.
-pub async fn describe(admin: &Admin, route: &DescribedRoute) -> Value {
+/// Returns the objects that `route list --json` documents, in the order of the routes.
+pub async fn describe_all(admin: &Admin, routes: &[DescribedRoute]) -> Vec<Value> {
+    let reports: Vec<_> = routes.iter().map(|route| describe(admin, route)).collect();
+    stream::iter(reports).buffered(REPORTS_AT_ONCE).collect().await
+}
+
+async fn describe(admin: &Admin, route: &DescribedRoute) -> Value {
     let (state, reason) = match (&route.stopped, &route.problem) {
         (Some(reason), _) => ("stopped", Some(reason)),
         (_, Some(reason)) => ("retrying", Some(reason)),
