@@ -10,6 +10,7 @@ use tidemark_client::{
 use tidemark_operations::route;
 use tidemark_query::{Clauses, Query};
 use tidemark_server::{
+    api::RouteReport,
     auth::Principal,
     metadata::{Route, check_topic_name},
 };
@@ -112,8 +113,7 @@ impl Round<'_> {
             };
             return wanted.map_or(Ok(true), |_| Err(taken()));
         }
-        let DescribedRoute { stopped, problem, positions, .. } =
-            self.client.admin().describe_routes().await?.into_iter().find(|one| one.name == name).unwrap_or_default();
+        let RouteReport { stopped, problem, positions, .. } = self.report_of(name, existing).await?;
         let stays = is_wanted && (!is_own || topics.iter().all(|id| image.topic_by_id(*id).is_some()));
         if is_own {
             let window =
@@ -123,14 +123,13 @@ impl Round<'_> {
             (own.topics, own.query) =
                 (topics.map(|id| id.to_string()), [existing.condition.clone(), existing.columns.clone()]);
             own.window_ms = window.map_or(0, |span| span.as_millis() as i64);
-            let last: Vec<_> = positions.iter().map(|at| at.offset).collect();
             if window.is_some() {
                 own.positions.clear();
-            } else if !last.is_empty()
-                && last != own.positions
+            } else if !positions.is_empty()
+                && positions != own.positions
                 && (!stays || now_ms.abs_diff(own.seen_ms) > POSITIONS_INTERVAL_MS)
             {
-                (own.positions, own.seen_ms) = (last, now_ms);
+                (own.positions, own.seen_ms) = (positions.clone(), now_ms);
             }
         }
         match stopped.or(problem) {
@@ -141,6 +140,17 @@ impl Round<'_> {
                 Ok(self.client.admin().remove_route(name).await.map(|()| false)?)
             }
         }
+    }
+
+    /// Only another broker is asked. On a busy machine, a request to this one could time out although the route runs.
+    async fn report_of(&self, name: &str, route: &Route) -> Result<RouteReport, Failure> {
+        if let Some(report) = self.site.broker.report_of_route(route) {
+            return Ok(report);
+        }
+        let DescribedRoute { stopped, problem, positions, .. } =
+            self.client.admin().describe_routes().await?.into_iter().find(|one| one.name == name).unwrap_or_default();
+        let positions = positions.iter().map(|at| at.offset).collect();
+        Ok(RouteReport { stopped, problem, positions, ..RouteReport::default() })
     }
 
     async fn add_route(&mut self, item: &str, Definition { route, query, start }: &Definition) -> Result<(), Failure> {

@@ -193,6 +193,19 @@ fn a_route_repeats_nothing_under_a_new_name_or_when_its_target_returns() {
 }
 
 #[test]
+fn a_site_checks_its_route_without_a_request_that_could_time_out() {
+    let core = core("").start();
+    let edge = site(&format!("--join {} --managed", invite(&core, "a"))).http().start();
+    await_output(&edge, "edge status", "online");
+    let text = "select = {}\ntopics.t = {}\nroutes.r = { from = \"t\", to = \"o\" }";
+    assert!(apply(&core, text, "--yes").success().contains("1 applied"));
+    // This command asks twice, which shows that the requests are counted.
+    cli(&edge, "route list").success();
+    let page = edge.metrics();
+    assert!(page.contains("tidemark_requests_total{api=\"DescribeRoutes\"} 2\n"), "{page}");
+}
+
+#[test]
 fn a_site_keeps_its_settings_until_the_restore_of_its_core_is_confirmed() {
     let (options, home) = (core("--set cluster.id=AAAAAAAAQACAAAAAAAAABw"), tempfile::tempdir().unwrap());
     let core = options.clone().start();

@@ -5,7 +5,12 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
 use super::{LocalConnector, Node};
-use crate::{api::LinkRequest, metadata::Image, os::network::Stream, raft::Storage};
+use crate::{
+    api::{LinkRequest, RouteReport},
+    metadata::{Image, Route},
+    os::network::Stream,
+    raft::Storage,
+};
 
 /// The number of streams that may wait for the link.
 const BACKLOG: usize = 1024;
@@ -33,6 +38,13 @@ impl LocalLink {
     /// Subscribes to the changes of the metadata.
     pub fn changes(&self) -> watch::Receiver<i64> {
         self.connector.broker.controller.image_handle().follow()
+    }
+
+    /// Returns the state of a route if it must run on this broker.
+    pub fn report_of_route(&self, route: &Route) -> Option<RouteReport> {
+        let broker = &self.connector.broker;
+        let (broker_id, report) = broker.report_of_route(&self.image(), route);
+        (broker_id == Some(broker.node_id)).then_some(report)
     }
 
     /// Returns the free bytes on the disk of the data directory.
