@@ -81,6 +81,24 @@ fn reports_show_the_other_partitions_while_one_is_offline() {
 }
 
 #[test]
+fn a_route_whose_source_is_partly_offline_has_no_lag() {
+    let local = LocalCluster::new();
+    local.cluster(&["up"]).success();
+    local.run(&["topic", "create", "t", "-p", "3", "--replication-factor", "1"]).success();
+    local.run(&["topic", "create", "o", "--replication-factor", "3"]).success();
+    local.run(&["route", "create", "r", "--from", "t", "--to", "o"]).success();
+    let broker = harness::eventually("the route runs", TIMEOUT, || {
+        let route = local.run(&["route", "list", "--json"]).json();
+        route["broker"].as_i64().filter(|_| route["lag"] == 0)
+    });
+    local.cluster(&["kill", if broker == 3 { "2" } else { "3" }]).success();
+    let output = local.run(&["route", "list", "--json"]);
+    let has_warned = output.err.contains("the figures of the route r are incomplete");
+    let route = output.json();
+    assert!(route["lag"].is_null() && (has_warned || route["reason"].is_string()), "{route}");
+}
+
+#[test]
 fn lists_outlast_a_broker_that_was_just_killed() {
     let local = LocalCluster::new();
     local.cluster(&["up"]).success();
