@@ -199,7 +199,11 @@ fn print(state: &ClusterState, out: &mut impl Write, all: bool) -> std::io::Resu
     writeln!(out, "{} partitions, {unhealthy} not well, {moving} being moved", rows.len())?;
     let unknown = rows.iter().filter(|row| has_silent_leader(state, row)).count();
     if unknown > 0 {
-        writeln!(out, "the state of {unknown} of them is unknown, because the leader does not answer")?;
+        writeln!(
+            out,
+            "the state of {unknown} of the {} partitions is unknown, because the leader does not answer",
+            rows.len()
+        )?;
     }
     for row in rows.iter().filter(|row| row.is_lost()) {
         let (name, partition, all) = (&row.topic, row.partition, row.replicas.len());

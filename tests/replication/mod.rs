@@ -24,6 +24,7 @@ mod recover;
 mod reports;
 mod rest_consumers;
 mod retention;
+mod silent_controller;
 mod slow_network;
 mod throttles;
 mod torn;

@@ -7,7 +7,7 @@ use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::{
-    messages::{CreateTopicsRequest, CreateTopicsResponse},
+    messages::{ApiKey, CreateTopicsRequest, CreateTopicsResponse},
     protocol::{Decodable, Message},
 };
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -31,6 +31,8 @@ const FINISH: Duration = Duration::from_secs(30);
 const WAIT_MS: std::ops::RangeInclusive<i32> = 1_000..=60_000;
 /// The timeout of requests that have none, as Kafka's `controller.socket.timeout.ms`.
 pub(super) const WAIT_DEFAULT_MS: i32 = 30_000;
+/// The forwarded requests that change nothing.
+const READING_APIS: [i16; 2] = [ApiKey::DescribeQuorum as i16, ApiKey::ListPartitionReassignments as i16];
 
 /// A request that the controller must handle.
 pub(super) struct ControllerRequest {
@@ -65,7 +67,7 @@ impl ControllerRequest {
                 }
                 (Role::Observer { leader: None }, None) => None,
                 (Role::Observer { leader: Some(leader) }, None) | (Role::Observer { .. }, Some(leader)) => {
-                    match timeout_at(deadline, self.send_to(leader)).await {
+                    match timeout_at(deadline, self.ask(leader)).await {
                         Ok(Ok(body)) => return Ok(Reply { parts: vec![Part::Bytes(body)], ..Reply::default() }),
                         Ok(Err(ForwardError::NotController { leader: other })) => {
                             hint = other.filter(|other| *other != leader && *other != controller.node_id());
@@ -90,6 +92,16 @@ impl ControllerRequest {
                 () = sleep(RETRY) => {}
             }
         }
+    }
+
+    /// A change waits even for a replaced controller, which may have made it. Its repetition could then fail.
+    async fn ask(&self, leader: i32) -> Result<Bytes, ForwardError> {
+        let (controller, call) = (&self.context.broker.controller, self.send_to(leader));
+        // A leader that is known only from a hint has not been replaced.
+        if !READING_APIS.contains(&self.api.key) || controller.active_controller() != Some(leader) {
+            return call.await;
+        }
+        controller.unless_replaced(leader, call).await.unwrap_or(Err(ForwardError::NotController { leader: None }))
     }
 
     /// Sends the request with the client's identity. A controller of an older release refuses the envelope. It gets the

@@ -68,7 +68,8 @@ impl Controller {
         let image = self.image.load();
         let (to, me) = leader.zip(image.broker(self.config.node_id)).ok_or_else(nobody)?;
         let request = Request::TakeProducerIds { broker_id: me.id, incarnation: me.incarnation };
-        let response = self.peers.call(to, MessageKind::Request, request.encode()).await;
+        let call = self.peers.call(to, MessageKind::Request, request.encode());
+        let response = self.unless_replaced(to, call).await.ok_or_else(nobody)?;
         match response.map(|response| ControllerReply::decode(&response)) {
             Ok(Ok(ControllerReply::ProducerIds { first, count })) if first >= 0 && count > 0 => Ok((first, count)),
             Ok(Ok(ControllerReply::Refused(RejectionReason::NotController { leader }))) => {

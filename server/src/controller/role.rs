@@ -61,6 +61,23 @@ impl Controller {
         }
     }
 
+    /// Awaits a call to the controller `called`, and gives it up once another one is elected. A machine that has lost its
+    /// power closes no connection, so the call would take its whole timeout. It must be safe to repeat.
+    pub(crate) async fn unless_replaced<T>(&self, called: i32, call: impl Future<Output = T>) -> Option<T> {
+        let replaced = async {
+            let mut roles = self.role_period.subscribe();
+            while self.active_controller().is_none_or(|active| active == called) {
+                // This cannot fail, because the controller owns the sender.
+                let _ = roles.changed().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            response = call => Some(response),
+            () = replaced => None,
+        }
+    }
+
     /// Applies a leadership change of the metadata log. A new controller has no heartbeats yet, so it gives every
     /// broker a full session.
     pub fn set_role(&self, role: Role) {

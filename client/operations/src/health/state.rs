@@ -103,7 +103,7 @@ impl ClusterState {
         Box::pin(async move {
             let (cluster, fenced) = (admin.describe_cluster().await?, admin.fenced_brokers().await?);
             // Brokers and partitions are also shown for a cluster that does not support these two requests.
-            let (quorum, moves) = tokio::join!(
+            let (mut quorum, moves) = tokio::join!(
                 timeout(BROKER_TIMEOUT, forwarding.describe_quorum()),
                 timeout(BROKER_TIMEOUT, forwarding.list_partition_reassignments())
             );
@@ -145,11 +145,15 @@ impl ClusterState {
                     Err(_) => {}
                 }
             }
+            let reached: Vec<_> =
+                state.brokers.iter().filter(|one| one.is_reached).map(|one| one.broker.clone()).collect();
+            if quorum.is_err() && reached.len() > 1 {
+                // These brokers may have elected a new controller meanwhile.
+                quorum = timeout(BROKER_TIMEOUT, forwarding.describe_quorum()).await;
+            }
             if let Ok(Ok(quorum)) = quorum {
                 state.add_quorum(&quorum);
             }
-            let reached: Vec<_> =
-                state.brokers.iter().filter(|one| one.is_reached).map(|one| one.broker.clone()).collect();
             state.descriptions = Descriptions::query(admin, &reached).await;
             Ok(state)
         })

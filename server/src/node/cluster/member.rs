@@ -216,8 +216,8 @@ impl Member {
 
     async fn ask(&self, request: &Request) -> Option<ControllerReply> {
         let controller = self.controller.active_controller()?;
-        let response = self.links.call(controller, Lane::Bulk, Kind::Controller, request.encode().into()).await;
-        match response {
+        let call = self.links.call(controller, Lane::Bulk, Kind::Controller, request.encode().into());
+        match self.controller.unless_replaced(controller, call).await? {
             Ok(response) => ControllerReply::decode(&response).ok(),
             Err(error) => {
                 tracing::debug!(controller, %error, "the controller does not answer");
