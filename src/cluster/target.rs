@@ -61,8 +61,10 @@ impl Target {
         match self.local()? {
             Some(cluster) => {
                 let mut config = cluster.client_config()?;
-                // An identity from --client-config takes precedence over the cluster's super user.
                 let given = self.bootstrap.config();
+                // The brokers that the user has named come first, because another one may hang.
+                config.bootstrap.sort_by_key(|address| !given.bootstrap.contains(address));
+                // An identity from --client-config takes precedence over the cluster's super user.
                 if cluster.is_secure() && given.security().uses_tls() && self.bootstrap.is_among(&cluster.bootstrap()) {
                     config = config.with_security(given.security().clone());
                 }

@@ -117,6 +117,9 @@ fn a_frozen_first_broker_is_not_taken_for_a_lost_quorum() {
     local.cluster(&["up"]).success();
     let first = Pid::from_raw(local.nodes()[0]["pid"].as_i64().unwrap() as i32).unwrap();
     kill_process(first, Signal::STOP).unwrap();
+    let [frozen, other] = [0, 1].map(|index| format!("127.0.0.1:{}", local.nodes()[index]["kafka"]));
+    let voters = local.cluster(&["voters", "-b", &other]);
+    assert!(voters.out.contains("leads") && !voters.err.starts_with(&frozen), "{voters:?}");
     harness::eventually("the status has a controller and no warning of the quorum", TIMEOUT, || {
         let status = local.cluster(&["status", "--json"]);
         (status.out.contains(r#""metadata":"controller""#) && !status.err.contains("no majority")).then_some(())
