@@ -158,6 +158,9 @@ impl From<ClientError> for Failure {
             ClientError::UnsupportedVersion { .. } => {
                 failure.next("that broker is too old or is not Tidemark; `tidemark cluster upgrade --dry-run` shows the releases")
             }
+            ClientError::Disconnected { .. } => {
+                failure.next("repeat the command; if it changes something, check first whether the broker has done that")
+            }
             ClientError::Timeout { .. } => failure.next(
                 "check the network; a broker also answers only once more than half of its cluster's voters are up, and its log says what it waits for; if their disks are lost: `tidemark cluster recover`",
             ),

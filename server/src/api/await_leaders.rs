@@ -11,7 +11,8 @@ use crate::controller::Controller;
 const WAIT_MS_MAX: i32 = 5_000;
 
 /// Waits until all partitions of these topics have leaders. It uses at most half of the request's timeout, so that even
-/// a forwarded response arrives in time.
+/// a forwarded response arrives in time. A broker that is stopping does not wait, because its response would be lost, and
+/// the repeated request would fail on the topics that it has created.
 pub(super) async fn await_leaders(controller: &Controller, topics: &[&str], timeout_ms: i32) {
     let is_led = |name: &&str| {
         let image = controller.image();
@@ -26,8 +27,13 @@ pub(super) async fn await_leaders(controller: &Controller, topics: &[&str], time
         }
     };
     let within = Duration::from_millis((timeout_ms / 2).clamp(0, WAIT_MS_MAX).unsigned_abs().into());
-    // After a timeout, clients find the leader by retrying.
-    let _ = tokio::time::timeout(within, all_have_leaders).await;
+    let mut is_stopping = controller.is_stopping.subscribe();
+    // Clients find a later leader by retrying.
+    tokio::select! {
+        biased;
+        _ = tokio::time::timeout(within, all_have_leaders) => {}
+        _ = is_stopping.wait_for(|is_stopping| *is_stopping) => {}
+    }
 }
 
 /// Fails if this broker could not create its partitions of a topic, which then exists but does not work.

@@ -75,6 +75,8 @@ pub struct Controller {
     pub(super) log: Box<dyn MetadataLog>,
     pub(super) peers: Arc<dyn Peers>,
     pub(super) role_period: watch::Sender<RolePeriod>,
+    /// Set when the controlled shutdown of this broker begins.
+    pub(crate) is_stopping: watch::Sender<bool>,
     /// The change lock, which is held from the validation of a change to its commit.
     pub(super) change_lock: Mutex<()>,
     pub(super) in_flight: Arc<InFlight>,
@@ -111,6 +113,7 @@ impl Controller {
             producer_ids: Mutex::new(ProducerIdBlock::default()),
             peers: Arc::new(NoPeers),
             role_period: watch::Sender::new(RolePeriod::ALONE),
+            is_stopping: watch::Sender::new(false),
             change_lock: Mutex::new(()),
             in_flight: Arc::default(),
             since_snapshot: AtomicU64::new(log.size_bytes()),

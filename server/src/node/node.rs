@@ -216,6 +216,7 @@ impl Node {
             reported_by = id_taken => Some(RunError::IdTaken { broker_id: self.storage.properties().node_id, reported_by }),
         };
         if let (None, Some(cluster)) = (&failed, &self.cluster) {
+            self.broker.controller.is_stopping.send_replace(true);
             cluster.hand_over().await;
         }
         self.stop.send_replace(true);

@@ -1,16 +1,23 @@
-//! A controller that freezes closes no connection, like one whose machine has lost its power.
+//! The controller stops or freezes. A frozen one closes no connection, like one whose machine has lost its power.
 
-use harness::wait::until;
+use harness::{
+    requests::{create_request, metadata_request},
+    wait::until,
+};
+use kafka_protocol::messages::{BrokerId, create_topics_request::CreatableReplicaAssignment};
 use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::{brokers::ThreeBrokers, program::cli};
 
-/// Returns the id of the controller.
-fn freeze_controller(three: &ThreeBrokers) -> usize {
+fn controller_of(three: &ThreeBrokers) -> usize {
     let status = three.run(&["cluster", "status", "--json"]).success();
     let mut lines = status.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let id = lines.find(|line| line["metadata"] == "controller").unwrap()["broker"].as_u64().unwrap() as usize;
+    lines.find(|line| line["metadata"] == "controller").unwrap()["broker"].as_u64().unwrap() as usize
+}
+
+fn freeze_controller(three: &ThreeBrokers) -> usize {
+    let id = controller_of(three);
     three.broker(id).signal(Signal::STOP);
     id
 }
@@ -29,6 +36,23 @@ fn its_successor_fences_no_other_broker() {
     until("the frozen broker is fenced", || fenced().contains(&frozen));
     cli(three.broker(frozen % 3 + 1), "topic create t --replication-factor 2").success();
     assert_eq!(fenced(), [frozen]);
+}
+
+#[test]
+fn it_confirms_a_new_topic_before_it_stops() {
+    let mut three = ThreeBrokers::start();
+    let controller = controller_of(&three);
+    let other = controller % 3 + 1;
+    let [mut creating, mut watching] = [(); 2].map(|()| three.broker(other).connect());
+    // The response waits for a leader, which this partition cannot elect.
+    let (frozen, mut request) = (other % 3 + 1, create_request("t", -1, -1, &[]));
+    let replicas = [frozen, other].map(|id| BrokerId(id as i32)).to_vec();
+    request.topics[0].assignments = vec![CreatableReplicaAssignment::default().with_broker_ids(replicas)];
+    three.broker(frozen).signal(Signal::STOP);
+    let created = std::thread::spawn(move || creating.ask(&request, 7).topics[0].error_code);
+    until("the topic exists", || !watching.ask(&metadata_request("t"), 9).topics[0].partitions.is_empty());
+    three.stop(controller);
+    assert_eq!(created.join().unwrap(), 0);
 }
 
 #[test]
