@@ -165,6 +165,13 @@ impl ThreeBrokers {
         })
     }
 
+    /// Returns the broker that leads the metadata's log.
+    pub fn controller(&self) -> usize {
+        let status = self.run(&["cluster", "status"]).success();
+        let row = status.lines().find(|line| line.contains("controller")).expect("a controller");
+        row.split_whitespace().next().unwrap().parse().unwrap()
+    }
+
     /// Every partition of a topic, as `cluster status` tells it.
     pub fn partitions(&self, topic: &str) -> Vec<serde_json::Value> {
         let status = self.run(&["cluster", "status", "--all", "--json"]).success();

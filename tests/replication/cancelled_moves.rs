@@ -4,17 +4,10 @@ use harness::until;
 
 use crate::brokers::ThreeBrokers;
 
-/// The broker that leads the metadata's log.
-fn controller(three: &ThreeBrokers) -> usize {
-    let status = three.run(&["cluster", "status"]).success();
-    let row = status.lines().find(|line| line.contains("controller")).expect("a controller");
-    row.split_whitespace().next().unwrap().parse().unwrap()
-}
-
 #[test]
 fn a_move_to_a_silent_broker_leaves_no_member_behind() {
     let mut three = ThreeBrokers::start();
-    let controller = controller(&three);
+    let controller = three.controller();
     let silent = 1 + controller % 3;
     let other = 6 - controller - silent;
     three.run(&["topic", "create", "t", "--replication-factor", "2"]).success();

@@ -6,18 +6,11 @@ use harness::{
 };
 use kafka_protocol::messages::{BrokerId, create_topics_request::CreatableReplicaAssignment};
 use rustix::process::Signal;
-use serde_json::Value;
 
 use crate::{brokers::ThreeBrokers, program::cli};
 
-fn controller_of(three: &ThreeBrokers) -> usize {
-    let status = three.run(&["cluster", "status", "--json"]).success();
-    let mut lines = status.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    lines.find(|line| line["metadata"] == "controller").unwrap()["broker"].as_u64().unwrap() as usize
-}
-
 fn freeze_controller(three: &ThreeBrokers) -> usize {
-    let id = controller_of(three);
+    let id = three.controller();
     three.broker(id).signal(Signal::STOP);
     id
 }
@@ -41,7 +34,7 @@ fn its_successor_fences_no_other_broker() {
 #[test]
 fn it_confirms_a_new_topic_before_it_stops() {
     let mut three = ThreeBrokers::start();
-    let controller = controller_of(&three);
+    let controller = three.controller();
     let other = controller % 3 + 1;
     let [mut creating, mut watching] = [(); 2].map(|()| three.broker(other).connect());
     // The response waits for a leader, which this partition cannot elect.
