@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::{
     group_members::{Member, join as classic_join},
     group_offsets::commit,
-    producing::create,
+    producing::create_for_groups,
 };
 use crate::peer::Peer;
 
@@ -56,7 +56,7 @@ pub fn ask(peer: &mut Peer, case: &str, request: &ConsumerGroupHeartbeatRequest)
 }
 
 pub fn run(peer: &mut Peer) {
-    let topic = create(peer, TOPIC, 4, &[]);
+    let topic = create_for_groups(peer, TOPIC, 4);
     refusals(peer, topic);
     hostile(peer, topic);
     epochs(peer, topic);
@@ -69,7 +69,7 @@ pub fn run(peer: &mut Peer) {
 /// Returns the error codes for a new member and for a restarted static member, with `group.consumer.max.size=1`.
 pub fn full_group(peer: &mut Peer) -> [i16; 2] {
     let (group, instance) = ("consumers-full", Some(text("static")));
-    create(peer, TOPIC, 1, &[]);
+    create_for_groups(peer, TOPIC, 1);
     peer.await_group(group);
     ask(peer, "the only member", &join(peer, group, "a").with_instance_id(instance.clone()));
     ask(peer, "the only member stops", &beat(peer, group, "a", -2).with_instance_id(instance.clone()));

@@ -15,7 +15,7 @@ use super::{
     consumer_groups::{ask, beat, join_topic, owning},
     group_members::Member,
     group_offsets::commit,
-    producing::create,
+    producing::create_for_groups,
 };
 use crate::peer::Peer;
 
@@ -49,7 +49,7 @@ fn begin(peer: &mut Peer) -> TxnOffsetCommitRequest {
 }
 
 pub fn run(peer: &mut Peer) {
-    let topic = create(peer, TOPIC, 4, &[]);
+    let topic = create_for_groups(peer, TOPIC, 4);
     peer.await_group(GROUP);
     let request = join_topic(peer, GROUP, "a", TOPIC);
     let first = ask(peer, "in a transaction, the first joins", &request).member_epoch;

@@ -24,6 +24,14 @@ pub fn create(peer: &mut Peer, name: &str, partitions: i32, configs: &[(&str, &s
     peer.await_topic(name, usize::try_from(partitions).expect("a count"))
 }
 
+/// Creates a topic that the next heartbeat of a group finds. Kafka's group coordinator learns of a topic after its
+/// leader does, but before the broker applies the next change of the metadata.
+pub fn create_for_groups(peer: &mut Peer, name: &str, partitions: i32) -> Uuid {
+    let id = create(peer, name, partitions, &[]);
+    create(peer, &format!("after-{name}"), 1, &[]);
+    id
+}
+
 /// A builder with records that have keys, a second apart from [`T0`].
 pub fn builder(records: i64) -> BatchBuilder {
     filled(BatchBuilder::new(), records)

@@ -7,7 +7,9 @@ use tidemark_client::wire::{
     streams::{StreamsGroupHeartbeatRequest as Request, *},
 };
 
-use super::{group_members::Member, group_offsets::commit, producing::create, share_groups::other_protocols};
+use super::{
+    group_members::Member, group_offsets::commit, producing::create_for_groups, share_groups::other_protocols,
+};
 use crate::peer::Peer;
 
 pub fn run(peer: &mut Peer) {
@@ -77,7 +79,7 @@ fn rebalances(peer: &mut Peer) {
         request
     };
     peer.await_group("app");
-    create(peer, "app", 2, &[]);
+    create_for_groups(peer, "app", 2);
     let epoch = ask(peer, "the changelog is missing", &joining("a")).member_epoch;
     peer.await_topic("app-log", 2);
     let epoch = harness::eventually("the tasks", crate::peer::TIMEOUT, || {
@@ -115,7 +117,7 @@ fn rebalances(peer: &mut Peer) {
 fn static_members(peer: &mut Peer) {
     let name = peer.text("static");
     peer.await_group("static");
-    create(peer, "static", 2, &[]);
+    create_for_groups(peer, "static", 2);
     let as_static = |request| Request { instance_id: Some("box".into()), process_id: Some("p".into()), ..request };
     let offsets =
         commit(peer, "static", &Member { id: String::new(), generation: -1, instance: None }, &[("static", 0, 1)]);
