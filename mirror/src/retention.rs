@@ -1,4 +1,4 @@
-//! Warns before the mirror copies records that the retention of their copy deletes at once.
+//! Warns when the mirror copies records that the retention of their copy deletes at once.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -33,51 +33,85 @@ impl Retention {
 
     /// Reads the limits of a copy. Without a response there are none, because a warning must not hold up records.
     pub async fn read(target: &Admin, copy: &str) -> Self {
-        Self::of(&TopicSettings::only(target, copy, &SETTINGS).await)
+        Self::try_read(target, copy).await.unwrap_or_default()
     }
 
-    /// Explains why the copy will not keep a batch with this timestamp that has `backlog_bytes` after it.
-    fn objection(&self, (timestamp_ms, now_ms): (i64, i64), backlog_bytes: i64) -> Option<(String, &'static str)> {
-        let age_ms = if timestamp_ms >= 0 { now_ms - timestamp_ms } else { 0 };
-        match (self.ms.filter(|ms| age_ms > *ms), self.bytes.filter(|bytes| backlog_bytes > *bytes)) {
-            (Some(ms), _) => Some((format!("they are {age_ms} ms old, and its retention.ms is {ms}"), "retention.ms")),
-            (_, Some(bytes)) => Some((
-                format!("about {backlog_bytes} bytes of a partition wait, and its retention.bytes is {bytes}"),
-                "retention.bytes",
-            )),
-            _ => None,
-        }
+    /// Reads the limits of a copy, unless the target does not respond.
+    pub async fn try_read(target: &Admin, copy: &str) -> Option<Self> {
+        let settings = TopicSettings::only(target, copy, &SETTINGS).await;
+        (!settings.0.is_empty()).then(|| Self::of(&settings))
+    }
+
+    /// Explains why the copy will not keep a batch, if that is so.
+    pub fn warning(self, copy: &str, Arrival { age_ms, backlog_bytes }: Arrival) -> Option<String> {
+        let (cause, setting, limit) =
+            match (self.ms.filter(|ms| age_ms > *ms), self.bytes.filter(|bytes| backlog_bytes > *bytes)) {
+                (Some(ms), _) => (format!("they are {age_ms} ms old"), "retention.ms", ms),
+                (_, Some(bytes)) => {
+                    (format!("about {backlog_bytes} bytes of a partition wait"), "retention.bytes", bytes)
+                }
+                _ => return None,
+            };
+        Some(format!(
+            "{WARNING}: {cause}, and its {setting} is {limit}; to keep them, run \
+             `tidemark topic config set {copy} {setting}=-1` at the target"
+        ))
+    }
+}
+
+/// The figures of a batch that decide whether its copy keeps it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Arrival {
+    age_ms: i64,
+    /// The bytes that follow it in its partition.
+    backlog_bytes: i64,
+}
+
+impl Arrival {
+    pub fn new(timestamp_ms: i64, now_ms: i64, backlog_bytes: i64) -> Self {
+        Self { age_ms: if timestamp_ms >= 0 { now_ms - timestamp_ms } else { 0 }, backlog_bytes }
     }
 }
 
 /// Returns a warning as a loss, if it is one of these. Each has other figures, which give the version.
 pub(crate) fn retention_loss(copy: &str, warning: &str) -> Option<Loss> {
     let version = warning.strip_prefix(WARNING)?.split(' ').find_map(|word| word.parse().ok())?;
-    Some(Loss { version, ..Loss::new(format!("retention/{copy}"), format!("{copy}: {warning}")) })
+    // A stored loss outlasts the warning, so it only quotes the limits of that time.
+    let message = format!(
+        "{copy} may lack records, unless its retention was raised in time, which `tidemark mirror verify` shows; \
+         the mirror warned when it copied them: {warning}"
+    );
+    Some(Loss { version, ..Loss::new(format!("retention/{copy}"), message) })
 }
 
 /// The recent warnings, by copy.
 #[derive(Debug, Default)]
-pub(crate) struct RetentionWarnings(HashMap<String, (Instant, String)>);
+pub(crate) struct RetentionWarnings(HashMap<String, Warning>);
+
+#[derive(Debug)]
+struct Warning {
+    at: Instant,
+    arrival: Arrival,
+    text: String,
+}
 
 impl RetentionWarnings {
-    /// Warns if the copy will not keep a batch, and returns whether that is so. `times_ms` are its timestamp and
-    /// the present.
-    pub fn check(&mut self, copy: &str, retention: Retention, times_ms: (i64, i64), backlog_bytes: i64) -> bool {
-        let Some((cause, setting)) = retention.objection(times_ms, backlog_bytes) else { return false };
-        if self.of(copy).is_none() {
-            let warning = format!(
-                "{WARNING}: {cause}; to keep them, run \
-                 `tidemark topic config set {copy} {setting}=-1` at the target"
-            );
-            tracing::warn!(copy, "{warning}");
-            self.0.retain(|_, (at, _)| at.elapsed() < WARNING_AGE_MAX);
-            self.0.insert(copy.to_owned(), (Instant::now(), warning));
+    /// Warns if the copy will not keep a batch.
+    pub fn check(&mut self, copy: &str, retention: Retention, arrival: Arrival) {
+        if let Some(text) = retention.warning(copy, arrival).filter(|_| self.of(copy).is_none()) {
+            tracing::warn!(copy, "{text}");
+            self.0.retain(|_, warning| warning.at.elapsed() < WARNING_AGE_MAX);
+            self.0.insert(copy.to_owned(), Warning { at: Instant::now(), arrival, text });
         }
-        true
+    }
+
+    /// Applies the copy's current limits to its warning, which ends if they keep the batch.
+    pub fn revise(&mut self, copy: &str, retention: Retention) {
+        let Some((copy, known)) = self.0.remove_entry(copy) else { return };
+        self.0.extend(retention.warning(&copy, known.arrival).map(|text| (copy, Warning { text, ..known })));
     }
 
     pub fn of(&self, copy: &str) -> Option<&str> {
-        self.0.get(copy).filter(|(at, _)| at.elapsed() < WARNING_AGE_MAX).map(|(_, warning)| warning.as_str())
+        self.0.get(copy).filter(|warning| warning.at.elapsed() < WARNING_AGE_MAX).map(|warning| warning.text.as_str())
     }
 }

@@ -143,6 +143,31 @@ fn records_that_the_core_deletes_on_arrival_are_a_loss() {
     cli(&edge, "topic create t").success();
     crate::mirror::data_loss::put(&edge, "t", "key", "old");
     await_output(&core, "cluster losses", "as soon as they arrive");
+    await_output(&core, "mirror status", "as soon as they arrive");
+    await_problem(&core, "expired-records");
+
+    cli(&core, "topic config set a.t retention.ms=-1").success();
+    until("the broker's warning ends", || !cli(&core, CHECK).out.contains("expired-records"));
+    until("the mirror's warning ends", || !cli(&core, "mirror status").success().contains("retention.ms"));
+    // Only an operator can tell whether the change came in time.
+    await_problem(&core, "a.t may lack records");
+}
+
+#[test]
+fn a_retention_that_was_raised_before_old_records_arrive_causes_no_loss() {
+    let core = core("").start();
+    let edge = join(&core, "a", "--set log.retention.ms=-1");
+    for topic in ["raised", "usual"] {
+        produce(&edge, topic, "new");
+        await_values(&core, &format!("a.{topic}"), "new");
+    }
+    cli(&core, "topic config set a.raised retention.ms=-1").success();
+    crate::mirror::data_loss::put(&edge, "raised", "key", "old");
+    await_values(&core, "a.raised", "new old");
+    crate::mirror::data_loss::put(&edge, "usual", "key", "old");
+    await_output(&core, "cluster losses", "a.usual");
+    let losses = cli(&core, "cluster losses").out;
+    assert!(!losses.contains("a.raised"), "{losses}");
 }
 
 #[test]

@@ -189,16 +189,6 @@ impl Mirror {
         }
     }
 
-    /// Warns at most once per alignment, because the retention is read only then.
-    fn check_retention(&mut self, key: &Key, batches: &Batches) {
-        let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get_mut(key)) else { return };
-        let (copy, timestamp_ms) = (&topic.copy.name, batches.first_timestamp_ms);
-        let times_ms = (timestamp_ms, self.clusters.environment().now_ms());
-        if self.retention_warnings.check(copy, partition.retention, times_ms, partition.lag_bytes()) {
-            partition.retention = Default::default();
-        }
-    }
-
     /// Stores a new leader epoch of the source before the first batch of that epoch is sent, and restores lost markers.
     /// The batches count towards the window meanwhile, which limits their memory.
     fn prepare(&mut self, key: Key, generation: Generation, mut batches: Batches) {

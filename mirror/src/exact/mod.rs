@@ -21,6 +21,7 @@
 //!          ├─ survey      reads ends, settings and group offsets     reporting     stores them at the target
 //!          ├─ breaks      continues after a source has begun again   backlog       counts what waits for a stopped copy
 //!          ├─ work        reports what an edge has finished      priority      lets some topics pass a backlog
+//!          ├─ expiry      warns of a copy's short retention
 //!          └─ hold        reports copied offsets to the source       supervision   follows the edge link
 //! ```
 //! A single task does all of this. All state is kept at the target, so a mirror can be started on any machine.
@@ -33,6 +34,7 @@ mod continuity;
 mod discovery;
 mod empty_topic;
 mod error;
+mod expiry;
 mod fetching;
 mod gap;
 mod hold;

@@ -25,7 +25,12 @@ impl Mirror {
     pub fn handle(&mut self, event: Event) {
         if !matches!(
             event,
-            Event::Surveyed(_) | Event::Reported(_) | Event::Released(_) | Event::Fetched(_) | Event::KeptOpen
+            Event::Surveyed(_)
+                | Event::Reported(_)
+                | Event::Released(_)
+                | Event::Fetched(_)
+                | Event::KeptOpen
+                | Event::RetentionRead(_)
         ) {
             self.survey_soon();
         }
@@ -41,6 +46,7 @@ impl Mirror {
                     self.summarise();
                 }
             }
+            Event::RetentionRead(read) => self.on_retention_read(read),
             Event::Fetched(fetch) => self.on_fetched(fetch),
             Event::Prepared { key, generation, batches, had_open_transactions } => {
                 self.lane(batches.progress.priority).window.cancel(batches.progress.bytes);

@@ -78,6 +78,7 @@ impl Mirror {
             self.start(async move { Event::SettingsSurveyed(survey_settings(&source, topics).await) });
         }
         if self.survey_due.take_if(|due| *due <= now).is_some() {
+            self.warned_topics().into_iter().for_each(|topic| self.read_retention(topic, None));
             let (source, topics) = (self.clusters.source.clone(), self.topics.values().cloned().collect());
             let (groups, has_groups) = (self.config.groups.clone(), !self.is_source_remote());
             let waiting =
@@ -115,8 +116,11 @@ impl Mirror {
         let took = if groups.is_ok() && ends.iter().all(|(.., end)| end.is_ok()) { took } else { Duration::ZERO };
         let pause = poll_pause(self.config.report, took, self.config.bandwidth.is_idle(), POLL_PAUSE_MAX);
         self.survey_due = Some(Instant::now() + pause);
-        // Nothing announces the end of an error, or a record in a topic that is not copied.
-        if took.is_zero() || self.refused.values().any(|refused| refused.backlog.is_some()) {
+        // Nothing announces the end of an error or a warning, or a record in a topic that is not copied.
+        if took.is_zero()
+            || !self.warned_topics().is_empty()
+            || self.refused.values().any(|refused| refused.backlog.is_some())
+        {
             self.survey_due = Some(Instant::now() + pause.min(TROUBLED_PAUSE_MAX));
         }
         let mut errors = BTreeMap::new();

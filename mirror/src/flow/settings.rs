@@ -135,5 +135,6 @@ async fn sync(session: &Session<'_>, topic: &str, copy: &str) -> Result<(), Clie
     let range = (copy.to_owned(), 0)..=(copy.to_owned(), i32::MAX);
     let limits = limits(&current);
     session.table.lock().range_mut(range).for_each(|(_, one)| (one.batch_bytes_max, one.retention) = limits);
+    session.warnings().revise(copy, limits.1);
     result
 }

@@ -14,7 +14,7 @@ use super::{
     state::PartitionKey,
     table::Partition,
 };
-use crate::fingerprint::Fingerprint;
+use crate::{fingerprint::Fingerprint, retention::Arrival};
 
 /// The pause after a failed fetch.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -158,8 +158,7 @@ fn enqueue(
         session.warnings().check(
             &key.0,
             partition.retention,
-            (first.header.max_timestamp, session.now_ms()),
-            backlog_bytes,
+            Arrival::new(first.header.max_timestamp, session.now_ms(), backlog_bytes),
         );
     }
     partition.queue.extend(prepared.batches);

@@ -2,6 +2,7 @@
 //! with a wrong clock are. They are acknowledged, as in Kafka, and the next round of retention may delete them.
 
 use std::{
+    collections::BTreeMap,
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
@@ -9,11 +10,12 @@ use std::{
 use tidemark_record::BatchHeader;
 use tidemark_system::Mutex;
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use super::{partition::Partition, partitions::Partitions, settings::PartitionSettings};
 use crate::os::clock::Reading;
 
-/// The time between two warnings.
+/// The time between two warnings about a topic.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 /// How long `cluster status` shows the last warning.
 const SHOWN: Duration = Duration::from_secs(24 * 3600);
@@ -22,8 +24,35 @@ const SHOWN: Duration = Duration::from_secs(24 * 3600);
 #[derive(Debug, Default)]
 pub(super) struct ExpiredArrivals {
     records: AtomicU64,
-    /// The last warning and its time.
-    last: Mutex<Option<(String, Instant)>>,
+    /// The batch of each topic that was last warned of.
+    last: Mutex<BTreeMap<Uuid, Arrival>>,
+}
+
+/// A batch that had expired when it arrived.
+#[derive(Debug, Clone)]
+struct Arrival {
+    /// The partition's index and name.
+    index: i32,
+    name: String,
+    age_ms: i64,
+    /// Whether the topic already had `LogAppendTime`, which does not change the timestamps of a copy.
+    had_append_time: bool,
+    at: Instant,
+}
+
+impl Arrival {
+    /// Returns the warning, unless the partition's settings now keep such a batch.
+    fn warning(&self, partition: &Partition) -> Option<String> {
+        let is_stamped = partition.settings.load().log_append_time && !self.had_append_time;
+        let retention_ms =
+            partition.retention_ms().filter(|retention_ms| self.age_ms > *retention_ms && !is_stamped)?;
+        Some(format!(
+            "records arrive in {} with timestamps that are {} hours old, so retention.ms={retention_ms} deletes them \
+             soon; set the sender's clock, raise retention.ms, or set message.timestamp.type=LogAppendTime",
+            self.name,
+            self.age_ms / 3_600_000
+        ))
+    }
 }
 
 impl Partition {
@@ -45,15 +74,20 @@ impl Partition {
         self.expired.records.fetch_add(header.records_count.unsigned_abs().into(), Ordering::Relaxed);
         let name = self.replica.with_log(|log| log.dir().file_name().map(|name| name.to_string_lossy().into_owned()));
         let mut last = self.expired.last.lock();
-        if last.as_ref().is_none_or(|(_, at)| at.elapsed() >= WARN_INTERVAL) {
-            let message = format!(
-                "records arrive in {} with timestamps that are {} hours old, so retention.ms={retention_ms} deletes them \
-                 soon; set the sender's clock, raise retention.ms, or set message.timestamp.type=LogAppendTime",
-                name.ok().flatten().unwrap_or_default(),
-                age_ms / 3_600_000
-            );
-            tracing::warn!("{message}");
-            *last = Some((message, Instant::now()));
+        let is_due = |arrival: &Arrival| arrival.at.elapsed() >= WARN_INTERVAL;
+        if last.get(&self.topic_id()).is_none_or(|known| is_due(known) || known.warning(self).is_none()) {
+            let arrival = Arrival {
+                index: self.partition_index(),
+                name: name.ok().flatten().unwrap_or_default(),
+                age_ms,
+                had_append_time: settings.log_append_time,
+                at: Instant::now(),
+            };
+            if let Some(warning) = arrival.warning(self) {
+                tracing::warn!("{warning}");
+            }
+            last.retain(|_, known| known.at.elapsed() < SHOWN);
+            last.insert(self.topic_id(), arrival);
         }
     }
 }
@@ -64,9 +98,14 @@ impl Partitions {
         self.expired_arrivals.records.load(Ordering::Relaxed)
     }
 
-    /// Returns the last warning, unless it is a day old.
+    /// Returns the last warning that still applies, unless it is a day old.
     pub(super) fn describe_expired_arrivals(&self) -> Option<String> {
-        let last = self.expired_arrivals.last.lock();
-        last.as_ref().filter(|(_, at)| at.elapsed() < SHOWN).map(|(message, _)| message.clone())
+        let last = self.expired_arrivals.last.lock().clone();
+        let recent = last.iter().filter(|(_, arrival)| arrival.at.elapsed() < SHOWN);
+        let warnings = recent.filter_map(|(topic_id, arrival)| {
+            let partition = self.get(*topic_id, arrival.index)?;
+            Some((arrival.at, arrival.warning(&partition)?))
+        });
+        warnings.max().map(|(_, warning)| warning)
     }
 }
