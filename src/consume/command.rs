@@ -37,7 +37,7 @@ Examples:
   tidemark consume jobs --queue workers              shares single records with the queue's other workers
 
 A position is earliest, latest, an offset, a date (2026-11-23T10:00:00Z or 2026-11-23), @NUMBER (milliseconds or \
-seconds since 1970), or a time ago (1h30m, -1h30m, 2d). --from is inclusive and --to is exclusive, and latest is the end \
+seconds since 1970), now, or a time ago (1h30m, -1h30m, 2d). --from is inclusive and --to is exclusive, and latest is the end \
 of the log when the command starts. --from TIME alone starts at the first record of that time or later. A range that \
 ends at a time selects by each record's timestamp, even if the timestamps are out of order. Partitions are merged by \
 timestamp, except that --follow prints records as they arrive.

@@ -2,6 +2,7 @@
 
 use tidemark_client::{Bound, Event, Next, Order, TopicReader, TopicReaderConfig};
 use tidemark_query::RecordFilter;
+use tidemark_table::OlderRecords;
 
 use super::{
     Item, Read, Sink,
@@ -47,6 +48,7 @@ impl Read {
         sink: &mut impl Sink,
     ) -> Result<u64, Failure> {
         let (max, mut count, mut has_noted) = (self.request.max.unwrap_or(u64::MAX), 0, false);
+        let mut older = OlderRecords::of(&self.reader_config());
         while count < max {
             if self.request.range.follows && reader.peek() != Next::Record {
                 if let Some(filter) = filter.as_ref().filter(|filter| !has_noted && filter.failures() > 0) {
@@ -60,11 +62,13 @@ impl Read {
                     for (row, number) in
                         filter.rows(&self.request.topic, partition, record).await?.into_iter().zip(count..max)
                     {
+                        older.check((&self.request.topic, partition, row.offset), row.timestamp_ms);
                         sink.put(Item::Record(partition, row)).await?;
                         count = number + 1;
                     }
                 }
                 (Some(Event::Record(partition, record)), None) => {
+                    older.check((&self.request.topic, partition, record.offset), record.timestamp_ms);
                     count += sink.put(Item::Record(partition, record)).await.map(|()| 1)?
                 }
                 (Some(Event::Missed(missed)), _) if starts.has_explained(&missed) => {}
@@ -72,6 +76,7 @@ impl Read {
                 (None, _) => break,
             }
         }
+        sink.notes(Vec::from_iter(older.note())).await?;
         Ok(count)
     }
 

@@ -29,7 +29,7 @@ impl Read {
         for missed in std::mem::take(&mut report.missed) {
             sink.put(Item::missed(&missed)).await?;
         }
-        sink.notes(report.notes(&self.query)).await
+        sink.notes(summaries.older().note().into_iter().chain(report.notes(&self.query)).collect()).await
     }
 
     pub(super) async fn windows(&self, sink: &mut impl Sink) -> Result<(), Failure> {

@@ -39,9 +39,9 @@ impl Read {
             }
             sink.put(Item::Progress(export.offsets_read(), offsets)).await?;
         }
-        sink.put(Item::Counts(export.report.counts().map(|(name, count)| (name.to_owned(), count)).into())).await?;
+        sink.put(Item::Counts(export.counts().map(|(name, count)| (name.to_owned(), count)).collect())).await?;
         let advice = (export.report.formulas.records > 0).then(|| "--exact-text leaves such text as it is".to_owned());
-        sink.notes(export.report.notes(&self.query).into_iter().chain(advice).collect()).await
+        sink.notes(export.notes().into_iter().chain(advice).collect()).await
     }
 }
 

@@ -12,3 +12,4 @@ mod keys;
 mod routes;
 pub mod setup;
 mod summaries;
+mod times;

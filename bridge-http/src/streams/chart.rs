@@ -6,7 +6,8 @@ use axum::{
     http::{Method, Uri},
 };
 use serde_json::Value;
-use tidemark_client::Bound;
+use tidemark_client::{Bound, timestamp};
+use tidemark_query::position::looks_like_time;
 use tidemark_table::{Buckets, Plot};
 
 use super::{
@@ -32,7 +33,7 @@ const BUCKETS_MAX: usize = 500;
 pub(crate) fn routes() -> Vec<Route> {
     let described = |route: Route, members: &[(&str, Value)]| {
         route
-            .query("from", string(), "The start: a date, `@MILLISECONDS`, or a time ago such as `-1d`.")
+            .query("from", string(), "The start: a date, milliseconds since 1970, `now`, or a time ago such as `-1d`.")
             .query("to", string(), "The exclusive end, in the same form.")
             .query("buckets", unsigned(), "The most parts of the range, up to 500. The default is 100.")
             .response(
@@ -53,12 +54,14 @@ pub(crate) fn routes() -> Vec<Route> {
 }
 
 fn range(bridge: &Bridge, query: &Query) -> Result<([Option<i64>; 2], usize), Problem> {
-    let time = |name| match query.bound(name, bridge.now_ms())? {
+    let time = |name, open: Bound| match query.bound(name, bridge.now_ms())? {
         None => Ok(None),
         Some(Bound::Timestamp(ms)) => Ok(Some(ms)),
-        Some(_) => Err(invalid(format!("{name} must be a time, such as -1h, 2026-11-23 or @MILLISECONDS"))),
+        Some(Bound::Offset(number)) if looks_like_time(number) => Ok(Some(timestamp::for_search(number))),
+        Some(bound) if bound == open => Ok(None),
+        Some(_) => Err(invalid(format!("{name} must be a time, such as -1h, now, 2026-11-23 or @MILLISECONDS"))),
     };
-    match [time("from")?, time("to")?] {
+    match [time("from", Bound::Earliest)?, time("to", Bound::Latest)?] {
         [Some(from), Some(to)] if to <= from => Err(invalid("to must be later than from".to_owned())),
         times => Ok((times, query.number("buckets", BUCKETS_MAX)?.unwrap_or(BUCKETS))),
     }
@@ -82,7 +85,9 @@ async fn plot(
     let selection = Selection::parse(&query)?.filter(|own| own.query.columns().is_some_and(|all| all.len() <= 2));
     let filter = selection.map_or(Ok(None), |own| own.filter(&bridge, &topic, false))?;
     let (([Some(from), Some(to)], count), Some(mut filter)) = (range(&bridge, &query)?, filter) else {
-        return Err(invalid("a plot needs from, to, and select with one or two columns, such as value.t".to_owned()));
+        return Err(invalid(
+            "a plot needs times in from and to, and select with one or two columns, such as value.t".to_owned(),
+        ));
     };
     let cursor = parse_cursor(posted_cursor(&bridge, &head.headers, body).await?.as_deref())?;
     let _turn = take_turn(&bridge).await?;

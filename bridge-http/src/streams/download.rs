@@ -63,7 +63,7 @@ pub(crate) fn routes() -> Vec<Route> {
         let route = Route::new(Method::GET, path, id, handler)
             .summary("Returns all committed records up to the current end as a table. A `*` in the topic matches any characters.")
             .query("from", string(), "Begins at `earliest`, an offset, a date, or a time ago such as `-1d`.")
-            .query("to", string(), "Ends before an offset, a date, or a time ago.")
+            .query("to", string(), "Ends before an offset, a date, a time ago, or `now`. A time selects by timestamp.")
             .query("cursor", string(), "Continues after an earlier response.")
             .query("partitions", string(), "Reads only these partitions, such as `0-499,700`.")
             .query("isolation", one_of(&["read_committed", "read_uncommitted"]), "The isolation level.")
@@ -231,7 +231,7 @@ impl Download {
     }
 
     fn counts(&self) -> HeaderMap {
-        let counts = self.export.report.counts().map(|(name, count)| format!("{name}={count}")).join(", ");
+        let counts = self.export.counts().map(|(name, count)| format!("{name}={count}")).collect::<Vec<_>>().join(", ");
         HeaderValue::try_from(counts).into_iter().map(|counts| (TABLE_COUNTS, counts)).collect()
     }
 }

@@ -48,6 +48,7 @@ impl FromStr for Position {
         match text {
             "earliest" => return Ok(Self::Earliest),
             "latest" => return Ok(Self::Latest),
+            "now" => return Ok(Self::Time(Moment::Ago(0))),
             _ => {}
         }
         let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
@@ -63,7 +64,7 @@ impl FromStr for Position {
             return Moment::parse(text).map(Self::Time);
         }
         Err(format!(
-            "`{text}` is not a position: write earliest, latest, an OFFSET, a date such as @2026-11-23T10:00:00Z, or 1h for an hour ago"
+            "`{text}` is not a position: write earliest, latest, now, an OFFSET, a date such as @2026-11-23T10:00:00Z, or 1h for an hour ago"
         ))
     }
 }
@@ -83,6 +84,7 @@ mod tests {
     fn every_form_is_read() {
         assert_eq!("earliest".parse(), Ok(Position::Earliest));
         assert_eq!("latest".parse(), Ok(Position::Latest));
+        assert_eq!("now".parse(), Ok(Position::Time(Moment::Ago(0))));
         assert_eq!("42".parse(), Ok(Position::Offset(42)));
         assert_eq!("@5".parse(), Ok(Position::Time(Moment::At(5))));
         for text in ["-2d", "2d", "48h"] {

@@ -6,7 +6,7 @@ use tidemark_client::{Client, Cursor, Record};
 use tidemark_query::{Decoder, RecordFilter, Row};
 
 use crate::{
-    ExportConfig, ExportError, Format, Report, Shape, Summaries, SummaryStep, TableRange,
+    ExportConfig, ExportError, Format, OlderRecords, Report, Shape, Summaries, SummaryStep, TableRange,
     columns::Columns,
     parquet::ParquetWriter,
     scan::{Found, Scan},
@@ -145,6 +145,21 @@ impl Export {
         self.range.cursor(|part| part.start).filter(|_| self.summaries.is_none())
     }
 
+    /// Returns the counts of the report, and `before_from` if records are older than the start of the range.
+    pub fn counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let older = Some(("before_from", self.older().records())).filter(|(_, count)| *count > 0);
+        self.report.counts().into_iter().chain(older)
+    }
+
+    /// Returns the sentences that explain the counts.
+    pub fn notes(&self) -> Vec<String> {
+        self.older().note().into_iter().chain(self.report.notes(&self.config.query)).collect()
+    }
+
+    fn older(&self) -> &OlderRecords {
+        self.summaries.as_deref().map_or(&self.range.older, Summaries::older)
+    }
+
     /// Handles one record. Returns false at the end of the range.
     async fn step(&mut self) -> Result<bool, ExportError> {
         if let Some(summaries) = &mut self.summaries {
@@ -218,6 +233,7 @@ impl Export {
                 Writer::Csv => {}
             }
             report.rows += 1;
+            self.range.older.check(place, record.timestamp_ms);
         }
         report.tally.add(&row);
     }
@@ -231,9 +247,8 @@ impl Export {
         self.end_part();
         self.has_ended = true;
         self.update_report();
-        let mut footer: Map<_, _> =
-            self.report.counts().into_iter().map(|(name, count)| (name.into(), count.into())).collect();
-        footer.insert("notes".into(), self.report.notes(&self.config.query).into());
+        let mut footer: Map<_, _> = self.counts().map(|(name, count)| (name.into(), count.into())).collect();
+        footer.insert("notes".into(), self.notes().into());
         footer.extend(self.cursor().map(|cursor| ("next_cursor".into(), cursor.to_string().into())));
         match &mut self.writer {
             Writer::Parquet(writer) => Ok(writer.finish(Value::Object(footer).to_string()).await?),

@@ -1,6 +1,6 @@
 //! Fixes which offsets of which partitions an export reads, before it reads any.
 
-use std::ops::Range;
+use std::{collections::BTreeMap, ops::Range};
 
 use futures_util::future::{BoxFuture, try_join_all};
 use tidemark_client::{
@@ -9,7 +9,7 @@ use tidemark_client::{
 };
 use tidemark_query::time;
 
-use crate::ExportError;
+use crate::{ExportError, OlderRecords};
 
 /// The number of topics that are looked up at once.
 const CONCURRENT_TOPICS: usize = 16;
@@ -48,6 +48,7 @@ pub struct TableRange {
     /// What a cursor has missed before the first record.
     pub(crate) missed: Vec<Missed>,
     pub(crate) timestamps: Option<Range<i64>>,
+    pub(crate) older: OlderRecords,
     pub(crate) isolation: Isolation,
     /// Whether the range ends where the logs did.
     pub(crate) ends_at_latest: bool,
@@ -70,8 +71,14 @@ impl TableRange {
                 return Err(ExportError::Reversed);
             }
             let (timestamps, ends_at_latest) = (config.timestamps(), config.to == Bound::Latest);
-            let mut range =
-                Self { parts: Vec::new(), missed: Vec::new(), timestamps, isolation: config.isolation, ends_at_latest };
+            let mut range = Self {
+                parts: Vec::new(),
+                missed: Vec::new(),
+                timestamps,
+                older: OlderRecords::of(config),
+                isolation: config.isolation,
+                ends_at_latest,
+            };
             for some in topics.chunks(CONCURRENT_TOPICS) {
                 for (parts, missed) in try_join_all(some.iter().map(|topic| parts_of(client, topic, config))).await? {
                     range.parts.extend(parts);
@@ -85,7 +92,7 @@ impl TableRange {
     /// Returns the same range for other offsets.
     #[must_use]
     pub fn with_parts(&self, parts: Vec<Part>) -> Self {
-        Self { parts, missed: Vec::new(), timestamps: self.timestamps.clone(), ..*self }
+        Self { parts, missed: Vec::new(), timestamps: self.timestamps.clone(), older: OlderRecords::default(), ..*self }
     }
 
     /// Returns the number of offsets, which is an upper bound for the number of records.
@@ -137,11 +144,19 @@ async fn parts_of(
     config: &TopicReaderConfig,
 ) -> Result<(Vec<Part>, Vec<Missed>), ExportError> {
     // Offsets that were written before the reader opens, and that it does not get, are held back.
-    let mut written = Vec::new();
+    let mut written = BTreeMap::new();
     if config.isolation == Isolation::ReadCommitted && matches!(config.to, Bound::Latest | Bound::Timestamp(_)) {
-        let all =
-            (0..client.topic(topic).await?.partitions.len() as i32).map(|index| (topic, index, OffsetSpec::Latest));
-        written = client.admin().list_offsets_for(&all.collect::<Vec<_>>(), Isolation::ReadUncommitted).await;
+        let chosen: Vec<_> = (0..client.topic(topic).await?.partitions.len() as i32)
+            .filter(|index| config.partitions.as_ref().is_none_or(|chosen| chosen.contains(index)))
+            .map(|index| (topic, index, OffsetSpec::Latest))
+            .collect();
+        for (_, partition, listed) in client.admin().list_offsets_for(&chosen, Isolation::ReadUncommitted).await {
+            match listed {
+                // The retries have run out, and the reader would wait as long again.
+                Err(error) if error.retryable() => return Err(error.into()),
+                listed => written.extend(listed.ok().and_then(|listed| Some((partition, listed.offset?)))),
+            }
+        }
     }
     let (mut reader, mut missed) = (TopicReader::open(client.clone(), topic, config.clone()).await?, Vec::new());
     while let (Next::Missed, Some(Event::Missed(report))) = (reader.peek(), reader.take()) {
@@ -150,7 +165,7 @@ async fn parts_of(
     let (starts, ends) = (reader.cursor(), reader.end().unwrap_or_default());
     let part = |partition: i32| {
         let (start, end) = (starts.position(partition)?, ends.position(partition)?.offset);
-        let written = written.get(partition as usize).and_then(|(.., listed)| listed.as_ref().ok()?.offset);
+        let written = written.get(&partition).copied();
         // Only a cursor can lie beyond the end of its log, and the reader must then say so.
         let end = if matches!(config.from, Bound::Cursor(_)) { end } else { end.max(start.offset) };
         Some(Part { topic: topic.to_owned(), partition, start, end, held_back: (written.unwrap_or(0) - end).max(0) })

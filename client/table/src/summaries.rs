@@ -9,7 +9,7 @@ use tidemark_client::{Client, MissCause, Position, Record};
 use tidemark_query::{GroupKey, Groups, RecordFilter};
 
 use crate::{
-    ExportConfig, ExportError, Part, Report, TableRange,
+    ExportConfig, ExportError, OlderRecords, Part, Report, TableRange,
     scan::{Found, Scan},
 };
 
@@ -75,6 +75,11 @@ impl Summaries {
             + current.map_or(0, |(_, part, scan)| part.offsets().saturating_sub(scan.reader.offsets_left()))
     }
 
+    /// Returns the summarised records that are older than the start of the range.
+    pub fn older(&self) -> &OlderRecords {
+        &self.range.older
+    }
+
     /// Does one step. `report` gets what could not be read, before the first row. The future must not be dropped.
     ///
     /// # Errors
@@ -135,7 +140,11 @@ impl Summaries {
             .blocks
             .entry((*index, record.offset / self.block_offsets))
             .or_insert(Block { waiting: None, taken: i64::MIN });
+        let mut unchecked = is_first.then_some((record.offset, record.timestamp_ms));
         let summarized = self.filter.summarize(&part.topic, part.partition, record, |reading| {
+            if let Some((offset, timestamp_ms)) = unchecked.take() {
+                self.range.older.check((&part.topic, part.partition, offset), timestamp_ms);
+            }
             let start = reading.key.start_ms;
             if self.to.as_ref().is_some_and(|to| reading.key >= *to) {
                 block.waiting = Some(block.waiting.map_or(start, |known| known.min(start)));
