@@ -1,11 +1,12 @@
 //! Connects commands to a cluster, and provides their async runtime.
 
-use std::{future::Future, pin::pin, time::Duration};
+use std::{fmt::Display, future::Future, pin::pin, time::Duration};
 
 use clap::Args;
 use tidemark_client::{Client, ClientConfig, ClientError};
 pub(crate) use tidemark_operations::{BROKER_TIMEOUT, topic::all_topics};
-use tokio::time::timeout;
+use tidemark_system::Mutex;
+use tokio::time::{Instant, timeout};
 
 use crate::{address, client_file::ClientFile, failure::Failure, logging, output};
 
@@ -33,6 +34,10 @@ pub(crate) struct Bootstrap {
 const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
 /// How long a connection attempt may take before the user sees a message.
 const QUIET_MAX: Duration = Duration::from_secs(2);
+/// How long a request is retried before the user sees why. An election takes less.
+const RETRIES_QUIET_MAX: Duration = Duration::from_secs(5);
+/// The time between two messages about retries.
+const RETRY_NOTE_INTERVAL: Duration = Duration::from_secs(20);
 
 impl Bootstrap {
     /// Uses the given addresses, for commands that have their own options for them.
@@ -93,15 +98,27 @@ pub(crate) async fn reach(config: ClientConfig, diagnose: impl Fn() -> Option<Fa
             first.await
         }
     };
-    match result {
-        Ok(client) => Ok(client),
+    let client = match result {
+        Ok(client) => client,
         Err(error @ (ClientError::Disconnected { .. } | ClientError::Timeout { .. } | ClientError::Kafka { .. }))
             if error.retryable() =>
         {
             output::note(&format!("{error}; trying again for up to {} s", config.retry.timeout.as_secs()));
-            Ok(Client::connect(config).await?)
+            Client::connect(config).await?
         }
-        Err(error) => Err(error.into()),
+        Err(error) => return Err(error.into()),
+    };
+    client.observe_retries(note_retry);
+    Ok(client)
+}
+
+/// Tells the user why a command waits. Many requests can wait at once, so they share the interval.
+fn note_retry(error: &dyn Display, waited: Duration) {
+    static NOTED_AT: Mutex<Option<Instant>> = Mutex::new(None);
+    let mut noted_at = NOTED_AT.lock();
+    if waited >= RETRIES_QUIET_MAX && noted_at.is_none_or(|at| at.elapsed() >= RETRY_NOTE_INTERVAL) {
+        *noted_at = Some(Instant::now());
+        output::note(&format!("{error}; still trying after {} s", waited.as_secs()));
     }
 }
 

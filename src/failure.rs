@@ -92,6 +92,7 @@ fn advice(error: &KafkaError) -> Option<&'static str> {
     Some(match error.code {
         _ if error.message.contains(tidemark_client::wire::edge::DENIED_OVER_LINK) => return None,
         KafkaError::UNKNOWN_TOPIC_OR_PARTITION => "`tidemark topic list` shows the topics",
+        KafkaError::LEADER_NOT_AVAILABLE => "start the missing brokers; `tidemark cluster status` shows them",
         KafkaError::MESSAGE_TOO_LARGE => {
             "raise the topic's limit: `tidemark topic config set TOPIC max.message.bytes=N`"
         }

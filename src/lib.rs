@@ -43,6 +43,7 @@ mod route;
 mod separator;
 mod server;
 mod signals;
+mod single_replicas;
 mod socket;
 mod store;
 mod time;

@@ -1,6 +1,6 @@
 //! The client handle, from which producers, readers, consumers and the admin handle are created.
 
-use std::{sync::Arc, time::Duration};
+use std::{fmt::Display, sync::Arc, time::Duration};
 
 use tidemark_system::{Environment, States};
 use tokio::time::Instant;
@@ -54,6 +54,13 @@ impl Client {
     #[must_use]
     pub fn with_own_connections(&self) -> Self {
         Self { cluster: Arc::new(self.cluster.without_connections()), states: Arc::default() }
+    }
+
+    /// Calls a function before this client or a clone retries a read or an administrative request, so that a program
+    /// can tell its user why it waits. The function gets the error and the time since the first attempt. A client
+    /// keeps its first observer.
+    pub fn observe_retries(&self, observer: fn(&dyn Display, Duration)) {
+        self.cluster.retry_observer.get_or_init(|| observer);
     }
 
     /// Returns the clock and the source of random numbers that the client was given.

@@ -8,7 +8,7 @@ mod pool;
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Arc, atomic::Ordering},
+    sync::{Arc, OnceLock, atomic::Ordering},
     time::Duration,
 };
 
@@ -23,7 +23,7 @@ use crate::{
     ClientConfig, ClientError, KafkaError,
     connection::{Connection, Traffic, direct::Direct},
     error::Subject,
-    retry::{Backoff, RetryConfig, after},
+    retry::{Backoff, RetryConfig, RetryObserver, after},
 };
 
 /// Whether a metadata request may create a missing topic, as those of Kafka's producers do.
@@ -37,6 +37,7 @@ pub(crate) enum Creation {
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) config: ClientConfig,
+    pub(crate) retry_observer: OnceLock<RetryObserver>,
     pool: Pool,
     known: RwLock<MetadataCache>,
 }
@@ -57,7 +58,7 @@ struct CachedTopic {
 
 impl Cluster {
     pub(crate) fn new(config: ClientConfig) -> Self {
-        Self { pool: Pool::new(), known: RwLock::default(), config }
+        Self { pool: Pool::new(), known: RwLock::default(), retry_observer: OnceLock::new(), config }
     }
 
     /// Returns a new view with the same settings. It first tries the bootstrap brokers that have responded to this one.
@@ -303,7 +304,7 @@ impl Cluster {
 
     /// Starts the retries of one operation.
     pub(crate) fn backoff(&self) -> Backoff<'_> {
-        Backoff::new(self.retry(), self.environment().random())
+        Backoff::new(self.retry(), self.environment().random()).observed_by(self.retry_observer.get().copied())
     }
 
     /// Returns the backoff after `failures` consecutive failures.

@@ -1,6 +1,6 @@
 //! Backoff and timeouts for retries. The error types decide what is retriable.
 
-use std::time::Duration;
+use std::{fmt::Display, time::Duration};
 
 use ring::rand::{SystemRandom, generate};
 use tidemark_system::Random;
@@ -39,30 +39,41 @@ impl RetryConfig {
     }
 }
 
+/// Receives the error of an operation that is about to be retried, and how long the operation has taken so far.
+pub(crate) type RetryObserver = fn(&dyn Display, Duration);
+
 /// The retry state of one operation.
 #[derive(Debug)]
 pub(crate) struct Backoff<'a> {
     config: &'a RetryConfig,
     random: &'a Random,
-    deadline: Instant,
+    begun: Instant,
     failures: u32,
+    observer: Option<RetryObserver>,
 }
 
 impl<'a> Backoff<'a> {
     /// Starts the timeout. Call it before the first attempt.
     pub(crate) fn new(config: &'a RetryConfig, random: &'a Random) -> Self {
-        Self { config, random, deadline: after(config.timeout), failures: 0 }
+        Self { config, random, begun: Instant::now(), failures: 0, observer: None }
+    }
+
+    pub(crate) fn observed_by(self, observer: Option<RetryObserver>) -> Self {
+        Self { observer, ..self }
     }
 
     /// Waits before the next attempt.
     ///
     /// # Errors
     /// Returns `error` if the next attempt would start after the timeout.
-    pub(crate) async fn pause<E>(&mut self, error: E) -> Result<(), E> {
+    pub(crate) async fn pause<E: Display>(&mut self, error: E) -> Result<(), E> {
         self.failures += 1;
         let pause = self.config.pause(self.failures, self.random);
-        if Instant::now() + pause > self.deadline {
+        if Instant::now() + pause > later(self.begun, self.config.timeout) {
             return Err(error);
+        }
+        if let Some(observer) = self.observer {
+            observer(&error, self.begun.elapsed());
         }
         sleep(pause).await;
         Ok(())

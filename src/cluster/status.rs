@@ -7,7 +7,10 @@ use serde_json::json;
 use tidemark_client::{
     Client,
     admin::FollowerLag,
-    wire::broker::kind::{LOSS, UNSAFE_SETTING},
+    wire::{
+        broker::kind::{LOSS, UNSAFE_SETTING},
+        own_topics::is_state,
+    },
 };
 use tidemark_link::{ErrorKind, Operator};
 use tidemark_operations::health::{ClusterState, Concern, PartitionState};
@@ -17,6 +20,7 @@ use crate::{
     connect::BROKER_TIMEOUT,
     failure::Failure,
     output::{self, ids, table},
+    single_replicas,
 };
 
 const EXAMPLES: &str = "\
@@ -66,6 +70,7 @@ impl Status {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let client = self.target.client().await?;
         let state = ClusterState::settled(&client.admin(), &client.with_own_connections().admin()).await?;
+        note_single_replicas(&state);
         if self.check {
             return self.report(&state, concerns_of_link(client, &state).await);
         } else if state.is_denied {
@@ -108,6 +113,15 @@ impl Status {
         } else {
             Err(Failure::already_reported())
         }
+    }
+}
+
+/// One replica may be intended, so it does not fail the check. Tidemark replicates its own topics by itself.
+fn note_single_replicas(state: &ClusterState) {
+    let single = state.partitions.iter().filter(|row| row.replicas.len() == 1 && !is_state(&row.topic));
+    let brokers = state.brokers.iter().filter(|one| !state.is_drained(one.broker.id)).count();
+    if let Some(note) = single_replicas::note(&single.map(|row| row.topic.as_str()).collect(), brokers) {
+        output::note(&note);
     }
 }
 

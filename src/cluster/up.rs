@@ -9,7 +9,7 @@ use super::{
     local::{LocalCluster, LocalNode},
     voters::{report_change, report_nothing, set_voters},
 };
-use crate::{failure::Failure, output};
+use crate::{failure::Failure, output, single_replicas::SAFE_REPLICAS};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -107,6 +107,12 @@ impl Up {
         if let Some(LocalNode { http, .. }) = cluster.nodes.first() {
             let scheme = if cluster.is_secure() { "https" } else { "http" };
             output::print_line(&format!("the console is at {scheme}://127.0.0.1:{http}/"))?;
+        }
+        // The settings of a secure cluster have another default.
+        if cluster.nodes.len() >= SAFE_REPLICAS && !cluster.is_secure() {
+            output::print_line(
+                "a new topic gets one replica unless you ask for more; the copies from edges get three",
+            )?;
         }
         output::print_line("try:")?;
         if cluster.is_secure() {

@@ -1,13 +1,23 @@
 //! `tidemark topic create`.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use serde_json::{Value, json};
 use tidemark_client::{
     KafkaError,
     admin::{CreatedTopic, NewTopic},
 };
+use tokio::time::timeout;
 
-use crate::{connect::Bootstrap, failure::Failure, key_value::key_value, output, report::report};
+use crate::{
+    connect::{BROKER_TIMEOUT, Bootstrap},
+    failure::Failure,
+    key_value::key_value,
+    output,
+    report::report,
+    single_replicas,
+};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -68,6 +78,16 @@ impl Create {
             if factor.is_ok_and(|factor| factor == 2 || factor < 0 && self.replication_factor == Some(2)) {
                 output::note(&format!("warning: topic {name} has two replicas: one dead broker stops its writes"));
             }
+        }
+        let single = others.iter().filter(|(_, topic)| topic.as_ref().is_ok_and(|topic| topic.replication_factor == 1));
+        let single: BTreeSet<_> = single.map(|(name, _)| name.as_str()).collect();
+        if self.replication_factor.is_none()
+            && !self.dry_run
+            && !single.is_empty()
+            && let Ok(Ok(cluster)) = timeout(BROKER_TIMEOUT, admin.describe_cluster()).await
+            && let Some(note) = single_replicas::note(&single, cluster.brokers.len())
+        {
+            output::note(&note);
         }
         let verb = if self.dry_run { "could be created" } else { "created" };
         report(others, |name, topic| match topic.partitions {

@@ -25,6 +25,7 @@ mod recover;
 mod reports;
 mod rest_consumers;
 mod retention;
+mod single_replicas;
 mod slow_network;
 mod throttles;
 mod torn;

@@ -123,7 +123,7 @@ impl Kind {
             Self::RecordDamaged => ("record-damaged", 500, "a stored record is damaged"),
             Self::Internal => ("internal", 500, "the request failed"),
             Self::QueuesUnsupported => ("queues-unsupported", 501, "the cluster does not serve queues over HTTP"),
-            Self::BrokerUnavailable => ("broker-unavailable", 503, "no broker is available"),
+            Self::BrokerUnavailable => ("broker-unavailable", 503, "a broker is unavailable"),
             Self::RegistryUnavailable => ("registry-unavailable", 503, "the schemas cannot be read"),
             Self::Overloaded => ("overloaded", 503, "the bridge is overloaded"),
             Self::HttpVersion => ("http-version", 505, "the HTTP version is not supported"),
@@ -237,6 +237,13 @@ impl Problem {
 impl From<&ClientError> for Problem {
     fn from(error: &ClientError) -> Self {
         match error {
+            ClientError::Kafka { subject: subject @ Subject::Partition(..), error }
+                if error.code == KafkaError::LEADER_NOT_AVAILABLE =>
+            {
+                let detail = format!("{subject} has no leader; `tidemark cluster status` shows the missing brokers");
+                tracing::warn!("{detail}");
+                Self::new(Kind::BrokerUnavailable, detail).kafka(error.code)
+            }
             ClientError::Kafka { subject, error } => {
                 let partition = if let Subject::Partition(_, partition) = subject { Some(*partition) } else { None };
                 Self::from_kafka(error, partition)
@@ -264,10 +271,10 @@ impl From<ProduceError> for Problem {
     fn from(error: ProduceError) -> Self {
         let problem = match &error {
             ProduceError::Refused { error, .. } => Self::from_kafka(error, None),
-            ProduceError::Timeout { after, .. } => {
+            ProduceError::Timeout { after, partition, .. } => {
                 tracing::warn!(%error, "a record was not acknowledged");
-                Self::new(Kind::BrokerUnavailable, format!("the record was not acknowledged in {after:?}"))
-                    .timeout(true)
+                let detail = format!("the record was not acknowledged in {after:?} by partition {partition}");
+                Self::new(Kind::BrokerUnavailable, detail).timeout(true)
             }
             ProduceError::RecordTooLarge { bytes, bytes_max, .. } => {
                 Self::new(Kind::TooLarge, format!("the record has {bytes} bytes, at most {bytes_max} are allowed"))

@@ -56,7 +56,7 @@ impl Admin {
             let refused: Vec<&String> =
                 responses.iter().filter(|response| is_over_quota(response)).map(|(name, _)| name).collect();
             let open: Vec<&str> = names.iter().copied().filter(|name| refused.iter().any(|one| *one == name)).collect();
-            if open.is_empty() || backoff.pause(()).await.is_err() {
+            if open.is_empty() || backoff.pause("a quota on changes of partitions is exceeded").await.is_err() {
                 return Ok(responses);
             }
             // If the retry fails as a whole, the earlier results remain valid.

@@ -198,7 +198,8 @@ pub(super) async fn from_leaders<'a, Q: Copy, T, C: Call>(
         }
         open.retain(|at| matches!(results.get(*at), Some(Err(error)) if error.retryable()));
         open.iter().filter_map(|at| questions.get(*at)).for_each(|(topic, ..)| cluster.invalidate(topic));
-        if !open.is_empty() && backoff.pause(()).await.is_err() {
+        let Some(error) = open.first().and_then(|at| results.get(*at)?.as_ref().err()) else { break };
+        if backoff.pause(error).await.is_err() {
             break;
         }
     }

@@ -44,12 +44,12 @@ pub(crate) async fn fetch_partitions(
             outcomes[at] = Some(outcome);
         }
         let passes = |outcome: &Outcome| matches!(outcome, Err(ReadError::Client(error)) if error.retryable());
-        if !outcomes.iter().flatten().any(passes) {
+        let Some(Err(error)) = outcomes.iter().flatten().find(|outcome| passes(outcome)) else {
             return outcomes.into_iter().flatten().collect();
-        }
+        };
         // After any retriable error, leaders may have moved.
         cluster.invalidate(topic);
-        if backoff.pause(()).await.is_err() {
+        if backoff.pause(error).await.is_err() {
             return outcomes.into_iter().flatten().collect();
         }
         for outcome in outcomes.iter_mut().filter(|outcome| outcome.as_ref().is_some_and(passes)) {

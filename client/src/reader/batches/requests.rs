@@ -198,6 +198,9 @@ impl BatchReader {
                     slot.failures = Some((failures + 1, since)).filter(|_| !is_reported);
                     if !is_reported {
                         tracing::debug!(%error, failures, "a fetch failed; retrying");
+                        if let Some(observer) = self.client.cluster().retry_observer.get() {
+                            observer(&error, since.elapsed());
+                        }
                         pause = pause.min(self.client.cluster().pause(failures + 1));
                         paused.push(at);
                         continue;
