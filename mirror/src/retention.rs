@@ -3,12 +3,14 @@
 use std::{collections::HashMap, time::Duration};
 
 use tidemark_client::{Admin, wire::health::Loss};
+use tidemark_record::BatchHeader;
 use tokio::time::Instant;
 
 use crate::settings::TopicSettings;
 
 const SETTINGS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
 const WARNING: &str = "the target will delete records of the copy as soon as they arrive";
+const ADVICE: &str = "; to keep them, ";
 /// How long a warning appears in the reports, and is not logged again.
 const WARNING_AGE_MAX: Duration = Duration::from_secs(3600);
 
@@ -53,7 +55,7 @@ impl Retention {
                 _ => return None,
             };
         Some(format!(
-            "{WARNING}: {cause}, and its {setting} is {limit}; to keep them, run \
+            "{WARNING}: {cause}, and its {setting} is {limit}{ADVICE}run \
              `tidemark topic config set {copy} {setting}=-1` at the target"
         ))
     }
@@ -68,18 +70,24 @@ pub(crate) struct Arrival {
 }
 
 impl Arrival {
-    pub fn new(timestamp_ms: i64, now_ms: i64, backlog_bytes: i64) -> Self {
-        Self { age_ms: if timestamp_ms >= 0 { now_ms - timestamp_ms } else { 0 }, backlog_bytes }
+    pub fn new(timestamp_ms: Option<i64>, now_ms: i64, backlog_bytes: i64) -> Self {
+        Self { age_ms: timestamp_ms.map_or(0, |ms| now_ms - ms), backlog_bytes }
     }
+}
+
+/// Returns the largest timestamp of the batch that expires first. Timestamps need not increase.
+pub(crate) fn oldest_timestamp<'a>(headers: impl Iterator<Item = &'a BatchHeader>) -> Option<i64> {
+    headers.filter(|header| !header.is_control()).map(|header| header.max_timestamp).filter(|ms| *ms >= 0).min()
 }
 
 /// Returns a warning as a loss, if it is one of these. Each has other figures, which give the version.
 pub(crate) fn retention_loss(copy: &str, warning: &str) -> Option<Loss> {
     let version = warning.strip_prefix(WARNING)?.split(' ').find_map(|word| word.parse().ok())?;
-    // A stored loss outlasts the warning, so it only quotes the limits of that time.
+    // A stored loss outlasts the warning, so it must stay true after the limits have changed.
+    let (_, advice) = warning.split_once(ADVICE)?;
     let message = format!(
-        "{copy} may lack records, unless its retention was raised in time, which `tidemark mirror verify` shows; \
-         the mirror warned when it copied them: {warning}"
+        "{copy} may lack records, because its retention was too short when they arrived; unless you have raised it, \
+         {advice}, where `tidemark topic describe {copy}` shows the remaining offsets"
     );
     Some(Loss { version, ..Loss::new(format!("retention/{copy}"), message) })
 }

@@ -185,6 +185,6 @@ fn the_core_checks_and_repairs_what_it_sends_down() {
     await_output(&core, "mirror status --edge a", "stopped");
     cli(&core, "mirror resume in --overwrite --edge a").success();
     await_values(&edge, "in", "2");
-    await_output(&core, "edge list", "as soon as they arrive");
+    await_output(&core, "edge list", "its retention was too short");
     cli(&core, "topic create to.all.x --config tidemark.hold.until.mirrored=true").fails_with("cannot have a hold");
 }

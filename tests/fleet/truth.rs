@@ -142,7 +142,7 @@ fn records_that_the_core_deletes_on_arrival_are_a_loss() {
     let edge = join(&core, "a", "--set log.retention.ms=-1");
     cli(&edge, "topic create t").success();
     crate::mirror::data_loss::put(&edge, "t", "key", "old");
-    await_output(&core, "cluster losses", "as soon as they arrive");
+    await_output(&core, "cluster losses", "its retention was too short");
     await_output(&core, "mirror status", "as soon as they arrive");
     await_problem(&core, "expired-records");
 
@@ -151,6 +151,21 @@ fn records_that_the_core_deletes_on_arrival_are_a_loss() {
     until("the mirror's warning ends", || !cli(&core, "mirror status").success().contains("retention.ms"));
     // Only an operator can tell whether the change came in time.
     await_problem(&core, "a.t may lack records");
+}
+
+#[test]
+fn old_records_behind_a_new_one_are_reported_for_every_topic() {
+    let mut core = core("").start();
+    let edge = join(&core, "a", "--set log.retention.ms=-1");
+    core.terminate();
+    for topic in ["t", "u"] {
+        produce(&edge, topic, "new");
+        crate::mirror::data_loss::put(&edge, topic, "key", "old");
+    }
+    let core = core.restart();
+    for text in ["a.t may lack records", "a.u may lack records", "2 topics have this problem"] {
+        await_problem(&core, text);
+    }
 }
 
 #[test]

@@ -26,7 +26,7 @@ impl Mirror {
     pub fn check_retention(&mut self, key: &Key, batches: &Batches) {
         let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get_mut(key)) else { return };
         let now_ms = self.clusters.environment().now_ms();
-        let arrival = Arrival::new(batches.first_timestamp_ms, now_ms, partition.lag_bytes());
+        let arrival = Arrival::new(batches.oldest_timestamp_ms, now_ms, partition.lag_bytes());
         if partition.retention.warning(&topic.copy.name, arrival).is_some() {
             let known = std::mem::take(&mut partition.retention);
             self.read_retention(key.0.clone(), Some((known, arrival)));

@@ -15,7 +15,7 @@ use crate::{
     backoff,
     history::{Gap, History, SourceDivergence},
     metrics::PartitionMetrics,
-    retention::Retention,
+    retention::{Retention, oldest_timestamp},
 };
 
 /// A source that ends before the copy this many times in a row (about two minutes) has lost the end of its log.
@@ -103,8 +103,8 @@ pub(super) struct Batches {
     pub expected_end: i64,
     pub records: Bytes,
     pub progress: Progress,
-    /// The largest timestamp of the first batch.
-    pub first_timestamp_ms: i64,
+    /// The largest timestamp of the batch that expires first.
+    pub oldest_timestamp_ms: Option<i64>,
     /// Compaction has removed offsets or markers, and the copy may have open transactions; see `lost_markers`.
     pub may_lack_markers: bool,
 }
@@ -202,7 +202,7 @@ impl Partition {
             (self.failures, self.error) = (0, None);
         }
         let (mut skipped, mut count, mut timestamp_ms) = (0, 0, -1);
-        let (expected_end, mut first_timestamp_ms) = (self.sent, None);
+        let expected_end = self.sent;
         let (mut is_compacted, mut has_transactions) = (false, false);
         for header in &stored.headers {
             if header.next_offset() <= expected_end {
@@ -219,7 +219,6 @@ impl Partition {
             self.is_unsaved |= self.history.note_epoch(header.partition_leader_epoch, header.base_offset)?;
             count += u64::try_from(header.records_count).unwrap_or(0);
             timestamp_ms = header.max_timestamp;
-            first_timestamp_ms.get_or_insert(timestamp_ms);
             is_compacted |= header.base_offset > self.sent || is_emptied_marker(header);
             has_transactions |= header.attributes.is_transactional();
             self.sent = header.next_offset();
@@ -235,8 +234,9 @@ impl Partition {
         // The check for lost markers finds out whether the earlier transactions are still open.
         let may_lack_markers = is_compacted && std::mem::take(&mut self.may_have_open_transactions);
         self.may_have_open_transactions |= has_transactions;
-        let first_timestamp_ms = first_timestamp_ms.unwrap_or(-1);
-        Ok(Some(Batches { expected_end, records, progress, first_timestamp_ms, may_lack_markers }))
+        let oldest_timestamp_ms =
+            oldest_timestamp(stored.headers.iter().filter(|header| header.base_offset >= expected_end));
+        Ok(Some(Batches { expected_end, records, progress, oldest_timestamp_ms, may_lack_markers }))
     }
 
     /// Ignores the requests in flight and aligns the partition again, without counting a failure.

@@ -14,7 +14,10 @@ use super::{
     state::PartitionKey,
     table::Partition,
 };
-use crate::{fingerprint::Fingerprint, retention::Arrival};
+use crate::{
+    fingerprint::Fingerprint,
+    retention::{Arrival, oldest_timestamp},
+};
 
 /// The pause after a failed fetch.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -153,12 +156,13 @@ fn enqueue(
     (fetched, prepared): (&Fetched, Prepared),
     (epoch, losses): (Option<i32>, u64),
 ) {
-    if let Some(first) = fetched.batches().first() {
+    if !fetched.batches().is_empty() {
+        let timestamp_ms = oldest_timestamp(fetched.batches().iter().map(|batch| &batch.header));
         let backlog_bytes = partition.lag().saturating_mul(partition.record_bytes);
         session.warnings().check(
             &key.0,
             partition.retention,
-            Arrival::new(first.header.max_timestamp, session.now_ms(), backlog_bytes),
+            Arrival::new(timestamp_ms, session.now_ms(), backlog_bytes),
         );
     }
     partition.queue.extend(prepared.batches);

@@ -106,6 +106,11 @@ impl Partitions {
             let partition = self.get(*topic_id, arrival.index)?;
             Some((arrival.at, arrival.warning(&partition)?))
         });
-        warnings.max().map(|(_, warning)| warning)
+        let warnings = Vec::from_iter(warnings);
+        let (_, warning) = warnings.iter().max()?;
+        Some(match warnings.len() {
+            1 => warning.clone(),
+            topics => format!("{warning}; {topics} topics have this problem, and the broker's log names them"),
+        })
     }
 }
