@@ -122,6 +122,16 @@ fn note_retry(error: &dyn Display, waited: Duration) {
     }
 }
 
+/// Awaits a request that a broker holds back while there is no controller, and tells the user if it takes long.
+pub(crate) async fn from_controller<T>(request: impl Future<Output = T>) -> T {
+    let mut request = pin!(request);
+    if let Ok(response) = timeout(RETRIES_QUIET_MAX, &mut request).await {
+        return response;
+    }
+    output::note("the controller has not responded yet; `tidemark cluster status` shows whether there is one");
+    request.await
+}
+
 /// Runs a client command on two threads, so that compression and I/O overlap.
 pub(crate) fn run<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     logging::for_commands()?;

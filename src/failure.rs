@@ -93,6 +93,9 @@ fn advice(error: &KafkaError) -> Option<&'static str> {
         _ if error.message.contains(tidemark_client::wire::edge::DENIED_OVER_LINK) => return None,
         KafkaError::UNKNOWN_TOPIC_OR_PARTITION => "`tidemark topic list` shows the topics",
         KafkaError::LEADER_NOT_AVAILABLE => "start the missing brokers; `tidemark cluster status` shows them",
+        KafkaError::NOT_CONTROLLER => {
+            "a controller needs a majority of the voters; `tidemark cluster status` shows the missing brokers"
+        }
         KafkaError::MESSAGE_TOO_LARGE => {
             "raise the topic's limit: `tidemark topic config set TOPIC max.message.bytes=N`"
         }

@@ -25,6 +25,8 @@ impl KafkaError {
     pub const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
     /// The partition has no leader at the moment.
     pub const LEADER_NOT_AVAILABLE: i16 = 5;
+    /// The request has not reached a controller.
+    pub const NOT_CONTROLLER: i16 = 41;
     /// The broker does not lead the partition, or not any more.
     pub const NOT_LEADER_OR_FOLLOWER: i16 = 6;
     /// The request timed out at the broker.

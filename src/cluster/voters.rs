@@ -8,6 +8,7 @@ use tidemark_client::{Admin, admin::QuorumDescription};
 
 use super::{local::LocalCluster, target::Target};
 use crate::{
+    connect::from_controller,
     failure::Failure,
     output::{self, table},
 };
@@ -46,7 +47,7 @@ impl Voters {
     pub(super) async fn run(mut self) -> Result<(), Failure> {
         let admin = self.target.client().await?.admin();
         if self.ids.is_empty() {
-            return show(&admin.describe_quorum().await?, self.json);
+            return show(&from_controller(admin.describe_quorum()).await?, self.json);
         }
         self.ids.sort_unstable();
         self.ids.dedup();

@@ -11,7 +11,7 @@ use tidemark_client::{
 use tokio::time::timeout;
 
 use crate::{
-    connect::{BROKER_TIMEOUT, Bootstrap},
+    connect::{BROKER_TIMEOUT, Bootstrap, from_controller},
     failure::Failure,
     key_value::key_value,
     output,
@@ -62,7 +62,7 @@ impl Create {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let topics: Vec<_> = self.topics.iter().map(|name| self.topic(name)).collect();
         let admin = self.bootstrap.client().await?.admin();
-        let outcomes = admin.create_topics(&topics, self.dry_run).await?;
+        let outcomes = from_controller(admin.create_topics(&topics, self.dry_run)).await?;
         let mut others = Vec::new();
         for (name, outcome) in outcomes {
             let exists = |error: &KafkaError| error.code == KafkaError::TOPIC_ALREADY_EXISTS;

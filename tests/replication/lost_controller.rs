@@ -55,3 +55,13 @@ fn a_check_during_the_election_reports_only_the_lost_broker() {
     let check = cli(three.broker(frozen % 3 + 1), "cluster status --check").out;
     assert!(check.contains(&format!("(broker-down): broker {frozen} ")) && !check.contains("no-controller"), "{check}");
 }
+
+#[test]
+fn a_command_that_waits_for_a_controller_says_so() {
+    let mut three = ThreeBrokers::start();
+    let controller = three.controller();
+    three.kill(controller % 3 + 1);
+    three.kill(controller);
+    let error = three.run(&["topic", "create", "t"]).err;
+    assert!(error.contains("the controller has not responded yet") && error.contains("next: "), "{error}");
+}

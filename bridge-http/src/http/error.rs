@@ -240,7 +240,9 @@ impl From<&ClientError> for Problem {
             ClientError::Kafka { subject: subject @ Subject::Partition(..), error }
                 if error.code == KafkaError::LEADER_NOT_AVAILABLE =>
             {
-                let detail = format!("{subject} has no leader; `tidemark cluster status` shows the missing brokers");
+                let detail = format!(
+                    "{subject} has no leader; `tidemark cluster status` lists all such partitions and the missing brokers"
+                );
                 tracing::warn!("{detail}");
                 Self::new(Kind::BrokerUnavailable, detail).kafka(error.code)
             }
