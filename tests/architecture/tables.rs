@@ -95,7 +95,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "completion logging report signals",
             "filter_options",
             "client_file failure json",
-            "address key_value mqtt_rules output progress separator socket time",
+            "address key_value mqtt_rules output progress separator single_replicas socket time",
         ],
     ),
     (
