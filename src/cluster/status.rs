@@ -70,7 +70,9 @@ impl Status {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let client = self.target.client().await?;
         let state = ClusterState::settled(&client.admin(), &client.with_own_connections().admin()).await?;
-        note_single_replicas(&state);
+        if !self.json {
+            note_single_replicas(&state);
+        }
         if self.check {
             return self.report(&state, concerns_of_link(client, &state).await);
         } else if state.is_denied {

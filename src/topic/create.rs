@@ -82,7 +82,7 @@ impl Create {
         let single = others.iter().filter(|(_, topic)| topic.as_ref().is_ok_and(|topic| topic.replication_factor == 1));
         let single: BTreeSet<_> = single.map(|(name, _)| name.as_str()).collect();
         if self.replication_factor.is_none()
-            && !self.dry_run
+            && !(self.dry_run || self.json)
             && !single.is_empty()
             && let Ok(Ok(cluster)) = timeout(BROKER_TIMEOUT, admin.describe_cluster()).await
             && let Some(note) = single_replicas::note(&single, cluster.brokers.len())
