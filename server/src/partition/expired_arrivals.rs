@@ -41,11 +41,14 @@ struct Arrival {
 }
 
 impl Arrival {
-    /// Returns the warning, unless the partition's settings now keep such a batch.
-    fn warning(&self, partition: &Partition) -> Option<String> {
+    /// Returns the partition's retention, unless its settings now keep such a batch.
+    fn exceeded_retention_ms(&self, partition: &Partition) -> Option<i64> {
         let is_stamped = partition.settings.load().log_append_time && !self.had_append_time;
-        let retention_ms =
-            partition.retention_ms().filter(|retention_ms| self.age_ms > *retention_ms && !is_stamped)?;
+        partition.retention_ms().filter(|retention_ms| self.age_ms > *retention_ms && !is_stamped)
+    }
+
+    fn warning(&self, partition: &Partition) -> Option<String> {
+        let retention_ms = self.exceeded_retention_ms(partition)?;
         Some(format!(
             "records arrive in {} with timestamps that are {} hours old, so retention.ms={retention_ms} deletes them \
              soon; set the sender's clock, raise retention.ms, or set message.timestamp.type=LogAppendTime",
@@ -75,7 +78,7 @@ impl Partition {
         let name = self.replica.with_log(|log| log.dir().file_name().map(|name| name.to_string_lossy().into_owned()));
         let mut last = self.expired.last.lock();
         let is_due = |arrival: &Arrival| arrival.at.elapsed() >= WARN_INTERVAL;
-        if last.get(&self.topic_id()).is_none_or(|known| is_due(known) || known.warning(self).is_none()) {
+        if last.get(&self.topic_id()).is_none_or(|known| is_due(known) || known.exceeded_retention_ms(self).is_none()) {
             let arrival = Arrival {
                 index: self.partition_index(),
                 name: name.ok().flatten().unwrap_or_default(),
