@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-/// A majority of this many replicas survives the loss of a broker.
-pub(crate) const SAFE_REPLICAS: usize = 3;
+use tidemark_client::wire::own_topics::REPLICAS;
+
 const NAMED_MAX: usize = 3;
 
 /// Returns a note about such topics, unless there are none or the cluster has too few brokers.
 pub(crate) fn note(topics: &BTreeSet<&str>, brokers: usize) -> Option<String> {
     let named = Vec::from_iter(topics.iter().copied().take(NAMED_MAX)).join(", ");
     let subject = match topics.len() {
-        _ if brokers < SAFE_REPLICAS => return None,
+        _ if brokers < REPLICAS => return None,
         0 => return None,
         1 => format!("topic {named} has"),
         2..=NAMED_MAX => format!("topics {named} have"),

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use tidemark_client::Client;
+use tidemark_client::{Client, wire::own_topics::REPLICAS};
 
 use super::{
     local::{LocalCluster, LocalNode},
     voters::{report_change, report_nothing, set_voters},
 };
-use crate::{failure::Failure, output, single_replicas::SAFE_REPLICAS};
+use crate::{failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -109,7 +109,7 @@ impl Up {
             output::print_line(&format!("the console is at {scheme}://127.0.0.1:{http}/"))?;
         }
         // The settings of a secure cluster have another default.
-        if cluster.nodes.len() >= SAFE_REPLICAS && !cluster.is_secure() {
+        if cluster.nodes.len() >= REPLICAS && !cluster.is_secure() {
             output::print_line(
                 "a new topic gets one replica unless you ask for more; the copies from edges get three",
             )?;
