@@ -8,7 +8,7 @@
 name: tidemark-sites
 
 x-broker: &broker
-  image: &image ${TIDEMARK_IMAGE:-tidemark:0.2.0}
+  image: &image ${TIDEMARK_IMAGE:-tidemark:0.3.0}
   command: [server, --http, "0.0.0.0:8080", --allow-plaintext]
   healthcheck: {test: [CMD, tidemark, health], interval: 3s, start_period: 5m}
   read_only: true

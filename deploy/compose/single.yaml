@@ -6,7 +6,7 @@ name: tidemark-single
 
 services:
   broker:
-    image: ${TIDEMARK_IMAGE:-tidemark:0.2.0}
+    image: ${TIDEMARK_IMAGE:-tidemark:0.3.0}
     command: [server, --http, "0.0.0.0:8080", --mqtt, "0.0.0.0:1883", --allow-plaintext]
     environment:
       KAFKA_ADVERTISED_LISTENERS: CONTAINERS://broker:19092,HOST://localhost:9092

@@ -50,7 +50,7 @@ fn a_release_that_is_too_old_names_the_one_that_it_needs_and_changes_no_file() {
     let mut broker = BrokerOptions::new(BINARY).start();
     broker.kill();
     let newer = meta_properties(broker.data())
-        .replace("version=2\ntidemark.release.min=0.2.0", "version=9\ntidemark.release.min=7.2.0");
+        .replace("version=3\ntidemark.release.min=0.3.0", "version=9\ntidemark.release.min=7.2.0");
     fs::write(broker.data().join("meta.properties"), newer).unwrap();
     let modified = || {
         let files = [broker.data().to_path_buf(), broker.data().join("journal")].map(fs::read_dir);

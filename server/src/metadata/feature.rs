@@ -43,7 +43,7 @@ pub const TIDEMARK_VERSION: &str = "tidemark.version";
 
 /// The first release that supports each level of [`TIDEMARK_VERSION`], starting with level 0. A level is closed once
 /// its release is out, and the next new format starts another.
-const FIRST_RELEASES: &[&str] = &["0.1.0", "0.1.1", "0.2.0"];
+const FIRST_RELEASES: &[&str] = &["0.1.0", "0.1.1", "0.2.0", "0.3.0"];
 pub(super) const LEVEL_MIN: i16 = 0;
 pub(super) const LEVEL_MAX: i16 = FIRST_RELEASES.len() as i16 - 1;
 

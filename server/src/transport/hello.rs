@@ -28,7 +28,7 @@ const PREFIX_BYTES: usize = 8;
 const PAYLOAD_BYTES_MAX: usize = 512;
 /// The versions of the protocol between brokers that this build speaks. Each level of `tidemark.version` has its own,
 /// so that a cluster can shut out the releases that do not support its level. The handshake is the same in all.
-pub(super) const VERSIONS: RangeInclusive<u8> = 1..=3;
+pub(super) const VERSIONS: RangeInclusive<u8> = 1..=4;
 
 /// The caller's first message.
 #[derive(Debug, Clone, PartialEq, Eq)]
