@@ -21,6 +21,7 @@ mod queue;
 pub mod quota;
 pub mod raft;
 mod remote;
+mod set_aside;
 pub mod tasks;
 pub mod tiering;
 pub mod transport;

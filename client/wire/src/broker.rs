@@ -115,7 +115,7 @@ pub mod kind {
 
     /// Whether problems of a kind concern the cluster, so that several brokers may report the same one.
     pub fn is_of_cluster(kind: &str) -> bool {
-        [MIRROR, EDGE, LOSS, FEW_REPLICAS].contains(&kind)
+        [MIRROR, EDGE, LOSS, FEW_REPLICAS, crate::broker_files::KIND].contains(&kind)
     }
 }
 

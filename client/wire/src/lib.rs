@@ -5,10 +5,14 @@
 //! such as the subscriptions and assignments of `consumer_protocol`. `follower_lag` and `mirror` are Tidemark's
 //! extensions, and `own_message` declares such messages. The crate opens no sockets.
 
+#[doc(hidden)]
+pub mod amount;
 pub mod append;
 pub mod backup;
 pub mod batch_digest;
 pub mod broker;
+#[doc(hidden)]
+pub mod broker_files;
 mod call;
 pub mod consumer_protocol;
 pub mod continuation;
@@ -20,6 +24,8 @@ pub mod fields;
 pub mod follower_lag;
 pub mod frame;
 pub mod health;
+#[doc(hidden)]
+pub mod lifetime;
 pub mod mirror;
 pub mod mqtt;
 pub mod newest;
@@ -38,10 +44,14 @@ pub mod shape;
 pub mod share;
 pub mod slice;
 mod splice;
+#[doc(hidden)]
+pub mod store_upkeep;
 pub mod stored_queue;
 pub mod streams;
 pub mod tiering;
 pub mod topic_pattern;
+#[doc(hidden)]
+pub mod undo;
 pub mod wanted_keys;
 
 pub use call::{AnswerError, Call, decode_answer, encode_request};

@@ -6,6 +6,7 @@ use std::{
 };
 
 use tidemark_properties::{has_pem, is_path};
+use tidemark_wire::lifetime::Rule;
 
 use crate::{
     controller::{Controller, owner_keys},
@@ -45,21 +46,33 @@ struct BrokerSources<'a> {
     own: Option<&'a BTreeMap<String, String>>,
     all: Option<&'a BTreeMap<String, String>>,
     fixed: &'a BrokerDefaults,
+    image: &'a Image,
+    node_id: i32,
 }
 
 impl<'a> BrokerSources<'a> {
     fn of(controller: &'a Controller, image: &'a Image, node_id: i32) -> Self {
-        Self { own: image.broker_configs(node_id), all: image.broker_configs(-1), fixed: controller.broker_defaults() }
+        Self {
+            own: image.broker_configs(node_id),
+            all: image.broker_configs(-1),
+            fixed: controller.broker_defaults(),
+            image,
+            node_id,
+        }
     }
 
     fn synonyms(&self, key: &str) -> Vec<Synonym> {
         let known = broker_setting(key).filter(|known| known.name == key);
         let in_force = self.fixed.in_force.get(key).map(String::as_str);
         let default = in_force.or_else(|| known?.default);
+        let of_files = match Rule::find(key) {
+            Some(rule) => self.image.static_default(rule, self.node_id, self.fixed),
+            None => self.fixed.fixed.get(key).cloned(),
+        };
         let found = [
             (self.own.and_then(|own| own.get(key)).map(String::as_str), ValueSource::Broker),
             (self.all.and_then(|all| all.get(key)).map(String::as_str), ValueSource::BrokerDefault),
-            (self.fixed.fixed.get(key).map(String::as_str), ValueSource::Fixed),
+            (of_files.as_deref(), ValueSource::Fixed),
             (default, ValueSource::Default),
         ];
         let synonym = |(value, source): (Option<&str>, _)| {

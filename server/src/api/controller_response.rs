@@ -17,7 +17,9 @@ use tidemark_wire::{
     health::AlterLossesResponse,
     mirror::{AlterMirrorsResponse, ReportMirroredResponse},
     route::AlterRouteResponse,
+    store_upkeep::NoteDamageResponse,
     tiering::AlterStoreResponse,
+    undo::{PurgeTopicResponse, RestoreTopicResponse},
 };
 
 /// A response with error codes.
@@ -68,6 +70,9 @@ responses! {
     AlterRouteResponse: |response, is| is(response.error_code);
     AlterLossesResponse: |response, is| is(response.error_code);
     AlterStoreResponse: |response, is| is(response.error_code);
+    NoteDamageResponse: |response, is| is(response.error_code);
+    PurgeTopicResponse: |response, is| is(response.error_code);
+    RestoreTopicResponse: |response, is| is(response.error_code);
     ContinueCopyResponse: |response, is| is(response.error_code);
     ReportMirroredResponse: |response, is| is(response.error_code);
     AddRaftVoterResponse: |response, is| is(response.error_code);

@@ -49,11 +49,20 @@ impl BrokerServices {
             self.config.problems.clone(),
             controller.setting_problems(),
             controller.replica_problems(),
+            controller.file_problems(),
             self.partitions.problems(),
             self.ask_sources(|source| source.problems()),
         ]
         .concat();
         problems.extend(image.restore().problem().map(|message| BrokerProblem::new(kind::RESTORE, message)));
+        let loading = image.undo().loading.keys().filter_map(|id| image.topic_by_id(*id));
+        for topic in loading.filter(|_| controller.active_controller() == Some(self.node_id)) {
+            let message = format!(
+                "topic {} is closed to clients until its restore ends; if that has stopped, repeat the command `tidemark topic restore`",
+                topic.name
+            );
+            problems.push(BrokerProblem::new(kind::RESTORE, message));
+        }
         problems.extend(controller.membership_problem());
         problems.extend(self.store_problems().into_iter().map(|message| BrokerProblem::new(kind::STORE, message)));
         if self.metrics.has_unusable_tls_file() {

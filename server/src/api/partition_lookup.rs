@@ -31,7 +31,7 @@ pub(super) fn partition_of(
         return Err(ResponseError::UnknownTopicOrPartition);
     }
     // Nobody may take a part of a backup for the whole.
-    if !topic.restored_ends.is_empty() && broker.controller.image().restore().is_loading() {
+    if topic.undo.is_loading() || !topic.restored_ends.is_empty() && broker.controller.image().restore().is_loading() {
         return Err(ResponseError::NotLeaderOrFollower);
     }
     broker.partitions.get(topic.id, partition).ok_or(ResponseError::NotLeaderOrFollower)

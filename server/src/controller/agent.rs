@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use tidemark_wire::broker_files::File;
 use uuid::Uuid;
 
 use super::{
-    message::{CAPACITY, ControllerReply, Leadership, Registration, RejectionReason, Request},
+    message::{CAPACITY, ControllerReply, FILE, Leadership, Registration, RejectionReason, Request},
     reports,
     sessions::Heartbeat,
 };
@@ -61,6 +62,9 @@ pub struct Agent {
     /// The number of replicas that this process has file descriptors for.
     capacity: Option<u32>,
     has_sent_capacity: bool,
+    /// The part of the broker's file that concerns the whole cluster.
+    file: Option<File>,
+    has_sent_file: bool,
     /// The time of the next heartbeat, counted from the last successful one.
     heartbeat_due_ms: i64,
     /// The metadata offset in the last heartbeat. A fenced broker reports a newer one at once.
@@ -89,6 +93,8 @@ impl Agent {
             heartbeat_ms: HEARTBEAT_MS,
             capacity: None,
             has_sent_capacity: false,
+            file: None,
+            has_sent_file: false,
             heartbeat_due_ms: i64::MIN,
             sent_offset: i64::MAX,
             pause_until_ms: i64::MIN,
@@ -110,6 +116,11 @@ impl Agent {
     #[must_use]
     pub fn with_capacity(self, replicas_max: u32) -> Self {
         Self { capacity: Some(replicas_max), ..self }
+    }
+
+    /// Tells the controller about the broker's file, once the level allows it.
+    pub(crate) fn with_file(self, file: File) -> Self {
+        Self { file: Some(file), ..self }
     }
 
     /// Returns the id of this process's incarnation.
@@ -166,6 +177,11 @@ impl Agent {
             // This precedes the heartbeat that unfences the broker, and so the first new partition.
             let Registration { broker_id, incarnation, .. } = self.registration;
             Request::Capacity { broker_id, incarnation, replicas_max }
+        } else if let Some(file) =
+            self.file.as_ref().filter(|_| !self.has_sent_file && view.image.allows(Format::ControllerRequest, FILE))
+        {
+            let Registration { broker_id, incarnation, .. } = self.registration;
+            Request::File { broker_id, incarnation, file: file.clone() }
         } else if view.now_ms >= self.heartbeat_due_ms || self.fenced && view.metadata_offset > self.sent_offset {
             self.sent_offset = view.metadata_offset;
             Request::Heartbeat(self.heartbeat(view))
@@ -217,10 +233,12 @@ impl Agent {
         match response {
             Some(ControllerReply::Done) if matches!(request, Request::Register(_)) => {
                 (self.registered, self.refused, self.has_sent_capacity) = (true, None, false);
+                self.has_sent_file = false;
                 self.heartbeat_due_ms = now_ms;
             }
             Some(ControllerReply::Done) => {
                 self.has_sent_capacity |= matches!(request, Request::Capacity { .. });
+                self.has_sent_file |= matches!(request, Request::File { .. });
                 if let Request::Report { leaderships, .. } = request {
                     let reported = leaderships
                         .iter()

@@ -170,6 +170,7 @@ impl Controller {
         if records.is_empty() {
             return Ok(());
         }
+        let records = &*self.with_undo(records);
         let committed = self.propose(records).await?;
         if !self.publisher.apply(committed.base_offset, records, committed.next_offset) {
             // The task that follows the log has not applied all earlier batches yet.

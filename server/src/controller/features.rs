@@ -71,7 +71,12 @@ impl Controller {
     pub async fn update_features(&self, updates: &[FeatureUpdate], validate_only: bool) -> Result<(), ControllerError> {
         let _guard = self.lock_changes().await?;
         let records = plan(&self.image.load(), updates)?;
-        if validate_only { Ok(()) } else { self.commit(&records).await }
+        if validate_only {
+            return Ok(());
+        }
+        self.commit(&records).await?;
+        // A single broker has no agent that would send its file at the new level.
+        self.store_file(self.node_id(), self.shared_file()).await
     }
 }
 

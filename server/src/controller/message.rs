@@ -5,13 +5,14 @@
 mod leader_request;
 mod response;
 
+use tidemark_wire::broker_files::File;
 use uuid::Uuid;
 
 pub use leader_request::{LeaderRequest, LeaderResponse};
 pub use response::{ControllerReply, RejectionReason};
 
 use super::sessions::Heartbeat;
-use crate::metadata::{Endpoint, FieldReader, FieldWriter, Format, ListenerEndpoint, Replica};
+use crate::metadata::{Endpoint, FieldReader, FieldWriter, Format, ListenerEndpoint, Replica, read_file, write_file};
 
 /// The version of all messages. It must match exactly, so that a newer broker's message is never partly understood.
 const VERSION: u8 = 0;
@@ -19,6 +20,8 @@ const VERSION: u8 = 0;
 const REGISTER_WITH_LISTENERS: u8 = 16;
 /// The kind of [`Request::Capacity`].
 pub(super) const CAPACITY: u8 = 6;
+/// The kind of [`Request::File`].
+pub(super) const FILE: u8 = 7;
 
 /// The bytes are not a valid message of this version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -95,6 +98,16 @@ pub enum Request {
         /// The replica to replace.
         replica: Replica,
     },
+    /// States the settings of the sender's file that concern the whole cluster.
+    #[doc(hidden)]
+    File {
+        /// The id of the sender.
+        broker_id: i32,
+        /// The incarnation of the sender's process.
+        incarnation: Uuid,
+        /// The settings.
+        file: File,
+    },
     /// States how many replicas the sender has file descriptors for.
     Capacity {
         /// The id of the sender.
@@ -114,6 +127,7 @@ impl Request {
             Self::Heartbeat(heartbeat) => heartbeat.broker_id,
             Self::Report { broker_id, .. }
             | Self::TakeProducerIds { broker_id, .. }
+            | Self::File { broker_id, .. }
             | Self::Capacity { broker_id, .. } => *broker_id,
             Self::ReplaceReplica { replica, .. } => replica.broker_id,
         }
@@ -126,6 +140,7 @@ impl Request {
             Self::Heartbeat(heartbeat) => heartbeat.incarnation,
             Self::Report { incarnation, .. }
             | Self::TakeProducerIds { incarnation, .. }
+            | Self::File { incarnation, .. }
             | Self::Capacity { incarnation, .. }
             | Self::ReplaceReplica { incarnation, .. } => *incarnation,
         }
@@ -162,6 +177,12 @@ impl Request {
                 out.uuid(topic_id);
                 out.int(*partition);
                 write_replica(&mut out, replica);
+            }
+            Self::File { broker_id, incarnation, file } => {
+                out.byte(FILE);
+                out.int(*broker_id);
+                out.uuid(incarnation);
+                write_file(&mut out, file);
             }
             Self::Capacity { broker_id, incarnation, replicas_max } => {
                 out.byte(CAPACITY);
@@ -220,6 +241,7 @@ fn read_request(body: &mut FieldReader) -> Option<Request> {
             partition: body.int()?,
             replica: read_replica(body)?,
         },
+        FILE => Request::File { broker_id: body.int()?, incarnation: body.uuid()?, file: read_file(body)? },
         CAPACITY => Request::Capacity { broker_id: body.int()?, incarnation: body.uuid()?, replicas_max: body.uint()? },
         _ => return None,
     })

@@ -137,6 +137,9 @@ impl Controller {
             return self.plan_copy(image, name, claim);
         }
         let topic = known.ok_or(UnknownTopic)?;
+        if topic.undo.is_loading() {
+            return Err(ControllerError::TimedOut(format!("topic {name} is being restored")));
+        }
         let mirror = topic.mirror.as_ref().ok_or_else(|| {
             PolicyViolation(format!("topic {name} already exists and is not a mirrored copy; use another prefix"))
         });

@@ -18,6 +18,7 @@ mod configs;
 mod continuation;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod controller;
+mod defaults;
 mod error;
 mod features;
 mod growth;
@@ -37,14 +38,17 @@ mod registration;
 mod remote;
 mod reports;
 mod restore;
+mod restored_defaults;
 mod role;
 mod routes;
 mod security;
 mod serve;
 mod sessions;
 mod snapshot;
+mod topic_restore;
 mod topics;
 mod transfers;
+mod undo;
 mod voters;
 mod warnings;
 

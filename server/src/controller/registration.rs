@@ -58,7 +58,8 @@ impl Controller {
             };
             records.push(record);
         }
-        self.commit(&records).await
+        self.commit(&records).await?;
+        self.store_file(broker_id, self.shared_file()).await
     }
 
     /// Registers a broker process. It stays fenced until its heartbeat shows that its image has caught up. A broker
@@ -196,7 +197,7 @@ impl Controller {
             return Err(ControllerError::BrokerNotRegistered(broker_id));
         }
         let live = known.is_some_and(|known| !known.fenced && self.sessions().is_live(&known, self.now_ms()));
-        let mut records = vec![MetadataRecord::UnregisterBroker { broker_id }];
+        let mut records = self.with_defaults(MetadataRecord::UnregisterBroker { broker_id });
         // A later broker with this id is not drained.
         if !live && self.image.load().is_cordoned(broker_id) {
             records.push(MetadataRecord::BrokerConfig {

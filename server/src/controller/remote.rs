@@ -23,7 +23,7 @@ impl Controller {
 
     /// Returns the settings that a topic with these values of its own has.
     pub(crate) fn topic_settings(&self, image: &Image, own: &Configs) -> TopicSettings {
-        TopicSettings::resolve(own, image.broker_configs(-1), &self.config.broker_defaults)
+        image.topic_settings(own, self.config.node_id, &self.config.broker_defaults)
     }
 
     /// Applies Kafka's rules for tiered topics to a change of settings.

@@ -3,6 +3,7 @@
 
 use tidemark_wire::{
     backup::RestoredTopic,
+    lifetime::Rule,
     own_topics::{InBackup, OwnTopic, is_backed_up},
 };
 use uuid::Uuid;
@@ -16,7 +17,7 @@ use super::{
 };
 use crate::metadata::{
     FieldReader, FieldWriter, GROUP_VERSION, Image, MetadataRecord, RemoteRecord, Restore, SecurityRecord,
-    TRANSACTION_VERSION, Topic, check_topic_name,
+    TRANSACTION_VERSION, Topic, UndoRecord, check_topic_name,
 };
 
 /// The producers that the old cluster has admitted after the backup may still be running.
@@ -48,6 +49,7 @@ fn moment_of(record: &MetadataRecord) -> Moment {
         | Record::BrokerConfig { broker_id: -1, .. }
         | Record::OwnerConfig { .. }
         | Record::Loss(_)
+        | Record::DamagedSlice(..)
         | Record::Security(SecurityRecord::LoginSecret(_)) => Moment::Beginning,
         Record::Security(
             SecurityRecord::CreateAcl(_) | SecurityRecord::DeleteAcl(_) | SecurityRecord::Credential { .. },
@@ -61,6 +63,7 @@ fn moment_of(record: &MetadataRecord) -> Moment {
         | Record::ProducerIds { .. }
         | Record::RestoredEnds { .. }
         | Record::Remote(_)
+        | Record::Defaults(_)
         | Record::Restore(_) => Moment::Never,
         // These describe the old cluster, its brokers and its log.
         Record::Cluster { .. }
@@ -76,6 +79,7 @@ fn moment_of(record: &MetadataRecord) -> Moment {
         | Record::PartitionTarget { .. }
         | Record::FewerReplicas { .. }
         | Record::DeleteTopic { .. }
+        | Record::Undo(_)
         | Record::Snapshot => Moment::Never,
     }
 }
@@ -90,7 +94,7 @@ impl ControllerError {
 #[derive(Debug)]
 pub struct Backup {
     id: Uuid,
-    image: Image,
+    pub(super) image: Image,
 }
 
 impl Backup {
@@ -121,7 +125,9 @@ impl Backup {
                 "A backup can be restored only into a new cluster, but {what}. Start brokers with empty data directories, and keep clients away."
             ))
         };
-        let mut records = Vec::new();
+        // The backup's topics keep their ids, which no deleted topic may have.
+        let again = image.undo().deleted.keys().filter(|id| self.image.topic_by_id(**id).is_some());
+        let mut records = Vec::from_iter(again.map(|id| MetadataRecord::Undo(UndoRecord::Forget(*id))));
         for topic in image.topics().filter(|topic| is_backed_up(&topic.name)) {
             let is_of_link = OwnTopic::of(&topic.name).is_some_and(|own| own.backup == InBackup::ReplacesNew);
             match self.image.topic(&topic.name) {
@@ -157,10 +163,11 @@ impl Backup {
         );
         for broker in self.image.brokers() {
             let keys = self.image.broker_configs(broker.id).into_iter().flat_map(|own| own.keys());
-            notes.extend(keys.map(|key| {
+            notes.extend(keys.filter(|key| Rule::find(key).is_none()).map(|key| {
                 format!("the setting {key} is not restored, because it was made for broker {} alone", broker.id)
             }));
         }
+        notes.extend(super::restored_defaults::notes(image, &self.image));
         notes
     }
 }
@@ -199,9 +206,12 @@ impl Controller {
         if backup.image.remote().is_used() {
             records
                 .push(MetadataRecord::Remote(RemoteRecord::Generations(backup.image.remote().generations.of_copy())));
+            let deleted = backup.image.remote().deleted_topics.keys();
+            records.extend(deleted.map(|id| MetadataRecord::Remote(RemoteRecord::DeletedTopic(*id, 0))));
         }
         records.extend(self.plan_restored_topics(&image, backup, topics, factor, now_ms)?);
         records.extend(backup.image.to_records().into_iter().filter(|record| moment_of(record) == Moment::Beginning));
+        records.extend(self.plan_restored_defaults(&backup.image, &records));
         self.commit(&records).await
     }
 

@@ -54,6 +54,13 @@ impl Controller {
                 self.commit(&[MetadataRecord::BrokerCapacity { broker_id, replicas_max }]).await?;
                 Ok(ControllerReply::Done)
             }
+            Request::File { broker_id, incarnation, file } => {
+                let _guard = self.lock_changes().await?;
+                if !self.is_registered(broker_id, incarnation) {
+                    return Ok(ControllerReply::Refused(RejectionReason::NotRegistered));
+                }
+                self.store_file(broker_id, file).await.map(|()| ControllerReply::Done)
+            }
             Request::ReplaceReplica { incarnation, topic_id, partition, replica } => {
                 if !self.is_registered(replica.broker_id, incarnation) {
                     return Ok(ControllerReply::Refused(RejectionReason::NotRegistered));

@@ -23,6 +23,7 @@ use crate::{
     metadata::Image,
     os::{clock::Clock, random::Random},
     partition::{AppendOptions, Partitions, VerifiedAt},
+    set_aside::SetAside,
     tasks::{self, TaskKind},
 };
 
@@ -37,14 +38,16 @@ pub struct GroupCoordinator {
     pub(super) context: Arc<GroupContext>,
     random: Random,
     pub(super) shards: Shards<GroupShard>,
+    set_aside: Arc<SetAside>,
 }
 
 impl GroupCoordinator {
     /// Creates the coordinator. It serves no group until [`Self::start`] is called.
     pub fn new(config: GroupConfig, partitions: Arc<Partitions>, clock: Clock, random: Random) -> Arc<Self> {
         let context = Arc::new(GroupContext::new(config, partitions.broker_id()));
+        let set_aside = partitions.set_aside.clone();
         let shards = Shards::new(OFFSETS_TOPIC, context.clone(), context.limits(), partitions, clock);
-        Arc::new(Self { context, random, shards })
+        Arc::new(Self { context, random, shards, set_aside })
     }
 
     /// Runs the shards until `stop` is set. Call this once.
@@ -61,7 +64,12 @@ impl GroupCoordinator {
         for gone in new.topic_changes(old).into_iter().filter_map(|(old, new)| old.filter(|_| new.is_none())) {
             for shard in self.shards.all() {
                 let (topic, topic_id) = (gone.name.clone(), gone.id);
+                let set_aside = self.set_aside.clone();
                 shard.when_active(move |active, at| {
+                    set_aside.keep_positions(
+                        topic_id,
+                        [active.positions_in(&topic), active.queue_positions_in(topic_id)].concat(),
+                    );
                     active.forget_topic(&topic, at);
                     active.forget_share_topic(topic_id, at);
                 });

@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
+use tidemark_wire::{lifetime::OFFSETS_RETENTION, undo::GroupPosition};
 use tokio::sync::oneshot;
+use uuid::Uuid;
 
 use super::{
     error::GroupError,
@@ -67,6 +69,23 @@ impl GroupShard {
         Ok((results, Some(receiver)))
     }
 
+    /// Returns the committed offsets of all groups in a topic.
+    pub fn positions_in(&self, topic: &str) -> Vec<GroupPosition> {
+        let mut positions = Vec::new();
+        for (id, entry) in self.groups.iter() {
+            let fetch = |partition| entry.offsets.fetch(topic, Uuid::nil(), partition, false);
+            let committed = entry.offsets.of_topic(topic).into_iter().map(fetch).filter(|one| one.offset >= 0);
+            positions.extend(committed.map(|one| GroupPosition {
+                group: id.to_string(),
+                partition: one.partition,
+                offset: one.offset,
+                metadata: one.metadata,
+                ..Default::default()
+            }));
+        }
+        positions
+    }
+
     /// Deletes the offsets of a deleted topic from all groups.
     pub fn forget_topic(&mut self, topic: &str, at: OperationContext<'_>) {
         let with_topic = self.groups.iter().map(|(id, entry)| (id.clone(), entry.offsets.of_topic(topic)));
@@ -85,6 +104,8 @@ impl GroupShard {
     /// Deletes expired offsets, and empty groups without offsets.
     pub fn expire(&mut self, at: OperationContext<'_>, now_ms: i64) {
         self.retention_ms = at.now.mono_ms + at.config.retention_check_interval_ms;
+        let minutes = at.config.topics().image().number_in_force(&OFFSETS_RETENTION);
+        let kept_ms = minutes.unwrap_or(0).saturating_mul(60_000).max(at.config.offsets_retention_ms);
         let ids: Vec<Arc<str>> = self.groups.iter().map(|(id, _)| id.clone()).collect();
         for id in ids {
             let Some(entry) = self.groups.get(&id) else { continue };
@@ -92,7 +113,7 @@ impl GroupShard {
                 let unused = entry.group.offsets_unused_since(commit_ms);
                 unused.filter(|_| !entry.group.is_subscribed(topic))
             };
-            let expired = entry.offsets.expired(now_ms, at.config.offsets_retention_ms, since);
+            let expired = entry.offsets.expired(now_ms, kept_ms, since);
             let nothing_else = expired.len() == entry.offsets.len() && !entry.offsets.has_transactions();
             let with_group = entry.group.is_unused() && nothing_else;
             if expired.is_empty() && !with_group {

@@ -79,7 +79,7 @@ pub use producer_state::{ProducerConditions, ProducerInfo, SequenceCheck, Verifi
 pub use read::{FileSlice, ReadSlices};
 pub use scan::{FrameScan, ScanItem};
 pub use scrub::{CorruptRange, ScrubMark, ScrubProgress, SegmentScrub, Suspect};
-pub(crate) use segment::records_timestamp;
+pub(crate) use segment::{file_name, records_timestamp};
 pub(crate) use surplus::SurplusFrame;
 pub use tiered::LocalRetention;
 pub(crate) use tiered::ManifestUpdate;

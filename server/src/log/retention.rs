@@ -30,10 +30,20 @@ impl Log {
         now_ms: i64,
         aged_from: impl Fn(Range<i64>, i64) -> i64,
     ) -> Result<Option<i64>, ReadError> {
-        if !self.config.deletes {
+        self.expired_log_start_under(self.config, now_ms, aged_from)
+    }
+
+    /// Like [`Self::expired_log_start_by`], under other settings.
+    pub(crate) fn expired_log_start_under(
+        &self,
+        config: LogConfig,
+        now_ms: i64,
+        aged_from: impl Fn(Range<i64>, i64) -> i64,
+    ) -> Result<Option<i64>, ReadError> {
+        if !config.deletes {
             return Ok(None);
         }
-        let LogConfig { retention_ms, retention_bytes, .. } = self.config;
+        let LogConfig { retention_ms, retention_bytes, .. } = config;
         let is_old = |offsets, timestamp| {
             retention_ms >= 0 && timestamp >= 0 && now_ms.saturating_sub(aged_from(offsets, timestamp)) > retention_ms
         };
@@ -65,7 +75,7 @@ impl Log {
                 bytes_left -= i64::from(segment.size);
                 continue;
             }
-            if timestamp < 0 && self.config.retention_ms >= 0 {
+            if timestamp < 0 && retention_ms >= 0 {
                 // The records have no timestamps, so use the file's modification time (`LogSegment.largestTimestamp`).
                 let file = segment.file(&*self.disk, &self.dir)?;
                 timestamp = at(&segment.path(&self.dir), file.modified_ms())?.unwrap_or(-1);
@@ -96,6 +106,21 @@ impl Log {
             offset = segment.base_offset;
         }
         offset.max(self.log_start_offset)
+    }
+
+    /// Returns the base offset, the size and the largest timestamp of each segment that serves any of these offsets.
+    pub(crate) fn segments_with(&self, offsets: &Range<i64>) -> Vec<(i64, u32, i64)> {
+        let start = offsets.start.max(self.local_start_offset());
+        let first = self.segments.partition_point(|segment| segment.base_offset <= start).saturating_sub(1);
+        let serving = self
+            .segments
+            .iter()
+            .enumerate()
+            .skip(first)
+            .take_while(|(_, segment)| segment.base_offset.max(start) < offsets.end);
+        serving
+            .map(|(place, segment)| (segment.base_offset, segment.size, self.max_timestamp_of(place).unwrap_or(-1)))
+            .collect()
     }
 
     /// The largest timestamp in the newest segment. The clock is checked against it before anything expires.

@@ -23,7 +23,7 @@ use crate::os::{
 };
 
 /// The name of a segment's file with the given suffix.
-pub(super) fn file_name(base_offset: i64, suffix: &str) -> String {
+pub(crate) fn file_name(base_offset: i64, suffix: &str) -> String {
     format!("{base_offset:020}.{suffix}")
 }
 

@@ -55,7 +55,7 @@ impl LocalRetention {
 #[derive(Debug)]
 pub(crate) struct ManifestUpdate {
     history: Arc<()>,
-    freed_end: i64,
+    pub freed_end: i64,
     /// Whether it gives up further segments.
     pub frees: bool,
 }

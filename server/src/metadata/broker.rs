@@ -79,6 +79,11 @@ pub struct Broker {
 }
 
 impl Broker {
+    /// Whether the process stands in for one of Kafka's controllers.
+    pub(crate) fn is_only_controller(&self) -> bool {
+        matches!(&self.listeners[..], [only] if only.name == CONTROLLER_ONLY)
+    }
+
     /// Returns the release that the broker ran when it last registered.
     pub fn release(&self) -> Release {
         Release::of(self.incarnation)

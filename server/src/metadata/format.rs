@@ -47,6 +47,9 @@ pub enum Format {
     Tiering,
     /// The versions of the records of streams groups in `__consumer_offsets`.
     StreamsGroup,
+    /// The versions of the descriptions of records that were set aside.
+    #[doc(hidden)]
+    SetAside,
 }
 
 /// The kinds, their versions, and the first level.
@@ -57,6 +60,7 @@ static METADATA_RECORDS: &[(RangeInclusive<u8>, RangeInclusive<u8>, i16)] = &[
     (24..=28, 0..=0, 1),
     (25..=25, 1..=1, 2),
     (29..=33, 0..=0, 2),
+    (34..=36, 0..=0, 3),
 ];
 
 /// The family, its numbers, and the first level.
@@ -68,6 +72,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::PeerCall, 1..=6, 0),
     (Format::ControllerRequest, 1..=5, 0),
     (Format::ControllerRequest, 6..=6, 1),
+    (Format::ControllerRequest, 7..=7, 3),
     (Format::ControllerRequest, 16..=16, 0),
     (Format::LeaderRequest, 1..=1, 0),
     (Format::ForwardedRequest, 1..=2, 0),
@@ -86,6 +91,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::Messaging, 0..=0, 2),
     (Format::Tiering, 0..=0, 2),
     (Format::StreamsGroup, 0..=0, 2),
+    (Format::SetAside, 0..=0, 3),
 ];
 
 impl Format {

@@ -16,11 +16,12 @@ use tidemark_wire::{
 use uuid::Uuid;
 
 use super::{
-    CONTROLLER_ONLY, Losses, MirrorState, Namespace, Restore,
+    Losses, MirrorState, Namespace, Restore,
     acl_index::AclIndex,
     broker::Broker,
     client_quota::{QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
+    defaults::Defaults,
     feature::{GROUP_VERSION, TIDEMARK_VERSION},
     format::Format,
     record::MetadataRecord,
@@ -29,6 +30,7 @@ use super::{
     security::{Security, Users},
     shared_map::ListedMap,
     topic::{NO_BROKER, PartitionInfo, Topic},
+    undo::{DeletedTopic, Undo, UndoRecord},
 };
 
 /// The cluster's metadata at one moment.
@@ -52,6 +54,8 @@ pub struct Image {
     restore: Restore,
     losses: Losses,
     remote: Arc<Remote>,
+    defaults: Arc<Defaults>,
+    undo: Undo,
     next_producer_id: i64,
 }
 
@@ -68,6 +72,13 @@ impl Image {
             MetadataRecord::CreateTopic { topic_id, name } => self.topics.create(*topic_id, name),
             MetadataRecord::DeleteTopic { topic_id } => self.delete_topic(*topic_id),
             MetadataRecord::Remote(record) => Arc::make_mut(&mut self.remote).apply(record),
+            MetadataRecord::Defaults(record) => Arc::make_mut(&mut self.defaults).apply(record),
+            MetadataRecord::Undo(record) => self.apply_to_undo(record),
+            MetadataRecord::DamagedSlice(damaged, has_ended) => {
+                if let Some(topic) = self.topic_mut(&damaged.topic_id) {
+                    topic.damaged_slices.apply(damaged, *has_ended);
+                }
+            }
             MetadataRecord::TopicConfig { topic_id, key, value } => {
                 if let Some(topic) = self.topic_mut(topic_id) {
                     set(&mut topic.configs, key, value.as_deref());
@@ -142,7 +153,27 @@ impl Image {
         if self.remote.is_used() && self.topic_by_id(topic_id).is_some() {
             Arc::make_mut(&mut self.remote).apply(&RemoteRecord::DeletedTopic(topic_id, 0));
         }
+        self.undo.loading.remove_mut(&topic_id);
         self.topics.delete(topic_id);
+    }
+
+    fn apply_to_undo(&mut self, record: &UndoRecord) {
+        match record {
+            UndoRecord::Topic(id, undo) => {
+                let Some(topic) = self.topic_mut(id) else { return };
+                topic.undo.clone_from(undo);
+                match &undo.origin {
+                    Some(origin) if origin.is_loading() => self.undo.loading.insert_mut(*id, origin.clone()),
+                    _ => _ = self.undo.loading.remove_mut(id),
+                }
+            }
+            UndoRecord::Keep(id, at_ms) => {
+                if let Some(topic) = self.topic_by_id(*id).cloned() {
+                    self.undo.deleted.insert_mut(*id, DeletedTopic { topic, at_ms: *at_ms });
+                }
+            }
+            UndoRecord::Forget(id) => _ = self.undo.deleted.remove_mut(id),
+        }
     }
 
     fn apply_to_broker(&mut self, record: &MetadataRecord) {
@@ -179,6 +210,7 @@ impl Image {
             }
             MetadataRecord::UnregisterBroker { broker_id } => {
                 self.capacities.remove(broker_id);
+                Arc::make_mut(&mut self.defaults).files.remove(broker_id);
                 let gone = self.brokers.remove(broker_id).filter(|gone| !gone.directory_id.is_nil());
                 self.former_directories.extend(gone.map(|gone| (gone.id, gone.directory_id)));
             }
@@ -243,6 +275,21 @@ impl Image {
     /// What the cluster knows about its store.
     pub fn remote(&self) -> &Remote {
         &self.remote
+    }
+
+    pub(crate) fn defaults(&self) -> &Defaults {
+        &self.defaults
+    }
+
+    /// Whether the brokers have the same defaults in another image.
+    pub(crate) fn has_defaults_of(&self, other: &Self) -> bool {
+        self.defaults == other.defaults
+            && self.broker_configs == other.broker_configs
+            && self.brokers.len() == other.brokers.len()
+    }
+
+    pub(crate) fn undo(&self) -> &Undo {
+        &self.undo
     }
 
     /// The cluster's id; empty before the first record.
@@ -460,9 +507,8 @@ impl Image {
 
     /// Whether a broker gets only the partitions that somebody assigns to it by its id.
     pub fn is_cordoned(&self, broker_id: i32) -> bool {
-        let is_controller = |broker: &Broker| matches!(&broker.listeners[..], [only] if only.name == CONTROLLER_ONLY);
         self.broker_config(broker_id, CORDONED).is_some_and(|dirs| !dirs.trim().is_empty())
-            || self.broker(broker_id).is_some_and(is_controller)
+            || self.broker(broker_id).is_some_and(Broker::is_only_controller)
     }
 
     /// The most replicas that a new partition can have. It includes stopped brokers, and voters that have never started.

@@ -9,6 +9,8 @@ pub mod broker_config;
 mod client_quota;
 mod config_owner;
 mod continuation;
+mod damaged_slice;
+mod defaults;
 mod feature;
 mod format;
 mod image;
@@ -25,6 +27,7 @@ mod shared_map;
 mod topic;
 pub mod topic_config;
 mod topic_mirror;
+mod undo;
 
 pub use acl::{
     Acl, AclFilter, CLUSTER_NAME, Operation, PatternFilter, PatternType, Permission, ResourceType, WILDCARD,
@@ -33,6 +36,8 @@ pub use acl_index::{AclIndex, AclsByPrincipal};
 pub use broker::{Broker, CONTROLLER_ONLY, DEFAULT_LISTENER, Endpoint, ListenerEndpoint};
 pub use client_quota::{EntityType, QuotaEntity, QuotaValue};
 pub use config_owner::ConfigOwner;
+pub(crate) use damaged_slice::{DamagedSlice, DamagedSlices};
+pub(crate) use defaults::{DefaultsRecord, read_file, write_file};
 pub use feature::{
     FEATURES, Feature, GROUP_VERSION, METADATA_VERSION, SHARE_VERSION, STREAMS_VERSION, TIDEMARK_VERSION,
     TRANSACTION_VERSION, first_release,
@@ -52,3 +57,4 @@ pub use tidemark_record::fields::{FieldReader, FieldWriter};
 pub use topic::{NO_BROKER, PartitionInfo, Replica, Topic, first_replicas};
 pub use topic_config::TopicSettings;
 pub use topic_mirror::{MirrorState, TopicMirror};
+pub(crate) use undo::{Retention, Shortening, TopicUndo, UndoRecord};

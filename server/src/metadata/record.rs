@@ -238,6 +238,15 @@ pub enum MetadataRecord {
     },
     /// Changes what the cluster knows about its store.
     Remote(super::RemoteRecord),
+    /// Changes the cluster's defaults.
+    #[doc(hidden)]
+    Defaults(super::DefaultsRecord),
+    /// Changes what can be undone.
+    #[doc(hidden)]
+    Undo(super::UndoRecord),
+    /// States that a slice is damaged, or that this has ended.
+    #[doc(hidden)]
+    DamagedSlice(Box<super::DamagedSlice>, bool),
     /// Records or acknowledges a loss.
     Loss(Loss),
     /// States whether an operator has given one of Tidemark's own topics fewer replicas than it would take.

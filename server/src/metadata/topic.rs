@@ -205,6 +205,12 @@ pub struct Topic {
     pub offset_maps: BTreeMap<i32, OffsetMap>,
     /// For one of Tidemark's own topics: whether an operator has reduced its replicas.
     pub keeps_fewer_replicas: bool,
+    /// What a restore of its records needs to know.
+    #[doc(hidden)]
+    pub undo: super::TopicUndo,
+    /// The slices that the store cannot serve.
+    #[doc(hidden)]
+    pub damaged_slices: super::DamagedSlices,
 }
 
 impl Topic {

@@ -9,7 +9,7 @@ use crate::{
     api::{BrokerServices, DeviceRequest, MqttRequest},
     auth::Principal,
     config::{OptionalPort, PortKind},
-    metadata::{Operation, ResourceType, topic_config},
+    metadata::{Operation, ResourceType},
     net::HttpAdmission,
     os::random::Random,
     quota::{ClientQuotas, QuotaKind},
@@ -89,8 +89,7 @@ impl LocalAccess {
     /// Returns how long a topic keeps its records, unless it has no such limit.
     pub fn retention_ms(&self, topic: &str) -> Option<i64> {
         let image = self.0.controller.image();
-        let (own, defaults) = (&image.topic(topic)?.configs, self.0.controller.broker_defaults());
-        let settings = topic_config::TopicSettings::resolve(own, image.broker_configs(-1), defaults);
+        let settings = self.0.controller.topic_settings(&image, &image.topic(topic)?.configs);
         (settings.deletes && settings.retention_ms >= 0).then_some(settings.retention_ms)
     }
 

@@ -119,6 +119,11 @@ fn sample(broker: &BrokerServices, registry: &Registry) {
         ),
         ("tidemark_partitions_moving", "partitions of the cluster that are being moved", moving),
         ("tidemark_partitions_led", "partitions that this broker leads", led),
+        (
+            "tidemark_set_aside_bytes",
+            "bytes of deleted records that can be restored",
+            broker.partitions.set_aside.bytes() as usize,
+        ),
         ("tidemark_retention_paused", "1 until a restore is confirmed", (image.restore() != Restore::None).into()),
         ("tidemark_time_seconds", "the broker's time since 1970", (broker.clock.wall_ms() / 1000) as usize),
         ("tidemark_open_files", "open files and sockets", descriptors::open().unwrap_or(0)),

@@ -17,6 +17,7 @@ mod node;
 mod ports;
 pub mod recover;
 mod routes;
+mod undo;
 mod voters;
 
 pub use certificates::CertificateWatch;

@@ -147,11 +147,17 @@ impl Node {
             config: config.api.clone(),
         });
         broker.controller.setting_problems().iter().for_each(|problem| tracing::error!("{}", problem.message));
+        broker.controller.log_inherited_defaults();
         cluster.iter().for_each(|cluster| cluster.serve_forwarded(&broker));
         connect_coordinators(&broker, &stop);
         let ports =
             Ports::open(config, listeners, broker.clone(), cluster.as_ref(), (&random, dialer, &registry), &stop)?;
         until_stopped(TaskKind::Retention, stop.subscribe(), partitions.clone().run_retention());
+        until_stopped(
+            TaskKind::Retention,
+            stop.subscribe(),
+            super::undo::run(partitions.clone(), broker.controller.clone()),
+        );
         until_stopped(TaskKind::Compaction, stop.subscribe(), partitions.clone().run_compaction());
         starting.set(0);
         Ok(Self { storage, partitions, registry, stop, ports, broker, cluster })

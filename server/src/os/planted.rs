@@ -58,11 +58,28 @@ pub enum Bug {
     VoteOvertakesSync,
     /// A segment is deleted before the upload of its records is committed.
     DeletedBeforeCommit,
+    /// A leader applies the retention of its own file.
+    #[doc(hidden)]
+    OwnFileDecides,
+    /// A leader deletes an object whose commit has timed out, without proof that the commit is lost.
+    #[doc(hidden)]
+    SweptWithoutCommit,
+    /// A sweep deletes every object that the manifest lacks.
+    #[doc(hidden)]
+    UnknownObjectsSwept,
+    /// A segment is deleted without a look at its slices.
+    #[doc(hidden)]
+    SlicesNotChecked,
 }
 
 impl Bug {
     /// Those that only the simulation searches for, because they need a store.
     pub const OF_TIERING: [Self; 1] = [Self::DeletedBeforeCommit];
+
+    /// Those that delete history, for which only the simulation searches too.
+    #[doc(hidden)]
+    pub const OF_HISTORY: [Self; 4] =
+        [Self::OwnFileDecides, Self::SweptWithoutCommit, Self::UnknownObjectsSwept, Self::SlicesNotChecked];
 
     /// All others.
     pub const ALL: [Self; 21] = [
@@ -91,7 +108,7 @@ impl Bug {
 
     /// Returns the bug with this name.
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().chain(Self::OF_TIERING).find(|bug| format!("{bug:?}") == name)
+        Self::ALL.into_iter().chain(Self::OF_TIERING).chain(Self::OF_HISTORY).find(|bug| format!("{bug:?}") == name)
     }
 
     /// Enables the bug in this process. Only the first call has an effect.

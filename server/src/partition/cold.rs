@@ -40,8 +40,13 @@ impl Partition {
     }
 
     /// Restored batches get an epoch of the new cluster, as if they had been appended.
-    fn slice_ref(&self, log: &Log, slice: &Slice) -> SliceRef {
-        let first_epoch = self.settings.load().restored_epoch;
+    /// A read from `offset` on uses the substitute of a damaged slice if that has the offset.
+    fn slice_ref(&self, log: &Log, slice: &Slice, offset: i64) -> SliceRef {
+        let settings = self.settings.load();
+        let substitute =
+            settings.damaged_slices.of(self.partition_index(), slice).and_then(|one| one.substitute.as_ref());
+        let slice = substitute.filter(|one| one.start <= offset.max(slice.start)).unwrap_or(slice);
+        let first_epoch = settings.restored_epoch;
         let restored_epoch = (slice.leader_epoch < first_epoch).then(|| log.epoch_at(slice.end - 1).max(first_epoch));
         SliceRef { restored_epoch, ..SliceRef::new(log.identity(), *slice) }
     }
@@ -49,7 +54,10 @@ impl Partition {
     /// Adds the records to a result, or the reason for their absence.
     pub(super) fn fetch_cold(&self, params: &FetchParams, mut result: FetchResult) -> Result<FetchResult, FetchError> {
         let slices: Vec<_> = self.replica.with_log(|log| {
-            cold_slices(log, params.offset).take(2 + CHUNKS_AHEAD).map(|slice| self.slice_ref(log, slice)).collect()
+            cold_slices(log, params.offset)
+                .take(2 + CHUNKS_AHEAD)
+                .map(|slice| self.slice_ref(log, slice, params.offset))
+                .collect()
         })?;
         let end = if params.read_committed { result.last_stable_offset } else { result.high_watermark };
         result.aborted = params.read_committed.then(Vec::new);
@@ -69,7 +77,10 @@ impl Partition {
     pub(super) fn aborted_between(&self, offsets: Range<i64>) -> Result<Vec<AbortedTransaction>, FetchError> {
         let (slices, local): (Vec<_>, _) = self.replica.with_log(|log| {
             let cold = cold_slices(log, offsets.start).take_while(|slice| slice.start < offsets.end);
-            (cold.map(|slice| self.slice_ref(log, slice)).collect(), log.aborted_between(offsets.start, offsets.end))
+            (
+                cold.map(|slice| self.slice_ref(log, slice, offsets.start)).collect(),
+                log.aborted_between(offsets.start, offsets.end),
+            )
         })?;
         let mut aborted = local.map_err(|error| FetchError::Storage(error.to_string().into()))?;
         for of in &slices {
@@ -85,7 +96,7 @@ impl Partition {
             let next = self.replica.with_log(|log| {
                 cold_slices(log, from)
                     .find(|slice| slice.max_timestamp >= target)
-                    .map(|slice| self.slice_ref(log, slice))
+                    .map(|slice| self.slice_ref(log, slice, from))
             })?;
             let Some(of) = next else { return Ok(None) };
             match self.cache()?.find_time(&of, from, target)? {
@@ -101,7 +112,7 @@ impl Partition {
         let (first, mut largest) = self.replica.with_log(|log| {
             let mut cold = cold_slices(log, from);
             (
-                cold.next().map(|first| self.slice_ref(log, first)),
+                cold.next().map(|first| self.slice_ref(log, first, from)),
                 cold.map(|slice| slice.max_timestamp).fold(-1, i64::max),
             )
         })?;

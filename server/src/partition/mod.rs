@@ -49,6 +49,7 @@ mod retention;
 mod settings;
 mod throttles;
 mod tiered;
+mod undo;
 mod unreadable;
 mod validate;
 mod waiters;

@@ -8,7 +8,7 @@ use std::{
 };
 
 use tidemark_system::{Mutex, RwLock};
-use tidemark_wire::own_topics::is_reserved;
+use tidemark_wire::{lifetime::CLEANER, own_topics::is_reserved};
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
@@ -28,6 +28,7 @@ use crate::{
     os::{blocking::off_runtime, clock::Clock},
     raft::{Durability, RaftGroups, Replica, ReplicaKey, ReplicaKind, Role, Storage, StorageError},
     remote::SliceCache,
+    set_aside::SetAside,
 };
 
 /// The broker-wide settings of this module.
@@ -56,7 +57,7 @@ pub struct LogDir {
     pub path: PathBuf,
     /// Bytes of the file system; -1 if unknown.
     pub total_bytes: i64,
-    /// Bytes still free there; -1 if unknown.
+    /// Bytes still free there, including what was set aside; -1 if unknown.
     pub usable_bytes: i64,
     /// Every partition here.
     pub partitions: Vec<PartitionSize>,
@@ -107,7 +108,7 @@ pub struct Partitions {
     pub(super) storage: Arc<Storage>,
     /// The cleaner's settings, including dynamic changes.
     pub(super) cleaner: watch::Sender<CleanerConfig>,
-    topics: RwLock<ByTopic>,
+    pub(super) topics: RwLock<ByTopic>,
     metadata_log: Arc<Partition>,
     /// Recovered replicas that no image has claimed yet; empty after [`Self::start`].
     recovered: RwLock<HashMap<ReplicaKey, Arc<Replica>>>,
@@ -132,6 +133,9 @@ pub struct Partitions {
     pub(super) expired_arrivals: Arc<ExpiredArrivals>,
     pub(super) intake: Arc<Intake>,
     pub(super) cache: Arc<OnceLock<Arc<SliceCache>>>,
+    pub(crate) set_aside: Arc<SetAside>,
+    /// Notified after each round of retention.
+    pub(crate) retention_applied: Notify,
 }
 
 impl Partitions {
@@ -178,6 +182,8 @@ impl Partitions {
         let metadata_log = Arc::new(Partition::new(key, replica, Arc::new(settings), shared));
         let partitions = Self {
             cleaner: watch::Sender::new(config.cleaner),
+            set_aside: off_runtime(|| SetAside::open(&storage, clock.clone())),
+            retention_applied: Notify::new(),
             config,
             expiry,
             clock,
@@ -208,6 +214,8 @@ impl Partitions {
     /// # Errors
     /// A disk operation failed.
     pub fn start(&self, image: &Image, is_deleted: &dyn Fn(Uuid) -> bool) -> Result<(), StorageError> {
+        self.set_aside.follow(image);
+        let is_deleted = &|id| image.undo().deleted.contains_key(&id) || is_deleted(id);
         let unclaimed: Vec<_> = {
             let mut recovered = self.recovered.write();
             recovered.extract_if(|key, _| !self.has_place(image, *key)).collect()
@@ -215,7 +223,7 @@ impl Partitions {
         // Delete first, because a topic that was created again under the same name uses the same directories.
         for ((topic_id, _), replica) in unclaimed {
             match is_deleted(topic_id) {
-                true => self.storage.delete_replica(&replica)?,
+                true => self.delete_replica(topic_id, &replica)?,
                 false => self.storage.abandon_replica(&replica)?,
             }
         }
@@ -240,12 +248,12 @@ impl Partitions {
     }
 
     fn apply_blocking(&self, old: &Image, new: &Image) {
+        self.set_aside.follow(new);
         // The throttles come first, because the changes below can start a copy.
         if let Some(groups) = self.groups.get() {
             groups.throttle(super::throttles::of(new, self.config.node_id, &self.config.broker_defaults));
         }
-        let defaults_changed = old.restore() != new.restore()
-            || [-1, self.config.node_id].iter().any(|id| old.broker_configs(*id) != new.broker_configs(*id));
+        let defaults_changed = old.restore() != new.restore() || !new.has_defaults_of(old);
         if defaults_changed {
             self.cleaner.send_replace(self.config.cleaner.changed_by(new, self.config.node_id));
         }
@@ -310,13 +318,15 @@ impl Partitions {
     }
 
     fn settings_of(&self, topic: &Topic, image: &Image) -> PartitionSettings {
-        let mut dynamic = image.broker_configs(-1).cloned().unwrap_or_default();
-        dynamic.extend(image.broker_configs(self.config.node_id).cloned().unwrap_or_default());
-        let resolved = TopicSettings::resolve(&topic.configs, Some(&dynamic), &self.config.broker_defaults);
+        let resolved = image.topic_settings(&topic.configs, self.config.node_id, &self.config.broker_defaults);
         let expiration_ms = image.broker_config(self.config.node_id, "producer.id.expiration.ms");
         let expiration_ms = expiration_ms.and_then(|text| text.trim().parse().ok());
         let mut settings =
             PartitionSettings::of(&resolved, expiration_ms.unwrap_or(self.config.producer_id_expiration_ms));
+        if image.defaults().in_force.get(CLEANER.key).is_some_and(|value| value.eq_ignore_ascii_case("false")) {
+            settings.compaction = None;
+        }
+        settings.damaged_slices.clone_from(&topic.damaged_slices);
         settings.is_internal = is_reserved(&topic.name);
         settings.follow_restore(topic, image.restore());
         settings.is_copy = topic.is_read_only();
@@ -489,7 +499,7 @@ impl Partitions {
 
     fn delete_files(&self, partition: &Partition) {
         self.roles.keys.lock().remove(&partition.key());
-        if let Err(error) = self.storage.delete_replica(&partition.replica) {
+        if let Err(error) = self.delete_replica(partition.topic_id(), &partition.replica) {
             let (topic_id, partition) = (partition.topic_id(), partition.partition_index());
             tracing::error!(%topic_id, partition, %error, "files of a deleted partition could not be removed");
         }
@@ -536,8 +546,9 @@ impl Partitions {
     /// Like [`Self::log_dir`], with the sizes of only these partitions.
     pub(crate) fn log_dir_with(&self, partitions: &[Arc<Partition>]) -> LogDir {
         let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-        let (total_bytes, usable_bytes) =
-            self.storage.space().map_or((-1, -1), |(total, free)| (bytes(total), bytes(free)));
+        let (total_bytes, usable_bytes) = self.storage.space().map_or((-1, -1), |(total, free)| {
+            (bytes(total), bytes(total.min(free.saturating_add(self.set_aside.bytes()))))
+        });
         let size = |partition: &Arc<Partition>| PartitionSize {
             topic_id: partition.topic_id(),
             partition: partition.partition_index(),

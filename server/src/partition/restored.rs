@@ -14,10 +14,12 @@ use crate::{
 
 impl PartitionSettings {
     pub(super) fn follow_restore(&mut self, topic: &Topic, restore: Restore) {
-        self.is_retention_paused = restore != Restore::None && !topic.restored_ends.is_empty();
+        self.is_retention_paused =
+            restore != Restore::None && !topic.restored_ends.is_empty() || topic.undo.is_loading();
+        self.undo.clone_from(&topic.undo);
         self.restored_ends.clone_from(&topic.restored_ends);
         self.restored_epoch = topic.restored_epoch;
-        if restore.is_loading() {
+        if restore.is_loading() || topic.undo.is_loading() {
             // The limit may have been lowered after a batch was written.
             self.max_message_bytes = usize::MAX;
         }

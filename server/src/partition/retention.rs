@@ -43,10 +43,11 @@ impl Partitions {
     pub async fn apply_retention(&self) {
         let now_ms = self.expiry_ms();
         for partition in self.all() {
-            partition.retain(now_ms, &partition.segment_times()).await;
+            partition.retain(self, now_ms, &partition.segment_times()).await;
             partition.trim_key_index().await;
         }
-        self.apply_local_retention(false).await;
+        self.save_manifests().await;
+        self.retention_applied.notify_one();
         self.trim_dedup_tables();
         self.make_missing();
     }
@@ -54,7 +55,7 @@ impl Partitions {
 
 impl Partition {
     /// Deletes the expired records. Without a trusted time, only the size limit applies.
-    async fn retain(&self, now_ms: Option<i64>, times: &SegmentTimes) {
+    async fn retain(&self, partitions: &Partitions, now_ms: Option<i64>, times: &SegmentTimes) {
         // A promotion must find every producer of the source that a replay of the log could bring back.
         if let Some(now_ms) = now_ms.filter(|_| !self.settings.load().is_copy) {
             self.replica.expire_producers(now_ms);
@@ -63,6 +64,7 @@ impl Partition {
         if !self.role().leads() || self.settings.load().is_retention_paused {
             return;
         }
+        let now_ms = now_ms.filter(|now_ms| *now_ms >= self.settings.load().undo.kept_until_ms);
         let aged_from = |offsets, timestamp_ms| times.of(offsets, timestamp_ms, |ms| self.clock.precedes_build(ms));
         let expired =
             self.replica.read_log(|log| log.expired_log_start_by(now_ms.unwrap_or(i64::MIN), aged_from)).await;
@@ -73,6 +75,7 @@ impl Partition {
         };
         let start = start.min(self.high_watermark()).min(when_cached(|| self.first_held_offset()).await);
         if start > self.log_start_offset() {
+            partitions.set_expired_aside(self, start, now_ms, aged_from).await;
             self.delete_before(start).await;
         }
     }

@@ -6,7 +6,7 @@ use tidemark_record::Compression;
 use super::{TierSettings, hold::Hold};
 use crate::{
     log::{CompactionConfig, LogConfig},
-    metadata::{TopicSettings, topic_config::BATCH_BYTES_MAX},
+    metadata::{DamagedSlices, TopicSettings, TopicUndo, topic_config::BATCH_BYTES_MAX},
 };
 
 /// The memory limit of a volatile partition without `retention.bytes`.
@@ -96,6 +96,12 @@ pub struct PartitionSettings {
     pub announced_ends: Vec<(i32, i64)>,
     /// The topic was such a copy, so its log has producer ids of another cluster.
     pub was_copy: bool,
+    /// Whether and when the topic was restored in the running cluster.
+    #[doc(hidden)]
+    pub undo: TopicUndo,
+    /// The slices that the store cannot serve.
+    #[doc(hidden)]
+    pub damaged_slices: DamagedSlices,
     /// The settings of the log.
     pub log: LogConfig,
 }
@@ -103,7 +109,9 @@ pub struct PartitionSettings {
 impl PartitionSettings {
     /// Returns the value of [`ProducerConditions::foreign_before_ms`](crate::log::ProducerConditions).
     pub(super) fn foreign_before_ms(&self, now_ms: i64) -> Option<i64> {
-        self.was_copy.then(|| now_ms.saturating_sub(self.log.producer_id_expiration_ms))
+        // A restored topic is new to its producers, which may begin their sequences again.
+        let restored_ms = self.undo.origin.as_ref().map(|origin| origin.finished_ms);
+        self.was_copy.then(|| now_ms.saturating_sub(self.log.producer_id_expiration_ms)).max(restored_ms)
     }
 
     /// Builds the settings from those of the topic and the broker's `producer.id.expiration.ms`.
@@ -169,6 +177,8 @@ impl PartitionSettings {
             restored_epoch: 0,
             announced_ends: Vec::new(),
             was_copy: false,
+            undo: TopicUndo::default(),
+            damaged_slices: DamagedSlices::default(),
             min_insync_replicas: settings.min_insync_replicas,
             write_caching: settings.write_caching && !settings.volatile,
             volatile: settings.volatile,

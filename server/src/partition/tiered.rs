@@ -1,14 +1,14 @@
-//! What `tiering` does with a partition: it reads the next slice and commits changes of the manifest. Local retention
-//! needs no store, so it runs here, on every replica.
+//! What `tiering` does with a partition: it reads the next slice and commits changes of the manifest. It also
+//! applies local retention, on every replica.
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use tidemark_wire::slice::Slice;
 use tokio::time::timeout;
 
 use super::{AppendError, FetchError, Partition, Partitions};
 use crate::{
-    log::{LocalRetention, Log, ManifestChange, ReadError},
+    log::{LocalRetention, Log, ManifestChange, ManifestUpdate, ReadError},
     metadata::TopicSettings,
     os::jobs::Jobs,
     raft::{Replica, Role},
@@ -62,19 +62,19 @@ impl Partition {
         &self.replica
     }
 
-    /// Reads and checks the batches from an offset on, as far as no transaction is open. Returns `None` if there are none.
+    /// Reads and checks the first batches of these offsets, whose transactions have ended. Returns `None` if there are none.
     pub(crate) async fn read_slice(
         &self,
-        start: i64,
+        Range { start, end }: Range<i64>,
         bytes_max: u32,
+        now_ms: i64,
         jobs: &Jobs,
     ) -> Result<Option<(Vec<u8>, Footer)>, FetchError> {
         let failed = |error: ReadError| {
             self.report_read_failure(start, &error);
             FetchError::Storage(error.to_string().into())
         };
-        let (end, now_ms, identity) =
-            (self.last_stable_offset(), self.clock.wall_ms(), self.replica.with_log(Log::identity)?);
+        let identity = self.replica.with_log(Log::identity)?;
         let read = match self.replica.read_log(|log| log.read(start, bytes_max as usize, true, end)).await? {
             Ok(read) if read.bytes > 0 => read,
             // The log start offset or the tiered end has moved meanwhile.
@@ -108,6 +108,19 @@ impl Partition {
         Ok(changed.await.ok().flatten().ok_or(AppendError::NotLeader)??)
     }
 
+    /// Returns what must stay on the disk after its upload, which is nothing if the disk `lacks_space`.
+    pub(crate) fn local_retention(&self, lacks_space: bool) -> LocalRetention {
+        match self.tier_settings() {
+            Some(_) if lacks_space => LocalRetention { bytes: 0, ..LocalRetention::ALL },
+            // A mirror compares the last batches whenever it connects, which must not depend on the store.
+            Some(settings) if self.settings.load().is_copy => {
+                LocalRetention { kept_from: self.high_watermark() - 1, ..settings.local }
+            }
+            Some(settings) => LocalRetention { kept_from: self.last_mirrored_offset(), ..settings.local },
+            None => LocalRetention::ALL,
+        }
+    }
+
     /// Returns the first committed slices that end above an offset and above the log start offset.
     pub(crate) fn slices_above(&self, offset: i64, count: usize) -> Result<Vec<Slice>, AppendError> {
         let above =
@@ -130,23 +143,19 @@ impl Partitions {
         all
     }
 
-    /// Deletes the uploaded segments that local retention no longer keeps, and all of them if the disk `lacks_space`.
-    pub(crate) async fn apply_local_retention(&self, lacks_space: bool) {
-        let (tiered, mut updates) = (self.tiered(), Vec::new());
-        for partition in &tiered {
-            let limits = match partition.tier_settings().filter(|_| self.cache.get().is_some()) {
-                Some(_) if lacks_space => LocalRetention { bytes: 0, ..LocalRetention::ALL },
-                // A mirror compares the last batches whenever it connects, which must not depend on the store.
-                Some(settings) if partition.settings.load().is_copy => {
-                    LocalRetention { kept_from: partition.high_watermark() - 1, ..settings.local }
-                }
-                Some(settings) => LocalRetention { kept_from: partition.last_mirrored_offset(), ..settings.local },
-                None => LocalRetention::ALL,
-            };
-            let update = partition.replica.plan_manifest_update(limits, self.clock.wall_ms()).await;
+    /// Writes the manifests that have changed, so that expired segments can go whatever the store does.
+    pub(super) async fn save_manifests(&self) {
+        let mut updates = Vec::new();
+        for partition in self.tiered() {
+            let update = partition.replica.plan_manifest_update(LocalRetention::ALL, self.clock.wall_ms()).await;
             updates.extend(update.map(|update| (partition.replica.clone(), update)));
         }
+        self.apply_manifest_updates(updates).await;
+    }
+
+    /// Writes manifests, and deletes the segments that they give up.
+    pub(crate) async fn apply_manifest_updates(&self, updates: Vec<(Arc<Replica>, ManifestUpdate)>) {
         self.storage.write_manifests(updates).await;
-        tiered.iter().for_each(|partition| partition.replica.delete_freed_segments());
+        self.tiered().iter().for_each(|partition| partition.replica.delete_freed_segments());
     }
 }

@@ -96,6 +96,14 @@ impl<T: Cached> Part<T> {
 
 impl Cached for Footer {}
 
+/// Returns the check that downloaded bytes are the footer of a slice.
+fn footer_of(of: &SliceRef) -> impl FnOnce(&SliceCache, Bytes) -> Option<Footer> + use<> {
+    let SliceRef { identity, slice, .. } = *of;
+    move |_, bytes| {
+        Footer::decode(&bytes).filter(|footer| footer.identity == identity && footer.complete(slice) == slice)
+    }
+}
+
 /// The downloads of one broker.
 #[derive(Debug)]
 pub(crate) struct SliceCache {
@@ -140,12 +148,9 @@ impl SliceCache {
     }
 
     pub(super) fn footer(self: &Arc<Self>, of: &SliceRef, usage: Usage) -> Result<Arc<Footer>, Unavailable> {
-        let (key, identity, slice) = ((of.name.clone(), 0), of.identity, of.slice);
-        let check = move |_: &Self, bytes: Bytes| {
-            Footer::decode(&bytes).filter(|footer| footer.identity == identity && footer.complete(slice) == slice)
-        };
-        let footer =
-            self.ask((&self.footers, FOOTERS), (&key, usage), (of, slice.bytes.into()..slice.object_bytes()), check)?;
+        let key = (of.name.clone(), 0);
+        let range = of.slice.bytes.into()..of.slice.object_bytes();
+        let footer = self.ask((&self.footers, FOOTERS), (&key, usage), (of, range), footer_of(of))?;
         self.footers.entries.lock().set_usage(&key, Usage::Finished);
         Ok(footer)
     }
@@ -225,7 +230,7 @@ impl SliceCache {
         }
     }
 
-    async fn download<T: Cached>(
+    async fn download<T: Send + 'static>(
         self: &Arc<Self>,
         of: &SliceRef,
         range: Range<u64>,
@@ -268,11 +273,32 @@ impl SliceCache {
         self.failure.lock().clone().filter(|(at, _)| at.elapsed() < FAILURE_SHOWN).map(|(_, cause)| cause)
     }
 
-    /// Returns the missing or damaged slices with the cause, and forgets those that are no longer needed.
-    pub fn damaged(&self, is_needed: impl Fn(&SliceRef) -> bool) -> Vec<(SliceRef, String)> {
-        let mut damaged = self.damaged.lock();
-        damaged.retain(|_, (of, ..)| is_needed(of));
-        damaged.values().map(|(of, _, cause)| (of.clone(), cause.clone())).collect()
+    /// Returns the slices that were found missing or damaged, each with the position and the cause.
+    pub fn damaged(&self) -> Vec<(SliceRef, u64, String)> {
+        self.damaged.lock().values().cloned().collect()
+    }
+
+    /// Returns the position at which a read of a slice has found damage.
+    pub fn damaged_at(&self, of: &SliceRef) -> Option<u64> {
+        self.damaged.lock().get(&of.name).map(|(_, position, _)| *position)
+    }
+
+    /// Forgets damage that has ended, or that the metadata has.
+    pub fn forget_damage(&self, of: &SliceRef) {
+        self.damaged.lock().remove(&of.name);
+    }
+
+    /// Asks the store itself for the footer, and for the chunks that begin at these positions. An error has the position.
+    pub async fn examine(self: &Arc<Self>, of: &SliceRef, positions: Range<u64>) -> Result<(), (u64, StoreError)> {
+        let start = of.slice.bytes.into();
+        let footer =
+            self.download(of, start..of.slice.object_bytes(), footer_of(of)).await.map_err(|error| (start, error))?;
+        for chunk in footer.chunks.into_iter().filter(|chunk| positions.contains(&chunk.bytes.start.into())) {
+            let start = chunk.bytes.start.into();
+            let check = move |_: &Self, bytes: Bytes| (crc32c(&bytes) == chunk.crc).then_some(());
+            self.download(of, start..chunk.bytes.end.into(), check).await.map_err(|error| (start, error))?;
+        }
+        Ok(())
     }
 
     /// Returns the space that the chunks have or may take.

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use tidemark_wire::slice::{POINTS_FOLDER, generation_folder};
 use tokio::time::{Instant, sleep};
-use uuid::Uuid;
 
 use super::{
     Tiering,
@@ -35,10 +34,8 @@ impl Tiering {
         if is_checked {
             self.look_for_other_cluster(&known).await?;
         }
-        let mut topics = Vec::new();
+
         for generation in known.foreign() {
-            let folders = self.store.list(&generation_folder(*generation)).await?.folders;
-            topics.extend(folders.iter().filter_map(|name| name.parse::<Uuid>().ok()));
             self.store.put(&marker(*generation), adopted_by(known.current).into()).await?;
         }
         let adopted_ms = self.clock.wall_ms();
@@ -47,13 +44,7 @@ impl Tiering {
             if now.current != known.current || now.foreign().is_empty() {
                 return Vec::new();
             }
-            let unknown = topics.into_iter().filter(|id| image.topic_by_id(*id).is_none());
-            let adopted = RemoteRecord::Generations(Generations { adopted_ms, ..now.clone() });
-            unknown
-                .map(|id| RemoteRecord::DeletedTopic(id, adopted_ms))
-                .chain([adopted])
-                .map(MetadataRecord::Remote)
-                .collect()
+            vec![MetadataRecord::Remote(RemoteRecord::Generations(Generations { adopted_ms, ..now.clone() }))]
         })
     }
 

@@ -1,4 +1,4 @@
-//! The controller's work: it draws the generation, tiers the topics of a pattern, and deletes what no partition owns.
+//! The controller's work: it draws the generation, tiers the topics of a pattern, and empties the folders of deleted topics.
 
 use std::sync::Arc;
 
@@ -45,7 +45,8 @@ impl Tiering {
 
     /// A pattern becomes a setting of each topic, so that changing the pattern never turns tiering off.
     fn plan_topics(&self, image: &Image) -> Vec<MetadataRecord> {
-        let patterns = image.broker_config(self.controller.node_id(), TOPIC_PATTERNS).unwrap_or(&self.config.topics);
+        let of_files = image.defaults().in_force.get(TOPIC_PATTERNS).unwrap_or(&self.config.topics);
+        let patterns = image.broker_config(self.controller.node_id(), TOPIC_PATTERNS).unwrap_or(of_files);
         let is_wanted = |topic: &&Arc<Topic>| {
             let settings = || self.controller.topic_settings(image, &topic.configs);
             !topic.configs.contains_key(ENABLE)
@@ -64,7 +65,7 @@ impl Tiering {
         image.topics().filter(is_wanted).map(enable).chain(dated).take(RECORDS_MAX).collect()
     }
 
-    /// `cleared` has the earlier generations whose recovery points are gone.
+    /// `cleared` has the earlier generations whose recovery points are gone, or have records that the cluster lacks.
     async fn keep_store(&self, cleared: &mut Vec<u64>) -> Result {
         let image = self.controller.image();
         let known = &image.remote().generations;
@@ -74,6 +75,9 @@ impl Tiering {
             return if has_records { self.draw_generation(&image).await } else { Ok(()) };
         }
         for (id, _) in image.remote().deleted_topics.iter().filter(|(_, ms)| **ms != 0 && self.has_waited_since(**ms)) {
+            if image.undo().is_needed(*id) {
+                continue;
+            }
             let generations = self.confirm_deletion().await?;
             if generations.adopted_ms != known.adopted_ms {
                 return Ok(());
@@ -91,8 +95,12 @@ impl Tiering {
         {
             let generations = self.confirm_deletion().await?;
             for generation in generations.owned().filter(|one| *one != generations.current) {
-                self.delete_folder(format!("{}/{POINTS_FOLDER}", generation_folder(generation))).await?;
+                if self.survey_points(generation).await?.is_empty() {
+                    self.delete_folder(format!("{}/{POINTS_FOLDER}", generation_folder(generation))).await?;
+                }
             }
+            let unknown = self.survey_cluster(&Vec::from_iter(generations.owned()), false).await?;
+            self.status.lock().unknown = unknown;
             cleared.clone_from(&known.earlier);
         }
         Ok(())

@@ -1,16 +1,16 @@
-//! Deletes the slices below the log start offset, and the objects whose upload was never committed.
+//! Deletes the slices below the log start offset. `sweep` finds the objects whose upload was never committed.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use futures_util::future::try_join_all;
-use tidemark_store::{ErrorKind, Object, StoreError};
+use tidemark_store::Object;
 use tidemark_wire::slice::{Slice, partition_folder};
 
-use super::{Tiering, tiering::Result};
+use super::{Tiering, sweep::Found, tiering::Result};
 use crate::{
     log::{Log, ManifestChange},
     partition::Partition,
-    remote::SliceRef,
+    raft::ReplicaKey,
 };
 
 const DELETES_AT_ONCE: usize = 8;
@@ -32,7 +32,7 @@ impl Tiering {
         let Some(end) = slices.last().map(|last| last.end).filter(|_| self.has_waited_since(retired_ms)) else {
             return Ok(());
         };
-        // The others become orphans, which go after an adoption.
+        // A sweep deletes the others after an adoption.
         let names = Vec::from_iter(
             slices.iter().filter(|slice| owned.contains(&slice.generation)).map(|slice| slice.name(topic_id, index)),
         );
@@ -40,58 +40,15 @@ impl Tiering {
         Ok(partition.change_manifest(ManifestChange::Remove { end }, epoch).await?)
     }
 
-    /// Compares the store with the manifest. It deletes the orphans, and reports the slices that are missing.
-    pub(super) async fn sweep(&self, partition: &Arc<Partition>, epoch: i32) -> Result {
-        let (generations, (topic_id, index)) = (self.confirm_deletion().await?, partition.key());
-        let (identity, rows) = partition.replica().with_log(|log| (log.identity(), log.manifest().slices.clone()))?;
-        let owned = Vec::from_iter(generations.owned());
-        let mut found = self.list_slices(partition, &owned).await?;
-        let names: BTreeSet<_> = found.iter().map(|(slice, _)| slice.name(topic_id, index)).collect();
-        for of in rows.into_iter().filter(|row| owned.contains(&row.generation)).map(|row| SliceRef::new(identity, row))
-        {
-            let missing =
-                || StoreError::new(ErrorKind::Missing, format!("{}/{} does not exist", self.store.url(), of.name));
-            if !names.contains(&*of.name) {
-                self.cache.note(
-                    &of,
-                    of.slice.bytes.into(),
-                    Some(&missing()).filter(|_| of.slice.end > partition.log_start_offset()),
-                );
-            }
-        }
-        // A later leader may be about to commit its object.
-        found.retain(|(slice, object)| {
-            (slice.generation != generations.current || slice.leader_epoch <= epoch)
-                && self.has_waited_since(object.written_ms)
-        });
-        let orphans = |log: &Log| {
-            let is_listed = |slice: &Slice| {
-                log.manifest()
-                    .above(slice.start)
-                    .first()
-                    .is_some_and(|row| row.name(topic_id, index) == slice.name(topic_id, index))
-            };
-            // A damaged log may have lost rows, and the objects may be the last copy of its records.
-            let unlisted =
-                found.iter().map(|(slice, _)| slice).filter(|slice| log.quarantined().is_empty() && !is_listed(slice));
-            Vec::from_iter(unlisted.map(|slice| slice.name(topic_id, index)))
-        };
-        if partition.replica().with_log(orphans)?.is_empty() {
-            return Ok(());
-        }
-        // This entry changes nothing. Once it is applied, every earlier proposal is either applied or lost for good.
-        partition.change_manifest(ManifestChange::Remove { end: 0 }, epoch).await?;
-        self.delete_all(&partition.replica().with_log(orphans)?).await
+    pub(super) async fn delete_found(&self, (topic_id, index): ReplicaKey, found: &Found) -> Result {
+        self.delete_all(&Vec::from_iter(found.iter().map(|(slice, _)| slice.name(topic_id, index)))).await
     }
 
     /// Lists the objects that these generations have of a partition, each with what its name says.
-    pub(super) async fn list_slices(&self, partition: &Partition, generations: &[u64]) -> Result<Vec<(Slice, Object)>> {
+    pub(super) async fn list_slices(&self, (topic_id, index): ReplicaKey, generations: &[u64]) -> Result<Found> {
         let mut found = Vec::new();
         for generation in generations {
-            let listing = self
-                .store
-                .list(&partition_folder(*generation, partition.topic_id(), partition.partition_index()))
-                .await?;
+            let listing = self.store.list(&partition_folder(*generation, topic_id, index)).await?;
             found.extend(
                 listing
                     .objects

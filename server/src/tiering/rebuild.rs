@@ -13,6 +13,7 @@ use super::{
 use crate::{
     log::Log,
     partition::Partition,
+    raft::ReplicaKey,
     remote::{Footer, TRAILER_BYTES},
 };
 
@@ -23,7 +24,7 @@ impl Tiering {
         let Some(local_start) = partition.replica().with_log(Log::unlisted_end)? else { return Ok(()) };
         let generations = Vec::from_iter(self.confirm().await?.all());
         // An earlier generation may have gone on after this cluster was copied from it, so the later one wins.
-        let found = self.list_slices(partition, &generations).await?;
+        let found = self.list_slices(partition.key(), &generations).await?;
         let by_end: BTreeMap<_, _> = found.iter().map(|one| (one.0.end, one)).collect();
         let mut next = found.iter().rfind(|(slice, _)| (slice.start..slice.end).contains(&(local_start - 1)));
         let (mut chain, mut start) = (Vec::new(), local_start);
@@ -37,8 +38,10 @@ impl Tiering {
         let mut slices = Vec::new();
         for some in chain.chunks(FOOTERS_AT_ONCE) {
             slices.extend(
-                try_join_all(Vec::from_iter(some.iter().map(|(slice, size)| self.read_row(partition, *slice, *size))))
-                    .await?,
+                try_join_all(Vec::from_iter(
+                    some.iter().map(|(slice, size)| self.read_row(partition.key(), *slice, *size)),
+                ))
+                .await?,
             );
         }
         tracing::warn!(
@@ -50,8 +53,8 @@ impl Tiering {
     }
 
     /// Completes the row of an object of this size.
-    async fn read_row(&self, partition: &Partition, named: Slice, size: u64) -> Result<Slice> {
-        let name = named.name(partition.topic_id(), partition.partition_index());
+    pub(super) async fn read_row(&self, (topic_id, index): ReplicaKey, named: Slice, size: u64) -> Result<Slice> {
+        let name = named.name(topic_id, index);
         let last = |bytes: u64| self.store.get(&name, Some(size.saturating_sub(bytes)..size));
         let footer_bytes = FieldReader::new(&last(TRAILER_BYTES).await?).uint().unwrap_or(0);
         let row = Footer::decode(&last(footer_bytes.into()).await?)

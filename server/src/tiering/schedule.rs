@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
+use tidemark_wire::store_upkeep::UnknownRecords;
 use tokio::{
     sync::Notify,
     time::{Instant, sleep},
@@ -54,6 +55,8 @@ pub(super) struct Led {
     pub partition: Arc<Partition>,
     pub backlog: Backlog,
     pub failure: Option<String>,
+    /// What the last sweep has left in the store.
+    pub unknown: Vec<UnknownRecords>,
     /// What is due. A failed deletion must not hold up the uploads, so the two kinds have their own turns.
     next: [Option<Work>; 2],
     /// The earliest time of each kind's next turn, and the ticks of its last pause.
@@ -138,7 +141,11 @@ impl Tiering {
         }) else {
             return;
         };
+        let image = self.controller.image();
+        let adopted_ms =
+            Some(image.remote().generations.adopted_ms).filter(|ms| *ms != 0 && self.has_waited_since(*ms));
         let deletion = match retired_ms {
+            Some(_) if image.undo().is_needed(partition.topic_id()) => None,
             Some(retired_ms) => self.has_waited_since(retired_ms).then_some(Work::DeleteRetired),
             None => expired_end.map(|end| Work::Retire { end }),
         };
@@ -147,12 +154,15 @@ impl Tiering {
             partition: partition.clone(),
             backlog,
             failure: None,
+            unknown: Vec::new(),
             next: [None; 2],
             turns: [(Instant::now(), 0); 2],
             is_busy: false,
             swept_period: period,
         });
         let rebuild = (is_unlisted && matches!(partition.role(), Role::Solo { .. })).then_some(Work::Rebuild);
+        // Adopted folders may have unknown objects, so each new leader looks at them at once.
+        let period = period + u128::from(adopted_ms.is_some());
         let sweep = (led.swept_period != period).then_some(Work::Sweep { period });
         (led.backlog, led.next) = (backlog, [rebuild.or(upload), deletion.or(sweep)]);
         led.failure.take_if(|_| led.next == [None; 2]);

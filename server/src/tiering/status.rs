@@ -6,14 +6,18 @@ use std::{
     time::Duration,
 };
 
-use tidemark_wire::tiering::{DescribeStoreResponse, TieredTopic};
+use tidemark_wire::{
+    amount::rough_span,
+    store_upkeep::UnknownRecords,
+    tiering::{DescribeStoreResponse, TieredTopic},
+};
 use tokio::time::{Instant, sleep};
 
 use super::{
     Tiering,
     tiering::{Result, TieringError},
 };
-use crate::{log::Log, metadata::Format, metrics::Registry, partition::Partition, remote::SliceRef};
+use crate::{log::Log, metadata::Format, metrics::Registry, partition::Partition};
 
 /// An upload that has been due for this many ticks is a problem, even if no request has failed.
 const OVERDUE_TICKS: u32 = 300;
@@ -22,7 +26,7 @@ const SAMPLES_MAX: usize = 600;
 const PARTITIONS_SHOWN_MAX: usize = 5;
 
 const NOT_ADOPTED: &str = "this cluster was restored or copied, or another one has used its store, so it deletes none of \
-                           the older objects there; once the other is gone for good, run `tidemark store adopt`";
+                           the older objects there; once the other is gone for good, run `tidemark store adopt`, which also names the records that only the store has";
 
 /// The kinds of work whose last failure is reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +34,7 @@ pub(super) enum Activity {
     Check,
     Upload,
     Cluster,
+    LocalRetention,
     Deletion,
     Point,
 }
@@ -39,6 +44,7 @@ impl Activity {
         match self {
             Self::Check | Self::Cluster => "the store cannot be used",
             Self::Upload => "uploads to the store fail",
+            Self::LocalRetention => "uploaded records stay on the disk, because their slices cannot be checked",
             Self::Deletion => "old objects cannot be deleted from the store",
             Self::Point => "no recovery point can be written",
         }
@@ -54,6 +60,8 @@ pub(super) struct Status {
     free_bytes: Option<u64>,
     pub lacks_space: bool,
     pub point_ms: i64,
+    /// What belongs to no topic of this cluster, as the controller has last found it.
+    pub unknown: Vec<UnknownRecords>,
 }
 
 impl Status {
@@ -73,9 +81,7 @@ fn size(bytes: u64) -> String {
 }
 
 fn time(seconds: u64) -> String {
-    let units = [(365 * 86_400, "years"), (86_400, "days"), (3600, "hours"), (60, "minutes")];
-    let (unit, name) = units.into_iter().find(|(unit, _)| seconds >= 2 * unit).unwrap_or((1, "seconds"));
-    format!("{} {name}", seconds / unit)
+    rough_span(i64::try_from(seconds).unwrap_or(i64::MAX).saturating_mul(1000))
 }
 
 fn stored_bytes(partition: &Partition) -> u64 {
@@ -101,7 +107,7 @@ impl Tiering {
             }
             self.cache.trim(lacks_space).await;
             if lacks_space && self.cache.lacks_space() {
-                self.partitions.apply_local_retention(true).await;
+                self.partitions.retention_applied.notify_one();
             }
             sleep(self.tick()).await;
         }
@@ -166,18 +172,11 @@ impl Tiering {
         problems.extend(self.partition_problems());
         problems
             .extend(self.cache.failure().map(|cause| format!("old records cannot be read from the store: {cause}")));
-        let key = |of: &SliceRef| (of.identity.topic_id, of.identity.partition);
-        let is_needed = |of: &SliceRef| {
-            self.partitions.get(key(of).0, key(of).1).is_some_and(|own| own.log_start_offset() < of.slice.end)
-        };
         // In a folder that is not mounted, intact objects look missing too.
-        let damaged = if self.is_failing(Activity::Check) { Vec::new() } else { self.cache.damaged(is_needed) };
-        problems.extend(damaged.iter().map(|(of, cause)| {
-            format!(
-                "offsets {} to {} of {} cannot be read from the store: {cause}; put the object back, or move their readers past them",
-                of.slice.start, of.slice.end - 1, self.name_of(key(of))
-            )
-        }));
+        if !self.is_failing(Activity::Check) {
+            problems.extend(self.damage_problems());
+        }
+        problems.extend(self.unknown_problem());
         if !image.allows(Format::Tiering, 0) {
             problems.push("the store is not used below feature level 2; run `tidemark cluster upgrade`".to_owned());
         }

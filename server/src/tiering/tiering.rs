@@ -2,19 +2,20 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, atomic::AtomicU64},
+    sync::{Arc, OnceLock, Weak, atomic::AtomicU64},
     time::Duration,
 };
 
 use tidemark_store::{SharedStore, StoreConfig, StoreError};
 use tidemark_system::Mutex;
-use tidemark_wire::tiering::AlterStoreRequest;
+use tidemark_wire::{lifetime::DELETE_DELAY, tiering::AlterStoreRequest};
 use tokio::sync::{Semaphore, watch};
 use uuid::Uuid;
 
-use super::{generation::Claim, schedule::Led, status::Status};
+use super::{TieringHost, generation::Claim, schedule::Led, status::Status};
 use crate::{
     controller::{Controller, ControllerError},
+    metadata::topic_config::ValueSource,
     os::{clock::Clock, disk::SharedDisk, jobs::Jobs, random::Random},
     partition::{AppendError, FetchError, Partitions},
     raft::{ReplicaError, ReplicaKey, Storage},
@@ -88,7 +89,7 @@ impl From<ControllerError> for TieringError {
     }
 }
 
-pub(super) type Result<T = ()> = std::result::Result<T, TieringError>;
+pub(super) type Result<T = (), E = TieringError> = std::result::Result<T, E>;
 
 /// What tiering needs from the rest of the broker.
 pub(crate) struct Parts {
@@ -124,6 +125,7 @@ pub struct Tiering {
     pub(super) request: watch::Sender<AlterStoreRequest>,
     pub(super) led: Mutex<BTreeMap<ReplicaKey, Led>>,
     pub(super) status: Mutex<Status>,
+    pub(super) host: OnceLock<Weak<dyn TieringHost>>,
 }
 
 impl Tiering {
@@ -152,6 +154,7 @@ impl Tiering {
             request: watch::Sender::default(),
             led: Mutex::default(),
             status: Mutex::default(),
+            host: OnceLock::new(),
             store,
             storage,
             partitions,
@@ -164,7 +167,14 @@ impl Tiering {
 
     /// Never returns.
     pub(crate) async fn run(self: Arc<Self>) {
-        tokio::join!(self.run_partitions(), self.watch_disk(), self.watch_generation(), self.run_cluster());
+        tokio::join!(
+            self.run_partitions(),
+            self.watch_disk(),
+            self.watch_generation(),
+            self.run_cluster(),
+            self.apply_local_retention(),
+            self.watch_damage()
+        );
     }
 
     /// Returns the settings.
@@ -193,9 +203,19 @@ impl Tiering {
 
     /// Whether the delay of deletions has passed since a time. It never has while the clock cannot be trusted.
     pub(super) fn has_waited_since(&self, since_ms: i64) -> bool {
-        let waited_ms =
-            self.partitions.expiry_ms().and_then(|now_ms| u128::try_from(now_ms.saturating_sub(since_ms)).ok());
-        waited_ms >= Some(self.config.delete_delay.as_millis())
+        self.partitions.expiry_ms().is_some_and(|now_ms| now_ms.saturating_sub(since_ms) >= self.delete_delay_ms())
+    }
+
+    /// Returns the longest delay in any file. Unless somebody has chosen one, it lasts while a deletion can be undone.
+    pub(super) fn delete_delay_ms(&self) -> i64 {
+        let image = self.controller.image();
+        let of_cluster = self.controller.default_of(&image, &DELETE_DELAY);
+        let least = if of_cluster.source == ValueSource::Default {
+            self.controller.undo_ms(&image)
+        } else {
+            of_cluster.text.parse().ok()
+        };
+        i64::try_from(self.config.delete_delay.as_millis()).unwrap_or(i64::MAX).max(least.unwrap_or(0))
     }
 
     /// Returns a partition's name for messages.

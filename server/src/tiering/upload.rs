@@ -21,23 +21,36 @@ impl Tiering {
             return Err(TieringError::Changing);
         }
         let (after, start) = partition.replica().with_log(|log| (log.manifest().end, log.upload_offset()))?;
-        let (mut object, footer) =
-            partition.read_slice(start, bytes, &self.jobs).await?.ok_or(TieringError::Changing)?;
-        let (encoded, nonce) = (footer.encode(), self.random.u64() as u32);
-        let slice = footer.complete(Slice {
-            footer_bytes: encoded.len() as u32,
+        let row = Slice {
+            start,
+            end: partition.last_stable_offset(),
+            bytes,
             generation,
             leader_epoch,
-            nonce,
+            nonce: self.random.u64() as u32,
             ..Slice::default()
-        });
+        };
+        let (slice, object) = self.build_slice(partition, row, self.clock.wall_ms()).await?;
+        self.put_slice(partition, &slice, object).await?;
+        let change = ManifestChange::Add { after, slices: vec![slice], are_restored: false };
+        Ok(partition.change_manifest(change, leader_epoch).await?)
+    }
+
+    /// Reads a slice from the disk, within the offsets and the size of `row`. Returns its row and its object.
+    pub(super) async fn build_slice(&self, partition: &Partition, row: Slice, now_ms: i64) -> Result<(Slice, Vec<u8>)> {
+        let read = partition.read_slice(row.start..row.end, row.bytes, now_ms, &self.jobs).await?;
+        let (mut object, footer) = read.ok_or(TieringError::Changing)?;
+        let encoded = footer.encode();
+        let slice = footer.complete(Slice { footer_bytes: encoded.len() as u32, ..row });
         object.reserve_exact(encoded.len());
         object.extend(encoded);
+        Ok((slice, object))
+    }
+
+    pub(super) async fn put_slice(&self, partition: &Partition, slice: &Slice, object: Vec<u8>) -> Result {
         self.store.put(&slice.name(partition.topic_id(), partition.partition_index()), object.into()).await?;
         self.uploaded_bytes.fetch_add(slice.object_bytes(), Relaxed);
         // A folder that was unmounted meanwhile has taken the object into its mount point.
-        self.read_marker(generation).await?;
-        let change = ManifestChange::Add { after, slices: vec![slice], are_restored: false };
-        Ok(partition.change_manifest(change, leader_epoch).await?)
+        self.read_marker(slice.generation).await.map(drop)
     }
 }

@@ -9,7 +9,10 @@ use kafka_protocol::{
         delete_topics_response::DeletableTopicResult,
     },
 };
-use tidemark_wire::shape::{Kind, Shape, field};
+use tidemark_wire::{
+    lifetime::TOPIC_DELETION,
+    shape::{Kind, Shape, field},
+};
 use uuid::Uuid;
 
 use crate::{
@@ -44,7 +47,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteTopicsRequ
         ..=5 => request.topic_names.into_iter().map(named).collect(),
         _ => request.topics,
     };
-    if !context.broker.config.delete_topics {
+    if !is_enabled(context) {
         let error =
             if context.version < 3 { ResponseError::InvalidRequest } else { ResponseError::TopicDeletionDisabled };
         let results = requested.into_iter().map(|topic| refused(topic, error.code(), "Topic deletion is disabled."));
@@ -76,6 +79,13 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteTopicsRequ
         });
         DeleteTopicsResponse::default().with_responses(results.collect()).with_throttle_time_ms(throttle_ms)
     })
+}
+
+/// Whether `delete.topic.enable` is on, both here and in the cluster.
+pub(super) fn is_enabled(context: &RequestContext) -> bool {
+    let controller = &context.broker.controller;
+    context.broker.config.delete_topics
+        && controller.default_of(&controller.image(), &TOPIC_DELETION).text.eq_ignore_ascii_case("true")
 }
 
 /// Checks the permission and the quota for one topic. If the client may describe the topic, this adds the name to

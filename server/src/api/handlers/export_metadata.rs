@@ -30,7 +30,7 @@ async fn export(context: &RequestContext) -> Result<ExportMetadataResponse, Reso
     context.authorize_cluster(Operation::Alter)?;
     let controller = &context.broker.controller;
     controller.lead().await?;
-    let image = controller.image();
+    let image = controller.image_for_backup();
     if image.restore().is_loading() {
         return Err(ControllerError::incomplete_restore().into());
     }

@@ -45,8 +45,10 @@ pub(super) fn restored_partition(
     index: i32,
 ) -> Result<Arc<Partition>, Rejection> {
     context.authorize_cluster(Operation::Alter)?;
+    let image = context.broker.controller.image();
+    let is_filled_alone = image.undo().loading.get(&topic_id).is_some_and(|origin| origin.restore_id == backup_id);
     // This broker may not have the first step yet, so the error allows a retry.
-    if context.broker.controller.image().restore() != Restore::Loading(backup_id) {
+    if image.restore() != Restore::Loading(backup_id) && !is_filled_alone {
         let error_message = Some("this backup is not being restored".to_owned());
         return Err(Rejection { error_message, ..ResponseError::NotLeaderOrFollower.into() });
     }

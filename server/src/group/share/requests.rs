@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use tidemark_wire::queue::{CREATE, QueueState, STORE, UpdateQueueStateRequest};
+use tidemark_wire::{
+    queue::{CREATE, QueueState, STORE, UpdateQueueStateRequest},
+    undo::GroupPosition,
+};
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
@@ -80,6 +83,25 @@ impl GroupShard {
         };
         // The log reports its refusals.
         let _ = self.step_share(id, false, step, at);
+    }
+
+    /// Returns the states of all queues in a topic.
+    pub(in crate::group) fn queue_positions_in(&self, topic_id: Uuid) -> Vec<GroupPosition> {
+        let mut positions = Vec::new();
+        for (id, entry) in self.groups.iter() {
+            let GroupKind::Share(group) = &entry.group else { continue };
+            for start in group.starts().iter().filter(|start| start.id.0 == topic_id) {
+                let state = group.with_accepted(start.id, &group.states[&start.id]);
+                positions.extend(state.map(|state| GroupPosition {
+                    group: id.to_string(),
+                    partition: start.id.1,
+                    offset: state.start_offset(),
+                    state: state.encode().into(),
+                    ..Default::default()
+                }));
+            }
+        }
+        positions
     }
 
     /// Deletes the states of a deleted topic.

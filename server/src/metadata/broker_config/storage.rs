@@ -52,6 +52,10 @@ pub(super) const TOPICS: &[BrokerSetting] = &[
     setting("auto.create.topics.enable", Boolean, Some("true"),
         "Whether a write to an unknown topic creates the topic."),
     setting("delete.topic.enable", Boolean, Some("true"), "Whether clients may delete topics."),
+    setting("tidemark.undo.ms", Long, Some("86400000"),
+        "How long a deleted topic, and what a shortened retention has removed, can be [restored](retention.md#undo-a-deletion). \
+         With 0, nothing is set aside. It needs feature level 3.")
+        .valid(Min(0)).dynamic().added_later(),
     setting("tidemark.partitions.max", Long, Some("50000"),
         "The number of partitions of all topics together. Each broker's limit of open files also limits its \
          partitions.")

@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::Image;
 use crate::metadata::{
-    Namespace, Route,
+    Namespace, Route, UndoRecord,
     feature::GROUP_VERSION,
     record::MetadataRecord,
     topic::{PartitionInfo, Replica, Topic},
@@ -81,6 +81,13 @@ impl Image {
         );
         records.extend(self.routes.iter().map(route_record).chain(self.namespaces.iter().map(namespace_record)));
         records.extend(self.security.to_records().map(MetadataRecord::Security));
+        records.extend(self.defaults.to_records().map(MetadataRecord::Defaults));
+        // Each deleted topic exists for a moment, before another one takes its name.
+        for (&topic_id, deleted) in &self.undo.deleted {
+            topic_records(&deleted.topic, &mut records);
+            records.push(MetadataRecord::Undo(UndoRecord::Keep(topic_id, deleted.at_ms)));
+            records.push(MetadataRecord::DeleteTopic { topic_id });
+        }
         self.topics().for_each(|topic| topic_records(topic, &mut records));
         records.extend(self.remote.to_records().map(MetadataRecord::Remote));
         records.extend(self.losses.all().cloned().map(MetadataRecord::Loss));
@@ -118,6 +125,11 @@ fn topic_records(topic: &Topic, records: &mut Vec<MetadataRecord>) {
             epoch: topic.restored_epoch,
         });
     }
+    if topic.undo != Default::default() {
+        records.push(MetadataRecord::Undo(UndoRecord::Topic(topic_id, topic.undo.clone())));
+    }
+    records
+        .extend(topic.damaged_slices.all().map(|damaged| MetadataRecord::DamagedSlice(damaged.clone().into(), false)));
     let mirror = topic.mirror.iter().cloned();
     records.extend(mirror.map(|mirror| MetadataRecord::TopicMirror { topic_id, mirror }));
     records.extend(

@@ -102,6 +102,8 @@ impl Topics {
             breaks: Vec::new(),
             offset_maps: BTreeMap::new(),
             keeps_fewer_replicas: false,
+            undo: Default::default(),
+            damaged_slices: Default::default(),
         };
         self.changes.add(id);
         self.names.insert_mut(id, name.to_owned());

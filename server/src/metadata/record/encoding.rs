@@ -54,7 +54,10 @@ const COPY_OFFSETS: u8 = 30;
 const LOSS: u8 = 31;
 const FEWER_REPLICAS: u8 = 32;
 const REMOTE: u8 = 33;
-const KINDS: std::ops::RangeInclusive<u8> = 1..=REMOTE;
+const DEFAULTS: u8 = 34;
+const UNDO: u8 = 35;
+const DAMAGED_SLICE: u8 = 36;
+const KINDS: std::ops::RangeInclusive<u8> = 1..=DAMAGED_SLICE;
 
 /// Newest version of a kind.
 const fn version_of(kind: u8) -> u8 {
@@ -104,6 +107,9 @@ impl MetadataRecord {
             Self::Namespace { .. } => NAMESPACE,
             Self::Restore(_) => RESTORE,
             Self::Remote(_) => REMOTE,
+            Self::Defaults(_) => DEFAULTS,
+            Self::Undo(_) => UNDO,
+            Self::DamagedSlice(..) => DAMAGED_SLICE,
             Self::CopyBreaks { .. } => COPY_BREAKS,
             Self::CopyOffsets { .. } => COPY_OFFSETS,
             Self::Loss(_) => LOSS,
@@ -178,6 +184,12 @@ impl MetadataRecord {
             }
             Self::Restore(restore) => restore.write(&mut out),
             Self::Remote(record) => record.write(&mut out),
+            Self::Defaults(record) => record.write(&mut out),
+            Self::Undo(record) => record.write(&mut out),
+            Self::DamagedSlice(damaged, has_ended) => {
+                out.blob(&damaged.encode());
+                out.flag(*has_ended);
+            }
             Self::CopyBreaks { topic_id, breaks } => {
                 out.uuid(topic_id);
                 continuation::write_breaks(&mut out, breaks);
@@ -347,6 +359,11 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
             MetadataRecord::MirroredOffsets { topic_id: body.uuid()?, offsets: body.list(8, FieldReader::long)? }
         }
         REMOTE => MetadataRecord::Remote(crate::metadata::RemoteRecord::read(body)?),
+        DEFAULTS => MetadataRecord::Defaults(crate::metadata::DefaultsRecord::read(body)?),
+        UNDO => MetadataRecord::Undo(crate::metadata::UndoRecord::read(body)?),
+        DAMAGED_SLICE => {
+            MetadataRecord::DamagedSlice(crate::metadata::DamagedSlice::decode(body.blob()?)?.into(), body.flag()?)
+        }
         RESTORE => MetadataRecord::Restore(crate::metadata::Restore::read(body)?),
         RESTORED_ENDS => MetadataRecord::RestoredEnds {
             topic_id: body.uuid()?,

@@ -4,12 +4,15 @@ use proptest::{prelude::*, sample::select};
 use tidemark_wire::{
     continuation::Span,
     scram::{Credential, Mechanism},
+    slice::Slice,
+    undo::Origin,
 };
 
 use super::*;
 use crate::metadata::{
-    Acl, Generations, Operation, PatternType, Permission, RemoteRecord, ResourceType, Restore,
-    client_quota::EntityType, topic::first_replicas, topic_mirror::MirrorState,
+    Acl, DamagedSlice, DefaultsRecord, Generations, Operation, PatternType, Permission, RemoteRecord, ResourceType,
+    Restore, Retention, Shortening, TopicUndo, UndoRecord, client_quota::EntityType, topic::first_replicas,
+    topic_mirror::MirrorState,
 };
 
 /// Uses few brokers, topics and partitions, so that records often refer to the same ones.
@@ -145,6 +148,7 @@ fn of_mirrors() -> impl Strategy<Value = MetadataRecord> {
                 directories: [(id, ms.to_string())].into(),
             }),
         })),
+        any_of_lifetimes(id()),
         (id(), any::<bool>()).prop_map(|(topic_id, is_chosen)| MetadataRecord::FewerReplicas { topic_id, is_chosen }),
         (id(), 0..3_usize).prop_map(|(id, state)| MetadataRecord::Restore(
             [Restore::None, Restore::Loading(id), Restore::Unconfirmed(id)][state]
@@ -308,4 +312,38 @@ fn offset_map(topic_id: Uuid, partition: i32, numbers: [i64; 8]) -> MetadataReco
         newest_ms,
     };
     MetadataRecord::CopyOffsets { topic_id, map }
+}
+
+fn any_of_lifetimes(id: impl Strategy<Value = Uuid>) -> impl Strategy<Value = MetadataRecord> {
+    (id, 0..6, any::<i64>(), any::<bool>()).prop_map(|(id, kind, ms, flag)| {
+        let file = [("log.retention.ms".to_owned(), ms.to_string())].into();
+        let undo = TopicUndo {
+            purges: ms as u32,
+            shortening: flag.then_some(Shortening {
+                former: Retention { ms, bytes: ms / 2 },
+                at_ms: ms / 3,
+                is_corrected: ms < 0,
+            }),
+            origin: (ms % 3 != 0).then(|| Origin {
+                source_id: id,
+                joins_replaced: flag,
+                finished_ms: ms.max(0),
+                ..Origin::default()
+            }),
+            kept_until_ms: ms / 5,
+        };
+        match kind {
+            0 => MetadataRecord::Defaults(DefaultsRecord::File(flag.into(), file)),
+            1 => MetadataRecord::Defaults(DefaultsRecord::InForce(file)),
+            2 => MetadataRecord::Undo(UndoRecord::Topic(id, undo)),
+            3 => MetadataRecord::Undo(UndoRecord::Keep(id, ms)),
+            4 => {
+                let slice = Slice { end: 9, max_timestamp: ms, ..Slice::default() };
+                let damaged =
+                    DamagedSlice { topic_id: id, slice, substitute: (ms < 0).then_some(slice), ..Default::default() };
+                MetadataRecord::DamagedSlice(damaged.into(), flag)
+            }
+            _ => MetadataRecord::Undo(UndoRecord::Forget(id)),
+        }
+    })
 }

@@ -96,7 +96,7 @@ pub(crate) fn dead_letter_settings(
 }
 
 fn keeping_settings(topic: &Topic, image: &Image, broker: &BrokerDefaults) -> Result<TopicSettings, String> {
-    let settings = TopicSettings::resolve(&topic.configs, image.broker_configs(-1), broker);
+    let settings = image.topic_settings(&topic.configs, -1, broker);
     let kind = match () {
         () if topic.is_read_only() => "a read-only copy",
         () if settings.compacts => "compacted",

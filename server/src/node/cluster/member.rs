@@ -107,7 +107,7 @@ impl Member {
     /// Runs until the broker may stop.
     pub async fn run(mut self) {
         let mut agent = Agent::new(self.registration.clone()).with_heartbeat_interval(self.heartbeat_interval_ms);
-        agent = agent.with_capacity(descriptors::replicas_max());
+        agent = agent.with_capacity(descriptors::replicas_max()).with_file(self.controller.shared_file());
         let started = Instant::now();
         let now_ms = || i64::try_from(started.elapsed().as_millis()).unwrap_or(i64::MAX);
         let mut hand_over: Option<HandOver> = None;

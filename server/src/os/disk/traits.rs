@@ -74,6 +74,15 @@ pub trait Disk: Send + Sync + Debug {
     /// # Errors
     /// Fails on an I/O error.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    /// Gives a file a second name.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, or if the file system has no hard links.
+    #[doc(hidden)]
+    fn hard_link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Removes a file. Open handles can still read it.
     ///
     /// # Errors

@@ -230,6 +230,8 @@ pub struct Storage {
     thread: Mutex<Option<JoinHandle<()>>>,
     pub(in crate::raft) compacting: CompactionThread,
     pub(in crate::raft) random: Random,
+    /// The disk on which a removal frees its space before it returns.
+    pub(crate) direct_disk: SharedDisk,
     _lock: DiskLock,
 }
 
@@ -290,6 +292,7 @@ impl Storage {
             bypass_bytes: AtomicUsize::new(usize::MAX),
             thread: Mutex::new(None),
             compacting: CompactionThread::default(),
+            direct_disk: direct,
             random: random.clone(),
             _lock: lock,
         });

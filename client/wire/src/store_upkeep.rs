@@ -1,0 +1,73 @@
+//! Tidemark's own requests about objects that are damaged or unknown. Both need Alter on the cluster.
+//!
+//! ```text
+//! NoteDamage   stores that a slice is damaged, or no longer is (controller)
+//! SurveyStore  lists or deletes the objects that the cluster does not know (each broker)
+//! ```
+
+use bytes::Bytes;
+use kafka_protocol::protocol::Request;
+
+use super::{
+    amount::Amount,
+    own_message::{exchanges, fields},
+};
+
+fields! {
+    /// Tells the controller what a broker has found.
+    NoteDamageRequest {
+        /// The slice and its damage, which only a broker reads.
+        damage: Bytes,
+        /// Whether the slice is intact again, or no longer needed.
+        has_ended: bool,
+    }
+
+    /// The response to NoteDamage.
+    NoteDamageResponse {
+        /// Kafka's error code.
+        error_code: i16,
+        /// The cause of an error.
+        error_message: Option<String>,
+    }
+
+    /// Asks a broker about the partitions that it leads. The controller adds what belongs to no topic.
+    SurveyStoreRequest {
+        /// Whether to delete the objects.
+        deletes: bool,
+    }
+
+    /// The response to SurveyStore.
+    SurveyStoreResponse {
+        /// Kafka's error code.
+        error_code: i16,
+        /// The cause of an error.
+        error_message: Option<String>,
+        /// What the broker has found.
+        unknown: Vec<UnknownRecords>,
+    }
+
+    /// Records in the store that the cluster neither has nor has deleted.
+    UnknownRecords {
+        /// The URL of their folder.
+        folder: String,
+        /// The name of their topic, or its id if the name is unknown.
+        topic: String,
+        /// Their number and their ages.
+        amount: Amount,
+    }
+}
+
+exchanges! {
+    30174 "NoteDamage": NoteDamageRequest => NoteDamageResponse;
+    30175 "SurveyStore": SurveyStoreRequest => SurveyStoreResponse;
+}
+
+/// Key, first and last version of each request.
+pub const VERSIONS: [(i16, i16, i16); 2] = [(NoteDamageRequest::KEY, 0, 0), (SurveyStoreRequest::KEY, 0, 0)];
+
+impl UnknownRecords {
+    /// Returns a text such as `20 records (3 days old) of topic sensors in s3://…`.
+    pub fn describe(&self, now_ms: i64) -> String {
+        format!("{} of topic {} in {}", self.amount.describe(now_ms), self.topic, self.folder)
+    }
+}

@@ -1,0 +1,237 @@
+//! Tidemark's own requests for restoring one topic in a running cluster. RestoreAppend of `backup` fills the topic.
+//!
+//! ```text
+//! DescribeSetAside  lists what can be restored, and what this broker has of it (each broker)
+//! ReadSetAside      returns batches that were set aside (the broker that has them)
+//! RestoreTopic      plans, begins or finishes a restore (controller)
+//! PurgeTopic        deletes for good what was set aside of a topic (controller)
+//! ```
+//!
+//! PurgeTopic needs Delete on the topic. The others need Alter on the cluster, because a name may have a new owner.
+
+use bytes::Bytes;
+use kafka_protocol::protocol::Request;
+use uuid::Uuid;
+
+use super::{
+    amount::Amount,
+    own_message::{exchanges, fields},
+};
+
+/// Checks a restore, and changes nothing.
+pub const PLAN: i8 = 0;
+/// Creates the topic, and closes it to clients.
+pub const BEGIN: i8 = 1;
+/// Opens the topic.
+pub const FINISH: i8 = 2;
+
+/// The note by which a restore says that its backup is older than release 0.3.0.
+pub const UNKNOWN_DEFAULTS: &str = "warning: the backup is older than release 0.3.0, so it lacks the retention that the old \
+    brokers' files have set; `tidemark cluster config` shows and sets the defaults here";
+
+fields! {
+    /// Asks what can be restored.
+    DescribeSetAsideRequest {
+        /// The names of the topics, or null for all. An empty list needs no permission.
+        topics: Option<Vec<String>>,
+    }
+
+    /// The response to DescribeSetAside.
+    DescribeSetAsideResponse {
+        /// Kafka's error code.
+        error_code: i16,
+        /// How long a deletion can be undone, or -1 below feature level 3.
+        undo_ms: i64,
+        /// The topics that were deleted, shortened or restored.
+        topics: Vec<UndoTopic>,
+    }
+
+    /// A topic with what one broker has set aside of it.
+    UndoTopic {
+        /// The name.
+        name: String,
+        /// The id.
+        id: Uuid,
+        /// When it was deleted, or 0 if it exists.
+        deleted_ms: i64,
+        /// The replicas of each partition.
+        partitions: Vec<Replicas>,
+        /// How it was restored, if it was.
+        origin: Option<Origin>,
+        /// Whether this broker has yet to set a replica of the deleted topic aside.
+        is_pending: bool,
+        /// The records.
+        ranges: Vec<SetAsideRange>,
+        /// Where the groups were that this broker coordinated when the topic was deleted.
+        positions: Vec<GroupPosition>,
+    }
+
+    /// The replicas of one partition.
+    Replicas {
+        /// The brokers that have had an intact one.
+        brokers: Vec<i32>,
+        /// Any so many of them together have all committed records.
+        enough: i32,
+    }
+
+    /// Where the records of a restored topic come from.
+    Origin {
+        /// The id of the backup, or `source_id` for records that were set aside.
+        restore_id: Uuid,
+        /// The topic that has had them.
+        source_id: Uuid,
+        /// The topic that has had the name before, or nil.
+        replaced_id: Uuid,
+        /// Whether the records of that topic follow the others.
+        joins_replaced: bool,
+        /// When the topic was opened to clients, or 0 while it is being filled.
+        finished_ms: i64,
+    }
+
+    /// Consecutive offsets of one partition that a broker has set aside.
+    SetAsideRange {
+        /// Identifies the range on its broker.
+        number: i64,
+        /// The partition.
+        partition: i32,
+        /// The first offset.
+        start: i64,
+        /// The offset after the last.
+        end: i64,
+        /// The records from this offset on were given up for lack of space.
+        kept_end: i64,
+        /// The records below this offset are known to be committed.
+        committed_end: i64,
+        /// Whether this is a replica of a deleted topic, and not what retention has removed.
+        is_replica: bool,
+        /// The leader epoch of the log's last entry.
+        last_epoch: i32,
+        /// When it was set aside.
+        at_ms: i64,
+        /// The ages of the records.
+        amount: Amount,
+    }
+
+    /// The position of a group or a queue in one partition.
+    GroupPosition {
+        /// The group.
+        group: String,
+        /// The partition.
+        partition: i32,
+        /// The committed offset, or the start offset of a queue.
+        offset: i64,
+        /// The metadata of a committed offset.
+        metadata: String,
+        /// The state of a queue. It is empty for other groups.
+        state: Bytes,
+    }
+
+    /// Asks for the next batches of a range.
+    ReadSetAsideRequest {
+        /// The range.
+        number: i64,
+        /// The first batch ends above this offset.
+        offset: i64,
+        /// What the response has said whose `next_offset` is `offset`, or 0.
+        position: i64,
+    }
+
+    /// The response to ReadSetAside.
+    ReadSetAsideResponse {
+        /// Kafka's error code. CORRUPT_MESSAGE says that the offsets up to `next_offset` are damaged or gone.
+        error_code: i16,
+        /// The cause of an error.
+        error_message: Option<String>,
+        /// Whole batches.
+        records: Bytes,
+        /// The offset for the next request.
+        next_offset: i64,
+        /// The position for the next request.
+        position: i64,
+    }
+
+    /// Takes one step of a topic's restore. Each step can be repeated.
+    RestoreTopicRequest {
+        /// [`PLAN`], [`BEGIN`] or [`FINISH`].
+        step: i8,
+        /// The name of the restored topic.
+        name: String,
+        /// See [`Origin`].
+        restore_id: Uuid,
+        /// See [`Origin`].
+        source_id: Uuid,
+        /// The topic that has the name now and is deleted, or nil.
+        replaced_id: Uuid,
+        /// The metadata of the backup, or nothing for records that were set aside.
+        metadata: Bytes,
+        /// The replicas of each partition, or 0 for as many as it had.
+        replication_factor: i16,
+        /// For [`FINISH`]: the end offset of each partition.
+        ends: Vec<i64>,
+    }
+
+    /// The response to RestoreTopic.
+    RestoreTopicResponse {
+        /// Kafka's error code.
+        error_code: i16,
+        /// The cause of an error.
+        error_message: Option<String>,
+        /// The id of the restored topic.
+        topic_id: Uuid,
+        /// The number of its partitions.
+        partitions: i32,
+        /// The replicas of each that stay on the disks, which is 0 for a tiered topic.
+        local_copies: i16,
+        /// See [`Origin`].
+        joins_replaced: bool,
+        /// Whether the topic is a mirror's copy again.
+        is_copy: bool,
+        /// What differs from the original, in sentences.
+        notes: Vec<String>,
+    }
+
+    /// Deletes what was set aside under a name, and sets nothing more aside for an earlier change of the retention.
+    PurgeTopicRequest {
+        /// The name.
+        name: String,
+        /// Whether the deleted topics of this name are meant, and not the existing one.
+        is_deleted: bool,
+    }
+
+    /// The response to PurgeTopic.
+    PurgeTopicResponse {
+        /// Kafka's error code.
+        error_code: i16,
+        /// The cause of an error.
+        error_message: Option<String>,
+        /// The number of topics that could be restored until now.
+        topics: i32,
+    }
+}
+
+exchanges! {
+    30170 "DescribeSetAside": DescribeSetAsideRequest => DescribeSetAsideResponse;
+    30171 "ReadSetAside": ReadSetAsideRequest => ReadSetAsideResponse;
+    30172 "RestoreTopic": RestoreTopicRequest => RestoreTopicResponse;
+    30173 "PurgeTopic": PurgeTopicRequest => PurgeTopicResponse;
+}
+
+/// Key, first and last version of each request.
+pub const VERSIONS: [(i16, i16, i16); 4] = [
+    (DescribeSetAsideRequest::KEY, 0, 0),
+    (ReadSetAsideRequest::KEY, 0, 0),
+    (RestoreTopicRequest::KEY, 0, 0),
+    (PurgeTopicRequest::KEY, 0, 0),
+];
+
+impl Origin {
+    /// Whether the topic is still closed to clients.
+    pub fn is_loading(&self) -> bool {
+        self.finished_ms == 0
+    }
+
+    /// Whether the restore reads the records of a topic.
+    pub fn reads(&self, topic_id: Uuid) -> bool {
+        topic_id == self.source_id || self.joins_replaced && topic_id == self.replaced_id
+    }
+}

@@ -1,0 +1,41 @@
+//! SurveyStore, a Tidemark request: lists or deletes the objects that the cluster does not know.
+
+use kafka_protocol::ResponseError;
+use tidemark_wire::{
+    shape::Shape,
+    store_upkeep::{SurveyStoreRequest, SurveyStoreResponse},
+};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        reply::{HandlerAction, Reply},
+        resource::ResourceError,
+    },
+    metadata::Operation,
+};
+
+pub(in crate::api) static REQUEST: Shape = SurveyStoreRequest::SHAPE;
+
+pub(in crate::api) fn handle(context: &RequestContext, request: SurveyStoreRequest) -> HandlerAction {
+    let context = context.clone();
+    HandlerAction::Exclusive(Box::pin(async move {
+        let response = survey(&context, &request).await.unwrap_or_else(|error| SurveyStoreResponse {
+            error_code: error.code,
+            error_message: Some(error.message),
+            ..Default::default()
+        });
+        Reply::encode(&response, context.version)
+    }))
+}
+
+async fn survey(context: &RequestContext, request: &SurveyStoreRequest) -> Result<SurveyStoreResponse, ResourceError> {
+    context.authorize_cluster(Operation::Alter)?;
+    let Some(tiering) = &context.broker.tiering else { return Ok(SurveyStoreResponse::default()) };
+    let surveyed = tiering.survey(request.deletes).await;
+    let unknown = surveyed.map_err(|error| ResourceError::new(ResponseError::PolicyViolation, error.to_string()))?;
+    for deleted in unknown.iter().filter(|_| request.deletes) {
+        context.audit("unknown objects deleted", &deleted.folder);
+    }
+    Ok(SurveyStoreResponse { unknown, ..Default::default() })
+}

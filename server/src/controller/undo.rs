@@ -1,0 +1,140 @@
+//! Makes deletions undoable, and ends that. Every commit passes through here, so no way to delete a topic or to shorten a
+//! retention can bypass it. `topic_restore` does the undoing.
+
+use std::borrow::Cow;
+
+use tidemark_wire::own_topics::is_state;
+
+use super::{Controller, ControllerError};
+use crate::metadata::{
+    Image, MetadataRecord, RemoteRecord, Restore, Retention, Shortening, Topic, TopicUndo, UndoRecord,
+};
+
+/// Beyond this number, the oldest deleted topics are forgotten early, because every broker has them in memory.
+const DELETED_MAX: usize = 10_000;
+
+fn can_delete(record: &MetadataRecord) -> bool {
+    use MetadataRecord::{BrokerConfig, Defaults, DeleteTopic, Restore, TopicConfig, UnregisterBroker};
+    matches!(
+        record,
+        DeleteTopic { .. }
+            | TopicConfig { .. }
+            | BrokerConfig { .. }
+            | UnregisterBroker { .. }
+            | Defaults(_)
+            | Restore(_)
+    )
+}
+
+impl Controller {
+    /// Returns how long a deletion can be undone, or `None` if the cluster's level is too low for that.
+    pub(crate) fn undo_ms(&self, image: &Image) -> Option<i64> {
+        image.undo_ms(self.config.node_id, &self.config.broker_defaults)
+    }
+
+    fn is_undoable(&self, image: &Image, topic: &Topic) -> bool {
+        !is_state(&topic.name) && !self.topic_settings(image, &topic.configs).volatile
+    }
+
+    /// Adds to a change what is needed to undo its deletions.
+    pub(super) fn with_undo<'a>(&self, records: &'a [MetadataRecord]) -> Cow<'a, [MetadataRecord]> {
+        let before = self.image();
+        if !records.iter().any(can_delete) || self.undo_ms(&before).is_none() {
+            return records.into();
+        }
+        let mut after = Image::clone(&before);
+        records.iter().for_each(|record| after.apply(record));
+        let mut all = Vec::new();
+        for record in records {
+            if let MetadataRecord::DeleteTopic { topic_id } = record
+                && before.topic_by_id(*topic_id).is_some_and(|topic| self.is_undoable(&before, topic))
+                && (self.undo_ms(&after) > Some(0) || after.undo().is_needed(*topic_id))
+            {
+                all.push(MetadataRecord::Undo(UndoRecord::Keep(*topic_id, self.wall_ms().max(1))));
+            }
+            all.push(record.clone());
+        }
+        let changed: Vec<_> = match after.has_defaults_of(&before) && after.restore() == before.restore() {
+            true => after.topic_changes(&before).into_iter().filter_map(|(_, new)| new).collect(),
+            false => after.topics().collect(),
+        };
+        // A value for one broker acts where that broker leads.
+        let single = records.iter().find_map(|record| match record {
+            MetadataRecord::BrokerConfig { broker_id: id @ 0.., .. } => Some(*id),
+            _ => None,
+        });
+        let broker_id = single.unwrap_or(self.config.node_id);
+        all.extend(changed.into_iter().filter_map(|topic| self.plan_shortening(&before, &after, topic, broker_id)));
+        all.into()
+    }
+
+    /// Notes a change of a topic's retention.
+    fn plan_shortening(&self, before: &Image, after: &Image, topic: &Topic, broker_id: i32) -> Option<MetadataRecord> {
+        let limits = |image: &Image, topic: &Topic| {
+            let settings = image.topic_settings(&topic.configs, broker_id, &self.config.broker_defaults);
+            let is_paused = image.restore() != Restore::None && !topic.restored_ends.is_empty();
+            let retention = if is_paused { Retention::UNLIMITED } else { Retention::of(&settings) };
+            (retention, !settings.is_tiered && settings.deletes_tiered_on_disable)
+        };
+        let (old, dropped_slices) = limits(before, before.topic_by_id(topic.id)?);
+        let (new, drops_slices) = limits(after, topic);
+        let mut undo = topic.undo.clone();
+        if new.longer(old) != new || drops_slices && !dropped_slices {
+            let at_ms = self.wall_ms();
+            // Records are set aside for one period, and stay for another.
+            let recent_ms = at_ms.saturating_sub(self.undo_ms(after)?.saturating_mul(2));
+            let recent = undo.shortening.filter(|last| last.at_ms > recent_ms);
+            let former = recent.map_or(old, |last| last.former.longer(old));
+            undo.shortening = Some(Shortening { former, at_ms, is_corrected: false });
+            undo.kept_until_ms = 0;
+        } else if let Some(last) = undo.shortening.as_mut().filter(|_| new != old) {
+            last.is_corrected = true;
+        }
+        let is_news = undo != topic.undo && self.is_undoable(after, topic);
+        is_news.then_some(MetadataRecord::Undo(UndoRecord::Topic(topic.id, undo)))
+    }
+
+    /// Forgets the deleted topics whose time is over. `now_ms` is `None` while the clock cannot be trusted.
+    pub(crate) async fn forget_deleted_topics(&self, now_ms: Option<i64>) -> Result<(), ControllerError> {
+        let plan = |image: &Image| -> Vec<_> {
+            let due_ms = now_ms.zip(self.undo_ms(image)).map(|(now_ms, undo_ms)| now_ms.saturating_sub(undo_ms));
+            let unneeded = image.undo().deleted.iter().filter(|(id, _)| !image.undo().is_needed(**id));
+            let mut by_age = Vec::from_iter(unneeded.map(|(id, deleted)| (deleted.at_ms, *id)));
+            by_age.sort_unstable();
+            let expired = by_age.partition_point(|(at_ms, _)| Some(*at_ms) <= due_ms);
+            by_age.truncate(expired.max(by_age.len().saturating_sub(DELETED_MAX)));
+            by_age.into_iter().map(|(_, id)| MetadataRecord::Undo(UndoRecord::Forget(id))).collect()
+        };
+        if self.active_controller() != Some(self.node_id()) || plan(&self.image()).is_empty() {
+            return Ok(());
+        }
+        self.commit_planned(plan).await
+    }
+
+    /// Deletes for good what was set aside of the deleted topics with a name, or of the existing one. Returns the number
+    /// of topics that had anything.
+    pub(crate) async fn purge_topic(&self, name: &str, is_deleted: bool) -> Result<usize, ControllerError> {
+        let _guard = self.lock_changes().await?;
+        let image = self.image();
+        let topics: Vec<_> = match is_deleted {
+            true => image.undo().deleted.values().map(|one| &one.topic).filter(|topic| topic.name == name).collect(),
+            false => image.topic(name).into_iter().filter(|topic| topic.undo.shortening.is_some()).collect(),
+        };
+        let mut records = Vec::new();
+        for topic in &topics {
+            if image.undo().is_needed(topic.id) {
+                let cause = "A restore is reading these records. Finish it, or delete the topic that it fills.";
+                return Err(ControllerError::PolicyViolation(cause.into()));
+            }
+            let purged = TopicUndo { purges: topic.undo.purges + 1, shortening: None, ..topic.undo.clone() };
+            let record = if is_deleted { UndoRecord::Forget(topic.id) } else { UndoRecord::Topic(topic.id, purged) };
+            records.push(MetadataRecord::Undo(record));
+            if image.remote().deleted_topics.contains_key(&topic.id) {
+                // The delay of its objects counts from 1970, so it is over.
+                records.push(MetadataRecord::Remote(RemoteRecord::DeletedTopic(topic.id, 1)));
+            }
+        }
+        self.commit(&records).await?;
+        Ok(topics.len())
+    }
+}

@@ -1,0 +1,70 @@
+//! Deletes uploaded segments. Each replica first asks the store for their slices, because its segments may be the last copy.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+
+use super::{
+    status::Activity,
+    tiering::{Result, Tiering, TieringError},
+};
+use crate::{
+    log::{LocalRetention, Log, ManifestUpdate},
+    partition::Partition,
+};
+
+const PARTITIONS_AT_ONCE: usize = 8;
+
+impl Tiering {
+    /// Runs after each round of retention, and in every tick while the disk lacks space.
+    pub(super) async fn apply_local_retention(&self) {
+        loop {
+            self.partitions.retention_applied.notified().await;
+            let lacks_space = self.status.lock().lacks_space && self.cache.lacks_space();
+            let mut updates = Vec::new();
+            let mut outcome = Ok(());
+            for some in self.partitions.tiered().chunks(PARTITIONS_AT_ONCE) {
+                let planned =
+                    join_all(Vec::from_iter(some.iter().map(|partition| self.plan_freeing(partition, lacks_space))))
+                        .await;
+                for (partition, update) in some.iter().zip(planned) {
+                    match update {
+                        Ok(update) => updates.extend(update.map(|update| (partition.replica().clone(), update))),
+                        Err(error) => outcome = Err(error),
+                    }
+                }
+                if matches!(outcome, Err(TieringError::Store(_))) {
+                    break;
+                }
+            }
+            self.note(Activity::LocalRetention, &outcome);
+            self.partitions.apply_manifest_updates(updates).await;
+        }
+    }
+
+    async fn plan_freeing(&self, partition: &Arc<Partition>, lacks_space: bool) -> Result<Option<ManifestUpdate>> {
+        let limits = partition.local_retention(lacks_space);
+        let plan = |limits| partition.replica().plan_manifest_update(limits, self.clock.wall_ms());
+        let Some(update) = plan(limits).await.filter(|update| update.frees) else { return Ok(None) };
+        #[cfg(any(test, feature = "test-hooks"))]
+        if crate::os::planted::Bug::SlicesNotChecked.is_planted() {
+            return Ok(Some(update));
+        }
+        let leaving = |log: &Log| {
+            let start = log.local_start_offset();
+            Vec::from_iter(
+                log.manifest()
+                    .above(start)
+                    .iter()
+                    .copied()
+                    .take_while(|slice| slice.start.max(start) < update.freed_end),
+            )
+        };
+        for slice in partition.replica().with_log(leaving)? {
+            if !self.secure(partition, slice).await? {
+                return Ok(plan(LocalRetention { kept_from: slice.start.min(limits.kept_from), ..limits }).await);
+            }
+        }
+        Ok(Some(update))
+    }
+}
