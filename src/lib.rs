@@ -16,6 +16,7 @@ mod command;
 mod completion;
 mod connect;
 mod consume;
+mod deletion;
 mod device;
 mod edge;
 mod export;

@@ -33,6 +33,7 @@ mod flow;
 mod health;
 mod history;
 mod hold;
+mod lifetime;
 mod log_view;
 mod lookup;
 mod metrics;

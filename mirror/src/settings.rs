@@ -6,13 +6,17 @@ use std::{collections::BTreeMap, str::FromStr};
 use tidemark_client::{
     Admin, Client, ClientError,
     admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource},
-    wire::edge::{INHERITED_PRIORITY, PRIORITY},
+    wire::{
+        edge::{INHERITED_PRIORITY, PRIORITY},
+        lifetime::topic_rules,
+    },
 };
 
 use crate::permission::{PermissionContext, Side, is_denied};
 
 /// Prefixes of the settings that stay the target's own. Retention goes by the records' timestamps, so the source's
-/// value would immediately delete what an outage had held back. The others decide how safely the target stores data.
+/// value would immediately delete what an outage had held back; `lifetime` follows only a longer one.
+/// The others decide how safely the target stores data.
 const TARGET_SETTINGS: &[&str] = &[
     "retention.",
     "local.retention.",
@@ -35,6 +39,12 @@ pub(crate) fn is_target_setting(key: &str) -> bool {
     TARGET_SETTINGS.iter().any(|prefix| key.starts_with(prefix))
 }
 
+/// Returns whether a setting keeps records that its built-in value would remove.
+pub(crate) fn outlasts_built_in(entry: &ConfigEntry) -> bool {
+    let rule = topic_rules().find(|(key, _)| *key == entry.name);
+    rule.zip(entry.value.as_ref()).is_some_and(|((_, rule), value)| !rule.covers(rule.built_in, value))
+}
+
 /// The settings of a topic, as its cluster describes them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct TopicSettings(pub Vec<ConfigEntry>);
@@ -50,7 +60,7 @@ impl TopicSettings {
         let Self(mut entries) =
             Self::describe(&client.admin(), topic).await.requires(side, "DescribeConfigs", topic)?;
         let is_used = |name: &str| [CLEANUP_POLICY, MAX_MESSAGE_BYTES, HOLD, HOLD_BYTES].contains(&name);
-        entries.retain(|entry| entry.source == ConfigSource::Topic || is_used(&entry.name));
+        entries.retain(|entry| entry.source == ConfigSource::Topic || is_used(&entry.name) || outlasts_built_in(entry));
         entries.sort_by(|one, other| one.name.cmp(&other.name));
         entries.shrink_to_fit();
         Ok(Self(entries))
@@ -96,8 +106,11 @@ impl TopicSettings {
         self.select(|entry| match entry.source {
             ConfigSource::Topic => !is_target_setting(&entry.name),
             ConfigSource::Default => false,
-            // A copy would lose or refuse records without these two, even if they come from the source's broker.
-            _ => [CLEANUP_POLICY, MAX_MESSAGE_BYTES].contains(&entry.name.as_str()),
+            // A copy would lose or refuse records without these, even if they come from the source's broker.
+            _ => {
+                [CLEANUP_POLICY, MAX_MESSAGE_BYTES].contains(&entry.name.as_str())
+                    || outlasts_built_in(entry) && !is_target_setting(&entry.name)
+            }
         })
     }
 

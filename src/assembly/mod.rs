@@ -30,6 +30,7 @@ mod probe;
 mod routes;
 mod settings;
 mod store;
+mod tiering_host;
 
 pub(crate) use assembly::check;
 pub use assembly::{Assembly, assemble};

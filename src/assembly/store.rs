@@ -42,6 +42,9 @@ pub(super) async fn run(
     mut stopped: watch::Receiver<bool>,
 ) {
     let Some(tiering) = tiering else { return };
+    let client = clients.config(CLIENT_ID, Principal::broker(), Ipv4Addr::LOCALHOST.into());
+    let host = Arc::new(super::tiering_host::Host { probe: probe.clone(), client, store: tiering.store().clone() });
+    tiering.set_host(Arc::downgrade(&host) as _);
     let work = Box::pin(async { tokio::join!(send_requests(&tiering, &probe), write_points(&tiering, clients)) });
     tokio::select! {
         _ = work => {}

@@ -73,6 +73,9 @@ pub(crate) enum BackupCommand {
         /// Go on although managed sites may then lose settings that are newer than the backup
         #[arg(long, alias = "yes", short_alias = 'y')]
         force: bool,
+        /// Only count the records that retention would delete
+        #[arg(long)]
+        dry_run: bool,
         /// Print the result as JSON
         #[arg(long)]
         json: bool,
@@ -88,7 +91,9 @@ impl BackupCommand {
             Self::Verify(choice) => connect::run(verify(&choice)),
             Self::Create(create) => connect::run(create.run()),
             Self::Restore(restore) => connect::run(restore.run()),
-            Self::Confirm { force, json, bootstrap } => connect::run(confirm(&bootstrap, force, json)),
+            Self::Confirm { force, dry_run, json, bootstrap } => {
+                connect::run(confirm(&bootstrap, force, dry_run, json))
+            }
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::{
 const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 /// The bar, and the current step with the time of its last line.
-pub(super) struct Meter(ProgressBar, Mutex<(&'static str, Instant)>);
+pub(crate) struct Meter(ProgressBar, Mutex<(&'static str, Instant)>);
 
 impl Meter {
     pub fn new(total: Option<u64>) -> Self {

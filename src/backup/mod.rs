@@ -9,3 +9,5 @@ mod restore;
 mod source;
 
 pub(crate) use command::BackupCommand;
+pub(crate) use meter::Meter;
+pub(crate) use restore::open_files;

@@ -1,16 +1,31 @@
 //! `tidemark backup restore` and `confirm`.
 
+use std::path::{Path, PathBuf};
+
 use clap::Args;
 use serde_json::json;
-use tidemark_client::wire::{
-    edge::{CORE_TOPIC, EDGE_TOPIC},
-    own_topics::{CLAIMS, DEVICES},
+use tidemark_client::{
+    Admin,
+    wire::{
+        edge::{CORE_TOPIC, EDGE_TOPIC},
+        own_topics::{CLAIMS, DEVICES, is_state},
+        undo::UNKNOWN_DEFAULTS,
+    },
 };
 use tidemark_link::{Operator, settings::SettingsState};
-use tidemark_operations::backup;
+use tidemark_operations::backup::{self, one_topic::Files};
 
-use super::read::Choice;
-use crate::{connect::Bootstrap, failure::Failure, output};
+use super::{
+    read::Choice,
+    source::{Place, Source},
+};
+use crate::{
+    connect::Bootstrap,
+    deletion::{self, Effect},
+    failure::Failure,
+    output,
+    store::StoreOptions,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
@@ -49,16 +64,53 @@ impl Restore {
             Some("retention is paused, so that old records stay; `tidemark backup confirm` resumes it"),
         ];
         notes.iter().map(String::as_str).chain(own.into_iter().flatten()).for_each(output::note);
+        if notes.iter().any(|note| note == UNKNOWN_DEFAULTS) {
+            deletion::keep_unexplained_history(&admin, &topics_with_records(&admin).await?, manifest.time_ms).await?;
+        }
+        let effect = expired(&admin).await;
+        effect.warn();
+        if effect.expired.records > 0 {
+            output::note("to keep these records, raise the retention before you confirm");
+        }
         Ok(())
     }
 }
 
-pub(super) async fn confirm(bootstrap: &Bootstrap, force: bool, json: bool) -> Result<(), Failure> {
+/// Opens backups for the restore of one topic.
+pub(crate) async fn open_files(dir: &Path, store: &StoreOptions, identities: &[PathBuf]) -> Result<Files, Failure> {
+    let place = Place { dir: dir.to_owned(), json: false, store: store.clone() };
+    Ok(match place.open(identities).await? {
+        Source::Directory(directory) => Files::Directory(directory),
+        Source::Store(backups) => Files::Store(backups),
+    })
+}
+
+async fn topics_with_records(admin: &Admin) -> Result<Vec<String>, Failure> {
+    Ok(admin.list_topics().await?.into_iter().map(|topic| topic.name).filter(|name| !is_state(name)).collect())
+}
+
+/// Counts the records that go when retention resumes. The command succeeds without that count.
+async fn expired(admin: &Admin) -> Effect {
+    let counted = async { Effect::of_retention(admin, &topics_with_records(admin).await?).await };
+    counted.await.unwrap_or_else(|failure| {
+        output::note(&format!(
+            "warning: the records that retention deletes cannot be counted: {}",
+            failure.in_one_line()
+        ));
+        Effect::default()
+    })
+}
+
+pub(super) async fn confirm(bootstrap: &Bootstrap, force: bool, dry_run: bool, json: bool) -> Result<(), Failure> {
     let client = bootstrap.client().await?;
     let admin = client.admin();
     let topics = admin.list_topics().await?;
     if !force && topics.iter().any(|topic| topic.name == CORE_TOPIC) {
         check_sites(&Operator(client)).await?;
+    }
+    expired(&admin).await.warn_with_way_back(&admin).await;
+    if dry_run {
+        return Ok(output::result(json, &json!({"confirmed": false}), "--dry-run has changed nothing")?);
     }
     backup::confirm(&admin).await?;
     note_risks(&|name| topics.iter().any(|topic| topic.name == name));

@@ -5,6 +5,7 @@ use clap::Subcommand;
 use super::{
     add::Add,
     balance::Balance,
+    config::Config,
     down::Down,
     drain::Drain,
     kill::Kill,
@@ -25,6 +26,7 @@ use crate::{connect, failure::Failure};
 pub(crate) enum ClusterCommand {
     Up(Up),
     Status(Status),
+    Config(Config),
     Losses(Losses),
     Acknowledge(Acknowledge),
     Add(Add),
@@ -46,6 +48,7 @@ impl ClusterCommand {
         match self {
             Self::Up(up) => connect::run(up.run()),
             Self::Status(status) => connect::run(status.run()),
+            Self::Config(config) => connect::run(config.run()),
             Self::Losses(losses) => connect::run(losses.run()),
             Self::Acknowledge(acknowledge) => connect::run(acknowledge.run()),
             Self::Replicate(replicate) => connect::run(replicate.run()),

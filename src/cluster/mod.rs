@@ -4,6 +4,7 @@
 mod add;
 mod balance;
 mod command;
+mod config;
 mod down;
 mod drain;
 mod edges;

@@ -20,7 +20,8 @@ Examples:
   tidemark mirror promote plant-7.sensors --to core.example:9092 --now                       the source is lost
 
 The mirror is fenced, open transactions are aborted, and the offsets of the source's consumer groups are committed. A \
-group that has offsets of its own in the copy is left alone. Records of the source that the copy lacks are named.
+group that has offsets of its own in the copy is left alone. Records of the source that the copy lacks are named. \
+The topic gets its source's retention if that is longer, unless it has one of its own.
 
 With --json, a line per topic:
   {\"topic\":\"plant-7.sensors\",\"writable\":true,\"groups\":[{\"group\":\"alarms\",\"committed\":true,\"offsets\":[{\"partition\":0,\"offset\":17}]}],\"warnings\":[]}";
@@ -47,7 +48,7 @@ pub(crate) struct Promote {
     /// How long to wait for the last record
     #[arg(long, value_name = "SPAN", default_value = "2m", value_parser = time::span)]
     timeout: Duration,
-    /// Promote even if the target has deleted records that the source still has
+    /// Promote even if the target has deleted records that the source still has, and keep a shorter default that was set there
     #[arg(long)]
     allow_shorter_history: bool,
     /// Also move the groups that have offsets of their own in the copy; this still works after the promotion
@@ -78,7 +79,7 @@ impl Promote {
         }
         let mut first_error = None;
         for (topic, result) in promoted? {
-            let PromotionReport { groups, own_offsets, warnings, .. } = match result {
+            let PromotionReport { groups, own_offsets, warnings, retention, .. } = match result {
                 Ok(report) => report,
                 Err(error) => {
                     if self.topics.len() > 1 {
@@ -88,6 +89,7 @@ impl Promote {
                     continue;
                 }
             };
+            retention.iter().for_each(|sentence| output::note(sentence));
             let groups = groups.iter().map(|group| (group, own_offsets.get(&group.group).map(Vec::as_slice)));
             if self.json {
                 let groups: Vec<_> = groups.map(group_json).collect();

@@ -5,7 +5,7 @@ use serde_json::json;
 use tidemark_mirror::{Resumption, resume, resume_continuing};
 
 use super::options::Target;
-use crate::{failure::Failure, output};
+use crate::{deletion, failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -55,7 +55,13 @@ impl Resume {
             return Ok(output::result(self.json, &json!({ "topic": self.topic, "copy": self.topic }), &text)?);
         }
         let resumption = self.new_name.clone().map_or(Resumption::Overwrite, Resumption::NewName);
-        resume(&self.target.client().await?, &self.topic, &resumption).await?;
+        let client = self.target.client().await?;
+        let content = if self.overwrite { Some(deletion::content(&client.admin(), &self.topic).await) } else { None };
+        resume(&client, &self.topic, &resumption).await?;
+        if let Some(content) = content {
+            let way_back = deletion::way_back(&client.admin(), &format!("{} --as NAME", self.topic)).await;
+            output::note(&format!("the copy had {content}; {way_back}"));
+        }
         if !self.json {
             output::note(
                 "groups, queues and devices begin anew in the new copy, so they may get records again that they have finished",

@@ -2,18 +2,21 @@
 
 use clap::Args;
 use serde_json::json;
-use tidemark_client::wire::{
-    slice::generation_folder,
-    tiering::{ADOPT, ADOPT_UNCHECKED, AlterStoreRequest},
+use tidemark_client::{
+    Admin,
+    wire::{
+        slice::generation_folder,
+        tiering::{ADOPT, ADOPT_UNCHECKED, AlterStoreRequest},
+    },
 };
 
-use crate::{connect::Bootstrap, failure::Failure, output};
+use crate::{connect::Bootstrap, failure::Failure, output, time};
 
 const EXAMPLES: &str = r#"Examples:
   tidemark store adopt          names the folders
   tidemark store adopt --yes    takes them over
 
-Never adopt in a rehearsal. After tidemark.remote.delete.delay.ms, this cluster deletes whatever it does not need from these folders, including all that the original has added since. With --json:
+Never adopt in a rehearsal. After tidemark.remote.delete.delay.ms, this cluster's retention also deletes in these folders. What the original has added since stays until `tidemark store clean`. With --json:
   {"folders":["s3://plant-history/core/5c1e0d7a9b3f2468"],"adopted":true}"#;
 
 /// Makes a restored or copied cluster the owner of its original's objects, so that retention frees them
@@ -41,6 +44,9 @@ impl Adopt {
             store.earlier_generations.iter().map(|one| format!("{}/{}", store.url, generation_folder(*one as u64))),
         );
         let (names, adopts) = (folders.join(", "), self.yes && !folders.is_empty());
+        if !folders.is_empty() {
+            warn_of_unknown_records(&admin, &store.url).await;
+        }
         let text = if adopts {
             let action = if self.force { ADOPT_UNCHECKED } else { ADOPT };
             admin.alter_store(&AlterStoreRequest { action, ..Default::default() }).await?;
@@ -49,9 +55,27 @@ impl Adopt {
             "this cluster already owns all its objects".to_owned()
         } else {
             format!(
-                "this cluster would delete what it does not need from {names}\nnothing was changed; add --yes if the original will never run again"
+                "this cluster would delete what it does not need from {names}, once its retention has passed\nnothing was changed; add --yes if the original will never run again"
             )
         };
         Ok(output::result(self.json, &json!({ "folders": folders, "adopted": adopts }), &text)?)
+    }
+}
+
+async fn warn_of_unknown_records(admin: &Admin, url: &str) {
+    let unknown = match super::clean::survey(admin, false).await {
+        Ok(unknown) => unknown,
+        Err(failure) => {
+            return output::note(&format!(
+                "warning: the store may have records that this cluster lacks: {}",
+                failure.in_one_line()
+            ));
+        }
+    };
+    for one in &unknown {
+        output::note(&format!("warning: this cluster lacks {}", one.describe(time::now_ms())));
+    }
+    if let Some(first) = unknown.first() {
+        output::note(&format!("an adoption leaves them in the store, and {}", super::clean::advice(url, first)));
     }
 }

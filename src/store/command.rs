@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 
-use super::{adopt::Adopt, check::Check, status::Status};
+use super::{adopt::Adopt, check::Check, clean::Clean, status::Status};
 use crate::{connect, failure::Failure};
 
 #[derive(Debug, Subcommand)]
@@ -10,6 +10,7 @@ pub(crate) enum StoreCommand {
     Check(Check),
     Status(Status),
     Adopt(Adopt),
+    Clean(Clean),
 }
 
 impl StoreCommand {
@@ -18,6 +19,7 @@ impl StoreCommand {
             Self::Check(check) => connect::run(check.run()),
             Self::Status(status) => connect::run(status.run()),
             Self::Adopt(adopt) => connect::run(adopt.run()),
+            Self::Clean(clean) => connect::run(clean.run()),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod adopt;
 mod check;
+mod clean;
 mod command;
 mod options;
 mod status;

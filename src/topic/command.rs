@@ -2,7 +2,9 @@
 
 use clap::Subcommand;
 
-use super::{config::ConfigCommand, create::Create, delete::Delete, describe::Describe, list::List, set::Set};
+use super::{
+    config::ConfigCommand, create::Create, delete::Delete, describe::Describe, list::List, restore::Restore, set::Set,
+};
 use crate::{connect, failure::Failure};
 
 #[derive(Debug, Subcommand)]
@@ -12,6 +14,7 @@ pub(crate) enum TopicCommand {
     Describe(Describe),
     Set(Set),
     Delete(Delete),
+    Restore(Box<Restore>),
     /// Shows and changes settings of a topic
     #[command(subcommand)]
     Config(ConfigCommand),
@@ -25,6 +28,7 @@ impl TopicCommand {
             Self::Describe(describe) => connect::run(describe.run()),
             Self::Set(set) => connect::run(set.run()),
             Self::Delete(delete) => connect::run(delete.run()),
+            Self::Restore(restore) => connect::run(restore.run()),
             Self::Config(config) => connect::run(config.run()),
         }
     }

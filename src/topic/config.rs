@@ -4,12 +4,18 @@ use std::io::Write;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use tidemark_client::admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource};
+use tidemark_client::{
+    Admin,
+    admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource},
+    wire::lifetime::topic_rules,
+};
+use tidemark_operations::deletion::Limits;
 
+use super::setting;
 use crate::{
     connect::Bootstrap,
+    deletion::Effect,
     failure::Failure,
-    key_value::key_value,
     output::{self, table},
 };
 
@@ -49,7 +55,7 @@ pub(crate) struct Get {
 
 const SET_EXAMPLES: &str = "\
 Examples:
-  tidemark topic config set sensors retention.ms=86400000
+  tidemark topic config set sensors retention.ms=1d retention.bytes=20GB
   tidemark topic config set state cleanup.policy=compact,delete segment.ms=60000
 
 With --json, a line per setting:
@@ -62,7 +68,7 @@ pub(crate) struct Set {
     /// Name of the topic
     topic: String,
     /// Kafka's keys and their values
-    #[arg(required = true, value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(required = true, value_name = "KEY=VALUE", value_parser = setting)]
     settings: Vec<(String, String)>,
     #[command(flatten)]
     change: Change,
@@ -103,7 +109,10 @@ impl ConfigCommand {
 
 #[derive(Debug, Args)]
 pub(super) struct Change {
-    /// Only validate the request
+    /// Set nothing aside of what a shorter retention deletes, or has deleted
+    #[arg(long)]
+    permanently: bool,
+    /// Only validate the request, and count the records that it would delete
     #[arg(long)]
     pub dry_run: bool,
     /// Print JSON, one object per line
@@ -121,7 +130,20 @@ impl Change {
 
     async fn apply(&self, topic: &str, changes: Vec<ConfigChange>) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
+        // The broker may delete the records at once, so they are counted first.
+        let effect = effect(&admin, topic, &changes).await;
         admin.alter_configs(&ConfigResource::Topic(topic.to_owned()), &changes, self.dry_run).await?;
+        if self.permanently && !self.dry_run {
+            admin.purge_topic(topic, false).await?;
+        }
+        match effect {
+            Ok(effect) if self.permanently => effect.warn(),
+            Ok(effect) => effect.warn_with_way_back(&admin).await,
+            Err(failure) => output::note(&format!(
+                "warning: the records that this deletes cannot be counted: {}",
+                failure.in_one_line()
+            )),
+        }
         for change in &changes {
             let (value, text) = match &change.op {
                 ConfigOp::Set(value) => (Some(value), format!("topic {topic}: {}={value}", change.name)),
@@ -134,6 +156,26 @@ impl Change {
         }
         Ok(())
     }
+}
+
+async fn effect(admin: &Admin, topic: &str, changes: &[ConfigChange]) -> Result<Effect, Failure> {
+    if !changes.iter().any(|change| Limits::KEYS.contains(&change.name.as_str())) {
+        return Ok(Effect::default());
+    }
+    let mut settings = admin.describe_topic_configs(topic, &Limits::KEYS).await?;
+    let former = Limits::of(&settings);
+    for entry in &mut settings {
+        match changes.iter().find(|change| change.name == entry.name).map(|change| &change.op) {
+            Some(ConfigOp::Set(value)) => entry.value = Some(value.clone()),
+            Some(_) => {
+                let built_in =
+                    topic_rules().find(|(key, _)| *key == entry.name).map(|(_, rule)| rule.built_in.to_owned());
+                entry.value = admin.inherited_topic_config(topic, &entry.name).await?.or(built_in);
+            }
+            None => {}
+        }
+    }
+    Ok(Effect::of(admin, vec![(topic.to_owned(), Limits::of(&settings).beyond(former))]).await)
 }
 
 impl Get {

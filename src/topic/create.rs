@@ -10,10 +10,10 @@ use tidemark_client::{
 };
 use tokio::time::timeout;
 
+use super::setting;
 use crate::{
     connect::{BROKER_TIMEOUT, Bootstrap, from_controller},
     failure::Failure,
-    key_value::key_value,
     output,
     report::report,
     single_replicas,
@@ -43,7 +43,7 @@ pub(crate) struct Create {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// A setting, by Kafka's key; may be repeated
-    #[arg(long, short, value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long, short, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
     /// Succeed if a topic already exists; its settings are not changed
     #[arg(long)]

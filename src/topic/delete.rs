@@ -1,16 +1,22 @@
 //! `tidemark topic delete`.
 
-use clap::Args;
-use serde_json::json;
+use std::collections::BTreeMap;
 
-use crate::{connect::Bootstrap, failure::Failure, report::report};
+use clap::Args;
+use futures_util::{StreamExt, stream};
+use serde_json::json;
+use tidemark_client::{Admin, KafkaError, wire::own_topics::is_state};
+use tidemark_operations::{REPORTS_AT_ONCE, backup::one_topic::Inventory};
+
+use crate::{connect::Bootstrap, deletion, failure::Failure, output, report::report, time};
 
 const EXAMPLES: &str = "\
 Examples:
   tidemark topic delete sensors
   tidemark topic delete sensors events
+  tidemark topic delete sensors --permanently    also if it is deleted already
 
-The records are deleted permanently. There is no confirmation.
+There is no confirmation. `tidemark topic restore` undoes a deletion for a day, while the disks have room.
 
 With --json, a line per topic; `deleted` is false with --dry-run:
   {\"topic\":\"sensors\",\"deleted\":true}";
@@ -22,6 +28,9 @@ pub(crate) struct Delete {
     /// Names of the topics
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
+    /// Set nothing aside, and delete what earlier topics with these names have left
+    #[arg(long)]
+    permanently: bool,
     /// Only print the topics that would be deleted
     #[arg(long)]
     dry_run: bool,
@@ -33,16 +42,60 @@ pub(crate) struct Delete {
 }
 
 impl Delete {
+    /// Says what a topic has, and what becomes of that.
+    async fn consequence(&self, admin: &Admin, name: &str) -> String {
+        let settings = admin.describe_topic_configs(name, &["tidemark.storage"]).await.unwrap_or_default();
+        let is_volatile = settings.iter().any(|entry| entry.value.as_deref() == Some("volatile"));
+        let way_back = match self.permanently || is_volatile || is_state(name) {
+            true => "this cannot be undone, and only backups, recovery points and mirrors keep their copies".to_owned(),
+            false => deletion::way_back(admin, name).await,
+        };
+        format!("{}; {way_back}", deletion::content(admin, name).await)
+    }
+
+    /// Only an administrator may know what earlier topics have left.
+    async fn note_set_aside(&self, admin: &Admin) {
+        let inventory = Inventory::query(admin, Some(self.topics.clone())).await.unwrap_or_default();
+        for one in inventory.topics.values().filter(|one| one.first_removal_ms().is_some()) {
+            output::note(&format!(
+                "--permanently also deletes {} that topic {} has lost earlier",
+                one.amount().describe(time::now_ms()),
+                one.topic.name
+            ));
+        }
+    }
+
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
         let names: Vec<_> = self.topics.iter().map(String::as_str).collect();
+        let counts = names.iter().map(|name| async { (*name, self.consequence(&admin, name).await) });
+        let notes: BTreeMap<_, _> = stream::iter(counts).buffered(REPORTS_AT_ONCE).collect().await;
+        if self.permanently {
+            self.note_set_aside(&admin).await;
+        }
         if self.dry_run {
-            return report(admin.describe_topics(&names).await?, |name, topic| match self.json {
+            let described = admin.describe_topics(&names).await?;
+            for (name, _) in described.iter().filter(|(_, outcome)| outcome.is_ok()) {
+                output::note(&format!("topic {name} has {}", notes[&**name]));
+            }
+            return report(described, |name, topic| match self.json {
                 true => json!({ "topic": name, "deleted": false }).to_string(),
                 false => format!("topic {name} would be deleted: partitions {}", topic.partitions.len()),
             });
         }
-        report(admin.delete_topics(&names).await?, |name, ()| match self.json {
+        let mut outcomes = admin.delete_topics(&names).await?;
+        for (name, outcome) in &mut outcomes {
+            let is_gone = outcome.as_ref().err().is_none_or(|error| {
+                error.kafka_error().is_some_and(|error| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION)
+            });
+            let was_purged = self.permanently && is_gone && admin.purge_topic(name, true).await?;
+            if outcome.is_ok() {
+                output::note(&format!("topic {name} had {}", notes[&**name]));
+            } else if was_purged {
+                *outcome = Ok(());
+            }
+        }
+        report(outcomes, |name, ()| match self.json {
             true => json!({ "topic": name, "deleted": true }).to_string(),
             false => format!("topic {name} deleted"),
         })

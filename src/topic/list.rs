@@ -36,12 +36,18 @@ pub(crate) struct List {
     /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
+    /// List what `tidemark topic restore` can bring back instead
+    #[arg(long, conflicts_with = "size")]
+    deleted: bool,
     #[command(flatten)]
     bootstrap: Bootstrap,
 }
 
 impl List {
     pub(super) async fn run(self) -> Result<(), Failure> {
+        if self.deleted {
+            return super::deleted::list(&self.bootstrap.client().await?.admin(), self.json).await;
+        }
         let admin = self.bootstrap.client().await?.admin();
         let topics = admin.list_topics().await?;
         let sizes = if self.size { Some(sizes(&admin).await?) } else { None };

@@ -4,8 +4,12 @@ mod command;
 mod config;
 mod create;
 mod delete;
+mod deleted;
 mod describe;
 mod list;
+mod restore;
 mod set;
+mod setting;
 
 pub(crate) use command::TopicCommand;
+pub(crate) use setting::setting;

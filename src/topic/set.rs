@@ -3,8 +3,8 @@
 use clap::Args;
 use serde_json::json;
 
-use super::config::Change;
-use crate::{failure::Failure, key_value::key_value, output};
+use super::{config::Change, setting};
+use crate::{failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -23,7 +23,7 @@ pub(crate) struct Set {
     /// Name of the topic
     topic: String,
     /// Kafka's keys and their values
-    #[arg(value_name = "KEY=VALUE", value_parser = key_value, conflicts_with = "partitions")]
+    #[arg(value_name = "KEY=VALUE", value_parser = setting, conflicts_with = "partitions")]
     settings: Vec<(String, String)>,
     /// The new total number of partitions
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(1..), required_unless_present = "settings")]

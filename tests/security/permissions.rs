@@ -25,7 +25,9 @@ use tidemark_client::wire::{
     retries::{CompareStampsRequest, DescribeRetentionRequest, SkipSequenceRequest},
     route::{AlterRouteRequest, DescribeRoutesRequest},
     share::TopicPartitions,
+    store_upkeep::{NoteDamageRequest, SurveyStoreRequest},
     tiering::{AlterStoreRequest, DescribeStoreRequest, ExportSlicesRequest, RestoreSlicesRequest},
+    undo::{DescribeSetAsideRequest, PurgeTopicRequest, ReadSetAsideRequest, RestoreTopicRequest},
 };
 use uuid::Uuid;
 
@@ -147,7 +149,7 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
     cases
 }
 
-fn administrators_cases() -> [Case; 18] {
+fn administrators_cases() -> [Case; 24] {
     let queue = (3, "importers");
     [
         case::<PauseCommitsRequest>(|_, _| {}).needs(ALTER, CLUSTER),
@@ -157,6 +159,12 @@ fn administrators_cases() -> [Case; 18] {
         case::<ExportSlicesRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<RestoreSlicesRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<AlterStoreRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<DescribeSetAsideRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<ReadSetAsideRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<RestoreTopicRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<NoteDamageRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<SurveyStoreRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<PurgeTopicRequest>(|request, _| request.name = "purged".into()).needs(DELETE, (2, "purged")),
         case::<DescribeStoreRequest>(|_, _| {}).needs(DESCRIBE, CLUSTER),
         case::<ReleasePartitionsRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<ReleasePartitionsRequest>(|request, _| request.only_lists = true).needs(DESCRIBE, CLUSTER),

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | [`backup`] | creates, verifies and restores backups |
 //! | [`balance`] | plans where replicas and leaders should be |
+//! | `deletion` | counts the records that a deletion or a change of settings affects |
 //! | [`health`] | the state of a cluster, and what needs attention in it |
 //! | [`group`] | the lag of groups, the counts of queues, and resets of offsets |
 //! | [`mqtt`] | the clients, bridges and last values of MQTT |
@@ -12,6 +13,8 @@
 
 pub mod backup;
 pub mod balance;
+#[doc(hidden)]
+pub mod deletion;
 mod error;
 pub mod group;
 pub mod health;

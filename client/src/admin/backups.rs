@@ -21,7 +21,7 @@ use crate::{
 
 type Reply<'a, T> = BoxFuture<'a, Result<T, ClientError>>;
 
-fn check(subject: Subject, code: i16, message: Option<String>) -> Result<(), ClientError> {
+pub(super) fn check(subject: Subject, code: i16, message: Option<String>) -> Result<(), ClientError> {
     outcome(code, message.map(Into::into), ()).map_err(|error| ClientError::kafka(subject, error))
 }
 

@@ -33,6 +33,7 @@ mod streams_groups;
 mod topic_deletion;
 mod topics;
 mod transactions;
+mod undo;
 mod users;
 
 pub use acl::{Acl, AclFilter, AclOperation, AclPermission, PatternType, ResourceType};

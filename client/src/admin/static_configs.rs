@@ -1,4 +1,4 @@
-//! Reads the settings of a broker's file and flags, including those that a dynamic setting overrides.
+//! Reads the values that another one overrides: those of a broker's file and flags, and the defaults of a topic.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,9 @@ use super::{
 };
 use crate::{ClientError, error::Subject};
 
+const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
+const TOPIC_CONFIG: i8 = 1;
 const STATIC_BROKER_CONFIG: i8 = 4;
 
 impl Admin {
@@ -39,5 +41,23 @@ impl Admin {
             }
         }
         Ok(settings)
+    }
+
+    /// The value that a topic would have without its own, if a broker names one.
+    #[doc(hidden)]
+    pub async fn inherited_topic_config(&self, topic: &str, key: &str) -> Result<Option<String>, ClientError> {
+        let build = |_| {
+            let wanted = DescribeConfigsResource::default()
+                .with_resource_type(TOPIC)
+                .with_resource_name(text(topic))
+                .with_configuration_keys(Some(vec![text(key)]));
+            DescribeConfigsRequest::default().with_resources(vec![wanted]).with_include_synonyms(true)
+        };
+        let response = self.with_retries(|| async { self.cluster().any().await?.call(build).await }).await?;
+        let mut synonyms =
+            response.results.into_iter().flat_map(|result| result.configs).flat_map(|config| config.synonyms);
+        // Kafka also lists synonyms in other units.
+        let inherited = synonyms.find(|synonym| synonym.source != TOPIC_CONFIG && synonym.name.ends_with(key));
+        Ok(inherited.and_then(|synonym| synonym.value).map(|value| value.to_string()))
     }
 }

@@ -23,7 +23,12 @@ impl Amount {
         let known = [self.newest_ms, self.oldest_ms].into_iter().filter(|ms| *ms > 0 && self.records > 0);
         let mut ages = Vec::from_iter(known.map(|ms| rough_span(now_ms.saturating_sub(ms))));
         ages.dedup();
-        if ages.is_empty() { count } else { format!("{count} ({} old)", ages.join(" to ")) }
+        let bound = match (self.oldest_ms, self.newest_ms) {
+            (_, ..=0) => "up to ",
+            (..=0, _) => "at least ",
+            _ => "",
+        };
+        if ages.is_empty() { count } else { format!("{count} ({bound}{} old)", ages.join(" to ")) }
     }
 }
 

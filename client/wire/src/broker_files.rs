@@ -3,10 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::lifetime::{RULES, Rule};
+use crate::lifetime::{RULES, Rule, UNDO_MS};
 
 /// The kind of problem that [`differences`] describes.
 pub const KIND: &str = "differing-setting";
+
+/// The feature level from which the metadata has the files.
+pub const FIRST_LEVEL: i16 = 3;
+/// The end of each sentence of [`unreplicated_differences`].
+pub const UPGRADE_ADVICE: &str =
+    "give all brokers the same value, or run `tidemark cluster upgrade`, after which the value that keeps more holds";
 
 /// Keys and values of one broker.
 pub type File = BTreeMap<String, String>;
@@ -93,15 +99,9 @@ pub fn unreplicated_differences(files: &BTreeMap<i32, File>) -> Vec<String> {
             files.iter().map(|(id, file)| (*id, file.get(rule.key).map_or(rule.built_in, String::as_str))),
         );
         let differs = values.iter().any(|(_, value)| !rule.is_same(value, values[0].1));
-        differs.then(|| {
-            format!(
-                "{}, so {RETENTION}; give all brokers the same value, or run `tidemark cluster upgrade`, after which the \
-                 value that keeps more holds",
-                who_has_what(rule.key, &values)
-            )
-        })
+        differs.then(|| format!("{}, so {RETENTION}; {UPGRADE_ADVICE}", who_has_what(rule.key, &values)))
     };
-    RULES.iter().filter_map(sentence).collect()
+    RULES.iter().filter(|rule| **rule != UNDO_MS).filter_map(sentence).collect()
 }
 
 /// Returns a text such as `the brokers differ in KEY (brokers 1, 2: -1; broker 3: not set)`.

@@ -42,6 +42,8 @@ fields! {
         error_code: i16,
         /// How long a deletion can be undone, or -1 below feature level 3.
         undo_ms: i64,
+        /// The keys of the cluster's defaults that no broker's file sets any more.
+        kept_defaults: Vec<String>,
         /// The topics that were deleted, shortened or restored.
         topics: Vec<UndoTopic>,
     }
@@ -56,6 +58,8 @@ fields! {
         deleted_ms: i64,
         /// The replicas of each partition.
         partitions: Vec<Replicas>,
+        /// Whether its retention was shortened so recently that any broker may have records of it.
+        was_shortened: bool,
         /// How it was restored, if it was.
         origin: Option<Origin>,
         /// Whether this broker has yet to set a replica of the deleted topic aside.
@@ -132,6 +136,8 @@ fields! {
         number: i64,
         /// The first batch ends above this offset.
         offset: i64,
+        /// The last batch from a segment begins below this offset.
+        end: i64,
         /// What the response has said whose `next_offset` is `offset`, or 0.
         position: i64,
     }

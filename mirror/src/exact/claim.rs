@@ -16,6 +16,7 @@ use super::{
     topic::{Clusters, Topic},
 };
 use crate::{
+    lifetime::Lifetime,
     lookup::{describe_topic, has_code},
     permission::{PermissionContext, Side},
     report::{Report, StoredReport},
@@ -136,6 +137,7 @@ async fn claim(
         0 => copy.configs_left_out.is_empty(),
         _ => settings.apply_to(&clusters.target, name).await.is_ok_and(|warning| warning.is_none()),
     };
+    follow_lifetime(clusters, &Lifetime::of(&settings), &Lifetime::default(), name).await?;
     if clusters.work.as_ref().is_some_and(|work| work.commands_of(name).is_some()) {
         adopt_retention(clusters, &settings, name).await?;
     }
@@ -169,6 +171,19 @@ async fn claim(
         claimed_at: tokio::time::Instant::now(),
     };
     add_partitions(clusters, topic, claimed, copy.partitions).await.map(Ok)
+}
+
+/// Raises the retention of a copy. On the edge link, each side has its own, because neither may fill the other's disks.
+pub(super) async fn follow_lifetime(
+    clusters: &Clusters,
+    source: &Lifetime,
+    former: &Lifetime,
+    copy: &str,
+) -> Result<(), CopyError> {
+    if clusters.recovery.is_none() {
+        source.follow(former, &clusters.target.admin(), copy).await?;
+    }
+    Ok(())
 }
 
 /// Gives a copy of commands the retention of its source, which outlasts their lifetimes, unless it has one of its own.

@@ -13,6 +13,7 @@ use tidemark_client::{
 use tokio::time::Instant;
 
 use super::{
+    claim::follow_lifetime,
     error::CopyError,
     links::CopyHandle,
     mirror::{Event, Key, Mirror},
@@ -20,6 +21,7 @@ use super::{
     topic::{Clusters, Topic},
 };
 use crate::{
+    lifetime::Lifetime,
     metrics::FlowMetrics,
     pace::POLL_PAUSE_MAX,
     report::{Condition, StoredReport},
@@ -68,6 +70,7 @@ pub(super) struct Reporter {
 struct TargetState {
     settings: Option<Arc<TopicSettings>>,
     settings_error: Option<String>,
+    lifetime: Lifetime,
     /// A warning about a setting that the target has rejected, and when to try that again.
     rejection: Option<(String, Instant)>,
     groups: GroupOffsets,
@@ -158,10 +161,19 @@ impl Reporter {
             let claimed = || TargetState { settings: topic.claimed_settings.clone(), ..TargetState::default() };
             let state = self.copies.entry(topic.copy.clone()).or_insert_with(claimed);
             if is_new {
+                state.lifetime = Lifetime::from_json(stored.get(&keys.lifetime()));
                 (state.groups, state.starts) = (group_offsets::stored(&stored, &keys), None);
                 state.report = StoredReport { condition: Condition::Silent, ..StoredReport::default() };
             }
             state.follow_settings(&clusters.target, &topic).await?;
+            let lifetime = Lifetime::of(&topic.settings);
+            // A failure is tried again with the next report.
+            if lifetime != state.lifetime
+                && follow_lifetime(clusters, &lifetime, &state.lifetime, &topic.copy.name).await.is_ok()
+            {
+                offsets.insert(keys.lifetime(), serde_json::json!(lifetime));
+                state.lifetime = lifetime;
+            }
             report.report.trouble = report.report.trouble.or_else(|| state.settings_error.clone());
             report.warning = report.warning.or_else(|| state.rejection.clone().map(|(warning, _)| warning));
             if let Some(groups) = groups.filter(|groups| *groups != state.groups) {

@@ -26,6 +26,7 @@ use super::{
 use crate::{
     Progress,
     exact::{CopyError, CopyHandle, Links, abort_marker},
+    lifetime::{Lifetime, Yielding},
     lookup::continuation_of,
     permission::{PermissionContext, Side},
     store::{
@@ -69,6 +70,9 @@ pub struct PromotionReport {
     pub own_offsets: BTreeMap<String, Vec<(i32, i64)>>,
     /// Sentences that name the records of the source that the topic lacks.
     pub warnings: Vec<String>,
+    /// Sentences that compare the topic's retention with the one that was chosen for its source.
+    #[doc(hidden)]
+    pub retention: Vec<String>,
 }
 
 /// Makes a copy writable by the default [`PromotionRules`], and returns the consumer groups of its source.
@@ -213,10 +217,25 @@ impl<'a> Plan<'a> {
         let groups = groups.unwrap_or_else(|| group_offsets::stored(&values, &keys));
         let groups = with_former(groups, &values, &keys, &continuation_of(target, &copy.topic).await?);
         let report = move_groups((target, store), copy, groups, fork.clone(), rules).await?;
+        let retention = extend_retention(&candidate, &Lifetime::from_json(values.get(&keys.lifetime())), rules).await?;
         target.admin().end_promotion(&copy.topic, copy.epoch).await?;
         let (cut_off, Missing { deleted, other }) = (candidate.cut_off(&fork).await, self.missing);
-        Ok(PromotionReport { warnings: [deleted, other, cut_off, report.warnings].concat(), ..report })
+        Ok(PromotionReport { warnings: [deleted, other, cut_off, report.warnings].concat(), retention, ..report })
     }
+}
+
+/// Gives the topic the longer of both lives, because its source may not keep the records any longer.
+async fn extend_retention(
+    Candidate { target, copy, options, .. }: &Candidate<'_>,
+    reported: &Lifetime,
+    rules: &PromotionRules,
+) -> Result<Vec<String>, FailoverError> {
+    let current = match &options.source {
+        Some(source) => Lifetime::read(&source.admin(), &copy.source.topic).await.ok(),
+        None => None,
+    };
+    let yielding = if rules.allows_shorter_history { Yielding::BuiltIn } else { Yielding::AnyDefault };
+    Ok(current.as_ref().unwrap_or(reported).extend(reported, &target.admin(), &copy.topic, yielding).await?)
 }
 
 async fn source_groups(

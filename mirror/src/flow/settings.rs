@@ -1,6 +1,6 @@
 //! Keeps the settings of the copies equal to those of their source topics.
 
-use std::{convert::Infallible, future::pending, time::Duration};
+use std::{collections::HashMap, convert::Infallible, future::pending, time::Duration};
 
 use tidemark_client::{
     ClientError,
@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::schedule::Schedule;
 use crate::{
+    lifetime::Lifetime,
     lookup::has_code,
     pace::poll_pause,
     relay::{
@@ -18,7 +19,7 @@ use crate::{
         session::Session,
     },
     retention::Retention,
-    settings::{TopicSettings, alter, is_target_setting},
+    settings::{TopicSettings, alter, is_target_setting, outlasts_built_in},
 };
 
 /// Kafka's default for `max.message.bytes`.
@@ -57,6 +58,8 @@ fn operation(config: &FlowConfig, entry: &ConfigEntry) -> Option<ConfigOp> {
 /// Returns the settings of a new copy.
 pub(super) fn initial(config: &FlowConfig, source: &TopicSettings) -> Vec<(String, String)> {
     let set = |entry: &ConfigEntry| match operation(config, entry)? {
+        // The target's default may keep more than the source's built-in value.
+        _ if entry.source == ConfigSource::Default && entry.name.starts_with("retention.") => None,
         ConfigOp::Set(value) => Some((entry.name.clone(), value)),
         _ => None,
     };
@@ -68,12 +71,27 @@ pub(super) fn changes(config: &FlowConfig, source: &TopicSettings, copy: &TopicS
     let change = |entry: &ConfigEntry| {
         let (op, current) = (operation(config, entry)?, copy.0.iter().find(|current| current.name == entry.name)?);
         let differs = match &op {
+            // Nobody has chosen the source's built-in value, so it must not shorten what somebody has chosen for the copy.
+            _ if entry.source == ConfigSource::Default && outlasts_built_in(current) => false,
             ConfigOp::Set(value) => current.value.as_ref() != Some(value),
             _ => current.source == ConfigSource::Topic,
         };
         differs.then(|| ConfigChange { name: entry.name.clone(), op })
     };
     source.0.iter().filter_map(change).collect()
+}
+
+/// Raises the built-in retention of a copy to that of its source, unless the flow excludes that or stays in its cluster.
+pub(super) async fn follow_lifetime(
+    session: &Session<'_>,
+    mut source: Lifetime,
+    former: &Lifetime,
+    copy: &str,
+) -> Result<(), ClientError> {
+    let is_excluded =
+        |key: &str| session.config.excluded_settings.as_ref().is_some_and(|excluded| excluded.matches(key));
+    source.0.retain(|key, _| !is_excluded(key) && session.source.cluster_id != session.target.cluster_id);
+    source.follow(former, &session.target.admin, copy).await
 }
 
 fn is_rejected(error: &ClientError) -> bool {
@@ -108,10 +126,11 @@ pub(super) async fn create_with_accepted(
 pub(super) async fn run(session: &Session<'_>) -> Infallible {
     let Some(interval) = session.config.settings_interval else { return pending().await };
     let mut schedule = Schedule::new("copy topic settings", interval, &session.config.target);
+    let mut lifetimes = HashMap::new();
     loop {
         let (begun, mut result) = (Instant::now(), Ok(()));
         for (topic, copy) in session.topics() {
-            let synced = sync(session, &topic, &copy).await;
+            let synced = sync(session, &topic, &copy, lifetimes.entry(copy.clone()).or_default()).await;
             result = result.and(synced);
         }
         let took = if session.config.is_paced && result.is_ok() { begun.elapsed() } else { Duration::ZERO };
@@ -121,10 +140,15 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
     }
 }
 
-async fn sync(session: &Session<'_>, topic: &str, copy: &str) -> Result<(), ClientError> {
+async fn sync(session: &Session<'_>, topic: &str, copy: &str, former: &mut Lifetime) -> Result<(), ClientError> {
     let target = &session.target.admin;
-    let (wanted, mut current) =
-        (TopicSettings::describe(&session.source.admin, topic).await?, TopicSettings::describe(target, copy).await?);
+    let wanted = TopicSettings::describe(&session.source.admin, topic).await?;
+    let lifetime = Lifetime::of(&wanted);
+    if lifetime != *former {
+        follow_lifetime(session, lifetime.clone(), former, copy).await?;
+        *former = lifetime;
+    }
+    let mut current = TopicSettings::describe(target, copy).await?;
     let (changes, mut result) = (changes(session.config, &wanted, &current), Ok(()));
     if !changes.is_empty() {
         result = alter(target, copy, &changes)

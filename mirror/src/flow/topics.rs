@@ -20,6 +20,7 @@ use super::{
 };
 use crate::{
     discovery::Listing,
+    lifetime::Lifetime,
     lookup::{has_code, offsets_of},
     pace::{POLL_PAUSE_MAX, poll_pause},
     relay::{
@@ -160,6 +161,12 @@ impl<'a> Discovery<'a> {
             self.require_adoption(&topic.name).await?;
         }
         let copy = self.prepare_copy(topic, name, existing).await?;
+        let lifetime = match Lifetime::read(&source.admin, &topic.name).await {
+            // An existing copy can be fed without the permission to read settings.
+            Err(error) if !error.retryable() => Lifetime::default(),
+            read => read?,
+        };
+        settings::follow_lifetime(self.session, lifetime, &Lifetime::default(), name).await?;
         let settings = TopicSettings::describe(&target.admin, name).await.unwrap_or_default();
         let partitions = topic.partitions.len() as i32;
         let ends = offsets_of(&source.admin, &topic.name, partitions, OffsetSpec::Latest).await.unwrap_or_default();

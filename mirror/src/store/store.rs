@@ -97,6 +97,11 @@ impl Keys {
         Self(format!("{}before-break/", self.0))
     }
 
+    /// The retention that somebody has chosen for the source, which a promotion needs even if the source is lost.
+    pub fn lifetime(&self) -> String {
+        format!("{}lifetime", self.0)
+    }
+
     pub fn promotion(&self) -> String {
         format!("{}promotion", self.0)
     }

@@ -24,6 +24,14 @@ pub(super) fn named<'a>(image: &'a Image, rule: &Rule) -> Vec<&'a str> {
     files(image).filter_map(|(_, file)| file.get(rule.key)).map(String::as_str).collect()
 }
 
+/// Returns the values in force that no file sets.
+pub(crate) fn kept_defaults(image: &Image) -> impl Iterator<Item = (&String, &String)> {
+    RULES
+        .iter()
+        .filter(|rule| named(image, rule).is_empty())
+        .filter_map(|rule| image.defaults().in_force.get_key_value(rule.key))
+}
+
 /// Returns the next value in force. `was_withdrawn` says that a file has just stopped setting the rule.
 fn decide(rule: &Rule, present: Option<&str>, named: &[&str], brokers: usize, was_withdrawn: bool) -> Option<String> {
     let effective = present.unwrap_or(rule.built_in);

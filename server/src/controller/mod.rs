@@ -60,6 +60,7 @@ pub use balance::ElectionKind;
 pub use client_quotas::QuotaChange;
 pub use configs::{ConfigChange, ConfigOp, NewConfigs, Resource, owner_keys};
 pub use controller::{BALANCE_INTERVAL_MS, Controller, ControllerConfig, SESSION_TIMEOUT_MS, SNAPSHOT_BYTES};
+pub(crate) use defaults::kept_defaults;
 pub use error::ControllerError;
 pub use features::{FeatureUpdate, UpgradeType, own_release};
 pub use handle::{ImageHandle, ImageListener};

@@ -96,8 +96,7 @@ impl Controller {
 /// Says which defaults a restore has brought along.
 pub(super) fn notes(image: &Image, backup: &Image) -> Vec<String> {
     let mut notes = Vec::new();
-    let unnamed = RULES.iter().filter(|rule| defaults::named(image, rule).is_empty());
-    let restored = listed(unnamed.filter_map(|rule| image.defaults().in_force.get_key_value(rule.key)));
+    let restored = listed(defaults::kept_defaults(image));
     if !restored.is_empty() {
         notes.push(format!("the cluster has the defaults of the backup: {restored}"));
     }

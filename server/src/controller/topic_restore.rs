@@ -179,9 +179,7 @@ impl Controller {
 
     /// Returns the limits that a recent change has lowered. Under its own name, a topic keeps an operator's correction.
     fn retention_before_mistake(&self, image: &Image, source: &Topic, has_own_name: bool) -> File {
-        let recent_ms = self.wall_ms().saturating_sub(self.undo_ms(image).unwrap_or(0).saturating_mul(2));
-        let mistake =
-            source.undo.shortening.filter(|last| last.at_ms > recent_ms && !(last.is_corrected && has_own_name));
+        let mistake = self.recent_shortening(image, source).filter(|last| !(last.is_corrected && has_own_name));
         let present = Retention::of(&self.topic_settings(image, &source.configs));
         let wanted = mistake.map_or(present, |last| last.former.longer(present));
         let limits = [("retention.ms", wanted.ms, present.ms), ("retention.bytes", wanted.bytes, present.bytes)];

@@ -32,6 +32,12 @@ impl Controller {
         image.undo_ms(self.config.node_id, &self.config.broker_defaults)
     }
 
+    /// Returns the change whose records may still be restorable. They are set aside for one period, and stay for another.
+    pub(crate) fn recent_shortening(&self, image: &Image, topic: &Topic) -> Option<Shortening> {
+        let since_ms = self.wall_ms().saturating_sub(self.undo_ms(image)?.saturating_mul(2));
+        topic.undo.shortening.filter(|last| last.at_ms > since_ms)
+    }
+
     fn is_undoable(&self, image: &Image, topic: &Topic) -> bool {
         !is_state(&topic.name) && !self.topic_settings(image, &topic.configs).volatile
     }
@@ -81,10 +87,7 @@ impl Controller {
         let mut undo = topic.undo.clone();
         if new.longer(old) != new || drops_slices && !dropped_slices {
             let at_ms = self.wall_ms();
-            // Records are set aside for one period, and stay for another.
-            let recent_ms = at_ms.saturating_sub(self.undo_ms(after)?.saturating_mul(2));
-            let recent = undo.shortening.filter(|last| last.at_ms > recent_ms);
-            let former = recent.map_or(old, |last| last.former.longer(old));
+            let former = self.recent_shortening(after, topic).map_or(old, |last| last.former.longer(old));
             undo.shortening = Some(Shortening { former, at_ms, is_corrected: false });
             undo.kept_until_ms = 0;
         } else if let Some(last) = undo.shortening.as_mut().filter(|_| new != old) {

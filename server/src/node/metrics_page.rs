@@ -19,6 +19,7 @@ impl Node {
         let count = gauge("tidemark_partitions", "partitions on this broker");
         let bytes = gauge("tidemark_log_bytes", "bytes of all segments");
         let usable = gauge("tidemark_disk_usable_bytes", "free bytes on the disk of the data directory");
+        let set_aside = gauge("tidemark_set_aside_bytes", "bytes of deleted records that can be restored");
         let syncs = registry.counter("tidemark_journal_syncs_total", "syncs of the journal", &[]);
         let scrubbed = registry.counter(
             "tidemark_scrubbed_bytes_total",
@@ -67,6 +68,7 @@ impl Node {
             loaded.set(partitions.loaded_members() as i64);
             total.set(dir.total_bytes);
             usable.set(dir.usable_bytes);
+            set_aside.set(partitions.set_aside.bytes() as i64);
             syncs.raise_to(storage.journal_syncs());
             scrubbed.raise_to(storage.scrubbed_bytes());
             let CompactionTotals { bytes_read, bytes_written, micros, logs } = storage.compaction_totals();
@@ -119,11 +121,6 @@ fn sample(broker: &BrokerServices, registry: &Registry) {
         ),
         ("tidemark_partitions_moving", "partitions of the cluster that are being moved", moving),
         ("tidemark_partitions_led", "partitions that this broker leads", led),
-        (
-            "tidemark_set_aside_bytes",
-            "bytes of deleted records that can be restored",
-            broker.partitions.set_aside.bytes() as usize,
-        ),
         ("tidemark_retention_paused", "1 until a restore is confirmed", (image.restore() != Restore::None).into()),
         ("tidemark_time_seconds", "the broker's time since 1970", (broker.clock.wall_ms() / 1000) as usize),
         ("tidemark_open_files", "open files and sockets", descriptors::open().unwrap_or(0)),

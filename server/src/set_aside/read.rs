@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    ops::Range,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
@@ -35,7 +36,7 @@ type Result = std::result::Result<ReadSetAsideResponse, Unreadable>;
 impl SetAside {
     /// Handles ReadSetAside.
     pub async fn read(&self, request: &ReadSetAsideRequest, cache: Option<&Arc<SliceCache>>) -> Result {
-        let ReadSetAsideRequest { number, offset, position } = *request;
+        let ReadSetAsideRequest { number, offset, end, position } = *request;
         let has_offset =
             |entry: &Arc<Entry>| (entry.description.range.start..entry.description.range.end).contains(&offset);
         let entry =
@@ -48,14 +49,14 @@ impl SetAside {
             return when_cached(|| read_slice(&entry, cache, offset)).await;
         }
         let disk = self.disk.clone();
-        self.jobs.run(move || read_segment(&disk, &entry, place, offset, position.unsigned_abs())).await
+        self.jobs.run(move || read_segment(&disk, &entry, place, offset..end, position.unsigned_abs())).await
     }
 }
 
-fn read_segment(disk: &SharedDisk, entry: &Entry, place: usize, offset: i64, position: u64) -> Result {
+fn read_segment(disk: &SharedDisk, entry: &Entry, place: usize, offsets: Range<i64>, position: u64) -> Result {
     let segment = &entry.description.segments[place];
     let path = entry.path_of(segment);
-    let end = entry.description.end_of(place);
+    let end = entry.description.end_of(place).min(offsets.end);
     let failed = |error: LogError| match error.is_shortage() {
         true => Unreadable::ForNow(error.to_string()),
         false => Unreadable::UpTo(end, error.to_string()),
@@ -75,7 +76,7 @@ fn read_segment(disk: &SharedDisk, entry: &Entry, place: usize, offset: i64, pos
         }
         Ok(None)
     };
-    let mut response = ReadSetAsideResponse { next_offset: offset, ..Default::default() };
+    let mut response = ReadSetAsideResponse { next_offset: offsets.start, ..Default::default() };
     let mut records = Vec::new();
     while records.len() < PIECE_BYTES && response.next_offset < end {
         match next_batch(response.next_offset) {

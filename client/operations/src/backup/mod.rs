@@ -12,11 +12,16 @@ mod create;
 mod data_file;
 mod directory;
 mod manifest;
+#[doc(hidden)]
+pub mod one_topic;
 mod restore;
 mod retry;
 mod snapshot;
+mod target;
 mod work;
 
+#[doc(hidden)]
+pub use bucket::records_only_in;
 pub use bucket::{Backups, Identities, Recipients, RecoveryPoints, create_in_store, has_format_2, split_points_url};
 pub use create::{Created, create};
 pub use directory::Directory;

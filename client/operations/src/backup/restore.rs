@@ -1,29 +1,22 @@
 //! Fills a new cluster from a backup. Every step can be repeated, so a second run continues an interrupted one.
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use bytes::Bytes;
 use tidemark_client::{
     Admin,
     admin::CommittedOffset,
     wire::{
-        backup::{AlterRestoreRequest, BEGIN, CONFIRM, FINISH, RestoreAppendRequest, RestoredTopic},
+        backup::{AlterRestoreRequest, BEGIN, CONFIRM, FINISH, RestoredTopic},
         progress::PartitionProgress,
-        slice::Slice,
-        tiering::{ROWS_MAX, RestoreSlicesRequest},
     },
 };
-use tidemark_record::{BatchHeader, builder::sealed};
-use uuid::Uuid;
 
 use super::{
-    Directory, Manifest, PIECE_BYTES, Progress,
-    manifest::{Group, Partition, Topic, uuid},
+    Directory, Manifest, Progress,
+    manifest::{Group, Topic, uuid},
     retry::{patiently, run_all},
+    target::Target,
 };
-use crate::{
-    OperationError,
-    error::{Pending, Result, refused},
-};
+use crate::error::{Pending, Result, refused};
 
 /// Verifies a backup and restores it. A `replication_factor` of 0 keeps that of each topic, as far as there are brokers.
 /// Returns what differs from the backup, in sentences.
@@ -65,18 +58,16 @@ impl<'a> Restore<'a> {
             replication_factor,
         };
         take_step(admin, &request).await?;
-        let target =
-            |(topic, index, partition)| Target { admin, backup_id: request.backup_id, topic, index, partition, end: 0 };
-        let mut targets: Vec<_> =
-            manifest.partitions().filter(|(.., partition)| partition.end > 0).map(target).collect();
-        run_all(targets.iter_mut().map(|target| target.append(Bytes::new(), -1)).collect()).await?;
+        let partitions = manifest.partitions().filter(|(.., partition)| partition.end > 0);
+        let targets = Target::open_all(admin, request.backup_id, partitions.collect()).await?;
         Ok(Self { admin, manifest, request, targets })
     }
 
     /// Opens the cluster to clients, once the targets have all their batches. Returns what differs from the backup.
     pub async fn finish(self) -> Result<Vec<String>> {
-        let Self { admin, manifest, request, targets } = self;
-        run_all(targets.into_iter().map(Target::close).collect()).await?;
+        let Self { admin, manifest, request, mut targets } = self;
+        run_all(targets.iter_mut().map(|target| target.close(target.partition.start..target.partition.end)).collect())
+            .await?;
         let mut notes = vec![None; manifest.groups.len()];
         run_all(manifest.groups.iter().zip(&mut notes).map(|(group, note)| commit(admin, group, note)).collect())
             .await?;
@@ -97,7 +88,7 @@ async fn take_step(admin: &Admin, request: &AlterRestoreRequest) -> Result<Vec<S
 }
 
 /// The records have new leader epochs, so the offsets get none.
-fn commit<'a>(
+pub(super) fn commit<'a>(
     admin: &'a Admin,
     Group { name, is_queue, offsets, states }: &'a Group,
     note: &'a mut Option<String>,
@@ -134,103 +125,4 @@ fn commit<'a>(
             )
         })
     })
-}
-
-/// A partition that is being filled.
-pub(super) struct Target<'a> {
-    admin: &'a Admin,
-    backup_id: Uuid,
-    pub topic: &'a Topic,
-    pub index: i32,
-    pub partition: &'a Partition,
-    /// The committed end of the new log.
-    end: i64,
-}
-
-impl Target<'_> {
-    fn failed(&self, cause: &str) -> OperationError {
-        refused(format!("partition {}-{} {cause}", self.topic.name, self.index), "run the command again")
-    }
-
-    fn require_end(&self, end_min: i64) -> Result {
-        if self.end >= end_min {
-            Ok(())
-        } else {
-            Err(self.failed(&format!("ends at offset {} instead of {end_min}", self.end)))
-        }
-    }
-
-    async fn append(&mut self, records: Bytes, start_offset: i64) -> Result {
-        let Self { admin, backup_id, topic, index: partition, end: expected_end, .. } = *self;
-        let request = RestoreAppendRequest {
-            backup_id,
-            topic_id: uuid(&topic.id),
-            partition,
-            expected_end,
-            records,
-            start_offset,
-        };
-        self.end = patiently(|| async { Ok(admin.restore_append(&topic.name, &request).await?) }).await?;
-        self.require_end(expected_end)
-    }
-
-    /// Installs the slices that the log lacks. They come before its first batch.
-    pub async fn add_slices(&mut self, slices: &[Slice]) -> Result {
-        let Self { admin, backup_id, topic, index: partition, end, .. } = *self;
-        for rows in slices[slices.partition_point(|slice| slice.end <= end)..].chunks(ROWS_MAX) {
-            let request = RestoreSlicesRequest {
-                backup_id,
-                topic_id: uuid(&topic.id),
-                partition,
-                rows: Slice::encode_all(rows).into(),
-            };
-            patiently(|| async { Ok(admin.restore_slices(&topic.name, &request).await?) }).await?;
-        }
-        self.append(Bytes::new(), -1).await?;
-        self.require_end(slices.last().map_or(0, |last| last.end))
-    }
-
-    /// Appends those of the batches that the log lacks. A change of the leader may keep only a part of a request.
-    pub async fn add_batches(&mut self, mut batches: Bytes, progress: Progress<'_>) -> Result {
-        while !batches.is_empty() {
-            let mut piece = 0..0;
-            while piece.end < batches.len() && piece.len() < PIECE_BYTES {
-                let rest = &batches[piece.end..];
-                let header = BatchHeader::parse(rest).ok().filter(|header| header.size_in_bytes() <= rest.len());
-                let header = header.ok_or_else(|| self.failed("has a damaged batch in the backup"))?;
-                piece.end += header.size_in_bytes();
-                if header.next_offset() <= self.end {
-                    piece.start = piece.end;
-                }
-            }
-            progress("restoring", piece.start as u64);
-            batches = batches.slice(piece.start..);
-            if !piece.is_empty() {
-                self.append(batches.slice(..piece.len()), -1).await?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn fill(&mut self, directory: &Directory, progress: Progress<'_>) -> Result {
-        let files = &self.partition.files;
-        for file in &files[files.partition_point(|file| file.end <= self.end)..] {
-            let mut reader = file.open(directory)?;
-            while let Some(piece) = reader.next(self.end)? {
-                self.add_batches(piece.into(), progress).await?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn close(mut self) -> Result {
-        let Partition { start, end, .. } = *self.partition;
-        self.append(if self.end < end { empty_batch(end - 1) } else { Bytes::new() }, start).await?;
-        self.require_end(end)
-    }
-}
-
-/// Returns a batch without records, which gives a log its end after the records there were deleted.
-fn empty_batch(base_offset: i64) -> Bytes {
-    sealed(BatchHeader { base_offset, last_offset_delta: 0, ..BatchHeader::EMPTY }, &[])
 }

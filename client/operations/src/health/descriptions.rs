@@ -5,9 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::join_all;
 use tidemark_client::{
     Admin, ClientError,
-    admin::{BrokerDescription, BrokerProblem},
+    admin::{BrokerDescription, BrokerProblem, ConfigResource},
     cluster::Broker,
-    wire::broker::kind,
+    wire::{
+        broker::kind,
+        broker_files::{self, File},
+    },
 };
 use tokio::time::timeout;
 
@@ -22,7 +25,38 @@ impl Descriptions {
         let calls = brokers.iter().map(|broker| async move {
             Some((broker.id, timeout(BROKER_TIMEOUT, admin.describe_broker(broker.id)).await.ok()?))
         });
-        Self(join_all(calls).await.into_iter().flatten().collect())
+        let mut all = Self(join_all(calls).await.into_iter().flatten().collect());
+        if all.0.len() > 1 && all.newest().is_some_and(|newest| newest.level < broker_files::FIRST_LEVEL) {
+            all.compare_files(admin).await;
+        }
+        all
+    }
+
+    /// Adds the differences that the brokers cannot see themselves at their level. That takes DescribeConfigs.
+    async fn compare_files(&mut self, admin: &Admin) {
+        let calls = self.0.keys().copied().map(|id| async move {
+            let settings = timeout(BROKER_TIMEOUT, admin.describe_static_configs(id)).await.ok()?.ok()?;
+            Some((id, settings.into_iter().filter_map(|(key, value)| Some((key, value?))).collect::<File>()))
+        });
+        let files = join_all(Vec::from_iter(calls)).await;
+        let dynamic = timeout(BROKER_TIMEOUT, admin.describe_configs(&[ConfigResource::Broker(None)])).await;
+        let dynamic = dynamic.ok().and_then(|described| crate::only(described.ok()?).ok()).unwrap_or_default();
+        let shared = files.into_iter().flatten().map(|(id, mut file)| {
+            file.extend(dynamic.iter().filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))));
+            (id, broker_files::shared_part(&file))
+        });
+        let files = shared.collect();
+        let messages = [broker_files::unreplicated_differences(&files), broker_files::differences(&files)].concat();
+        if let Some(first) = self.0.values_mut().flatten().next() {
+            first.problems.extend(messages.into_iter().map(|message| BrokerProblem::new(broker_files::KIND, message)));
+        }
+    }
+
+    /// Returns why a move of partitions can delete records, which it can only below feature level 3.
+    #[doc(hidden)]
+    pub fn retention_conflict(&self) -> Option<&str> {
+        let mut messages = self.problems().map(|(_, problem)| problem.message.as_str());
+        messages.find(|message| message.ends_with(broker_files::UPGRADE_ADVICE))
     }
 
     /// Returns the description with the highest level, which is the most recent one.

@@ -47,12 +47,18 @@ async fn describe(
         id: topic.id,
         deleted_ms,
         partitions: topic.partitions.iter().map(replicas).collect(),
+        was_shortened: broker.controller.recent_shortening(&image, topic).is_some(),
         origin: topic.undo.origin.clone(),
         is_pending: deleted_ms != 0 && broker.partitions.has_replica_of(topic.id),
         ..Default::default()
     }));
     broker.partitions.set_aside.describe(&mut topics).await;
-    Ok(DescribeSetAsideResponse { error_code: 0, undo_ms: broker.controller.undo_ms(&image).unwrap_or(-1), topics })
+    Ok(DescribeSetAsideResponse {
+        error_code: 0,
+        kept_defaults: crate::controller::kept_defaults(&image).map(|(key, _)| key.clone()).collect(),
+        undo_ms: broker.controller.undo_ms(&image).unwrap_or(-1),
+        topics,
+    })
 }
 
 /// Every majority has a member among half of the replicas. During a move, the voters may be the old or the new replicas,

@@ -33,7 +33,7 @@ pub struct Backups {
     pub(super) cluster: SharedStore,
     pub(super) identities: Identities,
     pub(super) verified: Verified,
-    folder: Folder,
+    pub(super) folder: Folder,
     numbers: Vec<u32>,
     notes: Vec<String>,
     /// The listing of the packs, once it has been needed.
@@ -194,7 +194,7 @@ impl Backups {
 }
 
 /// Checks batches against their checksums, and returns the offset after them.
-fn checked_end(mut batches: &[u8]) -> Option<i64> {
+pub(super) fn checked_end(mut batches: &[u8]) -> Option<i64> {
     let mut end = None;
     while !batches.is_empty() {
         let (first, rest) = batches.split_at_checked(BatchHeader::parse(batches).ok()?.size_in_bytes())?;

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     OperationError,
-    backup::{Manifest, Progress, restore::Restore, retry::run_all},
+    backup::{Manifest, Progress, restore::Restore, retry::run_all, target::Target},
     error::{Result, refused},
 };
 
@@ -51,14 +51,14 @@ impl Backups {
         while !batches.is_empty() || !packs.is_empty() {
             let group = next_group(&mut packs);
             let reading = async { self.batches(manifest, group, &mut series).await.map_err(after_beginning) };
-            (batches, ()) = try_join(reading, append(&mut restore, batches, progress)).await?;
+            (batches, ()) = try_join(reading, append(&mut restore.targets, batches, progress)).await?;
         }
         check_complete(manifest, &series).map_err(after_beginning)?;
         let notes = restore.finish().await?;
         Ok(missing.iter().map(|sentence| format!("warning: {sentence}")).chain(notes).collect())
     }
 
-    async fn batches(&self, manifest: &Manifest, packs: &[Pack], series: &mut Series) -> Result<Batches> {
+    pub(super) async fn batches(&self, manifest: &Manifest, packs: &[Pack], series: &mut Series) -> Result<Batches> {
         let mut batches = Batches::new();
         for (pack, content) in packs.iter().zip(self.read(manifest, packs).await?) {
             for (section, bytes) in content.ok_or_else(|| self.damaged(manifest, pack))? {
@@ -71,9 +71,9 @@ impl Backups {
     }
 }
 
-async fn append(restore: &mut Restore<'_>, mut batches: Batches, progress: Progress<'_>) -> Result {
+pub(super) async fn append(targets: &mut [Target<'_>], mut batches: Batches, progress: Progress<'_>) -> Result {
     let mut jobs = Vec::new();
-    for target in &mut restore.targets {
+    for target in targets {
         if let Some(sections) = target.partition.files.first().and_then(|file| batches.remove(&file.number)) {
             jobs.push(async move {
                 let joined = if let [only] = &sections[..] { only.clone() } else { sections.concat().into() };

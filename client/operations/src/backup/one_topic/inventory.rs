@@ -1,0 +1,155 @@
+//! Asks all brokers what they have set aside.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures_util::future::join_all;
+use tidemark_client::{
+    Admin,
+    wire::{
+        amount::Amount,
+        undo::{Origin, SetAsideRange, UndoTopic},
+    },
+};
+use tokio::time::{Instant, sleep, timeout};
+use uuid::Uuid;
+
+use super::{Gaps, ranges::Ranges};
+use crate::{
+    BROKER_TIMEOUT,
+    error::{Result, refused},
+};
+
+/// How long the brokers may take to set the replicas of a deleted topic aside.
+const PENDING_WAIT: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// A topic with what all brokers have set aside of it.
+#[derive(Debug, Clone)]
+pub struct Restorable {
+    /// The topic, with the positions of all groups.
+    pub topic: UndoTopic,
+    /// The ranges by partition, each with its broker.
+    pub(super) ranges: BTreeMap<i32, Vec<(i32, SetAsideRange)>>,
+}
+
+impl Restorable {
+    fn times(&self) -> impl Iterator<Item = i64> {
+        let of_retention =
+            self.ranges.values().flatten().filter(|(_, range)| !range.is_replica).map(|(_, range)| range.at_ms);
+        of_retention.chain(Some(self.topic.deleted_ms).filter(|ms| *ms != 0))
+    }
+
+    /// Returns when the first records were removed, if any were.
+    pub fn first_removal_ms(&self) -> Option<i64> {
+        self.times().min()
+    }
+
+    pub(super) fn last_removal_ms(&self) -> Option<i64> {
+        self.times().max()
+    }
+
+    pub(super) fn partition(&self, index: i32) -> Ranges {
+        let replicas = self.topic.partitions.get(index as usize).filter(|_| self.topic.deleted_ms != 0);
+        Ranges::choose(self.ranges.get(&index).map_or(&[], Vec::as_slice), replicas)
+    }
+
+    /// Returns the records that a restore would bring back.
+    pub fn amount(&self) -> Amount {
+        self.ranges.keys().map(|index| self.partition(*index).amount()).sum()
+    }
+}
+
+/// What a cluster can restore.
+#[derive(Debug, Default)]
+pub struct Inventory {
+    /// How long a deletion can be undone.
+    pub undo_ms: i64,
+    /// The topics that were deleted, shortened or restored, by id.
+    pub topics: BTreeMap<Uuid, Restorable>,
+    /// The brokers that have not answered.
+    pub silent: Vec<i32>,
+}
+
+impl Inventory {
+    /// Asks about the topics with these names, or about all. It waits while the brokers disagree about a deletion.
+    pub async fn query(admin: &Admin, names: Option<Vec<String>>) -> Result<Self> {
+        let too_old = || {
+            refused(
+                "only Tidemark at feature level 3 can restore a topic".to_owned(),
+                "upgrade all brokers to 0.3.0, and run `tidemark cluster upgrade`",
+            )
+        };
+        let undo_ms = admin.undo_ms().await?.ok_or_else(too_old)?;
+        let began = Instant::now();
+        loop {
+            let mut inventory = Self { undo_ms, ..Self::default() };
+            if inventory.ask(admin, names.as_ref()).await? || began.elapsed() > PENDING_WAIT {
+                return Ok(inventory);
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Returns whether every broker has applied every deletion.
+    async fn ask(&mut self, admin: &Admin, names: Option<&Vec<String>>) -> Result<bool> {
+        let brokers = admin.describe_cluster().await?.brokers;
+        self.silent.extend(admin.fenced_brokers().await?.iter().map(|broker| broker.id));
+        let calls =
+            brokers.iter().map(|broker| timeout(BROKER_TIMEOUT, admin.describe_set_aside(broker.id, names.cloned())));
+        let responses = join_all(Vec::from_iter(calls)).await;
+        let mut deleted = Vec::new();
+        let mut is_pending = false;
+        for (broker, response) in brokers.iter().zip(responses) {
+            let topics = match response {
+                Ok(Ok(response)) => response.topics,
+                Ok(Err(error)) if !error.retryable() => return Err(error.into()),
+                _ => {
+                    self.silent.push(broker.id);
+                    continue;
+                }
+            };
+            deleted.push(Vec::from_iter(topics.iter().filter(|topic| topic.deleted_ms != 0).map(|topic| topic.id)));
+            is_pending |= topics.iter().any(|topic| topic.is_pending);
+            topics.into_iter().for_each(|topic| self.add(broker.id, topic));
+        }
+        Ok(!is_pending && deleted.iter().all(|ids| *ids == deleted[0]))
+    }
+
+    fn add(&mut self, broker: i32, mut topic: UndoTopic) {
+        let ranges = std::mem::take(&mut topic.ranges);
+        let positions = std::mem::take(&mut topic.positions);
+        let deleted_ms = topic.deleted_ms;
+        let known = self.topics.entry(topic.id).or_insert(Restorable { topic, ranges: BTreeMap::new() });
+        known.topic.deleted_ms = known.topic.deleted_ms.max(deleted_ms);
+        known.topic.positions.extend(positions);
+        for range in ranges {
+            known.ranges.entry(range.partition).or_default().push((broker, range));
+        }
+    }
+
+    /// Returns how the existing topic with this name was restored, if it was.
+    pub fn origin_of(&self, name: &str) -> Option<&Origin> {
+        let mut topics = self.topics.values().map(|one| &one.topic);
+        topics.find(|topic| topic.name == name && topic.deleted_ms == 0)?.origin.as_ref()
+    }
+
+    /// Reports what a topic lacks above the offsets that are restored already.
+    pub(super) fn check(&self, source: &Restorable, restored_ends: &[i64], gaps: &Gaps) -> Result {
+        let silent = self.silent.first().map(|id| format!("broker {id} does not answer"));
+        // Only a partition's leader has set aside what retention has removed.
+        if let Some(cause) = silent.as_ref().filter(|_| source.topic.was_shortened) {
+            gaps.add_doubt(format!("records that the retention has removed may be missing, because {cause}"))?;
+        }
+        for index in 0..source.topic.partitions.len() {
+            let ranges = source.partition(index as i32);
+            if !ranges.knows_end {
+                let cause = silent.as_deref().unwrap_or("too few of its replicas were set aside");
+                gaps.add_doubt(format!("partition {index} may lack records, because {cause}"))?;
+            }
+            for missing in ranges.missing_from(restored_ends.get(index).copied().unwrap_or(0)) {
+                gaps.add(index as i32, missing, "a nearly full disk has given them up")?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,132 @@
+//! Checks a restore before it changes anything.
+
+use tidemark_client::{
+    Admin,
+    wire::{
+        amount::Amount,
+        undo::{RestoreTopicRequest, RestoreTopicResponse},
+    },
+};
+use uuid::Uuid;
+
+use super::{Gaps, Inventory, Source};
+use crate::{
+    BROKER_TIMEOUT,
+    backup::retry::patiently,
+    deletion::records_of,
+    error::{Result, refused},
+};
+
+/// What the operator has asked for.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// The name that the topic had.
+    pub topic: String,
+    /// The name that it gets.
+    pub name: String,
+    /// Its id, if several deleted topics had the name.
+    pub id: Option<Uuid>,
+    /// Whether a topic with records may be replaced.
+    pub replaces: bool,
+    /// Whether to go on without the records that cannot be restored.
+    pub accepts_gaps: bool,
+    /// The replicas of each partition, or 0 for as many as it had.
+    pub replication_factor: i16,
+}
+
+/// The topic that has the name now.
+#[derive(Debug, Clone, Copy)]
+pub struct Replaced {
+    /// Its records.
+    pub amount: Amount,
+    /// Whether they stay in the restored topic.
+    pub is_joined: bool,
+}
+
+/// A restore that can begin or continue.
+pub struct Plan {
+    /// Where the records are.
+    pub source: Source,
+    /// The topic that makes way, unless an earlier run has replaced it.
+    pub replaced: Option<Replaced>,
+    /// Whether an earlier run has done all of it.
+    pub is_done: bool,
+    /// What will differ from the original, in sentences.
+    pub notes: Vec<String>,
+    /// What will be missing, in sentences.
+    pub warnings: Vec<String>,
+    pub(super) options: Options,
+    pub(super) request: RestoreTopicRequest,
+}
+
+pub(super) async fn take_step(admin: &Admin, request: &RestoreTopicRequest, step: i8) -> Result<RestoreTopicResponse> {
+    let request = RestoreTopicRequest { step, ..request.clone() };
+    patiently(|| async { Ok(admin.restore_topic(&request).await?) }).await
+}
+
+impl Plan {
+    /// Plans a restore. It fails if the name is taken, records are missing or the disks are too small.
+    pub async fn new(admin: &Admin, inventory: &Inventory, source: Source, options: Options) -> Result<Self> {
+        let request = source.request(&options);
+        let mut plan =
+            Self { source, replaced: None, is_done: false, notes: Vec::new(), warnings: Vec::new(), options, request };
+        let name = &plan.options.name;
+        if let Some(origin) = inventory.origin_of(name) {
+            let is_same = origin.restore_id == plan.request.restore_id && origin.source_id == plan.request.source_id;
+            let has_more = matches!(&plan.source, Source::SetAside(one) if one.topic.name != *name && one.last_removal_ms() > Some(origin.finished_ms));
+            if is_same && (origin.is_loading() || !has_more) {
+                return Ok(Self { is_done: !origin.is_loading(), ..plan });
+            } else if origin.is_loading() {
+                return Err(refused(
+                    format!("another restore is filling topic {name}"),
+                    "repeat that command, or delete the topic",
+                ));
+            }
+        }
+        let present = admin.list_topics().await?.into_iter().find(|topic| topic.name == *name);
+        plan.request.replaced_id = present.as_ref().and_then(|topic| topic.id).unwrap_or_default();
+        let planned = take_step(admin, &plan.request, tidemark_client::wire::undo::PLAN).await?;
+        if present.is_some() {
+            let replaced = Replaced { amount: records_of(admin, name).await?, is_joined: planned.joins_replaced };
+            plan.check_replacement(replaced, planned.is_copy)?;
+            plan.replaced = Some(replaced);
+        }
+        let gaps = Gaps::new(plan.options.accepts_gaps);
+        match &plan.source {
+            Source::SetAside(source) => inventory.check(source, &[], &gaps)?,
+            Source::Backup(_, manifest) => {
+                check_space(admin, manifest.bytes() * u64::from(planned.local_copies.unsigned_abs())).await?
+            }
+        }
+        Ok(Self { notes: planned.notes, warnings: gaps.warnings(), ..plan })
+    }
+
+    /// A client or a mirror soon creates a deleted topic again. That one makes way by itself if nothing is lost with it.
+    fn check_replacement(&self, Replaced { amount, is_joined }: Replaced, is_copy: bool) -> Result {
+        let Options { name, topic, replaces, .. } = &self.options;
+        if *replaces || name == topic && (amount.records == 0 || is_joined && is_copy) {
+            return Ok(());
+        }
+        let effect = match is_joined {
+            true => "to put them back in front of its own, which closes it to clients meanwhile",
+            false => "to delete that topic and take its place",
+        };
+        Err(refused(
+            format!("topic {name} exists, and the number of its records is {}", amount.records),
+            &format!("add `--as {name}-old` to restore the records under another name, or --replace {effect}"),
+        ))
+    }
+}
+
+/// A restore must not fill the disks of a cluster that serves other topics.
+async fn check_space(admin: &Admin, bytes: u64) -> Result {
+    let brokers = admin.describe_log_dirs_of(None, BROKER_TIMEOUT).await?;
+    let free: Option<i64> = brokers.into_iter().map(|(_, dirs)| dirs.ok()?.first()?.usable_bytes).sum();
+    match free.map(i64::unsigned_abs).filter(|free| *free < bytes) {
+        Some(free) => Err(refused(
+            format!("the topic needs {bytes} bytes, and the disks have {free} left"),
+            "add space, or lower --replication-factor",
+        )),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,39 @@
+//! Answers tiering's questions that take a client. `store` writes the recovery points.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use tidemark_client::{
+    Client, ClientConfig,
+    wire::{amount::Amount, store_upkeep::NoteDamageRequest},
+};
+use tidemark_operations::backup::records_only_in;
+use tidemark_server::tiering::TieringHost;
+use tidemark_store::SharedStore;
+
+use super::probe::Probe;
+
+pub(super) struct Host {
+    pub probe: Arc<Probe>,
+    pub client: ClientConfig,
+    pub store: SharedStore,
+}
+
+impl TieringHost for Host {
+    fn note_damage(&self, request: NoteDamageRequest) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(admin) = self.probe.admin().await
+                && let Err(error) = admin.note_damage(&request).await
+            {
+                tracing::debug!(%error, "the controller cannot be told about a damaged slice at the moment");
+            }
+        })
+    }
+
+    fn records_only_in(&self, generation: u64) -> BoxFuture<'_, Result<Vec<(String, Amount)>, String>> {
+        Box::pin(async move {
+            let client = Client::connect(self.client.clone()).await.map_err(|error| error.to_string())?;
+            records_only_in(&client, self.store.clone(), generation).await.map_err(|error| error.to_string())
+        })
+    }
+}

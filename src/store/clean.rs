@@ -1,0 +1,65 @@
+//! `tidemark store clean`: lists and deletes the records in the store that the cluster does not have.
+
+use clap::Args;
+use futures_util::future::try_join_all;
+use serde_json::json;
+use tidemark_client::{Admin, wire::store_upkeep::UnknownRecords};
+
+use crate::{connect::Bootstrap, failure::Failure, output, time};
+
+const EXAMPLES: &str = r#"Examples:
+  tidemark store clean          lists the records
+  tidemark store clean --yes    deletes them for good
+
+A cluster that has started from an older disk image or recovery point leaves the newer objects alone. With --json, a line per folder and topic:
+  {"folder":"s3://plant-history/core/5c1e0d7a9b3f2468/points","topic":"orders","records":1400,"deleted":false}"#;
+
+/// Deletes the records in the store that this cluster neither has nor has deleted
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Clean {
+    /// Apply the change instead of only printing it
+    #[arg(long)]
+    yes: bool,
+    /// Print JSON, one object per line
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+/// Asks every running broker.
+pub(super) async fn survey(admin: &Admin, deletes: bool) -> Result<Vec<UnknownRecords>, Failure> {
+    let brokers = admin.describe_cluster().await?.brokers;
+    Ok(try_join_all(brokers.iter().map(|broker| admin.survey_store(broker.id, deletes))).await?.concat())
+}
+
+/// Says how to get the records back.
+pub(super) fn advice(url: &str, example: &UnknownRecords) -> String {
+    let generation = example.folder.strip_prefix(url).and_then(|rest| rest.split('/').nth(1)).unwrap_or_default();
+    format!(
+        "`tidemark topic restore TOPIC --from {url}/{generation}/points --as NAME` brings back what the recovery points have of them"
+    )
+}
+
+impl Clean {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let admin = self.bootstrap.client().await?.admin();
+        let (_, store) = super::status::describe(&admin).await?.swap_remove(0);
+        let unknown = survey(&admin, self.yes).await?;
+        for one in &unknown {
+            let object =
+                json!({"folder": one.folder, "topic": one.topic, "records": one.amount.records, "deleted": self.yes});
+            let verb = if self.yes { "has deleted" } else { "would delete" };
+            output::result(self.json, &object, &format!("this {verb} {}", one.describe(time::now_ms())))?;
+        }
+        match unknown.first() {
+            None => output::note("the running brokers find no records in the store that the cluster lacks"),
+            Some(first) if !self.yes => {
+                output::note(&format!("{}\nnothing was changed; add --yes", advice(&store.url, first)))
+            }
+            Some(_) => {}
+        }
+        Ok(())
+    }
+}
