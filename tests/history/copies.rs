@@ -1,0 +1,100 @@
+//! Copies keep what their sources keep, and a deleted copy returns under a running mirror.
+
+use harness::{Process, requests::delete_records};
+
+use super::setup::*;
+use crate::{edge::sites::{await_output, core, join}, program::start};
+
+fn mirror(from: &Broker, to: &Broker, mode: &str) -> Process {
+    start(&format!("mirror run --from {} --to {} --topics orders --mode {mode}", from.kafka(), to.kafka()))
+}
+
+fn await_end(broker: &Broker, topic: &str, end: i64) {
+    until(&format!("{topic} reaches {end}"), || offset(broker, topic, -1) >= end);
+}
+
+#[test]
+fn the_built_in_retention_gives_way_to_that_of_the_source_in_both_modes() {
+    let source = with_orders(broker().set("log.retention.hours", "9600"), "");
+    let targets = ["exact", "relay"].map(|mode| {
+        let target = broker().start();
+        let mirror = mirror(&source, &target, mode);
+        await_end(&target, "orders", 300);
+        assert_keeps(&target, "orders", 0..300);
+        (target, mirror)
+    });
+    cli(&source, "topic config set orders retention.ms=-1").success();
+    for (target, _) in &targets {
+        await_output(target, "topic config get orders", "retention.ms=-1");
+    }
+}
+
+#[test]
+fn a_relay_with_a_file_leaves_the_longer_retention_of_an_existing_target() {
+    let source = broker().start();
+    let target = with_orders(broker(), "--config retention.ms=-1 --config segment.ms=99999999");
+    write(&source, "orders", 300..310);
+    let file = source.data().join("mm2.properties");
+    let text = format!(
+        "clusters=A,B\nA.bootstrap.servers={}\nB.bootstrap.servers={}\nA->B.enabled=true\ntopics=orders\nsync.topic.configs.interval.seconds=1\n\
+         replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy\n",
+        source.kafka(), target.kafka()
+    );
+    std::fs::write(&file, text).unwrap();
+    let _mirror = start(&format!("mirror run {}", file.display()));
+    until("the settings have followed", || !cli(&target, "topic config get orders").success().contains("segment.ms"));
+    await_end(&target, "orders", 310);
+    says(&target, "topic config get orders", "retention.ms=-1");
+}
+
+#[test]
+fn a_promotion_without_its_source_takes_the_longer_life_unless_the_copy_has_its_own() {
+    let core = core("--set log.retention.hours=100").start();
+    let mut edge = join(&core, "plant", "--set log.retention.ms=-1");
+    for topic in ["orders", "brief"] {
+        write(&edge, topic, 0..10);
+    }
+    until("the mirror has reported", || cli(&core, "consume plant.__mirror_state").out.matches("retention.ms").count() >= 2);
+    cli(&core, "topic config set plant.brief retention.ms=1d").success();
+    edge.kill();
+    let promote = |topic| format!("mirror promote {topic} --now --to {}", core.kafka());
+    says(&core, &promote("plant.orders"), "gets retention.ms=-1 from its source, in place of 360000000");
+    says(&core, &promote("plant.brief"), "keeps less than its source");
+    says(&core, "topic config get plant.orders", "retention.ms=-1");
+}
+
+#[test]
+fn the_copy_of_an_edge_gets_its_history_back_and_continues() {
+    let core = eager(core("")).start();
+    let edge = join(&core, "plant", "");
+    write(&edge, "orders", 0..100);
+    for (round, mistake) in [(1, "topic delete plant.orders"), (2, "topic config set plant.orders retention.ms=365")] {
+        let end = round * 100;
+        await_end(&core, "plant.orders", end as i64);
+        delete_records(&mut edge.connect(), "orders", end as i64);
+        cli(&core, mistake).success();
+        write(&edge, "orders", end..end + 50);
+        await_end(&core, "plant.orders", end as i64 + 50);
+        if round == 2 {
+            await_start(&core, "plant.orders", 250);
+        }
+        delete_records(&mut edge.connect(), "orders", end as i64 + 50);
+        says(&core, "topic restore plant.orders --yes", "read-only copy");
+        write(&edge, "orders", end + 50..end + 100);
+        await_end(&core, "plant.orders", end as i64 + 100);
+        assert_keeps(&core, "plant.orders", 0..end + 100);
+    }
+}
+
+#[test]
+fn a_topic_that_is_restored_at_an_edge_is_not_repeated_in_the_core() {
+    let core = core("").start();
+    let edge = join(&core, "plant", "");
+    write(&edge, "orders", 0..100);
+    await_end(&core, "plant.orders", 100);
+    cli(&edge, "topic delete orders").success();
+    cli(&edge, "topic restore orders --yes").success();
+    write(&edge, "orders", 100..110);
+    await_output(&core, "consume plant.orders", "109");
+    assert_has(&core, "plant.orders", 0..110);
+}

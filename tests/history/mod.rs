@@ -1,0 +1,9 @@
+//! History stays for as long as its owner chose, and a mistake can be undone.
+
+mod copies;
+mod defaults;
+mod from_backup;
+mod setup;
+mod store;
+mod undo;
+mod undo_in_cluster;
