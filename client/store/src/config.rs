@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use crate::{SharedStore, StoreError, file::FileStore, s3::S3Store};
+use crate::{SharedStore, StoreError, cloud::CloudStore, file::FileStore};
 
 /// Where a store is, and how to log in. A field that is unset or empty comes from the variable that its comment names.
 /// A `file://` store uses only the URL.
@@ -63,7 +63,7 @@ pub fn is_url(text: &str) -> bool {
 pub fn open(config: &StoreConfig) -> Result<SharedStore, StoreError> {
     let store = match config.url.split_once("://") {
         Some(("s3", place)) => {
-            S3Store::new(place, config, &|name| std::env::var(name).ok()).map(|store| Arc::new(store) as SharedStore)
+            CloudStore::new(place, config, &|name| std::env::var(name).ok()).map(|store| Arc::new(store) as SharedStore)
         }
         Some(("file", path)) => FileStore::new(path).map(|store| Arc::new(store) as SharedStore),
         _ => Err(StoreError::refused("the URL of a store must be s3://BUCKET/PREFIX or file:///PATH")),

@@ -1,16 +1,16 @@
 //! Object storage for backups, exports and tiered topics.
 //!
-//! `store` has the five requests. `s3` and `file` answer them on the threads of `threads`, and `memory` answers them in
+//! `store` has the five requests. `cloud` and `file` answer them on the threads of `threads`, and `memory` answers them in
 //! tests and simulations. `config` opens a store by its URL, and `check` tries it out.
 
 mod check;
+mod cloud;
 mod config;
 mod error;
 mod file;
 mod limits;
 mod memory;
 mod progress;
-mod s3;
 mod store;
 mod threads;
 

@@ -30,20 +30,20 @@ const RETRIES_WITHIN: Duration = Duration::from_secs(20);
 /// The digest of a larger body would hold up the other requests of its thread.
 const INLINE_DIGEST_BYTES_MAX: usize = 1 << 20;
 
-pub(crate) struct S3Store {
+pub(crate) struct CloudStore {
     url: String,
     prefix: String,
     client: AmazonS3,
     target: Arc<Target>,
 }
 
-impl fmt::Debug for S3Store {
+impl fmt::Debug for CloudStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.url)
     }
 }
 
-impl S3Store {
+impl CloudStore {
     /// `place` is the URL without its scheme.
     pub fn new(place: &str, config: &StoreConfig, variables: Variables<'_>) -> Result<Self, StoreError> {
         let place = place.trim_end_matches('/');
@@ -122,7 +122,7 @@ async fn list(client: AmazonS3, path: Path, page_token: Option<String>) -> objec
     Ok(Page { listing: Listing { objects: objects.collect(), folders }.sorted(), next })
 }
 
-impl Store for S3Store {
+impl Store for CloudStore {
     fn url(&self) -> String {
         self.url.clone()
     }
