@@ -20,7 +20,6 @@ use super::{
     files::Files,
     follow::follow,
     local::LocalFiles,
-    outage::Outage,
     output::{Draft, failed},
     single::TableSink,
     stored::StoredFiles,
@@ -66,7 +65,7 @@ With --json, a line per file:
 pub(crate) struct ExportCommand {
     /// The topic; a * stands for any characters
     topic: String,
-    /// A file, or for an incremental export a directory with a / at its end, s3://BUCKET/PREFIX or file:///PATH [default: stdout]
+    /// A file, or for an incremental export a directory with a / at its end, or a URL with s3://, gs://, az:// or file:// [default: stdout]
     #[arg(long, short, value_name = "PATH")]
     output: Option<PathBuf>,
     /// parquet, csv or ndjson [default: by the name of the file, or csv]
@@ -155,9 +154,7 @@ impl ExportCommand {
             };
             let read = Read::new(client, request, self.filter.location()?, Limits::OF_COMMAND)?;
             match store {
-                Some(store) => {
-                    self.export_incrementally(read, directory, StoredFiles::open(store, Outage::new(self.follow))).await
-                }
+                Some(store) => self.export_incrementally(read, directory, StoredFiles::open(store)).await,
                 None => self.export_incrementally(read, directory, async { LocalFiles::open(directory) }).await,
             }
         };
@@ -179,10 +176,10 @@ impl ExportCommand {
     /// Returns the store if the output is a URL, which always stands for a directory.
     fn open_store(&self) -> Result<Option<SharedStore>, Failure> {
         let Some(url) = self.url() else {
-            let unused = || Failure::new("the --s3-… options need a bucket, such as --output s3://lake/sensors");
+            let unused = || Failure::new("the options for stores need a bucket, such as --output s3://lake/sensors");
             return (self.store == StoreOptions::default()).then_some(None).ok_or_else(unused);
         };
-        let store = self.store.open(url)?;
+        let store = self.store.open_waiting(url, self.follow.then_some(Duration::MAX))?;
         let names_file = url.rsplit_once('.').is_some_and(|(_, extension)| extension.parse::<Format>().is_ok());
         if names_file || self.latest || self.to.is_some() || self.edge.is_some() {
             return Err(Failure::new("a URL takes only an incremental export, and no single file").next(

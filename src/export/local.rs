@@ -8,11 +8,12 @@ use std::{
 };
 
 use tidemark_client::Position;
+use tidemark_store::sync_folder;
 use tidemark_table::{Part, next_cursor_of};
 
 use super::{
     files::{Files, OWN_FOLDER, Place, Published, Settings, partition_and_start},
-    output::{Draft, create_directory, failed, parent, sync},
+    output::{Draft, create_directory, failed, parent},
 };
 use crate::failure::Failure;
 
@@ -63,7 +64,7 @@ impl Files for LocalFiles {
         let mut places: Vec<_> = names_in(&directory)?.iter().filter_map(|name| partition_and_start(name)).collect();
         if !places.is_empty() {
             // A file of an export that was killed may not be durable yet, and the next one must not outlive it.
-            sync(&directory).map_err(failed(&directory))?;
+            sync_folder(&directory).map_err(failed(&directory))?;
         }
         places.sort_unstable();
         let last: BTreeMap<i32, i64> = places.into_iter().collect();

@@ -1,7 +1,7 @@
 //! `tidemark export`.
 //!
 //! `command` has the arguments, and `single` writes one table. `directory` exports incrementally, on the state that `files` describes.
-//! `local` keeps that state in a directory, and `stored` in a store, for which `outage` waits. `follow` repeats the export.
+//! `local` keeps that state in a directory, and `stored` in a store. `follow` repeats the export.
 //! `destination` tells files from streams, `output` writes a file so that it appears complete or not at all, and `meter`
 //! shows the progress.
 #![allow(clippy::disallowed_methods, reason = "these are the user's files, not a broker's data")]
@@ -13,7 +13,6 @@ mod files;
 mod follow;
 mod local;
 mod meter;
-mod outage;
 mod output;
 mod single;
 mod stored;

@@ -8,6 +8,7 @@ use std::{
 };
 
 use tempfile::{Builder, NamedTempFile};
+use tidemark_store::{sync_file, sync_folder};
 
 use crate::failure::Failure;
 
@@ -62,19 +63,19 @@ impl Draft {
 
     /// Gives the file its name, in place of any other file.
     pub fn replace(self, path: &Path) -> io::Result<()> {
-        self.0.as_file().sync_all()?;
+        sync_file(self.0.as_file())?;
         self.0.persist(path)?;
-        sync(parent(path))
+        sync_folder(parent(path))
     }
 
     /// Gives the file its name. Returns false if another file has that.
     pub fn publish(self, path: &Path) -> io::Result<bool> {
-        self.0.as_file().sync_all()?;
+        sync_file(self.0.as_file())?;
         let is_published = match self.0.persist_noclobber(path) {
             Err(taken) if taken.error.kind() == ErrorKind::AlreadyExists => false,
             published => published.map(|_| true)?,
         };
-        sync(parent(path)).map(|()| is_published)
+        sync_folder(parent(path)).map(|()| is_published)
     }
 }
 
@@ -92,12 +93,5 @@ impl Write for Draft {
 pub(super) fn create_directory(path: &Path) -> io::Result<()> {
     let missing = path.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).count();
     fs::create_dir_all(path)?;
-    path.ancestors().take(missing).try_for_each(|created| sync(parent(created)))
-}
-
-/// Some network file systems cannot sync a directory.
-pub(super) fn sync(directory: &Path) -> io::Result<()> {
-    File::open(directory)?
-        .sync_all()
-        .or_else(|error| if error.kind() == ErrorKind::InvalidInput { Ok(()) } else { Err(error) })
+    path.ancestors().take(missing).try_for_each(|created| sync_folder(parent(created)))
 }

@@ -16,10 +16,7 @@ use tidemark_store::{ErrorKind, SharedStore, require_conditions};
 use tidemark_system::{Mutex, Random};
 use tidemark_table::{Part, footer_bytes, next_cursor_in};
 
-use super::{
-    files::{Files, OWN_FOLDER, Place, Published, Settings, partition_and_start},
-    outage::Outage,
-};
+use super::files::{Files, OWN_FOLDER, Place, Published, Settings, partition_and_start};
 use crate::failure::Failure;
 
 /// The end of a file that is read in the hope that it has the whole footer.
@@ -36,7 +33,6 @@ struct Newest {
 
 pub(super) struct StoredFiles {
     store: SharedStore,
-    outage: Outage,
     settings: Option<(u64, Settings)>,
     /// The newest files by folder and partition.
     newest: Mutex<HashMap<String, BTreeMap<i32, Newest>>>,
@@ -44,18 +40,19 @@ pub(super) struct StoredFiles {
 
 impl StoredFiles {
     /// Refuses a store that overwrites.
-    pub async fn open(store: SharedStore, outage: Outage) -> Result<Self, Failure> {
-        outage.outlast(async || require_conditions(&*store, &Random::os()).await).await?;
-        Ok(Self { store, outage, settings: None, newest: Mutex::default() })
+    pub async fn open(store: SharedStore) -> Result<Self, Failure> {
+        require_conditions(&*store, &Random::os()).await?;
+        Ok(Self { store, settings: None, newest: Mutex::default() })
     }
 
     async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, Failure> {
-        Ok(self.outage.outlast(|| self.store.get(name, range.clone())).await?)
+        Ok(self.store.get(name, range).await?)
     }
 
     async fn exists(&self, name: &str) -> Result<bool, Failure> {
-        match self.outage.outlast(|| self.store.get(name, Some(0..1))).await {
+        match self.store.get(name, Some(0..1)).await {
             Err(error) if error.kind == ErrorKind::Missing => Ok(false),
+            Err(error) if error.is_archived() => Ok(true),
             found => Ok(found.map(|_| true)?),
         }
     }
@@ -63,7 +60,7 @@ impl StoredFiles {
     /// Returns the object of another export if that has the name. One with the same bytes counts as our own, because
     /// the answer to an earlier attempt may have been lost.
     async fn create(&self, name: &str, body: Bytes) -> Result<Option<Bytes>, Failure> {
-        match self.outage.outlast(|| self.store.create(name, body.clone())).await {
+        match self.store.create(name, body.clone()).await {
             Err(error) if error.kind == ErrorKind::Exists => {
                 Ok(Some(self.get(name, None).await?).filter(|found| *found != body))
             }
@@ -75,7 +72,7 @@ impl StoredFiles {
     async fn list(&self, folder: &str, known: &BTreeMap<i32, Newest>) -> Result<BTreeMap<i32, Newest>, Failure> {
         let (mut last, mut token) = (BTreeMap::<i32, (i64, u64)>::new(), None);
         loop {
-            let page = self.outage.outlast(|| self.store.list_page(folder, token.clone())).await?;
+            let page = self.store.list_page(folder, token).await?;
             for object in page.listing.objects {
                 if let Some((partition, start)) = partition_and_start(&object.name) {
                     let entry = last.entry(partition).or_default();
@@ -142,7 +139,7 @@ impl Files for StoredFiles {
             }
             return Ok((*number, Some(settings.clone())));
         }
-        let objects = self.outage.outlast(|| self.store.list(OWN_FOLDER)).await?.objects;
+        let objects = self.store.list(OWN_FOLDER).await?.objects;
         let newest = objects.iter().filter_map(|object| Settings::number(&object.name)).max();
         let Some(number) = newest else { return Ok((0, None)) };
         let name = Settings::name(number);
@@ -174,7 +171,7 @@ impl Files for StoredFiles {
     async fn is_recreated(&self, folder: &str) -> Result<bool, Failure> {
         let has_files = self.newest.lock().get(folder).is_some_and(|newest| !newest.is_empty());
         let Some((topic, id)) = folder.split_once('/').filter(|_| !has_files) else { return Ok(false) };
-        Ok(self.outage.outlast(|| self.store.list(topic)).await?.folders.iter().any(|other| other != id))
+        Ok(self.store.list(topic).await?.folders.iter().any(|other| other != id))
     }
 
     async fn publish(&self, draft: Vec<u8>, place: Place<'_>, end: Position) -> Result<Published, Failure> {

@@ -1,5 +1,7 @@
 //! `tidemark store check`: tries whether a store works with the given settings.
 
+use std::time::Duration;
+
 use clap::Args;
 use serde_json::json;
 use tidemark_system::Random;
@@ -7,19 +9,24 @@ use tidemark_system::Random;
 use super::StoreOptions;
 use crate::{failure::Failure, output};
 
+/// A check should report an outage, but Google limits the writes to one name to one a second.
+const WAIT: Duration = Duration::from_secs(3);
+
 const EXAMPLES: &str = r#"Examples:
   tidemark store check s3://plant-history/core --s3-region eu-central-1
   tidemark store check s3://lake --s3-endpoint https://storage.example:9000
+  tidemark store check gs://plant-history/core
+  tidemark store check az://history/core --az-account plant
   tidemark store check file:///mnt/archive
 
 With --json:
   {"url":"s3://plant-history/core","refuses_overwrites":true}"#;
 
-/// Writes, reads, lists and deletes a small object, and checks that the store has conditional writes
+/// Tries every kind of request that brokers, backups and exports send to a store
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Check {
-    /// s3://BUCKET/PREFIX or file:///PATH
+    /// s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///PATH
     url: String,
     /// Accept a store without conditional writes, which can hold tiered records but no recovery points, backups or exports
     #[arg(long)]
@@ -33,7 +40,7 @@ pub(crate) struct Check {
 
 impl Check {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let store = self.store.open(&self.url)?;
+        let store = self.store.open_waiting(&self.url, Some(WAIT))?;
         let (url, checked) = (store.url(), tidemark_store::check(&*store, &Random::os()).await?);
         if !self.allow_overwrites {
             let next =

@@ -1,5 +1,8 @@
 //! Why a request to a store has failed.
 
+/// The cause in the message about an object in Glacier or a similar class.
+pub(crate) const ARCHIVED: &str = "the object is archived";
+
 /// What a caller can do about a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorKind {
@@ -27,6 +30,13 @@ impl StoreError {
     /// Creates an error.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into() }
+    }
+
+    /// Whether the object exists, but cannot be read until somebody restores it from an archive.
+    ///
+    /// The kind is then [`ErrorKind::Refused`], so that no caller takes the object's name for free.
+    pub fn is_archived(&self) -> bool {
+        self.kind == ErrorKind::Refused && self.message.contains(ARCHIVED)
     }
 
     pub(crate) fn refused(message: impl Into<String>) -> Self {

@@ -82,6 +82,18 @@ pub trait Store: Debug + Send + Sync {
     fn delete<'a>(&'a self, name: &'a str) -> Reply<'a, ()>;
 }
 
+/// Lists a folder of a store that has its own [`Store::list_page`].
+pub(crate) async fn list_all_pages(store: &dyn Store, folder: &str) -> Result<Listing, StoreError> {
+    let Page { mut listing, mut next } = store.list_page(folder, None).await?;
+    while next.is_some() {
+        let page = store.list_page(folder, next).await?;
+        listing.objects.extend(page.listing.objects);
+        listing.folders.extend(page.listing.folders);
+        next = page.next;
+    }
+    Ok(listing.sorted())
+}
+
 /// Returns one folder of a store as a store.
 pub fn below(store: &SharedStore, folder: &str) -> SharedStore {
     Arc::new(Folder { store: store.clone(), folder: folder.to_owned() })

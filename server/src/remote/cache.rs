@@ -248,7 +248,7 @@ impl SliceCache {
                 damaged.retain(|name, (_, failed_at, _)| (name, *failed_at) != (&of.name, position));
                 *self.failure.lock() = None;
             }
-            Some(error) if error.kind != ErrorKind::Missing => {
+            Some(error) if error.kind != ErrorKind::Missing && !error.is_archived() => {
                 if self.failure.lock().replace((Instant::now(), error.to_string())).is_none() {
                     tracing::warn!(%error, "old records cannot be read from the store");
                 }

@@ -1,25 +1,23 @@
-//! The requests of an `s3://` store, and their retries.
+//! The requests of a bucket, and their retries.
 
 use std::{fmt, future::poll_fn, ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use object_store::{
-    GetOptions, ObjectStore, ObjectStoreExt, PutMode,
-    aws::AmazonS3,
-    list::{PaginatedListOptions, PaginatedListStore},
-    path::Path,
-};
+use object_store::{GetOptions, PutMode, list::PaginatedListOptions, path::Path};
 use tidemark_system::Random;
 use tokio::{task::block_in_place, time::Instant};
 
 use super::{
-    refusal::Target,
-    settings::{Settings, Variables},
+    Provider, amazon, azure,
+    backend::{Backend, SharedClient},
+    google,
+    settings::{Settings, Variables, is_plain},
 };
 use crate::{
     ErrorKind, Listing, Object, Page, Reply, Store, StoreConfig, StoreError,
     error::Action,
     limits::{check_name, check_size},
+    store::list_all_pages,
     threads,
 };
 
@@ -33,8 +31,7 @@ const INLINE_DIGEST_BYTES_MAX: usize = 1 << 20;
 pub(crate) struct CloudStore {
     url: String,
     prefix: String,
-    client: AmazonS3,
-    target: Arc<Target>,
+    backend: Arc<Backend>,
 }
 
 impl fmt::Debug for CloudStore {
@@ -45,7 +42,12 @@ impl fmt::Debug for CloudStore {
 
 impl CloudStore {
     /// `place` is the URL without its scheme.
-    pub fn new(place: &str, config: &StoreConfig, variables: Variables<'_>) -> Result<Self, StoreError> {
+    pub fn new(
+        provider: Provider,
+        place: &str,
+        config: &StoreConfig,
+        variables: Variables<'_>,
+    ) -> Result<Self, StoreError> {
         let place = place.trim_end_matches('/');
         let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
         check_name(Action::List, prefix)?;
@@ -54,28 +56,38 @@ impl CloudStore {
                 "the URL takes no query; the region and the endpoint have settings of their own",
             ));
         }
-        let (client, target) = Settings { config, variables }.client(bucket)?;
-        Ok(Self { url: format!("s3://{place}"), prefix: prefix.to_owned(), client, target: Arc::new(target) })
+        let scheme = provider.scheme();
+        if !is_plain(bucket) {
+            return Err(StoreError::refused(format!(
+                "the name of a bucket must follow {scheme}://; the server's address and the keys have settings of their own"
+            )));
+        }
+        let settings = Settings { config, variables };
+        settings.check_scheme(scheme)?;
+        let backend = match provider {
+            Provider::Amazon => amazon::backend(&settings, bucket)?,
+            Provider::Google => google::backend(&settings, bucket)?,
+            Provider::Azure => azure::backend(&settings, bucket)?,
+        };
+        Ok(Self { url: format!("{scheme}://{place}"), prefix: prefix.to_owned(), backend: Arc::new(backend) })
     }
 
     async fn request<T: Send + 'static, F: Future<Output = object_store::Result<T>> + Send>(
         &self,
         action: Action,
         name: &str,
-        send: impl Fn(AmazonS3, Path) -> F + Send + 'static,
+        send: impl Fn(SharedClient, Path) -> F + Send + Sync + 'static,
     ) -> Result<T, StoreError> {
-        let (client, target) = (self.client.clone(), self.target.clone());
+        let backend = self.backend.clone();
         let path = check_name(action, name).and_then(|()| {
             Path::parse(format!("{}/{name}", self.prefix)).map_err(|error| StoreError::refused(error.to_string()))
         });
         let attempts = async move {
-            let (path, began, mut pauses) = (path?, Instant::now(), PAUSES_MS.into_iter());
+            let path = path?;
+            let began = Instant::now();
+            let mut pauses = PAUSES_MS.into_iter();
             loop {
-                // The client caches the keys. Asking for them first keeps their errors apart from those of the bucket.
-                let result = match client.credentials().get_credential().await {
-                    Ok(_) => send(client.clone(), path.clone()).await.map_err(|error| target.explain(action, &error)),
-                    Err(error) => Err(target.explain_keys(&error)),
-                };
+                let result = backend.attempt(action, |client| send(client, path.clone())).await;
                 let may_pass = result.as_ref().is_err_and(|error| error.kind == ErrorKind::Unavailable);
                 let Some(pause_ms) = pauses.next().filter(|_| may_pass && began.elapsed() < RETRIES_WITHIN) else {
                     return result;
@@ -92,10 +104,10 @@ impl CloudStore {
     }
 }
 
-async fn put(client: AmazonS3, path: Path, body: Bytes, mode: PutMode) -> object_store::Result<()> {
+async fn put(client: SharedClient, path: Path, body: Bytes, mode: PutMode) -> object_store::Result<()> {
     // The first poll computes the digest.
     let mut blocks = body.len() > INLINE_DIGEST_BYTES_MAX;
-    let mut request = client.put_opts(&path, body.into(), mode.into());
+    let mut request = client.objects().put_opts(&path, body.into(), mode.into());
     let request = poll_fn(|context| {
         let mut poll = || request.as_mut().poll(context);
         if std::mem::take(&mut blocks) { block_in_place(poll) } else { poll() }
@@ -103,14 +115,14 @@ async fn put(client: AmazonS3, path: Path, body: Bytes, mode: PutMode) -> object
     request.await.map(drop)
 }
 
-async fn get(client: AmazonS3, path: Path, range: Option<Range<u64>>) -> object_store::Result<Bytes> {
-    client.get_opts(&path, GetOptions::new().with_range(range)).await?.bytes().await
+async fn get(client: SharedClient, path: Path, range: Option<Range<u64>>) -> object_store::Result<Bytes> {
+    client.objects().get_opts(&path, GetOptions::new().with_range(range)).await?.bytes().await
 }
 
-async fn list(client: AmazonS3, path: Path, page_token: Option<String>) -> object_store::Result<Page> {
+async fn list(client: SharedClient, path: Path, page_token: Option<String>) -> object_store::Result<Page> {
     let prefix = (!path.as_ref().is_empty()).then(|| format!("{path}/"));
     let options = PaginatedListOptions { delimiter: Some("/".into()), page_token, ..Default::default() };
-    let page = client.list_paginated(prefix.as_deref(), options).await?;
+    let page = client.pages().list_paginated(prefix.as_deref(), options).await?;
     let (found, next) = (page.result, page.page_token.filter(|token| !token.is_empty()));
     // Web consoles mark a folder with an empty object of the folder's own name.
     let name = |entry: &Path| entry.filename().filter(|_| *entry != path).map(str::to_owned);
@@ -148,16 +160,7 @@ impl Store for CloudStore {
     }
 
     fn list<'a>(&'a self, folder: &'a str) -> Reply<'a, Listing> {
-        Box::pin(async move {
-            let Page { mut listing, mut next } = self.list_page(folder, None).await?;
-            while next.is_some() {
-                let page = self.list_page(folder, next).await?;
-                listing.objects.extend(page.listing.objects);
-                listing.folders.extend(page.listing.folders);
-                next = page.next;
-            }
-            Ok(listing.sorted())
-        })
+        Box::pin(list_all_pages(self, folder))
     }
 
     fn list_page<'a>(&'a self, folder: &'a str, token: Option<String>) -> Reply<'a, Page> {

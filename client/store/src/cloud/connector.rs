@@ -32,12 +32,19 @@ use crate::{
 const PIECE_BYTES: usize = 8 << 10;
 const ERROR_BYTES_MAX: usize = 64 << 10;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Connector(pub Authorities);
+
+impl Connector {
+    /// Returns a client for one server.
+    pub fn client(&self) -> HttpClient {
+        HttpClient::new(Service { authorities: self.0.clone(), pool: OnceCell::new() })
+    }
+}
 
 impl HttpConnector for Connector {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Service { authorities: self.0.clone(), pool: OnceCell::new() }))
+        Ok(self.client())
     }
 }
 

@@ -21,7 +21,7 @@ use tempfile::NamedTempFile;
 use tidemark_system::Mutex;
 use tokio::time::Instant;
 
-use crate::{ErrorKind, Listing, Object, StoreError, limits::check_size, progress::Progress};
+use crate::{ErrorKind, Listing, Object, StoreError, limits::check_size, progress::Progress, sync_file};
 
 const PARTIAL: &str = ".tidemark-partial-";
 /// Each piece counts as progress. It is synced by itself, because one sync of a whole object could look like a stall.
@@ -77,12 +77,12 @@ impl Tree {
         let _ = file.as_file().try_lock();
         for (index, piece) in body.chunks(PIECE_BYTES).enumerate() {
             if index > 0 {
-                file.as_file().sync_data()?;
+                sync_file(file.as_file())?;
             }
             advance(caller)?;
             file.as_file().write_all(piece)?;
         }
-        file.as_file().sync_all()?;
+        sync_file(file.as_file())?;
         advance(caller)?;
         Ok(file)
     }
@@ -189,7 +189,7 @@ fn advance(caller: &Weak<Progress>) -> io::Result<()> {
 
 /// A folder that is gone was emptied by a deletion, which syncs the folder above it.
 fn sync_folder(path: &Path) -> io::Result<()> {
-    if_present(File::open(path))?.map_or(Ok(()), |folder| folder.sync_all())
+    if_present(crate::sync_folder(path)).map(drop)
 }
 
 fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {

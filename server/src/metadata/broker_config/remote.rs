@@ -9,16 +9,27 @@ use crate::metadata::topic_config::{
 #[rustfmt::skip]
 pub(super) const REMOTE: &[BrokerSetting] = &[
     setting("tidemark.remote.url", String, None,
-        "The store, as `s3://BUCKET/PREFIX` or `file:///PATH`. All brokers must see the same objects there. It needs feature level 2.")
+        "The store, as `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX` or `file:///PATH`. All brokers must see the same objects there. It needs feature level 2.")
         .flag("--remote URL").added_later(),
-    setting("tidemark.remote.endpoint", String, None, "The URL of a server other than Amazon's.")
+    setting("tidemark.remote.endpoint", String, None, "The URL of a server other than the cloud's own.")
         .shown("`AWS_ENDPOINT_URL`").added_later(),
     setting("tidemark.remote.region", String, None, "The region of the bucket.").shown("`AWS_REGION`").added_later(),
     setting("tidemark.remote.credentials", String, None, "With `instance`, the broker may ask the machine's metadata service for keys.")
         .added_later(),
     setting("tidemark.remote.access.key.id", String, None, "The id of the access key.").shown("`AWS_ACCESS_KEY_ID`").added_later(),
-    setting("tidemark.remote.secret.access.key", Password, None, "The secret of the access key.").shown("`AWS_SECRET_ACCESS_KEY`").added_later(),
+    setting("tidemark.remote.secret.access.key", Password, None, "The secret of the access key, or for `az://` an account key or a SAS token.")
+        .shown("`AWS_SECRET_ACCESS_KEY`").added_later(),
     setting("tidemark.remote.ca.file", String, None, "A PEM file with the CAs of the server's certificate.").added_later(),
+    setting("tidemark.remote.addressing", String, None, "With `virtual`, an S3 bucket is a part of the host name.")
+        .shown("`path`").added_later(),
+    setting("tidemark.remote.sse", String, None, "The server-side encryption of S3: `AES256`, `aws:kms` or `aws:kms:dsse`.")
+        .shown("`AWS_SERVER_SIDE_ENCRYPTION`").added_later(),
+    setting("tidemark.remote.sse.kms.key.id", String, None, "The KMS key of that encryption.").shown("`AWS_SSE_KMS_KEY_ID`").added_later(),
+    setting("tidemark.remote.checksum", String, None, "The checksum header of uploads to S3: `sha256`, `crc64nvme` or `none`.")
+        .shown("`sha256`").added_later(),
+    setting("tidemark.remote.account", String, None, "The storage account of an `az://` store.").shown("`AZURE_STORAGE_ACCOUNT`").added_later(),
+    setting("tidemark.remote.key.file", String, None, "The JSON file with the key of a `gs://` store.")
+        .shown("`GOOGLE_APPLICATION_CREDENTIALS`").added_later(),
     setting("tidemark.remote.topics", List, Some(""),
         "Patterns such as `*.sensors`. A topic that matches gets `remote.storage.enable=true`, unless it has that key, is compacted or is volatile.")
         .dynamic().added_later(),
