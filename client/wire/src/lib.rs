@@ -37,6 +37,8 @@ mod secret;
 pub mod shape;
 pub mod share;
 pub mod slice;
+#[doc(hidden)]
+pub mod slice_footer;
 mod splice;
 pub mod stored_queue;
 pub mod streams;

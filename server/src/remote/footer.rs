@@ -1,43 +1,26 @@
 //! The format of a slice: the batches as a fetch returns them, and a footer that describes them.
 //!
-//! ```text
-//! batches | version, topic id, partition, first offset, two times of the row | chunks | aborted transactions | size, CRC
-//! ```
-//!
+//! `tidemark_wire::slice_footer` has the encoding.
 //! The batches are divided into chunks, which are downloaded and checked one at a time.
 
 use std::ops::Range;
 
-use tidemark_record::{
-    batch::verify,
-    dedup::for_each_stamp,
-    fields::{FieldReader, FieldWriter},
+use tidemark_record::{batch::verify, dedup::for_each_stamp};
+pub(crate) use tidemark_wire::slice_footer::TRAILER_BYTES;
+use tidemark_wire::{
+    slice::Slice,
+    slice_footer::{ChunkInfo, StoredFooter},
 };
-use tidemark_wire::slice::Slice;
 
 use crate::{
     log::{AbortedTransaction, LogIdentity, keys::whole_batches, records_timestamp},
     os::checksum::crc32c,
 };
 
-const VERSION: u8 = 0;
 /// A slice takes no further batch beyond this size.
 pub(crate) const SLICE_BYTES: u32 = 64 << 20;
 /// A chunk ends with the batch that reaches this size.
 pub(super) const CHUNK_BYTES: u32 = 4 << 20;
-/// The footer ends with its size and its checksum.
-pub(crate) const TRAILER_BYTES: u64 = 8;
-
-/// The description of one chunk.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ChunkInfo {
-    /// Its place in the object.
-    pub bytes: Range<u32>,
-    /// The offset after its last batch.
-    pub end: i64,
-    pub max_timestamp: i64,
-    pub crc: u32,
-}
 
 /// Everything that a reader needs besides the batches.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -117,59 +100,29 @@ impl Footer {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = FieldWriter::default();
-        out.byte(VERSION);
-        out.uuid(&self.identity.topic_id);
-        out.int(self.identity.partition);
-        out.long(self.start);
-        out.long(self.retention_from_ms);
-        out.long(self.stamped_ms);
-        out.list(&self.chunks, |out, chunk| {
-            out.uint(chunk.bytes.len() as u32);
-            out.long(chunk.end);
-            out.long(chunk.max_timestamp);
-            out.uint(chunk.crc);
-        });
-        for one in &self.aborted {
-            for value in [one.producer_id, one.first_offset, one.last_offset, one.last_stable_offset] {
-                out.long(value);
-            }
-        }
-        let mut bytes = out.finish();
-        bytes.extend((bytes.len() as u32 + TRAILER_BYTES as u32).to_be_bytes());
-        bytes.extend(crc32c(&bytes).to_be_bytes());
-        bytes
+        let aborted =
+            self.aborted.iter().map(|one| [one.producer_id, one.first_offset, one.last_offset, one.last_stable_offset]);
+        let stored = StoredFooter {
+            topic_id: self.identity.topic_id,
+            partition: self.identity.partition,
+            start: self.start,
+            retention_from_ms: self.retention_from_ms,
+            stamped_ms: self.stamped_ms,
+            chunks: self.chunks.clone(),
+            aborted: aborted.collect(),
+        };
+        stored.encode()
     }
 
     /// Returns `None` if the bytes are damaged.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (body, _) = bytes.split_last_chunk().filter(|(body, crc)| crc32c(body).to_be_bytes() == **crc)?;
-        let mut fields = FieldReader::new(body.split_last_chunk::<4>()?.0.strip_prefix(&[VERSION])?);
-        let identity = LogIdentity { topic_id: fields.uuid()?, partition: fields.int()? };
-        let (start, retention_from_ms, stamped_ms, mut position) =
-            (fields.long()?, fields.long()?, fields.long()?, 0_u32);
-        let chunks = fields.list(24, |fields| {
-            let bytes = position..position.checked_add(fields.uint()?)?;
-            position = bytes.end;
-            Some(ChunkInfo { bytes, end: fields.long()?, max_timestamp: fields.long()?, crc: fields.uint()? })
-        })?;
-        let mut aborted = Vec::new();
-        while !fields.is_empty() {
-            aborted.push(AbortedTransaction {
-                producer_id: fields.long()?,
-                first_offset: fields.long()?,
-                last_offset: fields.long()?,
-                last_stable_offset: fields.long()?,
-            });
-        }
-        chunks.is_sorted_by_key(|chunk| chunk.end).then_some(Self {
-            identity,
-            start,
-            retention_from_ms,
-            stamped_ms,
-            chunks,
-            aborted,
-        })
+        let StoredFooter { topic_id, partition, start, retention_from_ms, stamped_ms, chunks, aborted } =
+            StoredFooter::decode(bytes)?;
+        let aborted = aborted.into_iter().map(|[producer_id, first_offset, last_offset, last_stable_offset]| {
+            AbortedTransaction { producer_id, first_offset, last_offset, last_stable_offset }
+        });
+        let identity = LogIdentity { topic_id, partition };
+        Some(Self { identity, start, retention_from_ms, stamped_ms, chunks, aborted: aborted.collect() })
     }
 }
 
