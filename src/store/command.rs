@@ -7,7 +7,7 @@ use crate::{connect, failure::Failure};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum StoreCommand {
-    Check(Check),
+    Check(Box<Check>),
     Status(Status),
     Adopt(Adopt),
 }

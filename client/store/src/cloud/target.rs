@@ -6,6 +6,8 @@ use crate::{
     error::{ARCHIVED, Action},
 };
 
+const TOO_SHORT: &str = "it is shorter than expected";
+
 /// Whose protocol a server speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Provider {
@@ -70,6 +72,10 @@ impl Target {
         find(error).cloned().unwrap_or_else(|| {
             let service = self.provider.service();
             let cause = first_cause(error);
+            // Azurite answers a range that begins at the object's end with a success, and `object_store` hides its error type.
+            if cause.starts_with("Wanted range starting at") {
+                return StoreError::new(ErrorKind::Missing, TOO_SHORT);
+            }
             StoreError::refused(format!(
                 "{} does not answer as {service} does ({cause}); check the endpoint",
                 self.endpoint
@@ -83,7 +89,7 @@ impl Target {
         match (refusal.status.as_u16(), refusal.code()) {
             // Any web server answers 404, so only these codes prove that an object is missing.
             (404, "NoSuchKey" | "BlobNotFound") => (ErrorKind::Missing, "it does not exist".to_owned()),
-            (416, _) => (ErrorKind::Missing, "it is shorter than expected".to_owned()),
+            (416, _) => (ErrorKind::Missing, TOO_SHORT.to_owned()),
             (304 | 412, _) | (409, "BlobAlreadyExists") if action == Action::Write => {
                 (ErrorKind::Exists, "it exists already".to_owned())
             }
