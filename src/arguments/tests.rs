@@ -58,7 +58,7 @@ fn a_preview_is_called_dry_run_and_yes_carries_out_a_plan() {
 
 #[test]
 fn every_client_command_finds_its_cluster_in_the_same_way() {
-    const LOCAL: [&str; 19] = [
+    const LOCAL: [&str; 20] = [
         "server",
         "health",
         "completion",
@@ -66,6 +66,7 @@ fn every_client_command_finds_its_cluster_in_the_same_way() {
         "cert client",
         "cert renew",
         "cert describe",
+        "backup clean",
         "backup list",
         "backup verify",
         "store check",

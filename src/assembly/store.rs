@@ -1,9 +1,9 @@
 //! Opens the broker's store, and does the part of tiering that needs a client: recovery points, and requests to the controller.
 
-use std::{net::Ipv4Addr, sync::Arc};
+use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
 use tidemark_client::Client;
-use tidemark_operations::backup::RecoveryPoints;
+use tidemark_operations::backup::{Manifest, RecoveryPoints};
 use tidemark_server::{auth::Principal, config::Config, tiering::Tiering};
 use tokio::{
     sync::watch,
@@ -17,6 +17,8 @@ use crate::failure::Failure;
 const CLIENT_ID: &str = "tidemark-recovery";
 /// A point that has failed is tried again after this many ticks at most.
 const RETRY_TICKS: u32 = 30;
+/// A short delay of deletions does not make points more frequent than this.
+const SHORTENED_INTERVAL_MIN: Duration = Duration::from_secs(5);
 
 pub(super) fn open(settings: &Settings, config: &mut Config, machine: &Machine) -> Result<(), Failure> {
     if let Some(remote) = &mut config.remote {
@@ -62,9 +64,17 @@ async fn send_requests(tiering: &Tiering, probe: &Probe) {
 }
 
 async fn write_points(tiering: &Tiering, clients: &LocalClients) {
-    let Some(interval) = tiering.config().recovery_interval else { return };
-    // The slices of a point must outlive it.
+    let Some(wanted) = tiering.config().recovery_interval else { return };
+    // The slices of a point must outlive it. After a deletion of records, the last point with them is superseded within one
+    // interval, stays for `keep`, and is deleted within another interval. All that must fit into the delay.
     let keep = tiering.config().delete_delay / 2;
+    let interval = wanted.min((keep / 2).max(SHORTENED_INTERVAL_MIN));
+    if interval < wanted {
+        tracing::warn!(
+            ?interval,
+            "recovery points come more often than tidemark.remote.recovery.ms says, because their slices would not outlive them; raise tidemark.remote.delete.delay.ms"
+        );
+    }
     let (mut writer, mut due, mut logged) = (None::<(u64, RecoveryPoints)>, Instant::now(), Vec::new());
     loop {
         sleep(due.saturating_duration_since(Instant::now()).max(tiering.tick())).await;
@@ -88,6 +98,15 @@ async fn write_points(tiering: &Tiering, clients: &LocalClients) {
             }
             logged.clone_from(&created.notes);
         }
-        tiering.note_recovery_point(written.map(|_| began_ms));
+        tiering.note_recovery_point(written.and_then(|created| require_complete(&created.manifest)).map(|()| began_ms));
+    }
+}
+
+fn require_complete(point: &Manifest) -> Result<(), String> {
+    match point.gaps().next() {
+        Some(gap) => {
+            Err(format!("it would lack {gap}; incomplete points with all readable records are written instead"))
+        }
+        None => Ok(()),
     }
 }

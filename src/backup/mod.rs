@@ -1,5 +1,6 @@
 //! `tidemark backup`. `tidemark_operations::backup` does the work.
 
+mod clean;
 mod command;
 mod create;
 mod keys;

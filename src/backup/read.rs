@@ -58,10 +58,20 @@ pub(super) async fn list(place: &Place) -> Result<(), Failure> {
     let (source, mut rows, mut result) = (place.open(&[]).await?, Vec::new(), Ok(()));
     for number in source.numbers()? {
         match source.manifest(Some(number)).await {
-            Ok(one) => rows.push((
-                one.summary(),
-                [number.to_string(), time::format(one.time_ms), DecimalBytes(one.bytes()).to_string(), one.cluster_id],
-            )),
+            Ok(one) => {
+                if !one.is_complete() {
+                    one.warnings().for_each(|warning| output::note(&warning));
+                }
+                rows.push((
+                    one.summary(),
+                    [
+                        number.to_string(),
+                        time::format(one.time_ms),
+                        DecimalBytes(one.bytes()).to_string(),
+                        one.cluster_id,
+                    ],
+                ));
+            }
             Err(_) if source.has_expired(number).await => {}
             Err(error) => result = Err(error.into()),
         }
@@ -75,10 +85,23 @@ pub(super) async fn list(place: &Place) -> Result<(), Failure> {
     result
 }
 
-pub(super) async fn verify(choice: &Choice) -> Result<(), Failure> {
-    let ((mut source, _), mut result) = (choice.open().await?, Ok(()));
-    for number in source.numbers()?.into_iter().filter(|number| choice.backup.is_none_or(|own| own == *number)) {
-        match source.verify(number).await {
+pub(super) async fn verify(choice: &Choice, is_quick: bool) -> Result<(), Failure> {
+    let (mut source, _) = choice.open().await?;
+    let mut result = Ok(());
+    for number in choice.backup.map_or_else(|| source.numbers(), |number| Ok(vec![number]))? {
+        match source.verify(number, is_quick).await {
+            Ok(one) if !one.is_complete() => {
+                one.warnings().for_each(|warning| output::note(&warning));
+                output::note(&sentence(&one, "incomplete"));
+                result = Err(Failure::already_reported());
+            }
+            Ok(one) if is_quick && one.tiered_partitions() > 0 => {
+                one.warnings().for_each(|warning| output::note(&warning));
+                let mut summary = one.summary();
+                summary["slices_read"] = false.into();
+                let text = sentence(&one, "partly checked") + ", which have the right sizes but were not read";
+                output::result(choice.place.json, &summary, &text)?;
+            }
             Ok(one) => choice.report(&one, "intact")?,
             Err(_) if choice.backup.is_none() && source.has_expired(number).await => {}
             Err(error) => {

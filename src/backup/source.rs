@@ -6,7 +6,7 @@ use clap::Args;
 use tidemark_client::Admin;
 use tidemark_operations::{
     OperationError,
-    backup::{self, Backups, Directory, Manifest, has_format_2, split_points_url},
+    backup::{self, Backups, Directory, Manifest, Unknown, has_format_2, split_points_url},
 };
 use tidemark_store::is_url;
 
@@ -15,7 +15,7 @@ use crate::{failure::Failure, output, store::StoreOptions, time};
 
 #[derive(Debug, Args)]
 pub(crate) struct Place {
-    /// The directory with the backups of one cluster: a path, s3://BUCKET/PREFIX or file:///PATH
+    /// The directory with the backups of one cluster: a path, or a URL with s3://, gs://, az:// or file://
     pub(super) dir: PathBuf,
     /// Print JSON, one object per line
     #[arg(long)]
@@ -84,11 +84,26 @@ impl Source {
         }
     }
 
-    pub async fn verify(&mut self, number: u32) -> Result<Manifest, OperationError> {
+    pub async fn unknown(&self) -> Result<Vec<Unknown>, OperationError> {
+        match self {
+            Self::Directory(directory) => directory.unknown(),
+            Self::Store(backups) => backups.unknown().await,
+        }
+    }
+
+    pub async fn remove(&self, unknown: &Unknown) -> Result<(), OperationError> {
+        match self {
+            Self::Directory(directory) => directory.remove(unknown),
+            Self::Store(backups) => backups.remove(unknown).await,
+        }
+    }
+
+    pub async fn verify(&mut self, number: u32, is_quick: bool) -> Result<Manifest, OperationError> {
         let (manifest, meter) = (self.manifest(Some(number)).await?, Meter::new(None));
         let progress = |step, bytes| meter.add(step, bytes);
         match self {
             Self::Directory(directory) => directory.verify(&manifest, &progress)?,
+            Self::Store(backups) if is_quick => backups.verify_quickly(&manifest, &progress).await?,
             Self::Store(backups) => backups.verify(&manifest, &progress).await?,
         }
         Ok(manifest)

@@ -71,6 +71,11 @@ impl StoreOptions {
         }
     }
 
+    /// Returns how long a command waits for a store that has worked before.
+    pub(crate) fn wait(&self) -> Duration {
+        self.store_wait.unwrap_or(PATIENCE.later)
+    }
+
     /// Checks the settings and returns the store at `url`, which outlasts passing faults. It sends no request.
     pub(crate) fn open(&self, url: &str) -> Result<SharedStore, Failure> {
         self.open_waiting(url, None)

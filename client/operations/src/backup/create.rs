@@ -5,23 +5,26 @@ use std::path::Path;
 use tidemark_client::{Client, wire::backup::ExportMetadataResponse};
 
 use super::{
-    Directory, Manifest, Progress,
+    CreateOptions, Directory, Expiry, Manifest, Progress,
     bucket::{SlicesByPartition, tiered_ends},
     copy::{Copier, Output},
+    journal::Journal,
     manifest::{Topic, uuid},
     retry::{patiently, run_all},
     snapshot::snapshot,
+    unknown,
 };
 use crate::{
     error::{Pending, Result, refused},
     topic::sizes,
 };
 
+pub(super) const RESUMES: &str = "this run has continued with what an interrupted one had copied";
 const ROUNDS_MAX: usize = 10;
 /// Files that exceed twice the size of their partition by this much are replaced, because most of them is compacted away.
 const SURPLUS_BYTES: u64 = 4 << 20;
 
-/// A complete backup.
+/// A new backup.
 pub struct Created {
     /// Its manifest.
     pub manifest: Manifest,
@@ -32,7 +35,8 @@ pub struct Created {
 }
 
 /// Makes a backup, and then deletes all but the newest `keep`. With `trusts_files`, it checks only the sizes of the files
-/// that it takes over from the last backup.
+/// that it takes over from the last backup. If a broker cannot read some records, the backup is stored without them, and
+/// the result is an error.
 pub fn create<'a>(
     client: &'a Client,
     path: &'a Path,
@@ -40,38 +44,87 @@ pub fn create<'a>(
     trusts_files: bool,
     progress: Progress<'a>,
 ) -> Pending<'a, Created> {
-    Box::pin(async move {
-        // A caller without the permission leaves nothing behind.
-        let exported = client.admin().export_metadata().await?;
-        let (directory, mut notes) = (Directory::prepare(path)?, Vec::new());
-        let last_number = directory.numbers()?.pop();
-        let last = last_number.map(|number| directory.manifest(Some(number)));
-        let last = last.and_then(|last| {
-            last.map_err(|error| notes.push(format!("everything is copied again, because {error}"))).ok()
-        });
-        last.iter().try_for_each(|last| check_same_cluster(&path.to_string_lossy(), last, &exported))?;
-        let was_interrupted = directory.was_interrupted();
-        let (unfinished, mut last) = (directory.begin()?, last.unwrap_or_default());
-        let copier = Copier::new(client, Output::Files(&directory), progress);
-        drop_surplus_files(client, &mut last).await;
-        notes.extend(drop_damaged_files(&directory, &mut last, trusts_files, progress));
-        if was_interrupted {
-            // The disk may be full. Older backups stay if the last one is damaged, and an error recurs below.
-            let _ = directory.prune(if notes.is_empty() { keep } else { usize::MAX });
+    let options = CreateOptions { keep, trusts_files, progress, ..CreateOptions::default() };
+    Box::pin(async move { create_with(client, path, options).await?.require_complete() })
+}
+
+/// Makes a backup, which may be incomplete.
+pub async fn create_with(client: &Client, path: &Path, options: CreateOptions<'_>) -> Result<Created> {
+    // A caller without the permission leaves nothing behind.
+    let exported = client.admin().export_metadata().await?;
+    let directory = Directory::prepare(path)?;
+    let last_number = directory.numbers()?.pop();
+    let mut notes = Vec::new();
+    let mut last = Manifest::default();
+    match last_number.map(|number| directory.manifest(Some(number))) {
+        Some(Ok(found)) => {
+            check_same_cluster(&path.to_string_lossy(), &found, &exported)?;
+            last = found;
         }
-        let synced = last.files().map(|file| (file.number, file.bytes)).collect();
-        let manifest = Manifest {
-            number: last_number.unwrap_or(0) + 1,
-            ..copy_all(&copier, last, &SlicesByPartition::new()).await?
-        };
-        directory.complete(unfinished, &manifest, &synced)?;
-        notes
-            .extend(directory.prune(keep).err().map(|error| format!("unused files were not deleted, because {error}")));
-        Ok(Created::new(manifest, copier.bytes.into_inner(), notes))
-    })
+        Some(Err(error)) => notes.push(format!("everything is copied again, because {error}")),
+        None => {}
+    }
+    let was_interrupted = directory.was_interrupted();
+    let mut journal = Journal::open(&directory)?;
+    let unfinished = directory.begin()?;
+    drop_surplus_files(client, &mut last).await;
+    notes.extend(drop_damaged_files(&directory, &mut last, options.trusts_files, options.progress));
+    let synced = last.files().map(|file| (file.number, file.bytes)).collect();
+    let resumed = journal.resume(&last, &exported.topics, options.progress);
+    journal.give_up_rest(&resumed)?;
+    // The disk may be full. Older backups stay if the last one is damaged, and an error recurs below.
+    if was_interrupted && notes.is_empty() {
+        directory.retire(options.keep).iter().flatten().for_each(|sentence| (options.notify)(sentence));
+        let _ = directory.delete_retired();
+    }
+    if resumed.files().ne(last.files()) {
+        notes.push(RESUMES.to_owned());
+    }
+    let copier = Copier::new(client, Output::Files(&journal), options);
+    let copied = copy_all(&copier, resumed, &SlicesByPartition::new()).await;
+    let copied_bytes = copier.bytes.into_inner();
+    if journal.is_disk_full() {
+        // The next run may need other records instead of these, and would find no room for them.
+        journal.give_up_rest(&last)?;
+    }
+    let manifest = Manifest { number: last_number.unwrap_or(0) + 1, ..copied? };
+    directory.complete(unfinished, &manifest, &synced)?;
+    if let Err(error) = journal.close(&manifest).and_then(|()| prune(&directory, options.keep, &mut notes)) {
+        notes.push(format!("unused files were not deleted, because {error}"));
+    }
+    Ok(Created::new(manifest, copied_bytes, notes))
+}
+
+fn prune(directory: &Directory, keep: usize, notes: &mut Vec<String>) -> Result {
+    notes.extend(directory.retire(keep)?);
+    directory.delete_retired()?;
+    let names = Vec::from_iter(directory.unknown()?.into_iter().map(|one| one.name));
+    notes.extend(unknown::warning(&directory.path.to_string_lossy(), &names));
+    Ok(())
+}
+
+/// Says what a backup with `keep` would delete if it could read all records. It writes nothing.
+pub async fn plan(client: &Client, path: &Path, keep: usize) -> Result<Expiry> {
+    let exported = client.admin().export_metadata().await?;
+    if !path.exists() {
+        return Ok(Expiry::new(keep));
+    }
+    let directory = Directory::open(path)?;
+    if let Ok(last) = directory.manifest(None) {
+        check_same_cluster(&path.to_string_lossy(), &last, &exported)?;
+    }
+    directory.expiry(keep, Some(&patiently(|| snapshot(client)).await?))
 }
 
 impl Created {
+    pub(super) fn require_complete(self) -> Result<Self> {
+        let Some(gap) = self.manifest.gaps().next() else { return Ok(self) };
+        Err(refused(
+            format!("backup {} is stored, but lacks {gap}", self.manifest.number),
+            "`tidemark cluster status --check` shows the cause, and a later backup copies these records once they can be read",
+        ))
+    }
+
     pub(super) fn new(manifest: Manifest, copied_bytes: u64, mut notes: Vec<String>) -> Self {
         notes.extend(manifest.warnings());
         let volatile = manifest.topics.iter().filter(|topic| topic.is_volatile);
@@ -143,14 +196,20 @@ pub(super) async fn copy_all(copier: &Copier<'_>, mut last: Manifest, slices: &S
                 partition.slices = slices.get(&(uuid(id), index as i32)).filter(|own| own.fits(partition)).cloned();
                 let earlier = earlier.and_then(|topic| topic.partitions.get(index));
                 let earlier = earlier.filter(|earlier| earlier.copied_start() <= partition.copied_start());
-                partition.files = earlier.map(|earlier| earlier.files.clone()).unwrap_or_default();
+                if let Some(earlier) = earlier {
+                    partition.take_over(earlier);
+                }
                 jobs.push(copier.extend(((name, uuid(id)), index as i32), partition, round == 0));
             }
         }
         run_all(jobs).await?;
         match copier.overtaken.lock().take() {
             Some(topic) => (overtaken, last) = (topic, next),
-            None => return Ok(Manifest { losses, ..next }),
+            None => {
+                next.losses = losses;
+                next.declare_gaps();
+                return Ok(next);
+            }
         }
     }
     Err(refused(

@@ -5,13 +5,13 @@ use std::{
     fs::File,
     io::{self, BufReader, Read, Take},
     os::unix::fs::{FileExt, OpenOptionsExt},
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 use serde::{Deserialize, Serialize};
 use tidemark_record::{BatchHeader, HEADER_LEN, batch};
 
-use super::{Directory, PIECE_BYTES, Progress, directory::failed, manifest::sha256};
+use super::{Directory, PIECE_BYTES, Progress, manifest::sha256};
 use crate::error::{Result, refused};
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -41,7 +41,7 @@ impl DataFile {
         Self { number, ..Self::default() }
     }
 
-    fn note(&mut self, header: &BatchHeader) {
+    pub fn note(&mut self, header: &BatchHeader) {
         self.digest = sha256(&[self.digest.as_bytes(), &header.encode()].concat());
         self.count(header);
     }
@@ -51,13 +51,8 @@ impl DataFile {
             (self.bytes + header.size_in_bytes() as u64, header.next_offset(), header.crc);
     }
 
-    /// Adds the first batches of `records`, in place of anything that an interrupted backup has left. Returns their size.
-    pub fn append(&mut self, directory: &Directory, headers: &[BatchHeader], records: &[u8]) -> Result<u64> {
-        let (path, position) = (directory.data_path(self.number), self.bytes);
-        headers.iter().for_each(|header| self.note(header));
-        let file = File::options().write(true).create_new(position == 0).mode(0o600).open(&path);
-        let written = file.and_then(|file| file.write_all_at(&records[..(self.bytes - position) as usize], position));
-        written.map(|()| self.bytes - position).map_err(|cause| failed(&path, &cause))
+    pub fn write(path: &Path, position: u64, batches: &[u8]) -> io::Result<()> {
+        File::options().write(true).create_new(position == 0).mode(0o600).open(path)?.write_all_at(batches, position)
     }
 
     pub fn open(&self, directory: &Directory) -> Result<DataReader<'_>> {
@@ -79,7 +74,7 @@ impl DataFile {
     }
 }
 
-fn damaged(path: &std::path::Path, cause: &io::Error) -> crate::OperationError {
+fn damaged(path: &Path, cause: &io::Error) -> crate::OperationError {
     let next = "use another copy of the directory or an earlier --backup; the next `tidemark backup create` copies these records again";
     refused(format!("the backup's file {} is damaged: {cause}", path.display()), next)
 }

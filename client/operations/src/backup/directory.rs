@@ -1,13 +1,14 @@
-//! The directory with the backups of one cluster. Only its owner can enter it.
+//! The directory with the backups of one cluster. Only its owner can enter it. `prune` deletes from it.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::BTreeSet,
     fs::{self, File, Permissions, TryLockError},
     io::{self, Write},
     os::unix::fs::{OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
+use tidemark_store::{sync_file, sync_folder};
 use tidemark_system::Mutex;
 
 use super::{Manifest, Progress, data_file::DataFile, manifest::OTHERS};
@@ -16,7 +17,7 @@ use crate::{
     error::{Result, refused},
 };
 
-const DATA: &str = "data";
+pub(super) const DATA: &str = "data";
 /// This file also shows that the directory is meant for backups.
 pub(super) const LOCK: &str = "tidemark-backup.lock";
 /// A backup begins by creating this file, which becomes its manifest.
@@ -25,7 +26,7 @@ const UNFINISHED: &str = "unfinished";
 /// An open directory. One process may write to it, or any number may read it.
 #[derive(Debug)]
 pub struct Directory {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     _lock: File,
     /// The files that have been found intact, each with the length that was read. Backups share most of them.
     verified: Mutex<BTreeSet<(u64, u64)>>,
@@ -41,7 +42,10 @@ pub(super) fn names(path: &Path) -> Result<Vec<String>> {
 }
 
 pub(super) fn make_private(directory: &Path) -> io::Result<()> {
-    fs::set_permissions(directory, Permissions::from_mode(0o700))?;
+    // A network share has the mode of its mount, and may refuse to change it.
+    if fs::metadata(directory)?.permissions().mode() & 0o777 != 0o700 {
+        fs::set_permissions(directory, Permissions::from_mode(0o700))?;
+    }
     if fs::metadata(directory)?.permissions().mode() & 0o077 != 0 {
         return Err(io::Error::other("its file system cannot keep other users out, and a backup has secrets"));
     }
@@ -98,7 +102,7 @@ impl Directory {
         self.path.join(DATA).join(format!("{number:016x}.log"))
     }
 
-    fn manifest_path(&self, number: u32) -> PathBuf {
+    pub(super) fn manifest_path(&self, number: u32) -> PathBuf {
         self.path.join(format!("{number:06}.manifest"))
     }
 
@@ -166,41 +170,33 @@ impl Directory {
             file.write_all(manifest.encode().as_bytes())?;
             // This one call is faster than many, and leaves little to the syncs below.
             #[cfg(target_os = "linux")]
-            rustix::fs::syncfs(&file)?;
+            match rustix::fs::syncfs(&file) {
+                Err(error) if tidemark_store::is_unsupported(&error.into()) => {}
+                result => result?,
+            }
             let written = manifest.files().filter(|file| !synced.contains(&(file.number, file.bytes)));
-            let data = written.map(|file| self.data_path(file.number));
-            data.chain([self.path.join(DATA)]).try_for_each(|path| File::open(path)?.sync_all())?;
-            file.sync_all()?;
+            for data in written {
+                sync_file(&File::open(self.data_path(data.number))?)?;
+            }
+            sync_folder(&self.path.join(DATA))?;
+            sync_file(&file)?;
+            if self.manifest_path(manifest.number).exists() {
+                return Err(io::Error::other(format!("another backup {} was copied here meanwhile", manifest.number)));
+            }
             fs::rename(self.path.join(UNFINISHED), self.manifest_path(manifest.number))?;
-            File::open(&self.path)?.sync_all()
+            sync_folder(&self.path)
         };
         steps().map_err(|cause| failed(&self.path, &cause))
     }
-
-    /// Deletes all backups but the newest `keep`, and then the data that no backup needs.
-    pub(super) fn prune(&self, keep: usize) -> Result {
-        let remove = |path: PathBuf| fs::remove_file(&path).map_err(|cause| failed(&path, &cause));
-        self.numbers()?.iter().rev().skip(keep).try_for_each(|number| remove(self.manifest_path(*number)))?;
-        File::open(&self.path).and_then(|own| own.sync_all()).map_err(|cause| failed(&self.path, &cause))?;
-        let mut needed = HashMap::new();
-        for number in self.numbers()? {
-            for file in self.manifest(Some(number))?.files() {
-                let bytes = needed.entry(file.number).or_default();
-                *bytes = file.bytes.max(*bytes);
-            }
-        }
-        let number = |name: &String| u64::from_str_radix(name.strip_suffix(".log")?, 16).ok();
-        names(&self.path.join(DATA))?.iter().filter_map(number).try_for_each(|number| {
-            let path = self.data_path(number);
-            match needed.get(&number) {
-                Some(bytes) => shorten(&path, *bytes).map_err(|cause| failed(&path, &cause)),
-                None => remove(path),
-            }
-        })
-    }
 }
 
-/// Cuts off what an interrupted backup has appended.
-fn shorten(path: &Path, bytes: u64) -> io::Result<()> {
-    if fs::metadata(path)?.len() > bytes { File::options().write(true).open(path)?.set_len(bytes) } else { Ok(()) }
+/// Shortens a file to at most this size, and deletes it if that is 0.
+pub(super) fn cut(path: &Path, bytes: u64) -> Result {
+    let result = match fs::metadata(path) {
+        Ok(_) if bytes == 0 => fs::remove_file(path),
+        Ok(found) if found.len() > bytes => File::options().write(true).open(path).and_then(|file| file.set_len(bytes)),
+        Err(cause) if cause.kind() != io::ErrorKind::NotFound => Err(cause),
+        _ => Ok(()),
+    };
+    result.map_err(|cause| failed(path, &cause))
 }

@@ -1,5 +1,7 @@
 //! The file that makes a backup complete. Its first line has the format and a digest of the JSON that follows.
 
+use std::ops::Range;
+
 use base64::{Engine, prelude::BASE64_STANDARD};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
@@ -9,6 +11,7 @@ use uuid::Uuid;
 use super::{
     bucket::{Catalog, Slices},
     data_file::DataFile,
+    periods::Periods,
 };
 
 pub(super) const FORMAT: &str = "tidemark-backup 1 ";
@@ -31,7 +34,7 @@ pub struct Manifest {
     /// They are sorted by name.
     pub(super) topics: Vec<Topic>,
     pub(super) groups: Vec<Group>,
-    /// What was deleted before it could be copied.
+    /// What was deleted before it could be copied, or could not be read.
     #[serde(default)]
     pub(super) losses: Vec<String>,
     #[serde(default, skip_serializing_if = "Catalog::is_empty")]
@@ -54,12 +57,50 @@ pub(super) struct Partition {
     /// Only a recovery point has these.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slices: Option<Slices>,
+    /// The offsets that the backup lacks because the broker could not read them, in ascending order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreadable: Vec<Range<i64>>,
+    /// With such offsets, the last file's `last_crc` is here. Release 0.2.0 then copies the partition again, instead of
+    /// building a backup on it that seems complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub withheld_crc: Option<u32>,
+    /// Recovery points and encrypted backups have none.
+    #[serde(default, skip_serializing_if = "Periods::is_empty")]
+    pub periods: Periods,
 }
 
 impl Partition {
     /// Returns the offset from which the backup itself holds the batches.
     pub fn copied_start(&self) -> i64 {
         self.slices.as_ref().map_or(self.start, |slices| slices.end.max(self.start))
+    }
+
+    /// Returns the offset at which copying continues.
+    pub fn copied_end(&self) -> i64 {
+        let of_files = self.files.last().map_or(self.copied_start(), |last| last.end);
+        self.unreadable.last().map_or(of_files, |last| last.end.max(of_files))
+    }
+
+    /// Begins with what an earlier backup has of this partition.
+    pub fn take_over(&mut self, earlier: &Self) {
+        self.files.clone_from(&earlier.files);
+        self.unreadable.clone_from(&earlier.unreadable);
+        self.periods.clone_from(&earlier.periods);
+        if let Some((last, crc)) = self.files.last_mut().filter(|last| last.last_crc == 0).zip(earlier.withheld_crc) {
+            last.last_crc = crc;
+        }
+    }
+
+    /// Forgets the files that end below the start or above `end_max`, and all that is noted about offsets outside of the others.
+    pub fn keep_until(&mut self, end_max: i64) {
+        let start = self.copied_start();
+        self.files.retain(|file| file.end > start && file.end <= end_max);
+        let end = self.files.last().map_or(start, |last| last.end);
+        self.unreadable.retain(|gap| gap.end > start && gap.end <= end);
+        if let Some(first) = self.unreadable.first_mut() {
+            first.start = first.start.max(start);
+        }
+        self.periods.keep_within(&(start..end));
     }
 }
 
@@ -132,9 +173,41 @@ impl Manifest {
         self.partitions().filter(|(.., partition)| partition.slices.is_some()).count()
     }
 
-    /// Returns a sentence for each topic that has lost records while the backup ran.
+    /// Returns a sentence for each topic that has lost records while the backup ran, and for each unreadable range.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         self.losses.iter().map(|loss| format!("warning: backup {} lacks {loss}", self.number))
+    }
+
+    /// Returns whether the brokers could read all records for this backup. [`Self::warnings`] names the others.
+    pub fn is_complete(&self) -> bool {
+        self.gaps().next().is_none()
+    }
+
+    /// Describes each range of offsets that could not be read.
+    #[doc(hidden)]
+    pub fn gaps(&self) -> impl Iterator<Item = String> {
+        self.unreadable().map(|(topic, index, gap)| {
+            format!(
+                "offsets {} to {} of partition {topic}-{index}, which the broker could not read",
+                gap.start,
+                gap.end - 1
+            )
+        })
+    }
+
+    fn unreadable(&self) -> impl Iterator<Item = (&str, i32, &Range<i64>)> {
+        self.partitions()
+            .flat_map(|(topic, index, one)| one.unreadable.iter().map(move |gap| (&*topic.name, index, gap)))
+    }
+
+    /// Makes the gaps known to every release that reads the manifest.
+    pub(super) fn declare_gaps(&mut self) {
+        self.losses.extend(Vec::from_iter(self.gaps()));
+        for partition in self.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            if let Some(last) = partition.files.last_mut().filter(|_| !partition.unreadable.is_empty()) {
+                partition.withheld_crc = Some(std::mem::take(&mut last.last_crc));
+            }
+        }
     }
 
     /// Returns whether the backup has a topic.
@@ -145,9 +218,16 @@ impl Manifest {
     /// Returns what can be shown of it.
     pub fn summary(&self) -> Value {
         let groups = self.catalog.encrypted.as_ref().map_or(self.groups.len(), |encrypted| encrypted.groups);
-        json!({
+        let mut summary = json!({
             "backup": self.number, "cluster_id": self.cluster_id, "time_ms": self.time_ms,
             "topics": self.topics.len(), "groups": groups, "bytes": self.bytes(),
-        })
+        });
+        if !self.is_complete() {
+            let gaps = self.unreadable().map(
+                |(topic, index, gap)| json!({"topic": topic, "partition": index, "start": gap.start, "end": gap.end}),
+            );
+            summary["unreadable"] = gaps.collect();
+        }
+        summary
     }
 }

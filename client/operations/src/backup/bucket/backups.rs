@@ -27,14 +27,16 @@ use crate::{
 /// Packs of up to this size together are downloaded at once.
 const GROUP_BYTES: u64 = 64 << 20;
 
-/// The backups in format 2 that a store had when it was opened. Nothing here writes to the store.
+/// The backups in format 2 that a store had when it was opened. Reading them writes nothing to the store.
 pub struct Backups {
     /// The slices of a recovery point are below this URL.
     pub(super) cluster: SharedStore,
     pub(super) identities: Identities,
     pub(super) verified: Verified,
-    folder: Folder,
+    pub(super) folder: Folder,
     numbers: Vec<u32>,
+    /// The older manifests that the newest one does not mention.
+    pub(super) unlisted: Vec<u32>,
     notes: Vec<String>,
     /// The listing of the packs, once it has been needed.
     sizes: Option<BTreeMap<PackName, u64>>,
@@ -67,7 +69,13 @@ impl Backups {
                 }));
             }
         }
+        let mut unlisted = Vec::new();
         if let Some(newest) = folder.newest(&numbers).await? {
+            unlisted
+                .extend(numbers.range(..newest.manifest.number).filter(|one| !newest.manifest.catalog.mentions(**one)));
+            notes.extend(unlisted.iter().map(|number| {
+                format!("backup {number} is passed over, because the newest one does not know it; --backup {number} reads it")
+            }));
             numbers.retain(|number| *number >= newest.manifest.number || newest.manifest.catalog.keeps(*number));
         }
         Ok(Self {
@@ -76,12 +84,13 @@ impl Backups {
             verified: Verified::default(),
             folder,
             numbers: Vec::from_iter(numbers),
+            unlisted,
             notes,
             sizes: None,
         })
     }
 
-    /// Returns a sentence for each generation of recovery points that was passed over.
+    /// Returns a sentence for each generation of recovery points and each backup that was passed over.
     pub fn notes(&self) -> &[String] {
         &self.notes
     }
@@ -93,7 +102,12 @@ impl Backups {
 
     /// Returns whether a writer has deleted an old backup since the store was opened.
     pub async fn was_deleted(&self, number: u32) -> bool {
-        self.numbers.last() != Some(&number) && self.folder.numbers().await.is_ok_and(|now| now.first() > Some(&number))
+        self.numbers.last() != Some(&number)
+            && self
+                .folder
+                .numbers()
+                .await
+                .is_ok_and(|now| now.iter().find(|one| !self.unlisted.contains(one)) > Some(&number))
     }
 
     /// Reads the manifest of one backup, or of the newest. This needs no key.
@@ -106,7 +120,7 @@ impl Backups {
             refused(format!("{url} has no complete backup"), "check the URL, or make one with `tidemark backup create`")
         };
         let number = number.or(self.numbers.last().copied()).ok_or_else(none)?;
-        if !self.numbers.contains(&number) {
+        if !self.numbers.contains(&number) && !self.unlisted.contains(&number) {
             return Err(refused(format!("{url} has no backup {number}"), OTHERS));
         }
         let found = self.folder.manifest(number).await?.map(|found| found.manifest);
@@ -153,7 +167,7 @@ impl Backups {
 
     async fn download(&self, packs: &[Pack]) -> Result<Vec<Option<Content>>> {
         let jobs = Vec::from_iter(packs.iter().map(|pack| pack.download(&self.folder)));
-        stream::iter(jobs).buffered(AT_ONCE).try_collect().await
+        Ok(stream::iter(jobs).buffered(AT_ONCE).try_collect().await?)
     }
 
     /// Returns the slices of a recovery point by their series, and counts their sections as found.

@@ -1,4 +1,4 @@
-//! What format 2 adds to a manifest. The newest catalog alone says which objects are still needed.
+//! What format 2 adds to a manifest. The newest catalog alone says which objects are still needed, and which are retired.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +19,9 @@ pub(in crate::backup) struct Catalog {
     pub encrypted: Option<Encrypted>,
     /// A recovery point says here whether its cluster is the original, or has adopted the original's objects.
     pub is_owner: Option<bool>,
+    /// An incomplete recovery point names the oldest point that stays because it has some of the missing records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) held: Option<u32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -34,7 +37,7 @@ pub(super) struct Earlier {
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(super) struct Unused {
     pub name: PackName,
-    /// The number of the first backup without it.
+    /// The number of the first backup without it, or 0 if an unfinished run has left it.
     pub since: u32,
     /// The time of that backup.
     pub since_ms: i64,
@@ -47,6 +50,16 @@ impl Catalog {
 
     pub(super) fn all_packs(&self) -> impl Iterator<Item = &Pack> {
         self.row_packs.iter().chain(&self.packs)
+    }
+
+    /// Returns the packs that are in use or retired.
+    pub(super) fn mentioned_packs(&self) -> impl Iterator<Item = PackName> {
+        self.all_packs().map(|pack| pack.name).chain(self.unused.iter().map(|one| one.name))
+    }
+
+    /// Returns whether an earlier backup is kept or retired.
+    pub(super) fn mentions(&self, number: u32) -> bool {
+        self.earlier.binary_search_by_key(&number, |one| one.number).is_ok()
     }
 
     pub(super) fn retain_packs(&mut self, is_kept: impl Fn(&Pack) -> bool) {

@@ -60,6 +60,14 @@ pub(super) fn manifest_numbers(top: &Listing) -> BTreeSet<u32> {
     top.objects.iter().filter_map(|object| manifest_number(&object.name)).collect()
 }
 
+/// Lets a writer treat an archived object like a lost one, whose records it copies again.
+pub(super) fn unless_archived<T>(read: Result<Option<T>, StoreError>) -> Result<Option<T>> {
+    match read {
+        Err(error) if error.is_archived() => Ok(None),
+        read => Ok(read?),
+    }
+}
+
 /// A manifest with the first line of its object, which no other manifest has.
 pub(super) struct Committed {
     pub manifest: Manifest,
@@ -75,7 +83,7 @@ impl Folder {
     }
 
     /// Returns `None` if the object is missing.
-    pub async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>> {
+    pub async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>, StoreError> {
         match self.0.get(name, range).await {
             Err(error) if error.kind == ErrorKind::Missing => Ok(None),
             body => Ok(Some(body?)),
@@ -93,8 +101,17 @@ impl Folder {
 
     /// Returns `None` if the manifest is missing or damaged.
     pub async fn manifest(&self, number: u32) -> Result<Option<Committed>> {
+        self.decode(number, self.get(&manifest_name(number), None).await?).await
+    }
+
+    /// Also returns `None` if the manifest is archived.
+    pub async fn manifest_unless_archived(&self, number: u32) -> Result<Option<Committed>> {
+        self.decode(number, unless_archived(self.get(&manifest_name(number), None).await)?).await
+    }
+
+    async fn decode(&self, number: u32, bytes: Option<Bytes>) -> Result<Option<Committed>> {
         let name = manifest_name(number);
-        let bytes = self.get(&name, None).await?.unwrap_or_default();
+        let bytes = bytes.unwrap_or_default();
         let Some((head, body)) = str::from_utf8(&bytes).ok().and_then(|text| text.split_once('\n')) else {
             return Ok(None);
         };
@@ -150,6 +167,18 @@ impl Folder {
         {
             return Ok(Some(own));
         }
-        Ok((self.numbers().await?.last() <= Some(&number)).then_some(own))
+        let numbers = self.numbers().await?;
+        if numbers.last() <= Some(&number) {
+            return Ok(Some(own));
+        }
+        // This writer gives its manifest up, unless the others have built on it.
+        if let Some(Committed { manifest: newest, .. }) = self.newest(&numbers).await?
+            && newest.number > number
+            && !newest.catalog.mentions(number)
+        {
+            // A manifest that stays is reported as unknown.
+            let _ = self.0.delete(&manifest_name(number)).await;
+        }
+        Ok(None)
     }
 }

@@ -66,6 +66,10 @@ impl Recipients {
         self.0.is_empty()
     }
 
+    pub(super) fn digests(&self) -> Vec<String> {
+        self.0.keys().cloned().collect()
+    }
+
     /// Appends one file of age to `out`.
     pub(super) fn encrypt(&self, pieces: &[Bytes], out: &mut Vec<u8>) -> Result {
         let encryptor = Encryptor::with_recipients(self.0.values().map(|one| &**one as &dyn Recipient));
@@ -84,11 +88,8 @@ impl Recipients {
             let (groups, mut content) = (manifest.groups.len(), Vec::new());
             let secrets = serde_json::to_vec(&(take(&mut manifest.metadata), take(&mut manifest.groups)));
             self.encrypt(&[secrets.unwrap_or_default().into()], &mut content)?;
-            manifest.catalog.encrypted = Some(Encrypted {
-                recipients: self.0.keys().cloned().collect(),
-                groups,
-                content: BASE64_STANDARD.encode(content),
-            });
+            manifest.catalog.encrypted =
+                Some(Encrypted { recipients: self.digests(), groups, content: BASE64_STANDARD.encode(content) });
         }
         Ok(())
     }

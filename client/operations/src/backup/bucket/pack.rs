@@ -8,6 +8,7 @@ use tidemark_record::{
     batch::extend_checksum,
     fields::{FieldReader, FieldWriter},
 };
+use tidemark_store::StoreError;
 
 use super::folder::{Folder, PACKS};
 use crate::{backup::PIECE_BYTES, error::Result};
@@ -24,12 +25,17 @@ pub(super) struct PackName(pub u32, pub u64);
 
 impl PackName {
     pub fn path(self) -> String {
-        format!("{PACKS}/{:06}-{:016x}", self.0, self.1)
+        format!("{PACKS}/{}", self.file_name())
+    }
+
+    pub fn file_name(self) -> String {
+        format!("{:06}-{:016x}", self.0, self.1)
     }
 
     pub fn parse(file_name: &str) -> Option<Self> {
         let (number, random) = file_name.split_once('-')?;
         Some(Self(number.parse().ok()?, u64::from_str_radix(random, 16).ok()?))
+            .filter(|name| name.file_name() == file_name)
     }
 }
 
@@ -110,7 +116,7 @@ impl Pack {
     }
 
     /// Returns the directory, or `None` if it is missing or damaged. The caller has compared the size with a listing.
-    pub async fn sections(&self, folder: &Folder) -> Result<Option<Vec<Section>>> {
+    pub async fn sections(&self, folder: &Folder) -> Result<Option<Vec<Section>>, StoreError> {
         let bytes = match &self.directory {
             Some(text) => BASE64_STANDARD.decode(text).ok().map(Bytes::from),
             None if self.directory_start >= self.bytes => None,
@@ -121,7 +127,7 @@ impl Pack {
 
     /// Returns the sections as they are stored, or `None` if the pack is missing or damaged. The caller has compared the size
     /// with a listing.
-    pub async fn download(&self, folder: &Folder) -> Result<Option<Content>> {
+    pub async fn download(&self, folder: &Folder) -> Result<Option<Content>, StoreError> {
         let Some(mut body) = folder.get(&self.name.path(), None).await? else { return Ok(None) };
         if digest(&body).await != self.digest {
             return Ok(None);

@@ -3,7 +3,6 @@
 use std::{collections::BTreeMap, mem::take};
 
 use bytes::Bytes;
-use tidemark_record::BatchHeader;
 use tidemark_system::Random;
 use tokio::{sync::Mutex, task::yield_now};
 
@@ -11,11 +10,13 @@ use super::{
     pack::{PACK_BYTES, Pack, PackName, Section},
     writer::Writer,
 };
-use crate::{backup::data_file::DataFile, error::Result};
+use crate::{backup::step::Step, error::Result};
 
 #[derive(Default)]
 struct Waiting {
     series: BTreeMap<u64, Vec<(Section, Bytes)>>,
+    /// The last step of each partition, by the id of its topic and its index.
+    steps: BTreeMap<(String, u16), Step>,
     bytes: u64,
 }
 
@@ -32,22 +33,30 @@ impl<'a> Packer<'a> {
         Self { writer, random, waiting: Mutex::default(), uploaded: Mutex::default() }
     }
 
-    /// Adds the first batches of `records` to the series that `file` describes, and returns their size.
-    pub async fn append(&self, file: &mut DataFile, headers: &[BatchHeader], records: &[u8]) -> Result<u64> {
-        let before = file.bytes;
-        headers.iter().for_each(|header| file.count(header));
-        let bytes = file.bytes - before;
-        self.add(file.number, file.end, &records[..bytes as usize]).await.map(|()| bytes)
+    /// Whether the manifest gets the timestamps of records. Only `--keep` needs them, and encryption must hide them.
+    pub fn notes_periods(&self) -> bool {
+        self.writer.receipts.is_some() && self.writer.recipients.is_empty()
+    }
+
+    /// Adds the batches with which the series of a step ends.
+    pub async fn append(&self, step: Step, batches: &[u8]) -> Result {
+        self.push(plain_section(step.file.number, step.file.end, batches), batches, Some(step)).await
     }
 
     pub(super) async fn add(&self, series: u64, end: i64, content: &[u8]) -> Result {
-        let bytes = content.len() as u32;
-        self.add_section(Section { series, end, bytes, stored_bytes: bytes }, content).await
+        self.add_section(plain_section(series, end, content), content).await
     }
 
     /// Adds a section, which is already encrypted if it comes from an encrypted pack.
     pub(super) async fn add_section(&self, section: Section, content: &[u8]) -> Result {
+        self.push(section, content, None).await
+    }
+
+    async fn push(&self, section: Section, content: &[u8], step: Option<Step>) -> Result {
         let mut waiting = self.waiting.lock().await;
+        if let Some(step) = step.filter(|_| self.writer.receipts.is_some()) {
+            waiting.steps.insert((step.id.clone(), step.index), step);
+        }
         waiting.series.entry(section.series).or_default().push((section, Bytes::copy_from_slice(content)));
         waiting.bytes += content.len() as u64;
         if waiting.bytes >= PACK_BYTES {
@@ -88,9 +97,15 @@ impl<'a> Packer<'a> {
             }
         }
         let pack = Pack::complete(PackName(self.writer.next_number(), self.random.u64()), &mut body, &sections).await;
+        self.writer.announce(&pack, waiting.steps.into_values().collect()).await?;
         // A request that fails may still leave the object, which must then be deleted.
+        self.writer.own.lock().insert(pack.name);
         self.writer.stored.lock().insert(pack.name, sections.into());
         self.writer.folder.0.put(&pack.name.path(), body.into()).await?;
         Ok(pack)
     }
+}
+
+fn plain_section(series: u64, end: i64, content: &[u8]) -> Section {
+    Section { series, end, bytes: content.len() as u32, stored_bytes: content.len() as u32 }
 }

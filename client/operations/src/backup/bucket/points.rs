@@ -12,10 +12,10 @@ use super::{
     generations::points_folder,
     pack::PACK_BYTES,
     repack::Repacking,
-    writer::{Draft, Writer},
+    writer::{Draft, OwnPacks, Writer},
 };
 use crate::{
-    backup::{Created, Manifest, Progress},
+    backup::{CreateOptions, Created, Expiry, Manifest, Progress},
     error::{Result, refused},
 };
 
@@ -32,16 +32,23 @@ pub struct RecoveryPoints {
     has_tested_store: bool,
     /// What is known of the folder, and when it was listed.
     writer: Option<(Writer, Instant)>,
+    own: OwnPacks,
 }
 
 impl RecoveryPoints {
     /// Takes the store at the cluster's URL, and sends no request.
     #[allow(clippy::needless_pass_by_value, reason = "the writer keeps the store")]
     pub fn new(store: SharedStore, generation: u64) -> Self {
-        Self { folder: points_folder(&store, generation), has_tested_store: false, writer: None }
+        Self {
+            folder: points_folder(&store, generation),
+            has_tested_store: false,
+            writer: None,
+            own: OwnPacks::default(),
+        }
     }
 
-    /// Adds a point, or returns the newest if nothing has changed since. Then it deletes the others that are older than `keep`.
+    /// Adds a point, or returns the newest if nothing has changed since. Then it deletes the others that were superseded
+    /// more than `keep` ago. The point leaves out what a broker cannot read, which [`Manifest::is_complete`] tells.
     /// `is_owner` is false in a restored copy that has not adopted the objects of its original.
     ///
     /// # Errors
@@ -56,7 +63,8 @@ impl RecoveryPoints {
                 Some(known) => known,
                 None => {
                     let numbers = self.folder.numbers().await?;
-                    (Writer::open(self.folder.clone(), numbers, Recipients::default(), SILENT).await?, Instant::now())
+                    let opened = Writer::open(self.folder.clone(), numbers, Recipients::default(), SILENT).await?;
+                    (Writer { own: self.own.clone(), ..opened }, Instant::now())
                 }
             };
             let mut draft = match Box::pin(upload(&writer, client, is_owner)).await {
@@ -70,8 +78,14 @@ impl RecoveryPoints {
                 }
             };
             let is_new = draft.manifest.number == writer.next_number();
-            if !is_new || writer.commit(&mut draft.manifest, usize::MAX).await? {
+            if is_new {
+                writer.add_history(&mut draft.manifest);
+                draft.manifest.catalog.held =
+                    writer.last.as_ref().and_then(|last| held(&last.manifest, &draft.manifest));
+            }
+            if !is_new || writer.commit(&mut draft.manifest).await? {
                 draft.notes.extend(prune(&mut writer, client, keep).await);
+                draft.notes.extend(writer.warn_of_unknown());
                 self.writer = Some((writer, listed));
                 return Ok(Created::new(draft.manifest, draft.copied_bytes, draft.notes));
             }
@@ -85,7 +99,23 @@ impl RecoveryPoints {
 
 async fn prune(writer: &mut Writer, client: &Client, keep: Duration) -> Option<String> {
     let due_ms = client.environment().now_ms().saturating_sub(keep.as_millis().try_into().unwrap_or(i64::MAX));
-    writer.prune(|one| one.time_ms <= due_ms, due_ms).await
+    writer.prune(oldest_kept(writer.base()?, due_ms), due_ms).await
+}
+
+/// A point describes the cluster until the next one is written, however long that takes, so its life counts from then.
+fn oldest_kept(newest: &Manifest, due_ms: i64) -> u32 {
+    let earlier = &newest.catalog.earlier;
+    let superseded = earlier.iter().skip(1).map(|next| next.time_ms).chain([newest.time_ms]);
+    let kept = earlier.iter().zip(superseded).find(|(one, superseded_ms)| one.time_ms.max(*superseded_ms) > due_ms);
+    kept.map_or(newest.number, |(one, _)| one.number).min(newest.catalog.held.unwrap_or(u32::MAX))
+}
+
+/// Returns the oldest point that must stay for the records that the next one lacks.
+fn held(last: &Manifest, next: &Manifest) -> Option<u32> {
+    if next.is_complete() {
+        return None;
+    }
+    last.catalog.held.or_else(|| Expiry::fills_gap(last, next).then_some(last.number))
 }
 
 /// Returns the next point, or the last one if they are the same.
@@ -93,13 +123,13 @@ async fn upload(writer: &Writer, client: &Client, is_owner: bool) -> Result<Draf
     writer.forget_lost_packs().await?;
     let mut draft = writer.draft();
     draft.manifest.catalog.is_owner = Some(is_owner);
-    writer.copy(client, &mut draft, SILENT).await?;
+    writer.copy(client, &mut draft, CreateOptions::default()).await?;
     if let Some(last) = writer.base().filter(|last| has_same_state(last, &draft.manifest)) {
         draft.manifest = last.clone();
     } else if draft.manifest.number.is_multiple_of(REPACK_EVERY) || draft.copied_bytes > PACK_BYTES {
         // A busy cluster must be able to replace packs faster than it writes them.
         let limits = Repacking { bytes_max: REPACKING.bytes_max.max(2 * draft.copied_bytes), ..REPACKING };
-        writer.repack(client, &mut draft, limits, SILENT).await?;
+        writer.repack(client, &mut draft, limits, CreateOptions::default()).await?;
     }
     Ok(draft)
 }

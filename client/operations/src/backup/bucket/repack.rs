@@ -6,11 +6,12 @@ use tidemark_client::Client;
 
 use super::{
     Packer,
+    folder::unless_archived,
     pack::{PACK_BYTES, Pack},
     series::Series,
     writer::{Draft, Writer},
 };
-use crate::{backup::Progress, error::Result};
+use crate::{backup::CreateOptions, error::Result};
 
 const SMALL_BYTES: u64 = PACK_BYTES / 12;
 /// Neighbours are replaced if there are this many, or if that frees half of their size and at least `FREED_BYTES_MIN`.
@@ -67,14 +68,14 @@ impl Writer {
         client: &Client,
         draft: &mut Draft,
         limits: Repacking,
-        progress: Progress<'_>,
+        options: CreateOptions<'_>,
     ) -> Result {
         let (series, mut has_damage) = (Series::of(&draft.manifest), false);
         let (catalog, packer) = (&mut draft.manifest.catalog, Packer::new(self, client.environment().random()));
         for packs in [&mut catalog.row_packs, &mut catalog.packs] {
             for range in self.plan(packs, &series, limits).await.into_iter().rev() {
                 for pack in &packs[range.clone()] {
-                    let content = pack.download(&self.folder).await?;
+                    let content = unless_archived(pack.download(&self.folder).await)?;
                     if content.is_none() {
                         has_damage = true;
                         self.stored.lock().insert(pack.name, Arc::default());
@@ -84,11 +85,11 @@ impl Writer {
                             packer.add_section(section, &stored).await?;
                         }
                     }
-                    progress("repacking", pack.bytes);
+                    (options.progress)("repacking", pack.bytes);
                 }
                 packs.splice(range, packer.finish().await?);
             }
         }
-        if has_damage { self.copy(client, draft, progress).await } else { Ok(()) }
+        if has_damage { self.copy(client, draft, options).await } else { Ok(()) }
     }
 }

@@ -1,10 +1,8 @@
 //! Checks a backup. Backups share most of their packs and slices, and each of these is looked at once.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Range,
-};
+use std::{collections::BTreeMap, ops::Range};
 
+use futures_util::{StreamExt, TryStreamExt, stream};
 use tidemark_client::wire::slice::{Slice, partition_folder};
 use tidemark_store::{Object, Store};
 use uuid::Uuid;
@@ -14,6 +12,7 @@ use super::{
     backups::{check_complete, next_group},
     pack::{Content, PackName, Section},
     series::Series,
+    slice_check::{MISSING, find_fault},
 };
 use crate::{
     backup::{Manifest, Progress, manifest::uuid, retry::run_all},
@@ -23,20 +22,31 @@ use crate::{
 /// At most this many missing slices of a partition are named, and the others are counted.
 const NAMED_MAX: usize = 10;
 
+/// The number of a partition's slices that are read at once, each in chunks of about 4 MiB.
+const READS_AT_ONCE: usize = 4;
+
+/// How slices are checked.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Depth {
+    Sizes,
+    Content,
+}
+
 /// What has been read so far. A damaged pack has `None`.
 #[derive(Default)]
 pub(super) struct Verified {
     pub rows: BTreeMap<PackName, Option<Content>>,
     packs: BTreeMap<PackName, Option<Vec<Section>>>,
-    slices: BTreeMap<u64, Listed>,
+    slices: BTreeMap<(u64, Depth), Listed>,
 }
 
-/// What listings have shown about the slices of one series.
+/// What is known about the slices of one series.
 #[derive(Default)]
 struct Listed {
     /// The slices that begin at these offsets have been looked for.
     starts: Range<i64>,
-    missing: BTreeSet<i64>,
+    /// What is wrong with those that cannot be read, by their starts.
+    faults: BTreeMap<i64, String>,
 }
 
 impl Listed {
@@ -45,6 +55,7 @@ impl Listed {
         store: &dyn Store,
         (id, index): (Uuid, i32),
         slices: &[Slice],
+        depth: Depth,
         progress: Progress<'_>,
     ) -> Result {
         let mut new = BTreeMap::<u64, Vec<&Slice>>::new();
@@ -53,8 +64,16 @@ impl Listed {
         }
         for (generation, slices) in new {
             let objects = store.list(&partition_folder(generation, id, index)).await?.objects;
-            self.missing.extend(slices.iter().filter(|slice| !is_listed(&objects, slice)).map(|slice| slice.start));
-            progress("finding slices", slices.iter().map(|slice| slice.object_bytes()).sum());
+            let (found, missing): (Vec<&Slice>, Vec<_>) =
+                slices.into_iter().partition(|slice| is_listed(&objects, slice));
+            self.faults.extend(missing.iter().map(|slice| (slice.start, MISSING.to_owned())));
+            if depth == Depth::Sizes {
+                progress("finding slices", found.iter().map(|slice| slice.object_bytes()).sum());
+                continue;
+            }
+            let reads = Vec::from_iter(found.iter().map(|slice| find_fault(store, (id, index), slice, progress)));
+            let faults: Vec<_> = stream::iter(reads).buffered(READS_AT_ONCE).try_collect().await?;
+            self.faults.extend(found.iter().zip(faults).filter_map(|(slice, fault)| Some((slice.start, fault?))));
         }
         self.starts = slices.first().zip(slices.last()).map_or(0..0, |(first, last)| first.start..last.end);
         Ok(())
@@ -69,11 +88,21 @@ fn is_listed(objects: &[Object], slice: &Slice) -> bool {
 }
 
 impl Backups {
-    /// Reads every byte of a backup. The slices of a recovery point are only compared with listings.
+    /// Reads every byte of a backup, including the slices of a recovery point.
     ///
     /// # Errors
-    /// A request fails, no key fits, or an object is missing or damaged.
+    /// A request fails, no key fits, or an object is missing, damaged or archived.
     pub async fn verify(&mut self, manifest: &Manifest, progress: Progress<'_>) -> Result {
+        self.verify_to(Depth::Content, manifest, progress).await
+    }
+
+    /// Verifies a backup, but only compares its slices with listings.
+    #[doc(hidden)]
+    pub async fn verify_quickly(&mut self, manifest: &Manifest, progress: Progress<'_>) -> Result {
+        self.verify_to(Depth::Sizes, manifest, progress).await
+    }
+
+    async fn verify_to(&mut self, depth: Depth, manifest: &Manifest, progress: Progress<'_>) -> Result {
         self.identities.decrypt_manifest(manifest)?;
         self.check_sizes(manifest).await?;
         let (packs, mut series) = (&manifest.catalog.packs, Series::of(manifest));
@@ -95,11 +124,11 @@ impl Backups {
         }
         let slices = self.slices(manifest, &mut series).await?;
         check_complete(manifest, &series)?;
-        match &self.missing_slices(manifest, &slices, progress).await?[..] {
+        match &self.faulty_slices(depth, manifest, &slices, progress).await?[..] {
             [] => Ok(()),
             missing => Err(refused(
                 format!("backup {} is incomplete:\n  {}", manifest.number, missing.join("\n  ")),
-                "put these objects back, or restore without their records",
+                "put these objects back or take them out of the archive, or restore without their records",
             )),
         }
     }
@@ -111,35 +140,50 @@ impl Backups {
         slices: &BTreeMap<u64, Vec<Slice>>,
         progress: Progress<'_>,
     ) -> Result<Vec<String>> {
-        let (mut all, mut sentences) = (Vec::new(), Vec::new());
+        self.faulty_slices(Depth::Sizes, manifest, slices, progress).await
+    }
+
+    async fn faulty_slices(
+        &mut self,
+        depth: Depth,
+        manifest: &Manifest,
+        slices: &BTreeMap<u64, Vec<Slice>>,
+        progress: Progress<'_>,
+    ) -> Result<Vec<String>> {
+        let mut all = Vec::new();
+        let mut sentences = Vec::new();
         for (topic, index, partition) in manifest.partitions() {
             if let Some((series, slices)) = partition.slices.as_ref().and_then(|own| slices.get_key_value(&own.series))
             {
-                all.push((*series, topic, index, slices, self.verified.slices.remove(series).unwrap_or_default()));
+                all.push((
+                    *series,
+                    topic,
+                    index,
+                    slices,
+                    self.verified.slices.remove(&(*series, depth)).unwrap_or_default(),
+                ));
             }
         }
         let jobs = all
             .iter_mut()
             .map(|(_, topic, index, slices, listed)| {
-                listed.extend(&*self.cluster, (uuid(&topic.id), *index), slices, progress)
+                listed.extend(&*self.cluster, (uuid(&topic.id), *index), slices, depth, progress)
             })
             .collect();
         run_all(jobs).await?;
         for (series, topic, index, slices, listed) in all {
-            let (name, mut missing) =
-                (&topic.name, slices.iter().filter(|slice| listed.missing.contains(&slice.start)));
-            for slice in missing.by_ref().take(NAMED_MAX) {
-                let (url, first, last) = (
-                    format!("{}/{}", self.cluster.url(), slice.name(uuid(&topic.id), index)),
-                    slice.start,
-                    slice.end - 1,
-                );
-                sentences.push(format!("offsets {first} to {last} of partition {name}-{index} cannot be read, because the slice {url} is missing or has the wrong size"));
+            let name = &topic.name;
+            let mut missing = slices.iter().filter_map(|slice| Some((slice, listed.faults.get(&slice.start)?)));
+            for (slice, fault) in missing.by_ref().take(NAMED_MAX) {
+                let url = format!("{}/{}", self.cluster.url(), slice.name(uuid(&topic.id), index));
+                let first = slice.start;
+                let last = slice.end - 1;
+                sentences.push(format!("offsets {first} to {last} of partition {name}-{index} cannot be read, because the slice {url} {fault}"));
             }
             if let more @ 1.. = missing.count() {
                 sentences.push(format!("partition {name}-{index} lacks {more} more of its slices"));
             }
-            self.verified.slices.insert(series, listed);
+            self.verified.slices.insert((series, depth), listed);
         }
         Ok(sentences)
     }

@@ -14,14 +14,15 @@ use tidemark_system::Mutex;
 use super::{
     Packer, Recipients, SlicesByPartition,
     catalog::{Earlier, Unused},
-    folder::{Committed, Folder},
+    folder::{Committed, Folder, unless_archived},
     pack::{Pack, PackName, Section},
+    resume::Receipts,
     series::Series,
     slices::export,
 };
 use crate::{
     backup::{
-        Manifest, Progress,
+        CreateOptions, Manifest, Progress,
         copy::{Copier, Output},
         create::{copy_all, drop_surplus_files},
         manifest::DAMAGED,
@@ -29,6 +30,9 @@ use crate::{
     },
     error::{Result, refused},
 };
+
+/// The packs that this process has uploaded, until a manifest mentions them or they are deleted.
+pub(super) type OwnPacks = Arc<Mutex<BTreeSet<PackName>>>;
 
 pub(super) struct Writer {
     pub folder: Folder,
@@ -39,6 +43,11 @@ pub(super) struct Writer {
     pub last: Option<Committed>,
     /// The packs that may exist. Those that the next manifest can use have their sections here, and the others have none.
     pub stored: Mutex<BTreeMap<PackName, Arc<[Section]>>>,
+    pub own: OwnPacks,
+    /// The writer of recovery points has none.
+    pub receipts: Option<Receipts>,
+    /// The backups below this number were due at the last pruning.
+    pub due_below: u32,
 }
 
 /// A backup whose packs are uploaded, and whose manifest is not.
@@ -61,7 +70,8 @@ impl Writer {
         let (last, sizes) = (folder.newest(&numbers).await?, folder.pack_sizes().await?);
         last.iter().try_for_each(|last| recipients.check_same(&folder.0.url(), &last.manifest))?;
         let stored = Mutex::new(sizes.keys().map(|name| (*name, Arc::default())).collect());
-        let writer = Self { folder, recipients, numbers, last, stored };
+        let writer =
+            Self { folder, recipients, numbers, last, stored, own: OwnPacks::default(), receipts: None, due_below: 0 };
         if let Some(base) = writer.base() {
             let jobs = base
                 .catalog
@@ -74,8 +84,8 @@ impl Writer {
         Ok(writer)
     }
 
-    async fn load(&self, pack: &Pack, progress: Progress<'_>) -> Result {
-        let sections = pack.sections(&self.folder).await?.unwrap_or_default();
+    pub async fn load(&self, pack: &Pack, progress: Progress<'_>) -> Result {
+        let sections = unless_archived(pack.sections(&self.folder).await)?.unwrap_or_default();
         self.stored.lock().insert(pack.name, sections.into());
         progress("checking", pack.bytes);
         Ok(())
@@ -138,7 +148,7 @@ impl Writer {
     }
 
     /// Brings a draft up to the present state of the cluster.
-    pub async fn copy(&self, client: &Client, draft: &mut Draft, progress: Progress<'_>) -> Result {
+    pub async fn copy(&self, client: &Client, draft: &mut Draft, options: CreateOptions<'_>) -> Result {
         self.drop_damaged_series(draft).await;
         drop_surplus_files(client, &mut draft.manifest).await;
         let (packer, mut slices) = (Packer::new(self, client.environment().random()), SlicesByPartition::new());
@@ -147,7 +157,7 @@ impl Writer {
             draft.manifest.catalog.row_packs.extend(packer.finish().await?);
         }
         let (copier, mut catalog) =
-            (Copier::new(client, Output::Packs(&packer), progress), take(&mut draft.manifest.catalog));
+            (Copier::new(client, Output::Packs(&packer), options), take(&mut draft.manifest.catalog));
         let copied = copy_all(&copier, take(&mut draft.manifest), &slices).await?;
         catalog.packs.extend(packer.finish().await?);
         draft.manifest = Manifest { number: self.next_number(), catalog, ..copied };
@@ -160,8 +170,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Notes in a new manifest what the earlier ones need, and retires all but the newest `keep`.
-    fn add_history(&self, Manifest { number, time_ms, catalog, .. }: &mut Manifest, keep: usize) {
+    /// Notes in a new manifest what the earlier ones need.
+    pub fn add_history(&self, Manifest { number, time_ms, catalog, .. }: &mut Manifest) {
         let (stored, last) = (self.stored.lock(), self.last.as_ref().map(|last| &last.manifest));
         catalog.earlier = last.map(|last| last.catalog.earlier.clone()).unwrap_or_default();
         catalog.earlier.extend(last.map(|last| Earlier {
@@ -172,22 +182,23 @@ impl Writer {
         // A manifest that has been read as damaged may be intact or get repaired, so it stays like any other.
         let damaged: BTreeSet<_> = self.numbers.range(last.map_or(0, |last| last.number + 1)..).copied().collect();
         catalog.earlier.extend(damaged.iter().map(|&number| Earlier { number, time_ms: *time_ms, retired_ms: None }));
-        catalog.earlier.retain(|one| self.numbers.contains(&one.number));
-        for one in catalog.earlier.iter_mut().rev().skip(keep.saturating_sub(1)) {
-            one.retired_ms.get_or_insert(*time_ms);
-        }
+        // A manifest or a pack that is absent before its time may still be on its way here.
+        catalog.earlier.retain(|one| one.number >= self.due_below || self.numbers.contains(&one.number));
         let own: BTreeSet<_> = catalog.all_packs().map(|pack| pack.name).collect();
         let of_last = last.iter().flat_map(|last| last.catalog.all_packs()).map(|pack| pack.name);
         let of_damaged = stored.keys().copied().filter(|name| damaged.contains(&name.0));
         let dropped = of_last.chain(of_damaged).filter(|name| !own.contains(name));
         catalog.unused = last.map(|last| last.catalog.unused.clone()).unwrap_or_default();
         catalog.unused.extend(dropped.map(|name| Unused { name, since: *number, since_ms: *time_ms }));
-        catalog.unused.retain(|one| stored.contains_key(&one.name));
+        catalog.unused.retain(|one| one.since > self.due_below || stored.contains_key(&one.name));
+        let mentioned: BTreeSet<_> = catalog.mentioned_packs().collect();
+        let left =
+            self.receipts.iter().flat_map(|receipts| &receipts.left_behind).filter(|name| !mentioned.contains(name));
+        catalog.unused.extend(left.map(|&name| Unused { name, since: 0, since_ms: *time_ms }));
     }
 
     /// Completes a backup, or returns `false` if another writer has been faster. Only a success leaves this writer usable.
-    pub async fn commit(&mut self, manifest: &mut Manifest, keep: usize) -> Result<bool> {
-        self.add_history(manifest, keep);
+    pub async fn commit(&mut self, manifest: &mut Manifest) -> Result<bool> {
         self.recipients.encrypt_manifest(manifest)?;
         let Some(committed) = self.folder.commit(manifest.clone(), self.last.as_ref()).await? else { return Ok(false) };
         self.stored.lock().extend(manifest.catalog.unused.iter().map(|one| (one.name, Arc::default())));
