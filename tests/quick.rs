@@ -42,6 +42,7 @@ mod buckets {
     pub mod exports;
     pub mod keys;
     pub mod mock;
+    pub mod mock_bucket;
     pub mod requests;
     pub mod tiering {
         pub mod lifecycle;

@@ -84,7 +84,8 @@ fn a_writer_recognises_its_manifest_after_a_lost_answer() {
         });
         assert_eq!(create(store, &old, 0).is_ok(), succeeds);
     }
-    assert_eq!((named(&bucket, "packs/").len(), restored(&bucket, "URL")), (2, records(&old)));
+    // The second run has continued with the pack of the first.
+    assert_eq!((named(&bucket, "packs/").len(), restored(&bucket, "URL")), (3, records(&old)));
 }
 
 #[test]

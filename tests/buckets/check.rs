@@ -10,7 +10,10 @@ use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use serde_json::json;
 use tidemark_store::ErrorKind;
 
-use super::mock::{Mock, refusal, response};
+use super::{
+    mock::{Mock, refusal, response},
+    mock_bucket::MockBucket,
+};
 use crate::program::{self, CommandOutput};
 
 fn check(bucket: &Bucket, options: &[&str]) -> CommandOutput {
@@ -23,7 +26,7 @@ fn a_check_leaves_nothing_behind() {
     let bucket = Bucket::new();
     if let Some(folder) = bucket.path().map(|path| path.join("_tidemark-check")) {
         fs::create_dir(&folder).unwrap();
-        fs::File::create(folder.join("killed")).unwrap().set_modified(UNIX_EPOCH).unwrap();
+        fs::File::create(folder.join("00000000000000aa")).unwrap().set_modified(UNIX_EPOCH).unwrap();
     }
     assert!(check(&bucket, &[]).success().contains("and so do conditional writes"));
     assert_eq!(check(&bucket, &["--json"]).json(), json!({"url": bucket.url(), "refuses_overwrites": true}));
@@ -35,7 +38,7 @@ fn a_wrong_url_is_explained() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let below_file = format!("file://{}/store", file.path().display());
     for (url, error) in
-        [("gs://lake", "must be s3://"), ("file://lake", "three slashes"), (&below_file, "check the path")]
+        [("ftp://lake", "must be s3://"), ("file://lake", "three slashes"), (&below_file, "check the path")]
     {
         program::without_broker(&["store", "check", url]).fails_with(error);
     }
@@ -95,4 +98,44 @@ fn a_wrong_key_a_missing_permission_and_ignored_conditions_are_named() {
     }
     proxy.fail(Fault::IgnoreCondition);
     check(&bucket, &[]).fails_with("If-None-Match");
+}
+
+#[test]
+fn a_store_on_which_a_broker_would_fail_does_not_pass() {
+    let cloud = MockBucket::start();
+    check(&cloud.bucket, &[]).success();
+    cloud.refuse("GET", "-unused ", "403 AccessDenied");
+    check(&cloud.bucket, &[]).fails_with("does not answer 404 for a missing object");
+    cloud.refuse("PUT", "content-length: 2097", "413 TooLarge");
+    check(&cloud.bucket, &[]).fails_with("takes no object of this size");
+    for (method, error) in [("PUT", "that was replaced"), ("DELETE", "that was deleted")] {
+        let is_ignored = move |head: &str| head.starts_with(method) && !head.contains("if-none-match");
+        cloud.answer(move |head| is_ignored(head).then(|| response("200 OK\r\netag: 1", "")));
+        check(&cloud.bucket, &[]).fails_with(error);
+    }
+}
+
+#[test]
+fn options_variables_and_settings_choose_the_address_and_the_headers() {
+    let mock = Mock::start(None, |_| refusal("403 Forbidden", "AccessDenied"));
+    let bucket = Bucket::at(mock.address);
+    check(&bucket, &["--s3-sse", "rot13"]).fails_with("SSE must be");
+    check(&bucket, &["--s3-addressing", "virtual"]).fails_with("give the endpoint a host name");
+    check(&bucket, &["--s3-sse-kms-key-id", "alias/a", "--s3-checksum", "none"]).error();
+    let head = mock.heads().pop().unwrap();
+    assert!(head.contains("encryption: aws:kms") && head.contains("key-id: alias/a") && !head.contains("checksum"));
+
+    // The host 127.0.0.1 begins with the name of this bucket.
+    let mut command = bucket.configure(program::command(&["store", "check", "s3://127/core"]));
+    command.env("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "true").env("AWS_SERVER_SIDE_ENCRYPTION", "AES256");
+    command.env("AWS_REQUEST_CHECKSUM_CALCULATION", "WHEN_REQUIRED").output().unwrap();
+    let head = mock.heads().pop().unwrap();
+    assert!(head.starts_with("PUT /core/") && head.contains("encryption: AES256") && !head.contains("checksum"));
+
+    let options = super::tiering::setup::tiered(program::broker(), &bucket);
+    let broker =
+        options.set("tidemark.remote.sse", "aws:kms:dsse").set("tidemark.remote.checksum", "crc64nvme").start();
+    program::cli(&broker, "produce t x").success();
+    let has_both = |head: &String| head.contains("encryption: aws:kms:dsse") && head.contains("checksum-crc64nvme: ");
+    harness::until("the broker writes", || mock.heads().iter().any(has_both));
 }

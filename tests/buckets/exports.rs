@@ -146,7 +146,7 @@ fn a_following_export_lists_nothing_and_outlasts_an_outage() {
     assert_eq!(proxy.count(Kind::List), 0);
 
     proxy.fail(Fault::Unavailable);
-    export(&broker, &proxied, "").fails_with("503 SlowDown");
+    export(&broker, &proxied, "--store-wait 0s").fails_with("503 SlowDown");
     proxy.fail(Fault::Hang);
     until("a request hangs", || proxy.hanging() > 0);
     writer.signal(Signal::TERM);

@@ -9,7 +9,7 @@ use crate::program::{self, CommandOutput};
 
 const JSON: &str =
     r#"{"AccessKeyId":"LENT","SecretAccessKey":"s","Token":"session","Expiration":"2999-01-01T00:00:00Z"}"#;
-const XML: &str = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
+pub const XML: &str = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
     <AccessKeyId>LENT</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>session</SessionToken>\
     <Expiration>2999-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleWithWebIdentityResult>\
     </AssumeRoleWithWebIdentityResponse>";
@@ -75,17 +75,21 @@ fn without_keys_no_connection_is_opened_unless_the_instance_is_chosen() {
 fn a_pod_exchanges_its_token_for_keys() {
     let (cloud, file) = (Cloud::start(), tempfile::NamedTempFile::new().unwrap());
     let (line, path) = ("store check s3://lake", file.path().to_str().unwrap());
-    fs::write(path, "proof-of-identity").unwrap();
+    fs::write(path, "\u{feff}proof-of-\nidentity\r\n").unwrap();
     let web = |role| [("AWS_WEB_IDENTITY_TOKEN_FILE", path), ("AWS_ROLE_ARN", role)];
     let url = cloud.keys.url() + "/role";
     let pod = [("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", path), ("AWS_CONTAINER_CREDENTIALS_FULL_URI", &url)];
     for (variables, source) in [(web("right"), "web identity needs"), (pod, "pod identity needs")] {
         cloud.run(line, &variables).fails_with(source);
-        assert!(cloud.keys.heads().pop().unwrap().contains("proof-of-identity"));
+        assert!(cloud.keys.heads().pop().unwrap().split([' ', '=', '\n']).any(|word| word == "proof-of-identity"));
         cloud.assert_lent_key_is_used();
     }
     let error = cloud.run(line, &web("wrong")).error();
     assert!(error.contains("no keys from the web identity: 403") && !error.contains("proof-of"), "{error}");
+    for (content, error) in [(&b"\n"[..], "is empty"), (b"a\0b", "special character"), (b"\xff\xfea\0", "UTF-8")] {
+        fs::write(path, content).unwrap();
+        cloud.run(line, &pod).fails_with(error);
+    }
 }
 
 #[test]

@@ -26,12 +26,20 @@ pub fn refusal(status: &str, code: &str) -> String {
 impl Mock {
     /// `answer` gets the head of each request.
     pub fn start(tls: Option<Arc<ServerConfig>>, answer: impl Fn(&str) -> String + Send + 'static) -> Self {
+        Self::with_bodies(tls, move |head, _| answer(head).into())
+    }
+
+    /// `answer` also gets the body.
+    pub fn with_bodies(
+        tls: Option<Arc<ServerConfig>>,
+        answer: impl Fn(&str, Vec<u8>) -> Vec<u8> + Send + 'static,
+    ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mock = Self { address: listener.local_addr().unwrap(), heads: Arc::default() };
         let heads = mock.heads.clone();
-        let answer = move |head: &str| {
+        let answer = move |head: &str, body| {
             heads.lock().push(head.to_owned());
-            answer(head)
+            answer(head, body)
         };
         std::thread::spawn(move || {
             for socket in listener.incoming().flatten() {
@@ -54,10 +62,11 @@ impl Mock {
     }
 }
 
-fn serve(stream: impl Read + Write, answer: &impl Fn(&str) -> String) -> io::Result<()> {
+fn serve(stream: impl Read + Write, answer: &impl Fn(&str, Vec<u8>) -> Vec<u8>) -> io::Result<()> {
     let mut input = BufReader::new(stream);
     let lines: Vec<_> = input.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     let length = lines.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
-    input.read_exact(&mut vec![0; length.unwrap_or(0)])?;
-    input.get_mut().write_all(answer(&lines.join("\n")).as_bytes())
+    let mut body = vec![0; length.unwrap_or(0)];
+    input.read_exact(&mut body)?;
+    input.get_mut().write_all(&answer(&lines.join("\n"), body))
 }

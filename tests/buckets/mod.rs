@@ -3,12 +3,18 @@
 
 mod backups;
 mod check;
+mod clouds;
+mod deletions;
 mod exports;
 mod garage;
 mod keys;
 mod many_slices;
 mod mock;
+mod mock_bucket;
+mod patience;
 mod points;
 mod requests;
+mod shares;
 mod tiering;
+mod unreadable;
 mod watched;

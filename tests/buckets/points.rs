@@ -105,7 +105,7 @@ fn small_packs_are_joined_after_a_day() {
         add(&old, 2, "more");
         write(&mut points, &old, 5 * number);
     }
-    assert_eq!((named(&bucket, "manifest").len(), named(&bucket, "packs/").len()), (12, 340 - 24 + 3));
+    assert_eq!((named(&bucket, "manifest").len(), named(&bucket, "packs/").len()), (13, 340 - 24 + 3));
     assert_eq!(restored(&bucket, "URL"), records(&old));
 }
 
@@ -130,6 +130,10 @@ fn a_writer_or_its_successor_goes_on_after_a_failure_at_any_request() {
             }
             run(&bucket, &old, "verify URL").success();
             write(&mut if dies { RecoveryPoints::new(bucket.store(), 1) } else { points }, &old, 200);
+            if dies {
+                // A successor has no proof of whose pack it finds.
+                run(&bucket, &old, "clean URL --yes").success();
+            }
             assert_eq!(
                 (named(&bucket, "packs/").len(), restored(&bucket, "URL")),
                 (2, records(&old)),
@@ -148,7 +152,7 @@ fn a_writer_that_comes_back_builds_on_the_points_of_the_other() {
         add(&old, 2, "more");
         assert_eq!(write(&mut writers[turn], &old, 100 * i64::from(number)), number);
     }
-    assert_eq!((bucket.objects().len(), restored(&bucket, "URL")), (9, records(&old)));
+    assert_eq!((bucket.objects().len(), restored(&bucket, "URL")), (10, records(&old)));
     let mut points = RecoveryPoints::new(Watched::with(&bucket, |_, _| Outcome::Overwrites), 1);
     assert!(write_as(&mut points, &old, 0, true).is_err_and(|error| error.to_string().contains("If-None-Match")));
 }
@@ -201,7 +205,7 @@ fn thousands_of_rows_are_written_once_and_restored_in_order() {
     };
     put(10_000, "x");
     put(9999, "too long");
-    run(&bucket, &old, "verify URL").fails_with("t-0 lacks 9989 more");
+    run(&bucket, &old, "verify URL").fails_with("t-0 lacks 9990 more");
     let notes = block_on(async {
         let (mut backups, admin) = (open(bucket.store()).await, client_with(&new, &installed).await.admin());
         backups.restore(&admin, &backups.manifest(None).await.unwrap(), 0, &|_, _| ()).await.unwrap()
@@ -211,8 +215,24 @@ fn thousands_of_rows_are_written_once_and_restored_in_order() {
     assert!(cli(&new, "consume t").out == "tail\n");
     topics::delete_below(&old, "t", 0, 10_000);
     write(10_000..10_001);
-    run(&bucket, &old, "verify URL --backup 3").success();
+    run(&bucket, &old, "verify URL --backup 3 --quick").success();
     // The topic is no longer tiered, so the point needs all its records.
     write(0..0);
     assert_eq!(restored(&bucket, "URL"), records(&old));
+}
+
+#[test]
+fn the_deletion_of_a_topic_does_not_expire_the_point_of_an_idle_cluster() {
+    let bucket = Bucket::file();
+    let old = filled(1);
+    let expected = records(&old);
+    let mut points = RecoveryPoints::new(bucket.store(), 1);
+    write(&mut points, &old, 0);
+    cli(&old, "topic delete t").success();
+    for minutes in [1000, 1058] {
+        write(&mut points, &old, minutes);
+    }
+    assert_eq!(restored(&bucket, "URL --backup 1"), expected);
+    write(&mut points, &old, 1061);
+    assert_eq!(bucket.objects().len(), 1);
 }

@@ -15,36 +15,40 @@ use harness::{
 use tidemark_store::{ErrorKind, Listing, MemoryStore, OBJECT_BYTES_MAX, Store, require_conditions};
 use tidemark_system::Random;
 
+/// Sends every kind of request to an empty store.
+pub async fn assert_usual_answers(store: &dyn Store) {
+    assert_eq!(store.list("").await.unwrap(), Listing::default());
+    for name in ["a/b/c", "a/b-1/c", "a/ü +%41*", "a/x", "ab"] {
+        store.create(name, "old".into()).await.unwrap();
+    }
+    store.put("a/x", "0123456789".into()).await.unwrap();
+    store.put("empty", Bytes::new()).await.unwrap();
+    assert_eq!(store.create("a/x", "new".into()).await.unwrap_err().kind, ErrorKind::Exists);
+    assert_eq!(store.get("empty", None).await.unwrap(), "");
+    for (range, expected) in [(0..10, "0123456789"), (3..5, "34"), (0..0, ""), (10..10, "")] {
+        assert_eq!(store.get("a/x", Some(range)).await.unwrap(), expected);
+    }
+    for (name, range) in [("a/x", Some(5..11)), ("a/x", Some(10..12)), ("a/x", Some(20..22)), ("a/y", None)] {
+        let error = store.get(name, range).await.unwrap_err();
+        assert_eq!(error.kind, ErrorKind::Missing, "{error}");
+    }
+    let listing = store.list("a").await.unwrap();
+    let objects: Vec<_> = listing.objects.iter().map(|object| (object.name.as_str(), object.bytes)).collect();
+    assert_eq!(objects, [("x", 10), ("ü +%41*", 3)]);
+    assert_eq!(listing.folders, ["b", "b-1"]);
+    assert!(listing.objects[0].written_ms.abs_diff(harness::now_ms()) < 60_000);
+    for _ in 0..2 {
+        store.delete("a/x").await.unwrap();
+    }
+    assert_eq!(store.get("a/x", None).await.unwrap_err().kind, ErrorKind::Missing);
+    require_conditions(store, &Random::os()).await.unwrap();
+}
+
 #[tokio::test]
 async fn a_real_store_answers_like_the_one_in_memory() {
     let bucket = Bucket::new();
-    for store in [&*bucket.store(), &MemoryStore::default() as &dyn Store] {
-        assert_eq!(store.list("").await.unwrap(), Listing::default());
-        for name in ["a/b/c", "a/b-1/c", "a/ü +%41*", "a/x", "ab"] {
-            store.create(name, "old".into()).await.unwrap();
-        }
-        store.put("a/x", "0123456789".into()).await.unwrap();
-        store.put("empty", Bytes::new()).await.unwrap();
-        assert_eq!(store.create("a/x", "new".into()).await.unwrap_err().kind, ErrorKind::Exists);
-        assert_eq!(store.get("empty", None).await.unwrap(), "");
-        for (range, expected) in [(0..10, "0123456789"), (3..5, "34"), (0..0, ""), (10..10, "")] {
-            assert_eq!(store.get("a/x", Some(range)).await.unwrap(), expected);
-        }
-        for (name, range) in [("a/x", Some(5..11)), ("a/x", Some(10..12)), ("a/x", Some(20..22)), ("a/y", None)] {
-            let error = store.get(name, range).await.unwrap_err();
-            assert_eq!(error.kind, ErrorKind::Missing, "{error}");
-        }
-        let listing = store.list("a").await.unwrap();
-        let objects: Vec<_> = listing.objects.iter().map(|object| (object.name.as_str(), object.bytes)).collect();
-        assert_eq!(objects, [("x", 10), ("ü +%41*", 3)]);
-        assert_eq!(listing.folders, ["b", "b-1"]);
-        assert!(listing.objects[0].written_ms.abs_diff(harness::now_ms()) < 60_000);
-        for _ in 0..2 {
-            store.delete("a/x").await.unwrap();
-        }
-        assert_eq!(store.get("a/x", None).await.unwrap_err().kind, ErrorKind::Missing);
-        require_conditions(store, &Random::os()).await.unwrap();
-    }
+    assert_usual_answers(&*bucket.store()).await;
+    assert_usual_answers(&MemoryStore::default()).await;
     for name in ["a/../b", "a//b", "a/", ""] {
         assert_eq!(bucket.store().get(name, None).await.unwrap_err().kind, ErrorKind::Refused);
     }

@@ -99,3 +99,29 @@ fn after_a_failure_the_next_backup_frees_space_before_it_copies() {
     assert!(!backups.path().join("000001.manifest").exists());
     assert_eq!(cli(&backups.restored("--backup 2"), "consume t").success(), "first\n");
 }
+
+#[test]
+fn a_backup_continues_an_interrupted_one_but_not_in_a_copy_of_its_directory() {
+    let old = broker().start();
+    cli(&old, "produce small first").success();
+    let backups = Backups::of(&old);
+    fill(&old, "small", 20);
+    // These are copied before the large topic begins.
+    cli(&old, "topic create spacer --partitions 40").success();
+    fill(&old, "spacer", 100);
+    fill(&old, "t", 120);
+    interrupt(&backups, &old, "");
+    let copy = Backups::new();
+    harness::files::copy_dir(&backups.path(), &copy.path());
+    let begun_again = copy.run(&old, "create --json");
+    assert!(begun_again.err.contains("backup clean"), "{begun_again:?}");
+    let is_of_spacer = |path: &&std::path::PathBuf| (10_000..100_000).contains(&path.metadata().unwrap().len());
+    flip(files(&backups.path().join("data"), ".log").iter().find(is_of_spacer).unwrap(), 5000);
+    let resumed = backups.run(&old, "create --json");
+    assert!(
+        resumed.json()["copied_bytes"].as_u64().unwrap() < 2_000_000 && !resumed.err.contains("warning"),
+        "{resumed:?}"
+    );
+    assert_eq!(resumed.json()["bytes"], begun_again.json()["bytes"]);
+    assert_same(&old, &backups.restored(""), "consume small --json");
+}

@@ -5,5 +5,5 @@ mod lifecycle;
 mod outages;
 mod readers;
 mod recovery;
-mod setup;
+pub mod setup;
 mod twin;
