@@ -43,6 +43,8 @@ mod secret;
 pub mod shape;
 pub mod share;
 pub mod slice;
+#[doc(hidden)]
+pub mod slice_footer;
 mod splice;
 #[doc(hidden)]
 pub mod store_upkeep;
