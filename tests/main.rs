@@ -23,6 +23,7 @@ mod edge;
 mod faults;
 mod fleet;
 mod groups;
+mod history;
 mod mirror;
 mod mirror_maker;
 mod mqtt;

@@ -2,8 +2,8 @@
 
 use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
-use tidemark_client::Client;
-use tidemark_operations::backup::{Manifest, RecoveryPoints};
+use tidemark_client::{Client, ClientConfig};
+use tidemark_operations::backup::{Manifest, RecoveryPoints, records_only_in};
 use tidemark_server::{auth::Principal, config::Config, tiering::Tiering};
 use tokio::{
     sync::watch,
@@ -44,7 +44,7 @@ pub(super) async fn run(
     mut stopped: watch::Receiver<bool>,
 ) {
     let Some(tiering) = tiering else { return };
-    let client = clients.config(CLIENT_ID, Principal::broker(), Ipv4Addr::LOCALHOST.into());
+    let client = client_config(clients);
     let host = Arc::new(super::tiering_host::Host { probe: probe.clone(), client, store: tiering.store().clone() });
     tiering.set_host(Arc::downgrade(&host) as _);
     let work = Box::pin(async { tokio::join!(send_requests(&tiering, &probe), write_points(&tiering, clients)) });
@@ -52,6 +52,10 @@ pub(super) async fn run(
         _ = work => {}
         _ = stopped.wait_for(|stopped| *stopped) => {}
     }
+}
+
+fn client_config(clients: &LocalClients) -> ClientConfig {
+    clients.config(CLIENT_ID, Principal::broker(), Ipv4Addr::LOCALHOST.into())
 }
 
 async fn send_requests(tiering: &Tiering, probe: &Probe) {
@@ -64,6 +68,13 @@ async fn send_requests(tiering: &Tiering, probe: &Probe) {
             tracing::debug!(%error, "the controller cannot be told about this broker's store at the moment");
         }
     }
+}
+
+/// Whether the last point has records that the cluster lacks, as after the start of an older disk image. If that cannot be
+/// found out, a new point matters more.
+async fn is_ahead(tiering: &Tiering, clients: &LocalClients, generation: u64) -> bool {
+    let Ok(client) = Client::connect(client_config(clients)).await else { return false };
+    records_only_in(&client, tiering.store().clone(), generation, false).await.is_ok_and(|lacking| !lacking.is_empty())
 }
 
 async fn write_points(tiering: &Tiering, clients: &LocalClients) {
@@ -86,14 +97,17 @@ async fn write_points(tiering: &Tiering, clients: &LocalClients) {
             continue;
         };
         writer.take_if(|(known, _)| *known != generation);
+        if writer.is_none() && is_ahead(tiering, clients, generation).await {
+            tiering.leave_newer_generation(generation);
+            continue;
+        }
         let (_, points) =
             writer.get_or_insert_with(|| (generation, RecoveryPoints::new(tiering.store().clone(), generation)));
         let (began, began_ms) = (Instant::now(), clients.environment.now_ms());
-        let written =
-            match Client::connect(clients.config(CLIENT_ID, Principal::broker(), Ipv4Addr::LOCALHOST.into())).await {
-                Ok(client) => points.write(&client, keep, is_owner).await.map_err(|error| error.to_string()),
-                Err(error) => Err(error.to_string()),
-            };
+        let written = match Client::connect(client_config(clients)).await {
+            Ok(client) => points.write(&client, keep, is_owner).await.map_err(|error| error.to_string()),
+            Err(error) => Err(error.to_string()),
+        };
         due = began + if written.is_ok() { interval } else { interval.min(tiering.tick() * RETRY_TICKS) };
         if let Ok(created) = &written {
             for note in created.notes.iter().filter(|note| !logged.contains(*note)) {

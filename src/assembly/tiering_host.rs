@@ -33,7 +33,7 @@ impl TieringHost for Host {
     fn records_only_in(&self, generation: u64) -> BoxFuture<'_, Result<Vec<(String, Amount)>, String>> {
         Box::pin(async move {
             let client = Client::connect(self.client.clone()).await.map_err(|error| error.to_string())?;
-            records_only_in(&client, self.store.clone(), generation).await.map_err(|error| error.to_string())
+            records_only_in(&client, self.store.clone(), generation, true).await.map_err(|error| error.to_string())
         })
     }
 }

@@ -3,7 +3,7 @@
 use clap::Args;
 use tidemark_operations::balance::{Placement, Plan};
 
-use super::balance::{MOVES_MAX, MoveOptions};
+use super::balance::{MOVES_MAX, MoveOptions, check_retention};
 use crate::{failure::Failure, output};
 
 const EXAMPLES: &str = "\
@@ -42,6 +42,7 @@ impl Replicate {
                 Failure::new(format!("topic {unknown} does not exist")).next("`tidemark topic list` shows the topics")
             );
         }
+        check_retention(&state)?;
         let factor = usize::from(self.replication_factor);
         let plan = Plan::replicate(&state, factor, &|topic| {
             self.topics.is_empty() || self.topics.iter().any(|one| one == topic)

@@ -8,10 +8,7 @@ use tidemark_client::{
     Admin,
     wire::{amount::rough_span, undo::UNKNOWN_DEFAULTS},
 };
-use tidemark_operations::{
-    backup::one_topic::{Inventory, Options, Plan, Replaced, Source},
-    deletion::records_of,
-};
+use tidemark_operations::backup::one_topic::{Inventory, Options, Plan, Replaced, Source};
 use uuid::Uuid;
 
 use crate::{
@@ -122,12 +119,7 @@ impl Restore {
             ))
         })?;
         restored.warnings.iter().for_each(|warning| output::note(warning));
-        let mut amount = plan.source.amount();
-        if let Ok(present) = records_of(&admin, name).await
-            && present.records == amount.records
-        {
-            amount = present;
-        }
+        let amount = restored.amount;
         report(
             true,
             amount.records,

@@ -15,6 +15,6 @@ mod patience;
 mod points;
 mod requests;
 mod shares;
-mod tiering;
+pub mod tiering;
 mod unreadable;
 mod watched;

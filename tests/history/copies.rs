@@ -3,7 +3,10 @@
 use harness::{Process, requests::delete_records};
 
 use super::setup::*;
-use crate::{edge::sites::{await_output, core, join}, program::start};
+use crate::{
+    edge::sites::{await_output, core, join},
+    program::start,
+};
 
 fn mirror(from: &Broker, to: &Broker, mode: &str) -> Process {
     start(&format!("mirror run --from {} --to {} --topics orders --mode {mode}", from.kafka(), to.kafka()))
@@ -38,7 +41,8 @@ fn a_relay_with_a_file_leaves_the_longer_retention_of_an_existing_target() {
     let text = format!(
         "clusters=A,B\nA.bootstrap.servers={}\nB.bootstrap.servers={}\nA->B.enabled=true\ntopics=orders\nsync.topic.configs.interval.seconds=1\n\
          replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy\n",
-        source.kafka(), target.kafka()
+        source.kafka(),
+        target.kafka()
     );
     std::fs::write(&file, text).unwrap();
     let _mirror = start(&format!("mirror run {}", file.display()));
@@ -54,7 +58,9 @@ fn a_promotion_without_its_source_takes_the_longer_life_unless_the_copy_has_its_
     for topic in ["orders", "brief"] {
         write(&edge, topic, 0..10);
     }
-    until("the mirror has reported", || cli(&core, "consume plant.__mirror_state").out.matches("retention.ms").count() >= 2);
+    until("the mirror has reported", || {
+        cli(&core, "consume plant.__mirror_state").out.matches("retention.ms").count() >= 2
+    });
     cli(&core, "topic config set plant.brief retention.ms=1d").success();
     edge.kill();
     let promote = |topic| format!("mirror promote {topic} --now --to {}", core.kafka());

@@ -36,12 +36,18 @@ fn the_check_names_the_broker_without_an_authorizer_at_both_levels() {
     for level in ["2", "3"] {
         let three = ThreeBrokers::start_with(|id, options| match options.environment("TIDEMARK_TEST_LEVEL", level) {
             options if id == 3 => options.set("default.replication.factor", "3"),
-            options => forever(options).set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer").set("super.users", "User:ANONYMOUS"),
+            options => forever(options)
+                .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+                .set("super.users", "User:ANONYMOUS"),
         });
         await_problem(three.broker(1), "authorizer.class.name (broker 3: not set; brokers 1, 2: ");
         await_problem(three.broker(1), "default.replication.factor (brokers 1, 2: 1; broker 3: 3)");
         let balanced = cli(three.broker(1), "cluster balance --yes");
-        assert_eq!(balanced.code == Some(1) && balanced.err.contains("differ in log.retention.ms"), level == "2", "{balanced:?}");
+        assert_eq!(
+            balanced.code == Some(1) && balanced.err.contains("differ in log.retention.ms"),
+            level == "2",
+            "{balanced:?}"
+        );
     }
 }
 
@@ -69,7 +75,10 @@ fn a_long_retention_outlasts_its_line_and_an_explicit_value_acts() {
 fn a_backup_has_the_defaults_and_shorter_ones_do_not_replace_them() {
     for old in [broker(), at_level_2(broker())] {
         let backups = Backups::of(&with_orders(forever(old), ""));
-        for (new, note) in [(broker(), "defaults of the backup: log.retention.ms=-1"), (broker().set("log.retention.hours", "168"), "orders: retention.ms=-1")] {
+        for (new, note) in [
+            (broker(), "defaults of the backup: log.retention.ms=-1"),
+            (broker().set("log.retention.hours", "168"), "orders: retention.ms=-1"),
+        ] {
             let new = new.start();
             says(&new, &format!("backup restore {}", backups.path().display()), note);
             cli(&new, "backup confirm").success();

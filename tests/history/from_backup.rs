@@ -14,7 +14,11 @@ fn a_topic_of_either_format_keeps_its_former_retention_in_another_cluster() {
     back_up();
     for place in &places {
         let new = broker().set("tidemark.undo.ms", "0").start();
-        says(&new, &format!("topic restore orders --from {place} --as orders-old --yes"), "300 records (365 days old) from backup 1");
+        says(
+            &new,
+            &format!("topic restore orders --from {place} --as orders-old --yes"),
+            "300 records (365 days old) from backup 1",
+        );
         assert_keeps(&new, "orders-old", 0..300);
         cli(&new, &format!("topic restore orders --from {place} --yes")).success();
         says(&new, &format!("topic restore orders --from {place} --yes"), "already restored");
@@ -25,9 +29,14 @@ fn a_topic_of_either_format_keeps_its_former_retention_in_another_cluster() {
 
 #[test]
 fn records_beyond_their_retention_stay_for_a_day_with_a_warning() {
-    let backups = crate::operations::setup::Backups::of(&with_orders(crate::program::broker(), "--config retention.ms=30d"));
+    let backups =
+        crate::operations::setup::Backups::of(&with_orders(crate::program::broker(), "--config retention.ms=30d"));
     let new = broker().start();
-    says(&new, &format!("topic restore orders --from {} --yes", backups.path().display()), "nothing in it expires by age for 24 hours");
+    says(
+        &new,
+        &format!("topic restore orders --from {} --yes", backups.path().display()),
+        "nothing in it expires by age for 24 hours",
+    );
     assert_keeps(&new, "orders", 0..300);
     cli(&new, "topic config set orders retention.ms=1000").success();
     await_start(&new, "orders", 300);

@@ -1,12 +1,19 @@
 //! Year-old records, and brokers whose retention runs all the time.
 
-use std::{ops::Range, sync::atomic::{AtomicUsize, Ordering}};
+use std::{
+    ops::Range,
+    sync::atomic::{AtomicUsize, Ordering},
+};
 
 pub use harness::{Broker, BrokerOptions, until};
 use harness::{now_ms, requests, topics::batch};
 use tidemark_record::Compression;
 
-pub use crate::{brokers::ThreeBrokers, buckets::tiering::setup::{assert_has, await_problem, offset, write}, program::cli};
+pub use crate::{
+    brokers::ThreeBrokers,
+    buckets::tiering::setup::{assert_has, await_problem, offset, write},
+    program::cli,
+};
 
 const YEAR_MS: i64 = 365 * 86_400_000;
 
@@ -25,7 +32,9 @@ pub fn forever(options: BrokerOptions) -> BrokerOptions {
 /// Writes year-old records to the first partition, which this broker must lead.
 pub fn write_old(broker: &Broker, topic: &str, numbers: Range<usize>) {
     let records = batch(Compression::None, numbers.map(|number| (now_ms() - YEAR_MS, number.to_string())));
-    until("the leader takes the records", || requests::produce(&mut broker.connect(), topic, -1, records.clone()).error_code == 0);
+    until("the leader takes the records", || {
+        requests::produce(&mut broker.connect(), topic, -1, records.clone()).error_code == 0
+    });
 }
 
 /// Creates `orders` with 300 year-old records.
@@ -42,7 +51,11 @@ pub fn with_orders(options: BrokerOptions, flags: &str) -> Broker {
 pub fn await_retention(broker: &Broker, id: usize) {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
     let topic = format!("witness-{}", NEXT.fetch_add(1, Ordering::Relaxed));
-    cli(broker, &format!("topic create {topic} --replication-factor 1 --config retention.ms=1 --config cleanup.policy=delete")).success();
+    cli(
+        broker,
+        &format!("topic create {topic} --replication-factor 1 --config retention.ms=1 --config cleanup.policy=delete"),
+    )
+    .success();
     cli(broker, &format!("partition move {topic} --to {id}")).success();
     for end in 1..=3 {
         write_old(broker, &topic, 0..1);
@@ -59,7 +72,10 @@ pub fn await_start(broker: &Broker, topic: &str, start: i64) {
 #[track_caller]
 pub fn says(broker: &Broker, line: &str, text: &str) {
     let output = cli(broker, line);
-    assert!(output.code == Some(0) && (output.out.contains(text) || output.err.contains(text)), "`{line}` lacks {text:?}: {output:?}");
+    assert!(
+        output.code == Some(0) && (output.out.contains(text) || output.err.contains(text)),
+        "`{line}` lacks {text:?}: {output:?}"
+    );
 }
 
 /// Checks a topic of a single broker after a round of retention.

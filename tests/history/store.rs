@@ -1,9 +1,17 @@
 //! Nothing in the store or on its way there is deleted without proof.
 
-use harness::{block_on, bucket::Bucket, files::{copy_dir, flip}, requests::delete_records};
+use harness::{
+    block_on,
+    bucket::Bucket,
+    files::{copy_dir, flip},
+    requests::delete_records,
+};
 
 use super::setup::*;
-use crate::buckets::tiering::{recovery::{await_point, with_points}, setup::{LOCAL_START, await_cold, await_health, quick_deletion, slices, tiered, write_cold}};
+use crate::buckets::tiering::{
+    recovery::{await_point, with_points},
+    setup::{LOCAL_START, await_cold, await_health, quick_deletion, slices, tiered, write_cold},
+};
 
 fn write_slice(broker: &Broker, numbers: std::ops::Range<usize>) {
     write_old(broker, "cold", numbers.clone());

@@ -2,7 +2,12 @@
 
 use std::path::PathBuf;
 
-use harness::{block_on, files::{files, flip}, requests::delete_records, transactions};
+use harness::{
+    block_on,
+    files::{files, flip},
+    requests::delete_records,
+    transactions,
+};
 use tidemark_client::wire::undo::{BEGIN, RestoreTopicRequest};
 
 use super::setup::*;
@@ -10,7 +15,10 @@ use crate::mqtt::setup::{options, power_cut};
 
 fn segments_set_aside(broker: &Broker) -> Vec<PathBuf> {
     let children = |dir: PathBuf| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    children(broker.data().join("set-aside")).flat_map(children).filter(|path| path.extension() == Some("log".as_ref())).collect()
+    children(broker.data().join("set-aside"))
+        .flat_map(children)
+        .filter(|path| path.extension() == Some("log".as_ref()))
+        .collect()
 }
 
 #[test]
@@ -40,7 +48,11 @@ fn a_deleted_topic_returns_after_a_power_cut_with_its_offsets_settings_and_group
 #[test]
 fn a_mistyped_retention_acts_at_once_and_costs_nothing() {
     let broker = with_orders(broker(), "--config retention.ms=-1");
-    says(&broker, "topic config set orders retention.ms=365", "loses 300 records (365 days old) under its retention of 365 ms");
+    says(
+        &broker,
+        "topic config set orders retention.ms=365",
+        "loses 300 records (365 days old) under its retention of 365 ms",
+    );
     await_start(&broker, "orders", 300);
     write(&broker, "orders", 300..310);
     await_start(&broker, "orders", 310);
@@ -90,7 +102,8 @@ fn records_go_for_good_on_request_after_their_time_and_on_a_full_disk() {
     let full = broker().data(first.data()).set("tidemark.disk.reserve.bytes", &(1_u64 << 60).to_string()).start();
     cli(&full, "topic delete orders").success();
     until("the space is free", || segments_set_aside(&full).is_empty());
-    cli(&full, "topic restore orders").fails_with("offsets 0 to 299 of partition 0 cannot be restored, because a nearly full disk");
+    cli(&full, "topic restore orders")
+        .fails_with("offsets 0 to 299 of partition 0 cannot be restored, because a nearly full disk");
 }
 
 #[test]
@@ -111,7 +124,8 @@ fn an_interrupted_restore_keeps_its_topic_closed_and_its_records_beyond_their_ti
     let broker = with_orders(forever(broker()), "");
     cli(&broker, "topic delete orders").success();
     let id = cli(&broker, "topic list --deleted --json").json()["id"].as_str().unwrap().parse().unwrap();
-    let request = RestoreTopicRequest { step: BEGIN, name: "orders".into(), restore_id: id, source_id: id, ..Default::default() };
+    let request =
+        RestoreTopicRequest { step: BEGIN, name: "orders".into(), restore_id: id, source_id: id, ..Default::default() };
     block_on(async { broker.client().await.admin().restore_topic(&request).await.unwrap() });
     cli(&broker, "cluster config set tidemark.undo.ms=0").success();
     let broker = broker.restart();
@@ -136,12 +150,17 @@ fn damage_ends_a_restore_unless_it_is_forced() {
 
 #[test]
 fn an_open_transaction_is_aborted_and_a_producer_may_begin_again() {
-    let broker = broker().set(transactions::UNVERIFIED.0, transactions::UNVERIFIED.1).set("log.retention.check.interval.ms", "300000").start();
+    let broker = broker()
+        .set(transactions::UNVERIFIED.0, transactions::UNVERIFIED.1)
+        .set("log.retention.check.interval.ms", "300000")
+        .start();
     cli(&broker, "topic create orders").success();
-    let first_batch = |timestamp: i64| harness::requests::changed(
-        &harness::topics::batch(tidemark_record::Compression::None, [(timestamp, "7")]),
-        &[(43, &5_i64.to_be_bytes()), (51, &[0; 6])],
-    );
+    let first_batch = |timestamp: i64| {
+        harness::requests::changed(
+            &harness::topics::batch(tidemark_record::Compression::None, [(timestamp, "7")]),
+            &[(43, &5_i64.to_be_bytes()), (51, &[0; 6])],
+        )
+    };
     assert_eq!(transactions::produce(&mut broker.connect(), "orders", first_batch(harness::now_ms() - 9)), (0, 0));
     assert_eq!(transactions::produce(&mut broker.connect(), "orders", transactions::within(6, 0, "open")), (0, 1));
     cli(&broker, "topic delete orders").success();

@@ -99,6 +99,9 @@ pub async fn records_beyond(admin: &Admin, topic: &str, limits: Limits, now_ms: 
     if described.partitions.iter().any(|one| one.leader.is_none()) {
         return Err(offline());
     }
+    if admin.topics_being_restored().await?.iter().any(|name| name == topic) {
+        return Err(refused(format!("a restore is filling {topic}"), "it is closed until then"));
+    }
     let partitions = described.partitions.len();
     let list = |spec: Option<OffsetSpec>, wait| async move {
         let Some(spec) = spec else { return Ok(Vec::new()) };

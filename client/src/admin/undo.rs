@@ -23,6 +23,11 @@ impl Admin {
         Ok(self.describe_undo().await?.unwrap_or_default().kept_defaults)
     }
 
+    /// Returns the visible topics that are closed to clients because a restore fills them.
+    pub async fn topics_being_restored(&self) -> Result<Vec<String>, ClientError> {
+        Ok(self.describe_undo().await?.unwrap_or_default().being_restored)
+    }
+
     async fn describe_undo(&self) -> Result<Option<DescribeSetAsideResponse>, ClientError> {
         let request = DescribeSetAsideRequest { topics: Some(Vec::new()) };
         match self.with_retries(|| async { call(&self.cluster().any().await?, &request).await }).await {

@@ -25,6 +25,9 @@ pub const BEGIN: i8 = 1;
 /// Opens the topic.
 pub const FINISH: i8 = 2;
 
+/// The leader epochs of a restored topic are at least this high, and those of a new topic are far lower.
+pub const RESTORED_EPOCH_MIN: i32 = 1 << 24;
+
 /// The note by which a restore says that its backup is older than release 0.3.0.
 pub const UNKNOWN_DEFAULTS: &str = "warning: the backup is older than release 0.3.0, so it lacks the retention that the old \
     brokers' files have set; `tidemark cluster config` shows and sets the defaults here";
@@ -44,6 +47,8 @@ fields! {
         undo_ms: i64,
         /// The keys of the cluster's defaults that no broker's file sets any more.
         kept_defaults: Vec<String>,
+        /// The topics that a restore is filling, as far as the caller may describe them.
+        being_restored: Vec<String>,
         /// The topics that were deleted, shortened or restored.
         topics: Vec<UndoTopic>,
     }

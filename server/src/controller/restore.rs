@@ -5,6 +5,7 @@ use tidemark_wire::{
     backup::RestoredTopic,
     lifetime::Rule,
     own_topics::{InBackup, OwnTopic, is_backed_up},
+    undo::RESTORED_EPOCH_MIN,
 };
 use uuid::Uuid;
 
@@ -177,7 +178,8 @@ impl Backup {
 pub(super) fn epoch_above(old: &Topic, now_ms: i64) -> i32 {
     const YEAR_2026_S: i64 = 1_767_225_600;
     let known = old.partitions.iter().map(|info| info.leader_epoch).fold(old.restored_epoch, i32::max);
-    (now_ms / 1000 - YEAR_2026_S).clamp(1 << 24, 1 << 30).max(i64::from(known) + 100_000).min(3 << 29) as i32
+    (now_ms / 1000 - YEAR_2026_S).clamp(RESTORED_EPOCH_MIN.into(), 1 << 30).max(i64::from(known) + 100_000).min(3 << 29)
+        as i32
 }
 
 impl Controller {

@@ -638,7 +638,7 @@ fn the_index_has_no_row_for_a_truncated_frame() {
         log.append_internal(InternalKind::Void, b"lost", 1).unwrap();
         let capture = log.capture().unwrap();
         log = reopen(&disk, Some(&capture.end), 0);
-        let index = Path::new(DIR).join(segment::file_name(0, "index"));
+        let index = Path::new(DIR).join(file_name(0, "index"));
         let file = disk.open(&index, OpenMode::ReadWrite).unwrap();
         let mut rows = vec![0; file.size().unwrap() as usize];
         file.read_exact_at(&mut rows, 0).unwrap();

@@ -186,6 +186,16 @@ impl Tiering {
         Ok(())
     }
 
+    /// Leaves a generation whose recovery point is ahead of the cluster, so that no new point supersedes it.
+    #[doc(hidden)]
+    pub fn leave_newer_generation(&self, generation: u64) {
+        tracing::warn!(
+            folder = generation_folder(generation),
+            "the last recovery point has records that this cluster lacks, so it takes a new folder of the store"
+        );
+        self.ask_controller(LEAVE, generation);
+    }
+
     fn ask_controller(&self, action: i8, generation: u64) -> TieringError {
         let (directory_id, identity) = self.directory.clone();
         self.request.send_replace(AlterStoreRequest { action, generation: generation as i64, directory_id, identity });

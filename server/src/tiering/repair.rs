@@ -70,7 +70,7 @@ impl Tiering {
             None => 0..0,
         };
         match self.cache.examine(of, positions).await {
-            Err((_, error)) if error.kind != ErrorKind::Missing => Err(error.into()),
+            Err((_, error)) if error.kind != ErrorKind::Missing && !error.is_archived() => Err(error.into()),
             examined => Ok(examined.err()),
         }
     }

@@ -4,6 +4,6 @@ mod copies;
 mod lifecycle;
 mod outages;
 mod readers;
-mod recovery;
+pub mod recovery;
 pub mod setup;
 mod twin;

@@ -14,7 +14,7 @@ use rdkafka::{
 use super::setup::*;
 use crate::{brokers::ThreeBrokers, program::parsed};
 
-fn with_points(options: BrokerOptions, bucket: &Bucket) -> BrokerOptions {
+pub fn with_points(options: BrokerOptions, bucket: &Bucket) -> BrokerOptions {
     tiered(options, bucket).set("tidemark.remote.recovery.ms", "200")
 }
 
@@ -22,7 +22,7 @@ fn status(broker: &Broker) -> serde_json::Value {
     parsed(&cli(broker, "store status --json").out)
 }
 
-fn await_point(broker: &Broker) {
+pub fn await_point(broker: &Broker) {
     let now_ms = now_ms();
     until("there is a newer recovery point", || status(broker)["recovery_point_ms"].as_i64() > Some(now_ms));
 }

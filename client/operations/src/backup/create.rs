@@ -206,7 +206,7 @@ pub(super) async fn copy_all(copier: &Copier<'_>, mut last: Manifest, slices: &S
         match copier.overtaken.lock().take() {
             Some(topic) => (overtaken, last) = (topic, next),
             None => {
-                next.losses = losses;
+                next.losses.extend(losses);
                 next.declare_gaps();
                 return Ok(next);
             }

@@ -18,7 +18,6 @@ mod journal;
 mod manifest;
 #[doc(hidden)]
 pub mod one_topic;
-mod target;
 mod periods;
 mod prune;
 mod reader;
@@ -26,6 +25,7 @@ mod restore;
 mod retry;
 mod snapshot;
 mod step;
+mod target;
 mod unknown;
 mod work;
 

@@ -111,6 +111,7 @@ async fn note(client: &Client, pause: &Pause) -> Result<Manifest> {
     let admin = client.admin();
     let continuations = admin.describe_continuations(&[]).await?;
     let exported = admin.export_metadata().await?;
+    let being_restored = admin.topics_being_restored().await?;
     let coordinators =
         exported.topics.iter().find(|topic| topic.name == TRANSACTIONS.name).map_or(0, |topic| topic.partitions);
     while pause.extend(PAUSE_MS).await? < coordinators as usize {
@@ -144,6 +145,7 @@ async fn note(client: &Client, pause: &Pause) -> Result<Manifest> {
         metadata: BASE64_STANDARD.encode(exported.metadata),
         topics,
         groups,
+        losses: being_restored.iter().map(|name| format!("topic {name}, which was being restored")).collect(),
         ..Manifest::default()
     })
 }

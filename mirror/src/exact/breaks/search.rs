@@ -16,7 +16,10 @@ use std::{
 use tidemark_client::{
     Isolation,
     admin::OffsetSpec,
-    wire::continuation::{OffsetMap, SPANS_MAX, Span},
+    wire::{
+        continuation::{OffsetMap, SPANS_MAX, Span},
+        undo::RESTORED_EPOCH_MIN,
+    },
 };
 use tidemark_record::batch::BatchHeader;
 
@@ -91,10 +94,18 @@ impl<'a> Search<'a> {
     pub async fn compare_spans(&self, spans: &[Span], end_by_epochs: i64) -> Result<Vec<Span>, CopyError> {
         let (mut sorted, mut compared, mut end) = (spans.to_vec(), Vec::new(), 0);
         sorted.sort_by_key(|span| span.source_offset);
-        for span in sorted {
-            let is_candidate = self.source.topic.id.unwrap_or_default() == span.source_topic_id;
-            let common_end =
-                if is_candidate { self.common_end(&span, end_by_epochs).await? } else { span.source_offset };
+        let id = self.source.topic.id.unwrap_or_default();
+        // A topic that was restored in its running cluster has its former records under a new id.
+        let is_restored = self.source.topic.partitions.iter().any(|one| one.leader_epoch >= RESTORED_EPOCH_MIN);
+        for mut span in sorted {
+            let common_end = match span.source_topic_id == id {
+                true => self.common_end(&span, end_by_epochs).await?,
+                false if is_restored => self.common_end(&span, 0).await?,
+                false => span.source_offset,
+            };
+            if common_end > span.source_offset {
+                span.source_topic_id = id;
+            }
             // Records that were repeated are in two spans, of which the first counts.
             let common = end.clamp(span.source_offset, common_end)..common_end;
             end = if common.is_empty() { end } else { common.end };

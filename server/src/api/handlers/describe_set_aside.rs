@@ -53,8 +53,10 @@ async fn describe(
         ..Default::default()
     }));
     broker.partitions.set_aside.describe(&mut topics).await;
+    let loading = image.undo().loading.keys().filter_map(|id| image.topic_by_id(*id)).map(|topic| topic.name.clone());
     Ok(DescribeSetAsideResponse {
         error_code: 0,
+        being_restored: loading.filter(|name| context.may_describe_topic(name)).collect(),
         kept_defaults: crate::controller::kept_defaults(&image).map(|(key, _)| key.clone()).collect(),
         undo_ms: broker.controller.undo_ms(&image).unwrap_or(-1),
         topics,

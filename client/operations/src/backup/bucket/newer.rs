@@ -1,4 +1,4 @@
-//! Compares the last recovery point of an earlier generation with the cluster, before anybody deletes it.
+//! Compares the last recovery point of a generation with the cluster, before anybody deletes or supersedes it.
 
 use tidemark_client::{
     Client,
@@ -14,11 +14,17 @@ use crate::{
 };
 
 /// Returns, by topic, the records that the newest point of a generation has and the cluster lacks. Their time is the point's.
+/// Without `counts_absent`, a topic that the cluster lacks is taken for deleted.
 ///
 /// # Errors
 /// The point cannot be read, or a partition does not answer.
 #[doc(hidden)]
-pub async fn records_only_in(client: &Client, store: SharedStore, generation: u64) -> Result<Vec<(String, Amount)>> {
+pub async fn records_only_in(
+    client: &Client,
+    store: SharedStore,
+    generation: u64,
+    counts_absent: bool,
+) -> Result<Vec<(String, Amount)>> {
     let points = Backups::open(store, Some(generation), Identities::default(), |ms| ms.to_string()).await?;
     if points.numbers().is_empty() {
         return Ok(Vec::new());
@@ -28,10 +34,14 @@ pub async fn records_only_in(client: &Client, store: SharedStore, generation: u6
     let mut lacking = Vec::new();
     for topic in point.topics.iter().filter(|topic| !is_state(&topic.name)) {
         let partitions = present.iter().find(|own| own.id == Some(uuid(&topic.id))).map_or(0, |own| own.partitions);
+        if partitions == 0 && !counts_absent {
+            continue;
+        }
         let mut records = 0;
-        for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| !partition.files.is_empty()) {
+        for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| partition.start < partition.end)
+        {
             let common_end = if index < partitions { common_end(client, topic, index, partition).await? } else { 0 };
-            records += (partition.end - common_end.max(partition.copied_start())).max(0);
+            records += (partition.end - common_end.max(partition.start)).max(0);
         }
         if records > 0 {
             lacking.push((topic.name.clone(), Amount { records, oldest_ms: 0, newest_ms: point.time_ms }));
@@ -56,5 +66,5 @@ async fn common_end(client: &Client, topic: &Topic, index: i32, partition: &Part
     // Compaction may have removed the batch, or some of its records.
     let own =
         stored.headers.first().filter(|own| own.base_offset < last.end && own.records_count > own.last_offset_delta);
-    Ok(if own.is_some_and(|own| own.crc != last.last_crc) { start } else { end })
+    Ok(if own.is_some_and(|own| own.crc != partition.withheld_crc.unwrap_or(last.last_crc)) { start } else { end })
 }

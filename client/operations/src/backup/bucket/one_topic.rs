@@ -39,10 +39,10 @@ impl Backups {
                 let name = slice.name(former_id, target.index);
                 match self.read_slice(&name, slice).await? {
                     Some(batches) => target.add_batches(batches, progress).await?,
-                    None => gaps.add(
+                    None => gaps.add_unreadable(
                         target.index,
                         slice.start..slice.end,
-                        &format!("{}/{name} is missing or damaged", self.cluster.url()),
+                        &format!("{}/{name} is missing, damaged or archived", self.cluster.url()),
                     )?,
                 }
             }
@@ -73,7 +73,7 @@ impl Backups {
 
     async fn read_slice(&self, name: &str, slice: &Slice) -> Result<Option<Bytes>> {
         match self.cluster.get(name, Some(0..slice.bytes.into())).await {
-            Err(error) if error.kind == ErrorKind::Missing => Ok(None),
+            Err(error) if error.kind == ErrorKind::Missing || error.is_archived() => Ok(None),
             batches => Ok(Some(batches?).filter(|batches| checked_end(batches) == Some(slice.end))),
         }
     }

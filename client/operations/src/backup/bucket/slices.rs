@@ -81,7 +81,8 @@ pub(in crate::backup) async fn tiered_ends(
 pub(super) async fn export(client: &Client, last: &Manifest, packer: &Packer<'_>) -> Result<SlicesByPartition> {
     let admin = client.admin();
     let (topics, mut places) = (patiently(|| all_topics(&admin)).await?, Vec::new());
-    for topic in topics.iter().filter(|topic| is_backed_up(&topic.name)) {
+    let being_restored = admin.topics_being_restored().await?;
+    for topic in topics.iter().filter(|topic| is_backed_up(&topic.name) && !being_restored.contains(&topic.name)) {
         places.extend(
             topic.partitions.iter().map(|one| ((topic.name.as_str(), topic.id.unwrap_or_default()), one.partition)),
         );

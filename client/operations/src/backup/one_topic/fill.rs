@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, ops::Range};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use tidemark_client::{
     Admin,
-    wire::undo::{BEGIN, FINISH, GroupPosition, ReadSetAsideRequest},
+    wire::{
+        amount::Amount,
+        undo::{BEGIN, FINISH, GroupPosition, ReadSetAsideRequest},
+    },
 };
 
 use super::{
@@ -27,6 +30,8 @@ use crate::{
 /// A topic that is open to clients again.
 #[derive(Debug)]
 pub struct Restored {
+    /// The records that have returned.
+    pub amount: Amount,
     /// Whether it is a mirror's copy.
     pub is_copy: bool,
     /// The number of groups and queues that have their positions back.
@@ -67,6 +72,7 @@ impl Plan {
         }];
         let mut targets = Target::open_all(admin, request.restore_id, manifest.partitions().collect()).await?;
         let gaps = Gaps::new(options.accepts_gaps);
+        gaps.add_those_of(&manifest)?;
         match source {
             Source::Backup(Files::Directory(directory), _) => {
                 run_all(targets.iter_mut().map(|target| target.fill(directory, progress)).collect()).await?
@@ -88,7 +94,9 @@ impl Plan {
         }
         run_all(targets.iter_mut().map(|target| target.close(bounds(target, &set_aside))).collect()).await?;
 
-        let mut restored = Restored { is_copy: created.is_copy, groups: 0, warnings: gaps.warnings() };
+        let mut restored =
+            Restored { amount: source.amount(), is_copy: created.is_copy, groups: 0, warnings: gaps.warnings() };
+        restored.amount.records -= gaps.unreadable.into_inner().min(restored.amount.records);
         if let aborted @ 1.. = targets.iter().filter(|target| target.end > bounds(target, &set_aside).end).count() {
             restored.warnings.push(format!(
                 "warning: {aborted} of the partitions ended within a transaction, whose records count as aborted"
@@ -140,7 +148,7 @@ async fn copy(admin: &Admin, ranges: Ranges, target: &mut Target<'_>, gaps: &Gap
                 }
             }
             if let Some((end, cause)) = damage.into_iter().min().filter(|_| offset == first) {
-                gaps.add(target.index, offset..end, &cause)?;
+                gaps.add_unreadable(target.index, offset..end, &cause)?;
                 offset = end;
             }
         }

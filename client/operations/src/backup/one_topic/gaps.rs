@@ -1,19 +1,27 @@
 //! The records that a restore cannot bring back. Each of them ends it, unless the operator has accepted that.
 
-use std::ops::Range;
+use std::{
+    ops::Range,
+    sync::atomic::{AtomicI64, Ordering::Relaxed},
+};
 
 use tidemark_system::Mutex;
 
-use crate::error::{Result, refused};
+use crate::{
+    backup::Manifest,
+    error::{Result, refused},
+};
 
 pub(in crate::backup) struct Gaps {
     are_accepted: bool,
     sentences: Mutex<Vec<String>>,
+    /// The records that turned out to be unreadable, although the plan has counted them.
+    pub unreadable: AtomicI64,
 }
 
 impl Gaps {
     pub fn new(are_accepted: bool) -> Self {
-        Self { are_accepted, sentences: Mutex::default() }
+        Self { are_accepted, sentences: Mutex::default(), unreadable: 0.into() }
     }
 
     pub fn add(&self, partition: i32, offsets: Range<i64>, cause: &str) -> Result {
@@ -22,6 +30,15 @@ impl Gaps {
             offsets.start,
             offsets.end - 1
         ))
+    }
+
+    pub fn add_unreadable(&self, partition: i32, offsets: Range<i64>, cause: &str) -> Result {
+        self.unreadable.fetch_add(offsets.end - offsets.start, Relaxed);
+        self.add(partition, offsets, cause)
+    }
+
+    pub fn add_those_of(&self, backup: &Manifest) -> Result {
+        backup.gaps().try_for_each(|gap| self.add_doubt(format!("backup {} lacks {gap}", backup.number)))
     }
 
     pub fn add_doubt(&self, sentence: String) -> Result {

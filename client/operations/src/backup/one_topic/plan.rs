@@ -95,6 +95,7 @@ impl Plan {
         match &plan.source {
             Source::SetAside(source) => inventory.check(source, &[], &gaps)?,
             Source::Backup(_, manifest) => {
+                gaps.add_those_of(manifest)?;
                 check_space(admin, manifest.bytes() * u64::from(planned.local_copies.unsigned_abs())).await?
             }
         }

@@ -33,7 +33,11 @@ pub enum Source {
 }
 
 fn amount_of(manifest: &Manifest) -> Amount {
-    let amount = |partition: &Partition| Amount { records: partition.end - partition.start, ..Amount::default() };
+    let amount = |partition: &Partition| {
+        let (oldest_ms, newest_ms) = partition.periods.bounds(&(partition.start..partition.end)).unwrap_or_default();
+        let unreadable: i64 = partition.unreadable.iter().map(|gap| gap.end - gap.start).sum();
+        Amount { records: partition.end - partition.start - unreadable, oldest_ms, newest_ms }
+    };
     manifest.partitions().map(|(.., partition)| amount(partition)).sum()
 }
 

@@ -43,7 +43,11 @@ fn finder(bug: Bug) -> &'static str {
         }
         Bug::EpochNotChecked => "partition::tests::offsets_are_found_by_special_timestamp_and_by_epoch",
         Bug::StableEndIgnored => "log::tests::transactions::transactions_follow_a_plain_model",
-        Bug::DeletedBeforeCommit => unreachable!("the simulation searches for it"),
+        Bug::DeletedBeforeCommit
+        | Bug::OwnFileDecides
+        | Bug::SweptWithoutCommit
+        | Bug::UnknownObjectsSwept
+        | Bug::SlicesNotChecked => unreachable!("the simulation searches for it"),
         Bug::OffsetNotCommitted => "group::tests::recovery::a_failed_disk_refuses_and_forgets_nothing",
     }
 }
