@@ -24,24 +24,30 @@ use crate::{deletion::Effect, failure::Failure, key_value::key_value, output, to
 
 const EXAMPLES: &str = r#"Examples:
   tidemark cluster config                               the defaults that decide how long records are kept
+  tidemark cluster config get retention.ms
   tidemark cluster config set retention.ms=30d
   tidemark cluster config unset retention.ms
 
 With --json, a line per setting:
   {"name":"log.retention.ms","value":"2592000000","source":"cluster"}"#;
-const GET_EXAMPLES: &str = "Examples:\n  tidemark cluster config get\n  tidemark cluster config get retention.ms";
 const SET_EXAMPLES: &str = "\
 Examples:
   tidemark cluster config set retention.ms=30d --dry-run     counts the records that this would delete
   tidemark cluster config set retention.ms=forever retention.bytes=500GB
 
-The value overrides the files of all brokers, and a topic's own setting overrides it.";
+The value overrides the files of all brokers, and a topic's own setting overrides it.
+
+With --json, a line per setting:
+  {\"name\":\"log.retention.ms\",\"value\":\"2592000000\",\"source\":\"cluster\"}";
 const UNSET_EXAMPLES: &str = "\
 Examples:
   tidemark cluster config unset retention.ms
 
 The value from the brokers' files applies again. If the cluster has only kept that value from former files or from a backup, \
-unsetting it returns to the built-in one.";
+unsetting it returns to the built-in one.
+
+With --json, a line per setting:
+  {\"name\":\"log.retention.ms\",\"value\":\"604800000\",\"source\":\"default\"}";
 
 /// Shows and changes the defaults of the whole cluster
 #[derive(Debug, Args)]
@@ -74,7 +80,7 @@ struct Change {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Shows the defaults, and where each comes from
-    #[command(after_help = GET_EXAMPLES)]
+    #[command(after_help = EXAMPLES)]
     Get {
         /// The keys of a broker or of a topic [default: those that keep records, and all that are set for the cluster]
         #[arg(value_name = "KEY", value_parser = broker_key)]

@@ -53,7 +53,10 @@ impl Pair {
 
 #[test]
 fn records_that_the_target_has_deleted_are_named_by_every_command() {
-    let core = BrokerOptions::new(BINARY).set("log.retention.check.interval.ms", "50").start();
+    let core = BrokerOptions::new(BINARY)
+        .set("log.retention.hours", "168")
+        .set("log.retention.check.interval.ms", "50")
+        .start();
     let pair = Pair { edge: BrokerOptions::new(BINARY).set("log.retention.ms", "-1").start(), core };
     cli(&pair.edge, "topic create a -p 1").success();
     (0..10).for_each(|_| {

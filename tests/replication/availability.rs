@@ -164,14 +164,19 @@ fn a_topic_that_was_deleted_leaves_nothing_behind_when_all_are_killed_at_once() 
     three.run(&["topic", "delete", "group", "solo"]).success();
     (1..=3).for_each(|id| three.kill(id));
     three.start_again(&[1, 2, 3]);
+    assert!(three.run(&["topic", "restore", "group"]).success().contains("100 records"));
+    three.run(&["topic", "delete", "group", "solo", "--permanently"]).success();
     for id in 1..=3 {
         let leftovers = || -> Vec<String> {
             let entries = std::fs::read_dir(three.data(id)).unwrap();
             let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-            names.filter(|name| !name.starts_with("__") && name.contains('-')).collect()
+            names.filter(|name| !name.starts_with("__") && name.contains('-') && name != "set-aside").collect()
         };
         let names = leftovers();
         assert!(names.iter().all(|name| name.ends_with("-delete")), "broker {id}: {names:?}");
         until("the background job has freed the space", || leftovers().is_empty());
+        until("nothing is set aside", || {
+            std::fs::read_dir(three.data(id).join("set-aside")).into_iter().flatten().next().is_none()
+        });
     }
 }

@@ -82,7 +82,7 @@ impl Attack {
     }
 
     fn hello(&self, from: u64) -> Hello<'_> {
-        Hello { versions: [3, 3], lane: 0, from: from as i32, to: self.attacked as i32, cluster_id: &self.cluster_id }
+        Hello { versions: [4, 4], lane: 0, from: from as i32, to: self.attacked as i32, cluster_id: &self.cluster_id }
     }
 
     fn head(&self, kind: u8) -> Vec<u8> {
@@ -164,7 +164,7 @@ impl Attack {
             row("R2 another cluster", Hello { cluster_id: "other", ..good }.encode(), Rejected(2, "cluster")),
             row("R2 a newer protocol", Hello { versions: [7, 9], ..good }.encode(), Rejected(1, "version")),
             row("R2 an older protocol", Hello { versions: [0, 0], ..good }.encode(), Rejected(1, "version")),
-            row("R2 below the cluster's level", Hello { versions: [1, 2], ..good }.encode(), Rejected(1, "version")),
+            row("R2 below the cluster's level", Hello { versions: [1, 3], ..good }.encode(), Rejected(1, "version")),
             row("R3 another's address", Hello { to: self.dead as i32, ..good }.encode(), Rejected(3, "target")),
             row("R3 its own id", self.hello(self.attacked).encode(), Rejected(4, "duplicate_id")),
             row("R3 a living broker's id", self.hello(self.leader).encode(), Rejected(4, "duplicate_id")),

@@ -97,6 +97,8 @@ impl Config {
         storage.reserve_bytes = settings.value("tidemark.disk.reserve.bytes")?;
         storage.checkpoint_bytes = settings.value("tidemark.checkpoint.bytes")?;
         storage.scrub_interval = Duration::from_millis(settings.value("tidemark.scrub.interval.ms")?);
+        // The value takes effect through the metadata.
+        settings.value::<i64>("tidemark.undo.ms")?;
         let plaintext: bool = settings.value("tidemark.allow.plaintext")?;
         let (security, http_listener) = SecurityConfig::resolve(settings, node_id, plaintext)?;
         let cluster = ClusterConfig::resolve(settings, node_id, plaintext, security.peers.clone())?;

@@ -37,7 +37,7 @@ fn cluster_id(server: &Server) -> String {
 fn is_admitted(mut client: Client, is_tunnel: bool) -> bool {
     let fields = if is_tunnel { vec![0x80, 0, 0, 0, 2] } else { [&[0, 0, 0, 0, 2, 0, 0, 0, 1][..], &[5; 32]].concat() };
     let mut message =
-        [b"TMRK\x01\x03\0", &[(fields.len() + CLUSTER.len()) as u8][..], &fields, CLUSTER.as_bytes()].concat();
+        [b"TMRK\x01\x04\0", &[(fields.len() + CLUSTER.len()) as u8][..], &fields, CLUSTER.as_bytes()].concat();
     message.extend(crc32c(&message).to_be_bytes());
     client.write(&message);
     client.read(9).is_some_and(|response| response[8] == 0)

@@ -55,7 +55,7 @@ async fn api_versions_reports_the_table_and_checks_the_clients_name() {
             ("metadata.version", 33),
             ("share.version", 2),
             ("streams.version", 1),
-            ("tidemark.version", 2),
+            ("tidemark.version", 3),
             ("transaction.version", 2),
         ];
         assert_eq!(levels.collect::<Vec<_>>(), if version >= 3 { newest.to_vec() } else { Vec::new() });

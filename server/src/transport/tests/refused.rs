@@ -75,7 +75,7 @@ fn hello_rows() -> Vec<Row> {
         bytes
     };
     let other_cluster = AdmissionError::Cluster { theirs: CLUSTER.to_owned() };
-    let version = || Rejected(AdmissionError::Version { oldest: 1, newest: 3 });
+    let version = || Rejected(AdmissionError::Version { oldest: 1, newest: 4 });
     let target = || Rejected(AdmissionError::Target { actual: 2 });
     vec![
         row(
