@@ -51,12 +51,15 @@ fn retention_sweeps_and_the_deletion_of_a_topic_free_the_store() {
     (0..4).for_each(|number| write_cold(&broker, number..number + 1));
     let names = Vec::from_iter(slices(&bucket).into_keys());
     let (folder, _) = names[0].rsplit_once('/').unwrap();
-    let [orphan, of_later_leader] = [0, 99].map(|epoch| format!("{folder}/{:020}-3-{epoch}-00000000", 1));
-    for name in [&orphan, &of_later_leader] {
-        block_on(bucket.store().put(name, "x".into())).unwrap();
+    // The first has the records of a slice, and the second has offsets that the partition has never had.
+    let orphan = format!("{}-00000000", names[1].rsplit_once('-').unwrap().0);
+    let unknown = format!("{folder}/{:020}-103-99-00000000", 100);
+    let body = block_on(bucket.store().get(&names[1], None)).unwrap();
+    for name in [&orphan, &unknown] {
+        block_on(bucket.store().put(name, body.clone())).unwrap();
     }
     let await_slices = |kept: &[String]| {
-        until("the store has the rest", || slices(&bucket).keys().filter(|name| **name != of_later_leader).eq(kept))
+        until("the store has the rest", || slices(&bucket).keys().filter(|name| **name != unknown).eq(kept))
     };
     delete_records(&mut broker.connect(), "cold", 1);
     await_slices(&names[1..]);
@@ -71,7 +74,7 @@ fn retention_sweeps_and_the_deletion_of_a_topic_free_the_store() {
     cli(&broker, "topic delete cold").success();
     let broker = broker.restart();
     write_cold(&broker, 7..8);
-    until("the old topic's folder is empty", || !slices(&bucket).contains_key(&of_later_leader));
+    until("the old topic's folder is empty", || !slices(&bucket).contains_key(&unknown));
     assert_has(&broker, "cold", 7..8);
 }
 
