@@ -43,8 +43,8 @@ const UNSET_EXAMPLES: &str = "\
 Examples:
   tidemark cluster config unset retention.ms
 
-The value from the brokers' files applies again. If the cluster has only kept that value from former files or from a backup, \
-unsetting it returns to the built-in one.
+The value from the brokers' files applies again, or the one that the cluster has kept from former files or from a backup. \
+Only another value replaces a kept one.
 
 With --json, a line per setting:
   {\"name\":\"log.retention.ms\",\"value\":\"604800000\",\"source\":\"default\"}";
@@ -224,15 +224,13 @@ impl Change {
 
 /// Counts what the changes delete in the topics that have no value of their own.
 async fn effect(admin: &Admin, changes: &[ConfigChange]) -> Result<Effect, Failure> {
-    let (broker, entries) = describe(admin).await?;
+    let (broker, _) = describe(admin).await?;
     let mut defaults = BTreeMap::new();
     for rule in RULES {
         let Some(key) = rule.topic_key.filter(|key| Limits::KEYS.contains(key)) else { continue };
-        let is_dynamic = entries.get(rule.key).is_some_and(|entry| entry.source == ConfigSource::DynamicDefaultBroker);
         let value = match changes.iter().find(|change| change.name == rule.key).map(|change| &change.op) {
             None => continue,
             Some(ConfigOp::Set(value)) => Some(value.clone()),
-            Some(_) if !is_dynamic && admin.kept_defaults().await?.iter().any(|kept| kept == rule.key) => None,
             Some(_) => admin.describe_static_configs(broker).await?.remove(rule.key).flatten(),
         };
         defaults.insert(key, value.unwrap_or_else(|| rule.built_in.to_owned()));

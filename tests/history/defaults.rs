@@ -61,14 +61,15 @@ fn a_long_retention_outlasts_its_line_and_an_explicit_value_acts() {
     upgraded.kill();
     let broker = broker().data(dir.path()).start();
     await_output(&broker, "cluster config get retention.ms --json", r#""value":"-1","source":"kept""#);
-    says(&broker, "cluster config unset retention.ms --dry-run", "topic orders loses 300 records (365 days old)");
+    says(&broker, "cluster config set retention.ms=7d --dry-run", "topic orders loses 300 records (365 days old)");
     says(&broker, "cluster config set retention.ms=400d", "log.retention.ms=34560000000");
     cli(&broker, "cluster config set retension.ms=1d").fails_with("no default retension.ms");
     assert_keeps(&broker, "orders", 0..300);
     says(&broker, "cluster config set retention.ms=30d", "loses 300 records");
     await_start(&broker, "orders", 300);
-    says(&broker, "cluster config unset retention.ms", "log.retention.ms=-1");
-    says(&broker, "cluster config unset retention.ms", "built in");
+    for _ in 0..2 {
+        says(&broker, "cluster config unset retention.ms", "log.retention.ms=-1");
+    }
 }
 
 #[test]

@@ -70,6 +70,15 @@ fn a_mistyped_retention_acts_at_once_and_costs_nothing() {
 }
 
 #[test]
+fn a_deleted_topic_keeps_a_shorter_retention_that_has_removed_nothing() {
+    let broker = with_orders(forever(broker()), "");
+    cli(&broker, "topic config set orders retention.ms=400d").success();
+    cli(&broker, "topic delete orders").success();
+    cli(&broker, "topic restore orders --yes").success();
+    says(&broker, "topic config get orders", "retention.ms=34560000000");
+}
+
+#[test]
 fn ordinary_expiry_and_delete_records_set_nothing_aside() {
     let broker = with_orders(broker(), "");
     await_start(&broker, "orders", 300);

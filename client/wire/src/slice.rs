@@ -37,6 +37,12 @@ pub fn generation_folder(generation: u64) -> String {
     format!("{generation:016x}")
 }
 
+/// Returns the folder with the recovery points of a generation.
+#[doc(hidden)]
+pub fn points_folder(generation: u64) -> String {
+    format!("{}/{POINTS_FOLDER}", generation_folder(generation))
+}
+
 /// Returns the folder with the slices that one generation has of a partition.
 pub fn partition_folder(generation: u64, topic_id: Uuid, partition: i32) -> String {
     format!("{}/{topic_id}/{partition}", generation_folder(generation))

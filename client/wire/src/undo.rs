@@ -173,6 +173,8 @@ fields! {
         source_id: Uuid,
         /// The topic that has the name now and is deleted, or nil.
         replaced_id: Uuid,
+        /// Whether records return that a shortened retention has removed, so that they need the former one.
+        undoes_shortening: bool,
         /// The metadata of the backup, or nothing for records that were set aside.
         metadata: Bytes,
         /// The replicas of each partition, or 0 for as many as it had.

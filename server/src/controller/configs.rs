@@ -304,12 +304,6 @@ impl Controller {
                 check_group_together(&after, &self.config.broker_defaults).map_err(InvalidConfig)?;
                 check_dead_letters(&after, &image, &self.config.broker_defaults).map_err(InvalidConfig)?;
             }
-            Resource::Broker(None) => {
-                // Deleting a dynamic value uncovers the one from the files, as in Kafka.
-                let unset =
-                    changes.iter().filter(|change| change.op == ConfigOp::Delete && !own.contains_key(&change.key));
-                records.extend(super::defaults::plan_forgetting(&image, unset.map(|change| change.key.as_str())));
-            }
             Resource::Broker(_) | Resource::Owner(ConfigOwner::ClientMetrics(_)) => {}
         }
         missing.map_or(Ok(records), Err)

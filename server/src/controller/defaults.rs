@@ -43,15 +43,6 @@ fn decide(rule: &Rule, present: Option<&str>, named: &[&str], brokers: usize, wa
     }
 }
 
-/// Returns the record that forgets these defaults, as far as no file sets them any more.
-pub(super) fn plan_forgetting<'a>(image: &Image, keys: impl Iterator<Item = &'a str>) -> Option<MetadataRecord> {
-    let mut values = image.defaults().in_force.clone();
-    for rule in keys.filter_map(Rule::find).filter(|rule| named(image, rule).is_empty()) {
-        values.remove(rule.key);
-    }
-    plan_in_force(image, values)
-}
-
 pub(super) fn plan_in_force(image: &Image, values: File) -> Option<MetadataRecord> {
     (values != image.defaults().in_force).then_some(MetadataRecord::Defaults(DefaultsRecord::InForce(values)))
 }

@@ -52,6 +52,10 @@ impl Controller {
     /// Returns the records that follow `planned` in a restore. The backup's defaults come into force unless the new files
     /// set others, and a topic that would keep less under those gets its former values.
     pub(super) fn plan_restored_defaults(&self, backup: &Image, planned: &[MetadataRecord]) -> Vec<MetadataRecord> {
+        #[cfg(any(test, feature = "test-hooks"))]
+        if crate::os::planted::Bug::DefaultsNotRestored.is_planted() {
+            return Vec::new();
+        }
         let before = self.image();
         let mut values = before.defaults().in_force.clone();
         let mut records = Vec::new();

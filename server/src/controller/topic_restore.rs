@@ -114,7 +114,7 @@ impl Controller {
             notes.push(format!("the replication factor is {replication_factor} instead of {former_factor}"));
         }
         let partitions = source.partitions.len().max(joined.map_or(0, |present| present.partitions.len()));
-        let configs = self.restored_configs(&image, backup, source, name, notes);
+        let configs = self.restored_configs(&image, backup, source, request, notes);
         let new = NewTopic {
             name: name.clone(),
             partitions: partitions as i32,
@@ -150,9 +150,10 @@ impl Controller {
         image: &Image,
         backup: Option<&Image>,
         source: &Topic,
-        name: &str,
+        request: &RestoreTopicRequest,
         notes: &mut Vec<String>,
     ) -> File {
+        let name = request.name.as_str();
         let mut configs = source.configs.clone();
         configs.retain(|key, _| !key.ends_with(".throttled.replicas"));
         if source.name != name {
@@ -165,7 +166,8 @@ impl Controller {
         }
         let former = match backup {
             Some(backup) => self.former_settings(image, backup, source),
-            None => self.retention_before_mistake(image, source, source.name == name),
+            None if request.undoes_shortening => self.retention_before_mistake(image, source, source.name == name),
+            None => File::new(),
         };
         if !former.is_empty() {
             notes.push(format!("topic {name} gets {}, under which its records were kept", listed(&former)));

@@ -61,6 +61,9 @@ pub enum Bug {
     /// A leader applies the retention of its own file.
     #[doc(hidden)]
     OwnFileDecides,
+    /// A restore leaves out the defaults of its backup.
+    #[doc(hidden)]
+    DefaultsNotRestored,
     /// A leader deletes an object whose commit has timed out, without proof that the commit is lost.
     #[doc(hidden)]
     SweptWithoutCommit,
@@ -78,8 +81,13 @@ impl Bug {
 
     /// Those that delete history, for which only the simulation searches too.
     #[doc(hidden)]
-    pub const OF_HISTORY: [Self; 4] =
-        [Self::OwnFileDecides, Self::SweptWithoutCommit, Self::UnknownObjectsSwept, Self::SlicesNotChecked];
+    pub const OF_HISTORY: [Self; 5] = [
+        Self::OwnFileDecides,
+        Self::DefaultsNotRestored,
+        Self::SweptWithoutCommit,
+        Self::UnknownObjectsSwept,
+        Self::SlicesNotChecked,
+    ];
 
     /// All others.
     pub const ALL: [Self; 21] = [

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidemark_wire::{
     own_topics::is_state,
-    slice::{POINTS_FOLDER, generation_folder},
+    slice::{generation_folder, points_folder},
     topic_pattern,
 };
 use tokio::time::sleep;
@@ -96,7 +96,7 @@ impl Tiering {
             let generations = self.confirm_deletion().await?;
             for generation in generations.owned().filter(|one| *one != generations.current) {
                 if self.survey_points(generation).await?.is_empty() {
-                    self.delete_folder(format!("{}/{POINTS_FOLDER}", generation_folder(generation))).await?;
+                    self.delete_folder(points_folder(generation)).await?;
                 }
             }
             let unknown = self.survey_cluster(&Vec::from_iter(generations.owned()), false).await?;

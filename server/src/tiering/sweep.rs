@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use tidemark_record::batch::{BatchHeader, HEADER_LEN};
 use tidemark_store::Object;
-use tidemark_wire::slice::Slice;
+use tidemark_wire::slice::{Slice, points_folder};
 
 use super::tiering::{Result, Tiering};
 use crate::{
@@ -51,9 +51,28 @@ impl Tiering {
         found.retain(|(slice, _)| missing.iter().all(|row| row.end <= slice.start || slice.end <= row.start));
         let Unlisted { mut surplus, unknown } = self.sort_out(partition, epoch, found).await?;
         surplus.retain(|(_, object)| self.has_waited_since(object.written_ms));
+        self.spare_those_of_points(partition, &mut surplus).await?;
+        #[cfg(any(test, feature = "test-hooks"))]
+        if crate::os::planted::Bug::UnknownObjectsSwept.is_planted() {
+            self.delete_found(partition.key(), &unknown).await?;
+        }
         self.delete_found(partition.key(), &surplus).await?;
         let unknown = self.describe_unknown(partition.key(), &unknown).await;
         self.remember_unknown(partition.key(), unknown);
+        Ok(())
+    }
+
+    /// The recovery points of an earlier generation stay while they have records that the cluster lacks. A restore of those
+    /// also needs the slices before them.
+    async fn spare_those_of_points(&self, partition: &Partition, surplus: &mut Found) -> Result {
+        let mut generations = BTreeSet::from_iter(surplus.iter().map(|(slice, _)| slice.generation));
+        generations.remove(&self.controller.image().remote().generations.current);
+        for generation in generations {
+            if !self.store.list_page(&points_folder(generation), None).await?.listing.objects.is_empty() {
+                surplus
+                    .retain(|(slice, _)| slice.generation != generation || slice.end <= partition.log_start_offset());
+            }
+        }
         Ok(())
     }
 
@@ -68,10 +87,6 @@ impl Tiering {
             // and no later leader can have uploaded anything before the listing.
             partition.change_manifest(ManifestChange::Remove { end: 0 }, epoch).await?;
             self.drop_listed(partition, &mut found)?;
-        }
-        #[cfg(any(test, feature = "test-hooks"))]
-        if crate::os::planted::Bug::UnknownObjectsSwept.is_planted() {
-            return Ok(Unlisted { surplus: found, unknown: Vec::new() });
         }
         let mut unlisted = Unlisted::default();
         for one in found {

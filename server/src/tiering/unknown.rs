@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::try_join_all;
 use tidemark_wire::{
     amount::{Amount, rough_span},
-    slice::{POINTS_FOLDER, generation_folder, partition_folder},
+    slice::{POINTS_FOLDER, generation_folder, partition_folder, points_folder},
     store_upkeep::UnknownRecords,
 };
 use uuid::Uuid;
@@ -124,7 +124,7 @@ impl Tiering {
     }
 
     pub(super) async fn survey_points(&self, generation: u64) -> Result<Vec<UnknownRecords>> {
-        let folder = format!("{}/{}/{POINTS_FOLDER}", self.store.url(), generation_folder(generation));
+        let folder = format!("{}/{}", self.store.url(), points_folder(generation));
         let lacking = self.host()?.records_only_in(generation).await.map_err(TieringError::Other)?;
         Ok(lacking
             .into_iter()

@@ -207,14 +207,20 @@ impl Backups {
     }
 }
 
-/// Checks batches against their checksums, and returns the offset after them.
-pub(super) fn checked_end(mut batches: &[u8]) -> Option<i64> {
-    let mut end = None;
+/// Checks batches against their checksums, and returns the header of the last.
+pub(super) fn checked_last(mut batches: &[u8]) -> Option<BatchHeader> {
+    let mut last = None;
     while !batches.is_empty() {
         let (first, rest) = batches.split_at_checked(BatchHeader::parse(batches).ok()?.size_in_bytes())?;
-        (end, batches) = (Some(batch::verify(first).ok()?.next_offset()), rest);
+        last = Some(batch::verify(first).ok()?);
+        batches = rest;
     }
-    end
+    last
+}
+
+/// Checks batches against their checksums, and returns the offset after them.
+pub(super) fn checked_end(batches: &[u8]) -> Option<i64> {
+    checked_last(batches).map(|last| last.next_offset())
 }
 
 /// Takes the first packs that fit into memory together.

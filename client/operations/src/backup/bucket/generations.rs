@@ -1,6 +1,6 @@
 //! Finds the recovery points below a cluster's URL, which the original shares with its restored copies.
 
-use tidemark_client::wire::slice::{POINTS_FOLDER, generation_folder};
+use tidemark_client::wire::slice::{self, POINTS_FOLDER, generation_folder};
 use tidemark_store::{SharedStore, below};
 
 use super::folder::Folder;
@@ -17,7 +17,7 @@ pub(super) fn parse_generation(folder: &str) -> Option<u64> {
 }
 
 pub(super) fn points_folder(cluster: &SharedStore, generation: u64) -> Folder {
-    Folder(below(cluster, &format!("{}/{POINTS_FOLDER}", generation_folder(generation))))
+    Folder(below(cluster, &slice::points_folder(generation)))
 }
 
 /// Splits `URL/GENERATION/points` into the cluster's URL and the generation. Any other URL stays whole.

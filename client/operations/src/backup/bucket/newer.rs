@@ -3,11 +3,12 @@
 use tidemark_client::{
     Client,
     admin::OffsetSpec,
-    wire::{amount::Amount, own_topics::is_state},
+    wire::{amount::Amount, own_topics::is_state, slice::Slice, tiering::ExportSlicesRequest},
 };
-use tidemark_store::SharedStore;
+use tidemark_record::batch::BatchHeader;
+use tidemark_store::{ErrorKind, SharedStore, Store};
 
-use super::{Backups, Identities};
+use super::{Backups, Identities, backups::checked_last, series::Series};
 use crate::{
     backup::manifest::{Partition, Topic, uuid},
     error::Result,
@@ -25,11 +26,12 @@ pub async fn records_only_in(
     generation: u64,
     counts_absent: bool,
 ) -> Result<Vec<(String, Amount)>> {
-    let points = Backups::open(store, Some(generation), Identities::default(), |ms| ms.to_string()).await?;
+    let mut points = Backups::open(store.clone(), Some(generation), Identities::default(), |ms| ms.to_string()).await?;
     if points.numbers().is_empty() {
         return Ok(Vec::new());
     }
     let point = points.manifest(None).await?;
+    let rows = points.slices(&point, &mut Series::of(&point)).await?;
     let present = client.admin().list_topics().await?;
     let mut lacking = Vec::new();
     for topic in point.topics.iter().filter(|topic| !is_state(&topic.name)) {
@@ -40,7 +42,9 @@ pub async fn records_only_in(
         let mut records = 0;
         for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| partition.start < partition.end)
         {
-            let common_end = if index < partitions { common_end(client, topic, index, partition).await? } else { 0 };
+            let slices = partition.slices.as_ref().and_then(|own| rows.get(&own.series)).map_or(&[][..], Vec::as_slice);
+            let comparison = Comparison { client, store: &*store, topic, index, partition, slices };
+            let common_end = if index < partitions { comparison.common_end().await? } else { 0 };
             records += (partition.end - common_end.max(partition.start)).max(0);
         }
         if records > 0 {
@@ -50,21 +54,70 @@ pub async fn records_only_in(
     Ok(lacking)
 }
 
-/// Returns the offset up to which the cluster has a partition's records or has deleted them, as far as its end shows that.
-async fn common_end(client: &Client, topic: &Topic, index: i32, partition: &Partition) -> Result<i64> {
-    let mut bounds = [0; 2];
-    for (bound, spec) in bounds.iter_mut().zip([OffsetSpec::Earliest, OffsetSpec::Latest]) {
-        for (.., listed) in client.admin().list_offsets(&[(&topic.name, index, spec)]).await {
-            *bound = listed?.offset.unwrap_or(0);
+/// One partition of a point, beside the same partition of the cluster.
+struct Comparison<'a> {
+    client: &'a Client,
+    store: &'a dyn Store,
+    topic: &'a Topic,
+    index: i32,
+    partition: &'a Partition,
+    slices: &'a [Slice],
+}
+
+impl Comparison<'_> {
+    /// Returns the offset up to which the cluster has the point's records or has deleted them. The last batch decides
+    /// whether the two have the same history.
+    async fn common_end(&self) -> Result<i64> {
+        let mut bounds = [0; 2];
+        for (bound, spec) in bounds.iter_mut().zip([OffsetSpec::Earliest, OffsetSpec::Latest]) {
+            for (.., listed) in self.client.admin().list_offsets(&[(&self.topic.name, self.index, spec)]).await {
+                *bound = listed?.offset.unwrap_or(0);
+            }
+        }
+        let [start, end] = bounds;
+        let is_served = |next_offset: i64| (start..end).contains(&(next_offset - 1));
+        let differs = match (self.partition.files.last(), self.slices.last()) {
+            (Some(file), _) if is_served(file.end) => {
+                self.has_other_batch(file.end, Some(self.partition.withheld_crc.unwrap_or(file.last_crc))).await?
+            }
+            (None, Some(slice)) if is_served(slice.end) && !self.has_slice(slice).await? => {
+                self.has_other_batch(slice.end, self.last_crc(slice).await?).await?
+            }
+            _ => false,
+        };
+        if !differs {
+            return Ok(end);
+        }
+        for slice in self.slices.iter().rev().take_while(|slice| slice.end > start) {
+            if self.has_slice(slice).await? {
+                return Ok(slice.end);
+            }
+        }
+        Ok(start)
+    }
+
+    async fn has_slice(&self, slice: &Slice) -> Result<bool> {
+        let request =
+            ExportSlicesRequest { topic_id: uuid(&self.topic.id), partition: self.index, from_offset: slice.start };
+        Ok(self.client.admin().export_slices(&self.topic.name, &request).await?.first() == Some(slice))
+    }
+
+    /// Whether the cluster's batch before an offset lacks this checksum.
+    async fn has_other_batch(&self, next_offset: i64, crc: Option<u32>) -> Result<bool> {
+        let topic = (self.topic.name.as_str(), uuid(&self.topic.id));
+        let stored = self.client.fetch_stored_at(topic, self.index, next_offset - 1, 1).await?;
+        // Compaction may have removed the batch, or some of its records.
+        let is_whole = |own: &&BatchHeader| own.base_offset < next_offset && own.records_count > own.last_offset_delta;
+        Ok(stored.headers.first().filter(is_whole).is_some_and(|own| Some(own.crc) != crc))
+    }
+
+    /// Returns the checksum of a slice's last batch, unless the slice is missing or damaged.
+    async fn last_crc(&self, slice: &Slice) -> Result<Option<u32>> {
+        let name = slice.name(uuid(&self.topic.id), self.index);
+        match self.store.get(&name, Some(0..slice.bytes.into())).await {
+            Ok(batches) => Ok(checked_last(&batches).map(|last| last.crc)),
+            Err(error) if error.kind == ErrorKind::Missing || error.is_archived() => Ok(None),
+            Err(error) => Err(error.into()),
         }
     }
-    let [start, end] = bounds;
-    let Some(last) = partition.files.last().filter(|last| (start..end).contains(&(last.end - 1))) else {
-        return Ok(end);
-    };
-    let stored = client.fetch_stored_at((&topic.name, uuid(&topic.id)), index, last.end - 1, 1).await?;
-    // Compaction may have removed the batch, or some of its records.
-    let own =
-        stored.headers.first().filter(|own| own.base_offset < last.end && own.records_count > own.last_offset_delta);
-    Ok(if own.is_some_and(|own| own.crc != partition.withheld_crc.unwrap_or(last.last_crc)) { start } else { end })
 }

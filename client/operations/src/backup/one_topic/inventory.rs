@@ -39,6 +39,11 @@ impl Restorable {
         of_retention.chain(Some(self.topic.deleted_ms).filter(|ms| *ms != 0))
     }
 
+    /// Whether a shortened retention has removed records.
+    pub(super) fn has_expired_records(&self) -> bool {
+        self.ranges.values().flatten().any(|(_, range)| !range.is_replica)
+    }
+
     /// Returns when the first records were removed, if any were.
     pub fn first_removal_ms(&self) -> Option<i64> {
         self.times().min()

@@ -141,7 +141,12 @@ impl Source {
             ..Default::default()
         };
         match self {
-            Self::SetAside(one) => RestoreTopicRequest { restore_id: one.topic.id, source_id: one.topic.id, ..request },
+            Self::SetAside(one) => RestoreTopicRequest {
+                restore_id: one.topic.id,
+                source_id: one.topic.id,
+                undoes_shortening: one.has_expired_records(),
+                ..request
+            },
             Self::Backup(_, manifest) => RestoreTopicRequest {
                 restore_id: uuid(&manifest.id),
                 source_id: manifest.topics.first().map_or(Uuid::nil(), |topic| uuid(&topic.id)),

@@ -45,6 +45,7 @@ fn finder(bug: Bug) -> &'static str {
         Bug::StableEndIgnored => "log::tests::transactions::transactions_follow_a_plain_model",
         Bug::DeletedBeforeCommit
         | Bug::OwnFileDecides
+        | Bug::DefaultsNotRestored
         | Bug::SweptWithoutCommit
         | Bug::UnknownObjectsSwept
         | Bug::SlicesNotChecked => unreachable!("the simulation searches for it"),
