@@ -43,6 +43,10 @@ simulate seeds="40" from="0":
 simulate-fleet seeds="40" from="0":
     SEEDS={{seeds}} SEEDS_FROM={{from}} cargo test --workspace --test simulation --profile long -- fleet
 
+# Simulate other files, restores, promotions and older images, and then a month of retention
+simulate-history seeds="40" from="0":
+    SEEDS={{seeds}} SEEDS_FROM={{from}} cargo test --workspace --test simulation --profile long -- history
+
 # Check recorded histories
 verdict +histories:
     cargo run -p tests --bin check -- {{histories}}

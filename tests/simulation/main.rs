@@ -7,6 +7,7 @@
 //! cargo test --workspace --test simulation -- planted [BUG…]         finds each planted bug
 //! cargo test --workspace --test simulation -- fleet …                the same three for the sites of `fleet`
 //! cargo test --workspace --test simulation -- tiered …               the same three with a bucket
+//! cargo test --workspace --test simulation -- history …              the same three for the retention of `history`
 //! ```
 #![allow(
     clippy::disallowed_methods,
@@ -23,8 +24,10 @@ mod amqp;
 mod amqp_client;
 mod client;
 mod ending;
+mod errands;
 mod faults;
 mod fleet;
+mod history;
 mod mqtt;
 mod network;
 mod plan;
@@ -63,6 +66,12 @@ fn main() -> ExitCode {
         }
         ["fleet", "planted"] => series::find_planted(Story::Fleet, &of_mirror),
         ["fleet"] => series::run(Story::Fleet),
+        ["history", "seed", seed, ref rest @ ..] => {
+            bugs(rest).into_iter().for_each(Bug::plant);
+            history::run(seed.parse().expect("the seed is a number"), rest.contains(&"--log"))
+        }
+        ["history", "planted"] => series::find_planted(Story::History, &names(&Bug::OF_HISTORY)),
+        ["history"] => series::run(Story::History),
         ["tiered", "planted"] => series::find_planted(Story::Tiered, &names(&Bug::OF_TIERING)),
         ["tiered"] => series::run(Story::Tiered),
         ["seed", seed, ref rest @ ..] | ["tiered", "seed", seed, ref rest @ ..] => {
@@ -77,7 +86,7 @@ fn main() -> ExitCode {
         ["planted", ref chosen @ ..] => series::find_planted(Story::Cluster, &names(&bugs(chosen))),
         [] => series::run(Story::Cluster),
         _ => panic!(
-            "the arguments are `seed NUMBER [--log] [BUG]`, `planted [BUG…]` or none, also after `fleet` or `tiered`"
+            "the arguments are `seed NUMBER [--log] [BUG]`, `planted [BUG…]` or none, also after `fleet`, `tiered` or `history`"
         ),
     };
     if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }

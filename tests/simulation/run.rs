@@ -3,6 +3,7 @@
 use std::{
     cell::Cell,
     hash::{DefaultHasher, Hash, Hasher},
+    path::{Path, PathBuf},
     rc::Rc,
 };
 
@@ -87,7 +88,7 @@ fn forbidden(report: &checker::Report) -> String {
 }
 
 /// Makes a panic in any task or thread a failure, also where the broker would survive it.
-fn end_at_panic(history: std::path::PathBuf, keeps_history: bool) {
+fn end_at_panic(history: PathBuf, keeps_history: bool) {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         // The cleaner of a crashed broker may still wait on its runtime.
@@ -162,4 +163,24 @@ pub fn begin(seed: u64, prints: bool) {
     setrlimit(Resource::Cpu, limit).unwrap();
     threads::begin(seed);
     trace::begin(prints);
+}
+
+/// Like [`begin`], and returns a folder for backups, which a failure removes.
+pub fn begin_with_folder(seed: u64, prints: bool) -> PathBuf {
+    let folder = tempfile::tempdir().unwrap().keep();
+    let report = std::panic::take_hook();
+    let leftover = folder.clone();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        let _ = std::fs::remove_dir_all(&leftover);
+        std::process::exit(1)
+    }));
+    begin(seed, prints);
+    folder
+}
+
+/// Removes that folder and ends the process, because the brokers' threads wait for turns that never come.
+pub fn end(folder: &Path) -> ! {
+    std::fs::remove_dir_all(folder).unwrap();
+    std::process::exit(0)
 }

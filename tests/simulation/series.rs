@@ -28,6 +28,7 @@ pub enum Story {
     Cluster,
     Fleet,
     Tiered,
+    History,
 }
 
 /// Returns the line that the run printed, or its failure with the command that repeats it.
@@ -37,6 +38,7 @@ fn run_seed(story: Story, seed: u64, bug: Option<&str>) -> Result<String, String
         Story::Cluster => None,
         Story::Fleet => Some("fleet"),
         Story::Tiered => Some("tiered"),
+        Story::History => Some("history"),
     };
     let arguments: Vec<&str> = word.into_iter().chain(["seed", &seed]).chain(bug).collect();
     let output =
@@ -91,7 +93,7 @@ pub fn run(story: Story) -> bool {
     let kept = match story {
         Story::Cluster if count >= COMPLETE_FROM => KEPT,
         Story::Fleet => KEPT_OF_FLEET,
-        Story::Cluster | Story::Tiered => "",
+        Story::Cluster | Story::Tiered | Story::History => "",
     };
     let kept = kept.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok());
     let seeds: Vec<u64> = kept.filter(|seed| !(from..from + count).contains(seed)).chain(from..from + count).collect();

@@ -11,9 +11,10 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use harness::requests::{lookup_request, metadata_request};
 use tidemark_client::wire::{slice::Slice, tiering::ExportSlicesRequest};
-use tidemark_store::{ErrorKind, Listing, MemoryStore, Reply, Store, StoreError};
+use tidemark_store::{ErrorKind, Listing, MemoryStore, Reply, SharedStore, Store, StoreError};
 use tidemark_system::{Environment, Mutex, Random};
 use tokio::time::sleep;
 
@@ -27,13 +28,15 @@ pub static BUCKET: OnceLock<Arc<Bucket>> = OnceLock::new();
 
 #[derive(Debug)]
 pub struct Bucket {
-    objects: MemoryStore,
+    objects: Arc<MemoryStore>,
     random: Random,
     delay_ms_max: u64,
     fails_one_in: u64,
     outage_until: Mutex<Duration>,
     /// The writes that have failed for their callers, and take effect during a later request.
     late: Mutex<Vec<(String, Bytes)>>,
+    /// The objects that brokers have deleted.
+    deleted: Mutex<BTreeSet<String>>,
     pub is_healed: AtomicBool,
 }
 
@@ -43,16 +46,39 @@ fn unavailable() -> StoreError {
 
 impl Bucket {
     pub fn new(random: Random) -> Arc<Self> {
+        Self::failing(random, &[10, 50, 1000])
+    }
+
+    /// Returns a bucket in which a recovery point has a fair chance.
+    pub fn failing_rarely(random: Random) -> Arc<Self> {
+        Self::failing(random, &[100, 1000])
+    }
+
+    fn failing(random: Random, one_in: &[u64]) -> Arc<Self> {
         Arc::new(Self {
             // Every object looks old, so that nothing but Raft protects it from a sweep.
-            objects: MemoryStore::new(Environment::new(|| 0, random.clone())),
+            objects: Arc::new(MemoryStore::new(Environment::new(|| 0, random.clone()))),
             delay_ms_max: one_of(&random, &[5, 50, 300]),
-            fails_one_in: one_of(&random, &[10, 50, 1000]),
+            fails_one_in: one_of(&random, one_in),
             outage_until: Mutex::default(),
             late: Mutex::default(),
+            deleted: Mutex::default(),
             is_healed: AtomicBool::new(false),
             random,
         })
+    }
+
+    pub fn without_faults(&self) -> SharedStore {
+        self.objects.clone()
+    }
+
+    pub fn lose(&self, name: &str) {
+        self.objects.delete(name).now_or_never().unwrap().unwrap();
+    }
+
+    pub fn assert_never_deleted(&self, slices: &BTreeSet<String>) {
+        let deleted = Vec::from_iter(slices.intersection(&self.deleted.lock()).cloned());
+        assert!(deleted.is_empty(), "a broker has deleted a committed slice: {deleted:?}");
     }
 
     /// Lets a request or its answer travel.
@@ -105,6 +131,7 @@ impl Store for Bucket {
     }
 
     fn delete<'a>(&'a self, name: &'a str) -> Reply<'a, ()> {
+        self.deleted.lock().insert(name.to_owned());
         self.send(self.objects.delete(name))
     }
 }
@@ -137,6 +164,7 @@ impl Client {
         );
         let named: BTreeSet<_> = slices.iter().map(|slice| slice.name(topic_id, key.partition)).collect();
         assert!(named.iter().all(|name| objects.contains_key(name)), "the store has lost a committed slice of {key}");
+        bucket.assert_never_deleted(&named);
         // A jump of a clock can put off the deletion of the slices below the log start offset.
         let is_orphan = |name: &&String| {
             let slice =

@@ -60,6 +60,8 @@ struct Trace {
     votes: BTreeMap<(String, String), BTreeMap<u64, String>>,
     /// The brokers whose disks were corrupted.
     corrupted: BTreeSet<i32>,
+    /// Several clusters have the same partitions, so terms and votes repeat.
+    has_copied_clusters: bool,
     violation: Option<String>,
     damage: Option<String>,
 }
@@ -93,6 +95,11 @@ pub fn take_moments(have_all_power: bool) -> Vec<(Moment, i32)> {
 /// Allows reports of damage from now on.
 pub fn note_corruption(broker: i32) {
     with(|trace| trace.corrupted.insert(broker));
+}
+
+/// Ends the checks of terms and votes.
+pub fn allow_copied_clusters() {
+    with(|trace| trace.has_copied_clusters = true);
 }
 
 /// Returns the hash of all lines and the number of each moment.
@@ -151,6 +158,7 @@ impl Trace {
         let keeps_votes = !self.corrupted.contains(&broker);
         let votes = self.votes.entry((partition.clone(), node.clone())).or_default();
         match moment {
+            _ if self.has_copied_clusters => Ok(()),
             Moment::Leadership if self.leaders.insert((partition, term), node).is_some() => Err("a term was won twice"),
             Moment::Vote if *votes.entry(term).or_insert(field("candidate")) != field("candidate") && keeps_votes => {
                 Err("a member has voted twice in one term")

@@ -1,6 +1,15 @@
 //! The simulated machines. The world starts and stops their brokers and lets time pass.
 
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::BTreeMap,
+    rc::Rc,
+    sync::{
+        Arc,
+        atomic::{AtomicI64, Ordering::SeqCst},
+    },
+    time::Duration,
+};
 
 use tidemark::assembly::{Machine, Settings, assemble};
 use tidemark_server::os::{
@@ -23,6 +32,8 @@ pub const DATA: &str = "/data";
 pub const CLIENTS: i32 = 0;
 /// A message and a sync each take at least one step.
 const STEP: Duration = Duration::from_millis(5);
+
+static SKIPPED_MS: AtomicI64 = AtomicI64::new(0);
 
 /// One machine.
 pub struct Host {
@@ -251,7 +262,12 @@ impl World {
     }
 }
 
+/// Lets the true time leap ahead.
+pub fn skip_ms(ms: i64) {
+    SKIPPED_MS.fetch_add(ms, SeqCst);
+}
+
 /// Returns the true time in milliseconds since 1970.
 pub fn wall_ms() -> i64 {
-    (threads::EPOCH_SECONDS * 1000) as i64 + threads::now().as_millis() as i64
+    (threads::EPOCH_SECONDS * 1000) as i64 + threads::now().as_millis() as i64 + SKIPPED_MS.load(SeqCst)
 }

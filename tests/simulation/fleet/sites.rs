@@ -1,26 +1,23 @@
 //! The machines of the sites, and what their operator does.
 
-use std::{cell::RefCell, collections::BTreeMap, path::Path, rc::Rc, time::Duration};
+use std::{collections::BTreeMap, path::Path, rc::Rc, time::Duration};
 
-use futures_util::{FutureExt, future::LocalBoxFuture};
 use tidemark::assembly::Settings;
-use tidemark_client::{Client, ClientConfig, Connector, Environment};
+use tidemark_client::Client;
 use tidemark_link::{Change, EdgeState, Invitation, Operator};
 use tidemark_operations::backup::{self, Directory};
 use tidemark_server::os::{disk::sim::SimDisk, random::Random};
-use tokio::sync::mpsc;
 
 use crate::{
-    network::{KAFKA_PORT, address_of, connect, host_of},
+    errands::Errands,
+    network::{KAFKA_PORT, address_of, host_of},
     plan::Plan,
-    world::{CLIENTS, DATA, World, wall_ms},
+    world::{DATA, World},
 };
 
 pub const CORE: i32 = 1;
 pub const DEVICE_PORT: u16 = 8081;
 const LINK_PORT: u16 = 7443;
-/// No step of a client takes longer on a site that runs.
-const STEP_MS_MAX: u64 = 120_000;
 
 /// The sites from the core down. Each is the edge of the one before it.
 pub struct Sites {
@@ -28,7 +25,7 @@ pub struct Sites {
     pub edge: i32,
     /// The sites whose link upwards drops everything.
     outages: BTreeMap<i32, bool>,
-    jobs: mpsc::UnboundedSender<LocalBoxFuture<'static, ()>>,
+    errands: Errands,
 }
 
 pub fn name_of(site: i32) -> String {
@@ -37,40 +34,18 @@ pub fn name_of(site: i32) -> String {
 
 impl Sites {
     pub fn new(random: Random) -> Self {
-        let (edge, (jobs, mut queued)) =
-            (random.between(2, 3) as i32, mpsc::unbounded_channel::<LocalBoxFuture<'static, ()>>());
+        let edge = random.between(2, 3) as i32;
         let mut world = World::of_machines(&Rc::new(Plan::of(&random)), CORE..=edge, random);
-        world.sim.client(host_of(CLIENTS), async move {
-            while let Some(job) = queued.recv().await {
-                job.await;
-            }
-            Ok(())
-        });
+        let errands = Errands::new(&mut world);
         (CORE..=edge).for_each(|site| world.kill(site));
-        let mut sites = Self { world, edge, outages: BTreeMap::new(), jobs };
+        let mut sites = Self { world, edge, outages: BTreeMap::new(), errands };
         (CORE..=edge).for_each(|site| sites.replace(site));
         sites
     }
 
     /// Lets time pass until a client of a site has done something.
     pub fn ask<T: 'static>(&mut self, site: i32, job: impl AsyncFnOnce(Client) -> T + 'static) -> T {
-        let (result, random) = (Rc::new(RefCell::new(None)), Random::seeded(self.world.random.u64()));
-        let config =
-            ClientConfig { connector: Connector::new(connect), ..ClientConfig::new([address_of(site, KAFKA_PORT)]) };
-        let (config, done) = (config.with_environment(Environment::new(wall_ms, random)), result.clone());
-        let job = async move {
-            let value = loop {
-                match Client::connect_once(config.clone()).await {
-                    Ok(client) => break job(client).await,
-                    Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
-                }
-            };
-            done.replace(Some(value));
-        };
-        assert!(self.jobs.send(job.boxed_local()).is_ok());
-        self.world
-            .pass_until(STEP_MS_MAX, |_, _| result.take())
-            .unwrap_or_else(|| panic!("site {site} does not serve its client"))
+        self.errands.ask(&mut self.world, site, job)
     }
 
     pub fn set_outage(&mut self, site: i32, is_down: bool) {

@@ -64,14 +64,7 @@ struct Story {
 }
 
 pub fn run(seed: u64, prints: bool) -> bool {
-    let backups = tempfile::tempdir().unwrap().keep();
-    let (report, leftover) = (std::panic::take_hook(), backups.clone());
-    std::panic::set_hook(Box::new(move |panic| {
-        report(panic);
-        let _ = std::fs::remove_dir_all(&leftover);
-        std::process::exit(1)
-    }));
-    crate::run::begin(seed, prints);
+    let backups = crate::run::begin_with_folder(seed, prints);
     let (sites, random) = (Sites::new(Random::seeded(!seed)), Random::seeded(seed));
     let (state, book, last_number, has_new_keys, is_edge_stale, counts) = Default::default();
     let mut story = Story { sites, random, state, book, backups, last_number, has_new_keys, is_edge_stale, counts };
@@ -83,9 +76,7 @@ pub fn run(seed: u64, prints: bool) -> bool {
         threads::now().as_secs(),
         story.book.finished.len()
     );
-    std::fs::remove_dir_all(&story.backups).unwrap();
-    // The brokers' threads wait for turns that never come.
-    std::process::exit(0)
+    crate::run::end(&story.backups)
 }
 
 impl Story {
