@@ -13,19 +13,16 @@ use tidemark_client::{
     },
 };
 use tidemark_link::{Operator, settings::SettingsState};
-use tidemark_operations::backup::{self, one_topic::Files};
+use tidemark_operations::{
+    backup::{self, one_topic::Files},
+    deletion::Effect,
+};
 
 use super::{
     read::Choice,
     source::{Place, Source},
 };
-use crate::{
-    connect::Bootstrap,
-    deletion::{self, Effect},
-    failure::Failure,
-    output,
-    store::StoreOptions,
-};
+use crate::{connect::Bootstrap, deletion, failure::Failure, output, store::StoreOptions, time};
 
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
@@ -68,7 +65,7 @@ impl Restore {
             deletion::keep_unexplained_history(&admin, &topics_with_records(&admin).await?, manifest.time_ms).await?;
         }
         let effect = expired(&admin).await;
-        effect.warn();
+        deletion::warn(&effect);
         if effect.expired.records > 0 {
             output::note("to keep these records, raise the retention before you confirm");
         }
@@ -91,8 +88,8 @@ async fn topics_with_records(admin: &Admin) -> Result<Vec<String>, Failure> {
 
 /// Counts the records that go when retention resumes. The command succeeds without that count.
 async fn expired(admin: &Admin) -> Effect {
-    let counted = async { Effect::of_retention(admin, &topics_with_records(admin).await?).await };
-    counted.await.unwrap_or_else(|failure| {
+    let counted = async { Ok(Effect::of_retention(admin, &topics_with_records(admin).await?, time::now_ms()).await?) };
+    counted.await.unwrap_or_else(|failure: Failure| {
         output::note(&format!(
             "warning: the records that retention deletes cannot be counted: {}",
             failure.in_one_line()
@@ -108,7 +105,7 @@ pub(super) async fn confirm(bootstrap: &Bootstrap, force: bool, dry_run: bool, j
     if !force && topics.iter().any(|topic| topic.name == CORE_TOPIC) {
         check_sites(&Operator(client)).await?;
     }
-    expired(&admin).await.warn_with_way_back(&admin).await;
+    deletion::warn_with_way_back(&expired(&admin).await, &admin).await;
     if dry_run {
         return Ok(output::result(json, &json!({"confirmed": false}), "--dry-run has changed nothing")?);
     }

@@ -18,7 +18,7 @@ use super::target::Target;
 use crate::{
     failure::Failure,
     output::{self, ids},
-    partition::{begin, moved, watch},
+    partition::{begin, check_retention, moved, watch},
 };
 
 const EXAMPLES: &str = "\
@@ -67,14 +67,6 @@ fn throttle(text: &str) -> Result<ConfigOp, String> {
     }
 }
 
-/// Fails if a broker that gets partitions might apply a shorter retention to them.
-pub(super) fn check_retention(state: &ClusterState) -> Result<(), Failure> {
-    state
-        .descriptions
-        .retention_conflict()
-        .map_or(Ok(()), |conflict| Err(Failure::new("moving partitions could delete their records").next(conflict)))
-}
-
 /// Fails if a drained broker cannot be emptied.
 pub(super) fn check_complete(plan: &Plan, state: &ClusterState) -> Result<(), Failure> {
     let Some(Placement { topic, partition, to, .. }) = plan.stranded() else { return Ok(()) };
@@ -116,7 +108,7 @@ impl Balance {
         warn_of_old_brokers(&state);
         let plan = Plan::balance(&state);
         check_complete(&plan, &state)?;
-        check_retention(&state)?;
+        check_retention(&state.descriptions)?;
         self.moves.print(&plan, self.yes)?;
         for Placement { topic, partition, .. } in plan.crowded() {
             output::note(&format!(

@@ -14,13 +14,13 @@ use tidemark_client::{
     },
 };
 use tidemark_operations::{
-    deletion::{Limits, settings_of},
+    deletion::{Effect, Limits, settings_of},
     only,
 };
 use tidemark_server::metadata::{broker_config::broker_setting, topic_config::topic_key};
 
 use super::target::Target;
-use crate::{deletion::Effect, failure::Failure, key_value::key_value, output, topic::setting};
+use crate::{deletion, failure::Failure, key_value::key_value, output, time, topic::setting};
 
 const EXAMPLES: &str = r#"Examples:
   tidemark cluster config                               the defaults that decide how long records are kept
@@ -208,7 +208,7 @@ impl Change {
         let effect = effect(&admin, &changes).await?;
         let keys = Vec::from_iter(changes.iter().map(|change| change.name.clone()));
         if self.dry_run {
-            effect.warn_with_way_back(&admin).await;
+            deletion::warn_with_way_back(&effect, &admin).await;
             let object = json!({"names": keys, "altered": false, "expired_records": effect.expired.records});
             return Ok(output::result(
                 self.common.json,
@@ -217,7 +217,7 @@ impl Change {
             )?);
         }
         admin.alter_configs(&resource, &changes, false).await?;
-        effect.warn_with_way_back(&admin).await;
+        deletion::warn_with_way_back(&effect, &admin).await;
         show(&admin, &keys, self.common.json).await
     }
 }
@@ -248,5 +248,5 @@ async fn effect(admin: &Admin, changes: &[ConfigChange]) -> Result<Effect, Failu
         }
         limits.push((topic, Limits::of(&settings).beyond(former)));
     }
-    Ok(Effect::of(admin, limits).await)
+    Ok(Effect::of(admin, limits, time::now_ms()).await)
 }

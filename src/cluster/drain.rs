@@ -3,8 +3,12 @@
 use clap::Args;
 use tidemark_operations::balance::{Placement, Plan};
 
-use super::balance::{MoveOptions, check_complete, check_retention, warn_of_old_brokers};
-use crate::{failure::Failure, output, partition::moved};
+use super::balance::{MoveOptions, check_complete, warn_of_old_brokers};
+use crate::{
+    failure::Failure,
+    output,
+    partition::{check_retention, moved},
+};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -51,7 +55,7 @@ impl Drain {
         }
         warn_of_old_brokers(&state);
         check_complete(&Plan::drain(&state, *id), &state)?;
-        check_retention(&state)?;
+        check_retention(&state.descriptions)?;
         if !self.dry_run && state.broker(*id).is_some() && state.brokers.len() > 1 {
             if let Err(error) = admin.set_cordoned(*id, true).await {
                 output::note(&format!("warning: broker {id} may still get new partitions: {error}"));

@@ -3,8 +3,8 @@
 use clap::Args;
 use tidemark_operations::balance::{Placement, Plan};
 
-use super::balance::{MOVES_MAX, MoveOptions, check_retention};
-use crate::{failure::Failure, output};
+use super::balance::{MOVES_MAX, MoveOptions};
+use crate::{failure::Failure, output, partition::check_retention};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -42,7 +42,7 @@ impl Replicate {
                 Failure::new(format!("topic {unknown} does not exist")).next("`tidemark topic list` shows the topics")
             );
         }
-        check_retention(&state)?;
+        check_retention(&state.descriptions)?;
         let factor = usize::from(self.replication_factor);
         let plan = Plan::replicate(&state, factor, &|topic| {
             self.topics.is_empty() || self.topics.iter().any(|one| one == topic)

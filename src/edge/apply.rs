@@ -33,7 +33,7 @@ Only sites that run with --managed take it. The command waits for those that are
 fails. The others get it when they connect. docs/fleet.md has all keys. With --json:
   {\"document\":\"bakeries\",\"revision\":1,\"committed\":true,\"changes\":[\"+ [topics.sensors]\"],\"first_sites\":null,\"sites\":{\"plant-7\":\"applied\"}}";
 
-pub(super) const REVERTED: &str = "a site restores its earlier value for each one that is removed; a shorter retention deletes records for good, and a \
+pub(super) const REVERTED: &str = "a site restores its earlier value for each one that is removed; a shorter retention deletes records, and a \
                                    topic that no longer has mirror = false goes up with all its records";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
@@ -152,6 +152,8 @@ impl Rollout {
         let mut outcome = Ok(());
         if self.yes {
             outcome = self.await_sites(&operator, &name, &mut plan).await;
+        } else {
+            super::deletions::warnings(&operator, &plan).await.iter().for_each(|line| output::note(line));
         }
         let sites: BTreeMap<_, _> = plan.sites.iter().map(|(site, own)| (site, own.state)).collect();
         let object = json!({ "document": name, "revision": plan.after.revision, "committed": self.yes, "changes": changes, "first_sites": first_sites, "sites": sites });

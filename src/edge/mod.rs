@@ -3,6 +3,7 @@
 mod apply;
 mod change;
 mod command;
+mod deletions;
 mod forward;
 mod list;
 mod recovery;

@@ -3,13 +3,18 @@
 //! A checkpoint or a later journal record says how far a log was synced. Everything below must exist. Above it, the journal
 //! has every acknowledged record, and the next start rewrites the segments from there. `tidemark_server::log` reads the files.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use serde_json::{Value, json};
+use tidemark_client::wire::amount::Amount;
 use tidemark_server::{
     journal::{self, JournalConfig, Recovery},
     log::{
-        Finding, FindingKind, Log, LogEnd, PendingSwap, SegmentCheck, check_locked_segment, check_swaps, segments_in,
+        Finding, FindingKind, FrameScan, Log, LogEnd, PendingSwap, ScanItem, SegmentCheck, check_locked_segment,
+        check_swaps, segments_in,
     },
     os::disk::Disk,
 };
@@ -54,6 +59,8 @@ pub(super) struct Audit {
     pub dir: PathBuf,
     pub segments: Vec<SegmentCheck>,
     pub remarks: Vec<Problem>,
+    /// The intact records from the offset of each [`Remedy::Drop`] on, once they are counted.
+    pub intact_from: BTreeMap<i64, Amount>,
 }
 
 /// Reads the journal. Returns `None` if there is no journal.
@@ -95,7 +102,8 @@ pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage) -> Re
             bases.insert(at, staged.base_offset);
         }
     }
-    let mut audit = Audit { dir: dir.to_path_buf(), segments: Vec::new(), remarks: Vec::new() };
+    let mut audit =
+        Audit { dir: dir.to_path_buf(), segments: Vec::new(), remarks: Vec::new(), intact_from: BTreeMap::new() };
     for (at, base_offset) in bases.iter().enumerate() {
         let active = at + 1 == bases.len();
         let is_swapped = swaps.contains_key(base_offset);
@@ -152,6 +160,29 @@ fn is_above(end: &LogEnd, base_offset: i64, position: u64) -> bool {
 impl Audit {
     pub(super) fn is_good(&self) -> bool {
         !self.remarks.iter().any(Problem::is_bad)
+    }
+
+    /// Fills `intact_from`.
+    pub(super) fn count_droppable(&mut self, disk: &dyn Disk) -> Result<(), Failure> {
+        for remark in &self.remarks {
+            if let Remedy::Drop { offset, .. } = remark.remedy {
+                self.intact_from.insert(offset, Amount::default());
+            }
+        }
+        let Some(&first) = self.intact_from.keys().next() else { return Ok(()) };
+        for segment in self.segments.iter().filter(|segment| segment.next_offset > first) {
+            let path = self.dir.join(format!("{:020}.log", segment.base_offset));
+            let mut scan = FrameScan::open(disk, &path).map_err(Failure::new)?;
+            while let Some(scanned) = scan.next_scanned().map_err(Failure::new)? {
+                let ScanItem::Frame { header, .. } = scanned else { continue };
+                let records = if header.is_internal() || header.is_control() { 0 } else { header.records_count.into() };
+                let batch = Amount { records, oldest_ms: header.base_timestamp, newest_ms: header.max_timestamp };
+                for (_, amount) in self.intact_from.range_mut(..=header.base_offset) {
+                    *amount = [*amount, batch].into_iter().sum();
+                }
+            }
+        }
+        Ok(())
     }
 
     fn remark(&mut self, text: String, remedy: Remedy) {

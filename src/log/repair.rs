@@ -20,6 +20,7 @@ use super::{
 use crate::{
     failure::Failure,
     output::{self, LinePrinter},
+    time,
 };
 
 const EXAMPLES: &str = "\
@@ -70,7 +71,9 @@ impl Repair {
         }
         let mut audits = Vec::new();
         for dir in &directory.partitions {
-            audits.push(audit(&directory, dir, coverage(journal.as_ref(), dir))?);
+            let mut audit = audit(&directory, dir, coverage(journal.as_ref(), dir))?;
+            audit.count_droppable(&*directory.disk)?;
+            audits.push(audit);
         }
         let (print_line, whole) = (output::progress_printer(self.json), directory.whole);
         if !self.json {
@@ -100,7 +103,7 @@ impl Repair {
             writeln!(out, "{}", audit.summary())?;
             for remark in &audit.remarks {
                 writeln!(out, "  {}", remark.text)?;
-                writeln!(out, "    -> {}", self.plan(remark.remedy))?;
+                writeln!(out, "    -> {}", self.plan(audit, remark.remedy))?;
             }
         }
         if whole {
@@ -113,21 +116,27 @@ impl Repair {
     fn object(&self, audit: &Audit) -> Value {
         let remarks = audit.remarks.iter();
         let done = self.yes && !remarks.clone().any(|remark| self.stays(remark.remedy));
-        let remarks = remarks.map(|remark| json!({ "text": remark.text, "plan": self.plan(remark.remedy) }));
+        let remarks = remarks.map(|remark| json!({ "text": remark.text, "plan": self.plan(audit, remark.remedy) }));
         json!({ "name": name(&audit.dir), "done": done, "remarks": remarks.collect::<Vec<_>>() })
     }
 
-    fn plan(&self, remedy: Remedy) -> String {
+    fn plan(&self, audit: &Audit, remedy: Remedy) -> String {
         match remedy {
             Remedy::Index { .. } => "its index is rebuilt from the segment".into(),
             Remedy::Start => "restored from the journal, as at every start".into(),
             Remedy::Swap => "the compaction is finished or discarded, as at every start".into(),
             Remedy::Cut { .. } => "the torn tail is cut".into(),
             Remedy::Drop { offset, .. } if self.drop_damaged => {
-                format!("everything from offset {offset} on is DROPPED, and those offsets are reused")
+                format!(
+                    "everything from offset {offset} on is DROPPED, and those offsets are reused; {}",
+                    dropped(audit, offset)
+                )
             }
             Remedy::Drop { offset, .. } => {
-                format!("left alone; --drop-damaged would drop everything from offset {offset} on")
+                format!(
+                    "left alone; --drop-damaged would drop everything from offset {offset} on; {}",
+                    dropped(audit, offset)
+                )
             }
             Remedy::None => "left alone: move the directory away, or restore what is missing".into(),
         }
@@ -183,6 +192,12 @@ impl Repair {
         });
         places.min()
     }
+}
+
+/// Says how many records of which ages a partition has from an offset on.
+fn dropped(audit: &Audit, offset: i64) -> String {
+    let intact = audit.intact_from.get(&offset).copied().unwrap_or_default();
+    format!("that is the damage and {} after it", intact.describe(time::now_ms()))
 }
 
 /// Truncates a segment at `position` and removes all later segments. A segment without a complete header is removed

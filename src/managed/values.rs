@@ -11,7 +11,7 @@ use tidemark_client::{
         queue::DEAD_LETTER_TOPIC,
     },
 };
-use tidemark_operations::only;
+use tidemark_operations::{deletion::Effect, only};
 use tidemark_server::metadata::{ConfigOwner, check_topic_name};
 
 use super::applier::Round;
@@ -65,10 +65,22 @@ impl Round<'_> {
         let Some(first) = changes.first() else { return Ok(true) };
         self.begin_change(item, &format!("changed {}", first.name)).await?;
         match resource {
+            Some(ConfigResource::Topic(_)) => self.change_topic(item, name, &changes).await?,
             Some(resource) => self.client.admin().alter_configs(&resource, &changes, false).await?,
             None => self.client.admin().alter_group_configs(name, &changes, false).await?,
         }
         Ok(false)
+    }
+
+    /// Changes the settings of a topic, and tells the core which records that deletes.
+    async fn change_topic(&mut self, item: &str, name: &str, changes: &[ConfigChange]) -> Result<(), Failure> {
+        let admin = self.client.admin();
+        let effect = Effect::of_change(&admin, name, changes, self.client.environment().now_ms()).await;
+        admin.alter_configs(&ConfigResource::Topic(name.to_owned()), changes, false).await?;
+        let way_back = effect.way_back(&admin).await.map(|way_back| format!("at the site, {way_back}"));
+        let sentences = effect.sentences.into_iter().chain(way_back);
+        self.applied.notes.extend(sentences.map(|sentence| format!("[{item}] {sentence}")));
+        Ok(())
     }
 
     /// Also notes the former values of new keys, and forgets those that are back in place.

@@ -3,9 +3,10 @@
 use clap::{ArgGroup, Args};
 use serde_json::json;
 use tidemark_mirror::{Resumption, resume, resume_continuing};
+use tidemark_operations::deletion;
 
 use super::options::Target;
-use crate::{deletion, failure::Failure, output};
+use crate::{failure::Failure, output, time};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -56,7 +57,11 @@ impl Resume {
         }
         let resumption = self.new_name.clone().map_or(Resumption::Overwrite, Resumption::NewName);
         let client = self.target.client().await?;
-        let content = if self.overwrite { Some(deletion::content(&client.admin(), &self.topic).await) } else { None };
+        let content = if self.overwrite {
+            Some(deletion::content(&client.admin(), &self.topic, time::now_ms()).await)
+        } else {
+            None
+        };
         resume(&client, &self.topic, &resumption).await?;
         if let Some(content) = content {
             let way_back = deletion::way_back(&client.admin(), &format!("{} --as NAME", self.topic)).await;

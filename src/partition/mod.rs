@@ -8,4 +8,4 @@ mod watch;
 
 pub(crate) use command::PartitionCommand;
 pub(crate) use elect::misplaced;
-pub(crate) use watch::{begin, moved, watch};
+pub(crate) use watch::{begin, check_retention, moved, watch};

@@ -2,8 +2,9 @@
 
 use clap::Args;
 use tidemark_client::{Admin, admin::PartitionMove};
+use tidemark_operations::health::Descriptions;
 
-use super::watch::{begin, moved, watch};
+use super::watch::{begin, check_retention, moved, watch};
 use crate::{connect::Bootstrap, failure::Failure, output};
 
 const EXAMPLES: &str = "\
@@ -47,6 +48,9 @@ pub(crate) struct Move {
 impl Move {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
+        if !self.cancel {
+            check_retention(&Descriptions::query(&admin, &admin.describe_cluster().await?.brokers).await)?;
+        }
         let moves = match self.partition {
             Some(partition) => {
                 let brokers = (!self.cancel).then_some(self.to);

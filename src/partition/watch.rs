@@ -25,6 +25,14 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 const UNREACHABLE_MAX: Duration = Duration::from_secs(60);
 const NEEDED: &str = "which is down; a move needs most of the old replicas, so start it even if its disk is lost";
 
+/// Fails if a broker that gets partitions might apply a shorter retention to them.
+pub(crate) fn check_retention(descriptions: &Descriptions) -> Result<(), Failure> {
+    match descriptions.retention_conflict() {
+        Some(conflict) => Err(Failure::new("moving partitions could delete their records").next(conflict)),
+        None => Ok(()),
+    }
+}
+
 /// Starts all moves. If any is rejected, this prints its error and fails.
 pub(crate) async fn begin(admin: &Admin, moves: &[PartitionMove]) -> Result<(), Failure> {
     let mut failed = false;

@@ -4,19 +4,16 @@ use std::io::Write;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use tidemark_client::{
-    Admin,
-    admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource},
-    wire::lifetime::topic_rules,
-};
-use tidemark_operations::deletion::Limits;
+use tidemark_client::admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource};
+use tidemark_operations::deletion::Effect;
 
 use super::setting;
 use crate::{
     connect::Bootstrap,
-    deletion::Effect,
+    deletion,
     failure::Failure,
     output::{self, table},
+    time,
 };
 
 #[derive(Debug, Subcommand)]
@@ -130,19 +127,15 @@ impl Change {
 
     async fn apply(&self, topic: &str, changes: Vec<ConfigChange>) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
-        // The broker may delete the records at once, so they are counted first.
-        let effect = effect(&admin, topic, &changes).await;
+        let effect = Effect::of_change(&admin, topic, &changes, time::now_ms()).await;
         admin.alter_configs(&ConfigResource::Topic(topic.to_owned()), &changes, self.dry_run).await?;
         if self.permanently && !self.dry_run {
             admin.purge_topic(topic, false).await?;
         }
-        match effect {
-            Ok(effect) if self.permanently => effect.warn(),
-            Ok(effect) => effect.warn_with_way_back(&admin).await,
-            Err(failure) => output::note(&format!(
-                "warning: the records that this deletes cannot be counted: {}",
-                failure.in_one_line()
-            )),
+        if self.permanently {
+            deletion::warn(&effect);
+        } else {
+            deletion::warn_with_way_back(&effect, &admin).await;
         }
         for change in &changes {
             let (value, text) = match &change.op {
@@ -156,26 +149,6 @@ impl Change {
         }
         Ok(())
     }
-}
-
-async fn effect(admin: &Admin, topic: &str, changes: &[ConfigChange]) -> Result<Effect, Failure> {
-    if !changes.iter().any(|change| Limits::KEYS.contains(&change.name.as_str())) {
-        return Ok(Effect::default());
-    }
-    let mut settings = admin.describe_topic_configs(topic, &Limits::KEYS).await?;
-    let former = Limits::of(&settings);
-    for entry in &mut settings {
-        match changes.iter().find(|change| change.name == entry.name).map(|change| &change.op) {
-            Some(ConfigOp::Set(value)) => entry.value = Some(value.clone()),
-            Some(_) => {
-                let built_in =
-                    topic_rules().find(|(key, _)| *key == entry.name).map(|(_, rule)| rule.built_in.to_owned());
-                entry.value = admin.inherited_topic_config(topic, &entry.name).await?.or(built_in);
-            }
-            None => {}
-        }
-    }
-    Ok(Effect::of(admin, vec![(topic.to_owned(), Limits::of(&settings).beyond(former))]).await)
 }
 
 impl Get {

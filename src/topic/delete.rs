@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use clap::Args;
 use futures_util::{StreamExt, stream};
 use serde_json::json;
-use tidemark_client::{Admin, KafkaError, wire::own_topics::is_state};
-use tidemark_operations::{REPORTS_AT_ONCE, backup::one_topic::Inventory};
+use tidemark_client::{Admin, KafkaError};
+use tidemark_operations::{REPORTS_AT_ONCE, backup::one_topic::Inventory, deletion::consequence};
 
-use crate::{connect::Bootstrap, deletion, failure::Failure, output, report::report, time};
+use crate::{connect::Bootstrap, failure::Failure, output, report::report, time};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -42,17 +42,6 @@ pub(crate) struct Delete {
 }
 
 impl Delete {
-    /// Says what a topic has, and what becomes of that.
-    async fn consequence(&self, admin: &Admin, name: &str) -> String {
-        let settings = admin.describe_topic_configs(name, &["tidemark.storage"]).await.unwrap_or_default();
-        let is_volatile = settings.iter().any(|entry| entry.value.as_deref() == Some("volatile"));
-        let way_back = match self.permanently || is_volatile || is_state(name) {
-            true => "this cannot be undone, and only backups, recovery points and mirrors keep their copies".to_owned(),
-            false => deletion::way_back(admin, name).await,
-        };
-        format!("{}; {way_back}", deletion::content(admin, name).await)
-    }
-
     /// Only an administrator may know what earlier topics have left.
     async fn note_set_aside(&self, admin: &Admin) {
         let inventory = Inventory::query(admin, Some(self.topics.clone())).await.unwrap_or_default();
@@ -68,7 +57,9 @@ impl Delete {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
         let names: Vec<_> = self.topics.iter().map(String::as_str).collect();
-        let counts = names.iter().map(|name| async { (*name, self.consequence(&admin, name).await) });
+        let counts = names
+            .iter()
+            .map(|name| async { (*name, consequence(&admin, name, self.permanently, time::now_ms()).await) });
         let notes: BTreeMap<_, _> = stream::iter(counts).buffered(REPORTS_AT_ONCE).collect().await;
         if self.permanently {
             self.note_set_aside(&admin).await;

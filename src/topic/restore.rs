@@ -8,13 +8,16 @@ use tidemark_client::{
     Admin,
     wire::{amount::rough_span, undo::UNKNOWN_DEFAULTS},
 };
-use tidemark_operations::backup::one_topic::{Inventory, Options, Plan, Replaced, Source};
+use tidemark_operations::{
+    backup::one_topic::{Inventory, Options, Plan, Replaced, Source},
+    deletion::{Effect, way_back},
+};
 use uuid::Uuid;
 
 use crate::{
     backup::{Meter, open_files},
     connect::Bootstrap,
-    deletion::{self, Effect},
+    deletion,
     failure::Failure,
     output,
     store::StoreOptions,
@@ -172,7 +175,7 @@ async fn note_replacement(admin: &Admin, name: &str, Replaced { amount, is_joine
         (_, true) => format!("the present topic {name} has {records}, which stay at their offsets"),
         (_, false) => format!(
             "warning: this deletes the present topic {name} with its {records}; {}",
-            deletion::way_back(admin, &format!("{name} --as NAME")).await
+            way_back(admin, &format!("{name} --as NAME")).await
         ),
     });
 }
@@ -186,8 +189,8 @@ async fn check_retention(admin: &Admin, name: &String, plan: &Plan, undo_ms: i64
         deletion::keep_unexplained_history(admin, topics, manifest.time_ms).await?;
     }
     // The restore is complete even if the caller may not read the settings.
-    let effect = Effect::of_retention(admin, topics).await.unwrap_or_default();
-    effect.warn();
+    let effect = Effect::of_retention(admin, topics, time::now_ms()).await.unwrap_or_default();
+    deletion::warn(&effect);
     if effect.expired.records > 0 {
         output::note(&format!(
             "nothing in it expires by age for {}; to keep these records, run `tidemark topic config set {name} retention.ms=-1`",

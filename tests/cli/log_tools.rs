@@ -70,7 +70,8 @@ fn damage_is_reported_and_dropped_only_on_request() {
     assert!(printed.error().contains("log repair"));
     let before = std::fs::read(&segment).unwrap();
     assert_eq!(without_broker(&["log", "repair", data, "--yes"]).error(), "tidemark: some damage remains\n");
-    assert!(without_broker(&["log", "repair", data, "--drop-damaged"]).success().contains("nothing was changed"));
+    let plan = without_broker(&["log", "repair", data, "--drop-damaged"]).success();
+    assert!(plan.contains("nothing was changed") && plan.contains(" old) after it"), "{plan}");
     assert!(std::fs::read(&segment).unwrap() == before, "nothing may change without confirmation");
     without_broker(&["log", "repair", data, "--drop-damaged", "--yes"]).success();
     let printed = without_broker(&["log", "verify", data]).success();

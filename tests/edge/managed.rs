@@ -59,6 +59,19 @@ fn await_settings(core: &Broker, name: &str, state: &str) {
 }
 
 #[test]
+fn a_shorter_retention_is_counted_in_the_plan_and_reported_by_every_site() {
+    let core = core("").start();
+    let sites = [bakery(&core, "a", "--managed --expose kafka"), bakery(&core, "b", "--managed")];
+    for site in &sites {
+        produce(site, "sensors", "1 2 3");
+    }
+    let plan = apply(&core, &retention(1), "").err;
+    assert!(plan.contains("a: topic sensors loses 3 records") && plan.contains("may delete records at b;"), "{plan}");
+    let applied = apply(&core, &retention(1), "--yes").err;
+    assert!(applied.contains("b: [topics.sensors] topic sensors loses 3 records"), "{applied}");
+}
+
+#[test]
 fn a_file_configures_the_managed_sites_that_it_selects_and_can_be_removed() {
     let core = core("").start();
     let (a, unmanaged, other) = (bakery(&core, "a", MANAGED), bakery(&core, "b", ""), join(&core, "c", MANAGED));

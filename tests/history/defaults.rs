@@ -42,12 +42,12 @@ fn the_check_names_the_broker_without_an_authorizer_at_both_levels() {
         });
         await_problem(three.broker(1), "authorizer.class.name (broker 3: not set; brokers 1, 2: ");
         await_problem(three.broker(1), "default.replication.factor (brokers 1, 2: 1; broker 3: 3)");
-        let balanced = cli(three.broker(1), "cluster balance --yes");
-        assert_eq!(
-            balanced.code == Some(1) && balanced.err.contains("differ in log.retention.ms"),
-            level == "2",
-            "{balanced:?}"
-        );
+        cli(three.broker(1), "topic create orders").success();
+        for line in ["cluster balance --yes", "partition move orders --to 3"] {
+            let moved = cli(three.broker(1), line);
+            let is_refused = moved.code == Some(1) && moved.err.contains("differ in log.retention.ms");
+            assert_eq!(is_refused, level == "2", "{moved:?}");
+        }
     }
 }
 

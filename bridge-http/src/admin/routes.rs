@@ -24,7 +24,7 @@ use crate::{
 type Row = (Method, &'static str, &'static str, &'static str, &'static [(&'static str, &'static str)], Handler);
 
 #[rustfmt::skip]
-static ROWS: [Row; 28] = [
+static ROWS: [Row; 29] = [
     (Method::GET, "/v1/admin/session", "getSession", "Returns who the caller is, and what this bridge offers.",
         &[], |call| async { Ok(session(call)) }.boxed()),
     (Method::GET, "/v1/admin/cluster", "getClusterState", "Returns what needs attention, and the brokers.",
@@ -40,6 +40,9 @@ static ROWS: [Row; 28] = [
         &[("partitions", "integer"), ("settings", "object")], |call| topics::change(call).boxed()),
     (Method::DELETE, "/v1/admin/topics/{topic}", "removeTopic", "Deletes a topic with its records.",
         &[], |call| topics::delete(call).boxed()),
+    (Method::POST, "/v1/admin/topics/{topic}/preview", "previewTopicDeletion",
+        "Says which records these settings would delete, or without them the deletion of the topic.",
+        &[("settings", "object")], |call| topics::preview(call).boxed()),
     (Method::GET, "/v1/admin/topics/{topic}/consumers", "listTopicConsumers", "Lists the groups that read a topic.",
         &[], |call| groups::of_topic(call).boxed()),
 (Method::GET, "/v1/admin/groups", "listGroups", "Lists the consumer groups and the queues.",

@@ -2,7 +2,10 @@
 
 use serde_json::{Value, json};
 use tidemark_client::admin::{ConfigChange, ConfigOp, ConfigResource, NewTopic};
-use tidemark_operations::topic;
+use tidemark_operations::{
+    deletion::{Effect, consequence},
+    topic,
+};
 
 use super::call::{Call, only, refusal, wrong_member};
 use crate::http::{error::Problem, path};
@@ -54,6 +57,21 @@ pub(super) async fn change(call: &Call) -> Result<Value, Problem> {
         _ => return Err(wrong_member("give either partitions or settings")),
     };
     changed.map(|()| json!({"topic": call.name, "changed": true})).map_err(refusal)
+}
+
+pub(super) async fn preview(call: &Call) -> Result<Value, Problem> {
+    let name = call.topic()?;
+    let changes = call.settings()?;
+    only(call.admin.describe_topics(&[name]).await?)?;
+    let now_ms = call.bridge.session.client.environment().now_ms();
+    let warnings = if changes.is_empty() {
+        vec![format!("topic {name} has {}", consequence(&call.admin, name, false, now_ms).await)]
+    } else {
+        let effect = Effect::of_change(&call.admin, name, &changes, now_ms).await;
+        let way_back = effect.way_back(&call.admin).await;
+        effect.sentences.into_iter().chain(way_back).collect()
+    };
+    Ok(json!({"topic": name, "warnings": warnings}))
 }
 
 pub(super) async fn delete(call: &Call) -> Result<Value, Problem> {

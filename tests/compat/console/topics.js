@@ -112,6 +112,13 @@ walk(async (visit) => {
   await press('Reset segment.ms');
   await press('Reset');
   await row('segment.ms 604800000');
+  await press('Change retention.ms');
+  await fill('Value', '365');
+  await press('Change');
+  await see('under its retention of 365 ms');
+  await inspect('retention');
+  await press('Cancel');
+  assert.doesNotMatch(own.cli('topic config get sensors'), /=365/);
 
   await go('#/topics/sensors?from=earliest');
   await see('These are the records 1 to 100.');
@@ -121,6 +128,8 @@ walk(async (visit) => {
   await see('topic sensors was deleted and created again');
   await row('another');
   await press('Delete');
+  await see('has 1 record');
+  await see('tidemark topic restore sensors');
   await press('Delete the topic');
   assert.match(own.cli('topic list'), /sensors/);
   await fill('Type the name to confirm', 'sensors');

@@ -5,8 +5,8 @@ import { ask } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
 import { bytes, duration } from '../lib/format.js';
 import { List } from '../lib/table.js';
-import { action, badge, empty, field, notice } from '../lib/widgets.js';
-import { topicPath } from './topics.js';
+import { action, badge, empty, field } from '../lib/widgets.js';
+import { previewDeletion, topicPath } from './topics.js';
 
 /** @import {View} from '../lib/view.js' */
 /** @typedef {{name: string, value: ?string, own: boolean}} Setting */
@@ -19,20 +19,22 @@ function meaning({ name, value }) {
 
 /** @param {View} view @param {Setting} setting @param {'Change' | 'Reset'} verb */
 function change(view, { name, value }, verb) {
-  const destroys = /retention|cleanup/.test(name);
   ask(view, {
     title: `${verb} ${name}`,
     verb,
-    destroys,
-    content: [
+    content:
       verb === 'Change'
         ? field('Value', 'text', { class: 'code', value })
         : h('p', {}, "The topic then follows the broker's default."),
-      destroys && notice('warning', 'Records that the new value does not keep are deleted for good.'),
-    ],
     async run({ text }) {
-      await request(topicPath(view.name), { json: { settings: { [name]: text ?? null } } });
-      return `The setting ${name} is changed.`;
+      const settings = { [name]: text ?? null };
+      const run = async () => {
+        await request(topicPath(view.name), { json: { settings } });
+        return `The setting ${name} is changed.`;
+      };
+      const content = await previewDeletion(view.name, settings);
+      if (content.length === 0) return run();
+      return () => ask(view, { title: 'Delete records?', verb: 'Delete the records', destroys: true, content, run });
     },
   });
 }

@@ -2,8 +2,9 @@
 
 import { request } from '../lib/api.js';
 import { ask, retype } from '../lib/dialog.js';
+import { h, update } from '../lib/dom.js';
 import { href } from '../lib/view.js';
-import { button, heading, link, tabs } from '../lib/widgets.js';
+import { button, failure, heading, link, tabs } from '../lib/widgets.js';
 import { offerDownloads, postRecord } from '../records/actions.js';
 import { liveRecords } from '../records/live.js';
 import { plotTab } from '../records/plot.js';
@@ -13,7 +14,7 @@ import { condition } from '../records/words.js';
 import { consumersTab } from './consumers.js';
 import { partitionsTab } from './partitions.js';
 import { settingsTab } from './settings.js';
-import { topicPath } from './topics.js';
+import { previewDeletion, topicPath } from './topics.js';
 
 /** @import {View} from '../lib/view.js' */
 
@@ -38,11 +39,16 @@ const TABS = [
 
 /** @param {View} view */
 function remove(view) {
+  const counted = h('div', { role: 'status' }, h('p', { class: 'loading' }, 'Counting the records…'));
+  previewDeletion(view.name).then(
+    (warnings) => update(counted, warnings),
+    (error) => update(counted, failure(error)),
+  );
   ask(view, {
     title: `Delete ${view.name}?`,
     verb: 'Delete the topic',
-    text: 'All its records are deleted too. This cannot be undone.',
-    content: retype(view.name),
+    text: 'All its records are deleted too.',
+    content: [counted, retype(view.name)],
     destroys: true,
     async run() {
       await request(topicPath(view.name), { method: 'DELETE' });

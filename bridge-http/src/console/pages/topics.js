@@ -3,10 +3,10 @@
 import { path, request } from '../lib/api.js';
 import { ask } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
-import { bytes, count } from '../lib/format.js';
+import { bytes, count, sentence } from '../lib/format.js';
 import { List } from '../lib/table.js';
 import { href } from '../lib/view.js';
-import { badge, button, checkbox, choice, empty, field, heading, link } from '../lib/widgets.js';
+import { badge, button, checkbox, choice, empty, field, heading, link, notice } from '../lib/widgets.js';
 
 /** @import {View} from '../lib/view.js' */
 /** @typedef {{topic: string, internal: boolean, partitions: number, replicas: number, offline: number, under_replicated: number, bytes: ?number}} Topic */
@@ -27,6 +27,16 @@ const POLICIES = [
 
 /** @param {string} topic */
 export const topicPath = (topic) => path`v1/admin/topics/${topic}`;
+
+/**
+ * Says which records these settings would delete, or without them the deletion of the topic.
+ * @param {string} topic @param {Record<string, ?string>} [settings]
+ */
+export async function previewDeletion(topic, settings) {
+  /** @type {{warnings: string[]}} */
+  const { warnings } = await request(`${topicPath(topic)}/preview`, { json: { settings } });
+  return warnings.map((text) => notice('warning', sentence(text)));
+}
 
 /** @param {Topic} topic */
 function state({ offline, under_replicated }) {
