@@ -3,6 +3,7 @@
 mod copies;
 mod defaults;
 mod from_backup;
+mod recipes;
 mod setup;
 mod store;
 mod undo;

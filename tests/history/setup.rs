@@ -15,7 +15,7 @@ pub use crate::{
     program::cli,
 };
 
-const YEAR_MS: i64 = 365 * 86_400_000;
+pub const YEAR_MS: i64 = 365 * 86_400_000;
 
 pub fn eager(options: BrokerOptions) -> BrokerOptions {
     options.set("log.retention.check.interval.ms", "100")
@@ -39,9 +39,14 @@ pub fn write_old(broker: &Broker, topic: &str, numbers: Range<usize>) {
 
 /// Creates `orders` with 300 year-old records.
 pub fn with_orders(options: BrokerOptions, flags: &str) -> Broker {
+    with_history(options, "orders", flags)
+}
+
+/// Creates a topic with 300 year-old records.
+pub fn with_history(options: BrokerOptions, topic: &str, flags: &str) -> Broker {
     let broker = options.start();
-    cli(&broker, format!("topic create orders {flags}").trim()).success();
-    write_old(&broker, "orders", 0..300);
+    cli(&broker, &format!("topic create {topic} {flags}")).success();
+    write_old(&broker, topic, 0..300);
     // A broker that starts with only old records distrusts its clock, and lets nothing expire.
     write(&broker, "recent", 0..1);
     broker
