@@ -12,7 +12,10 @@ use tidemark_client::{
     },
 };
 
-use crate::permission::{PermissionContext, Side, is_denied};
+use crate::{
+    lifetime::would_shorten,
+    permission::{PermissionContext, Side, is_denied},
+};
 
 /// Prefixes of the settings that stay the target's own. Retention goes by the records' timestamps, so the source's
 /// value would immediately delete what an outage had held back; `lifetime` follows only a longer one.
@@ -140,6 +143,7 @@ impl TopicSettings {
         set.chain(removed.map(|key| (key, ConfigOp::Delete)))
             .filter(|(key, _)| *key != MAX_MESSAGE_BYTES || self.batch_bytes_max() > copy.batch_bytes_max())
             .map(|(key, op)| ConfigChange { name: key.clone(), op })
+            .filter(|change| !would_shorten(change, self, copy))
             .chain(priority.map(|op| ConfigChange { name: PRIORITY.to_owned(), op }))
             .collect()
     }
@@ -176,6 +180,16 @@ pub(crate) async fn alter(
         for change in changes {
             rejected.extend(rejection(std::slice::from_ref(change)).await?.map(|error| (change.name.clone(), error)));
         }
+    }
+    let applied = changes.iter().filter(|change| rejected.iter().all(|(name, _)| *name != change.name));
+    for ConfigChange { name, op } in applied.filter(|change| topic_rules().any(|(key, _)| key == change.name)) {
+        let value = if let ConfigOp::Set(value) = op { value } else { "the default" };
+        tracing::info!(
+            copy,
+            setting = name,
+            value,
+            "the copy follows a setting that decides how long records are kept"
+        );
     }
     Ok(rejected)
 }

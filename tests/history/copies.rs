@@ -104,3 +104,22 @@ fn a_topic_that_is_restored_at_an_edge_is_not_repeated_in_the_core() {
     await_output(&core, "consume plant.orders", "109");
     assert_has(&core, "plant.orders", 0..110);
 }
+
+#[test]
+fn a_copy_is_compacted_like_its_source_unless_the_target_has_chosen_to_keep_more() {
+    let source = broker().set("log.cleanup.policy", "compact").start();
+    cli(&source, "topic create orders --config segment.ms=99999999").success();
+    for mode in ["exact", "relay"] {
+        for (own, kept) in [
+            ("", "cleanup.policy=compact"),
+            ("--config min.compaction.lag.ms=1d", "min.compaction.lag.ms=86400000"),
+            ("--config cleanup.policy=delete --config retention.ms=-1", "cleanup.policy=delete"),
+        ] {
+            let target = broker().start();
+            cli(&target, &format!("topic create orders {own}")).success();
+            let _mirror = mirror(&source, &target, mode);
+            await_output(&target, "topic config get orders", "segment.ms");
+            says(&target, "topic config get orders", kept);
+        }
+    }
+}

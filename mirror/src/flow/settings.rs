@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::schedule::Schedule;
 use crate::{
-    lifetime::Lifetime,
+    lifetime::{Lifetime, would_shorten},
     lookup::has_code,
     pace::poll_pause,
     relay::{
@@ -49,6 +49,10 @@ fn operation(config: &FlowConfig, entry: &ConfigEntry) -> Option<ConfigOp> {
     }
     match (entry.source, config.defaults) {
         (ConfigSource::Topic, _) => entry.value.clone().map(ConfigOp::Set),
+        // Without its source's `compact`, a copy would lose the last value of a key after a week.
+        (ConfigSource::StaticBroker, _) if outlasts_built_in(entry) && !is_target_setting(name) => {
+            entry.value.clone().map(ConfigOp::Set)
+        }
         (ConfigSource::StaticBroker, _) | (_, Defaults::Unchanged) => None,
         (ConfigSource::Default, Defaults::Target) => Some(ConfigOp::Delete),
         _ => entry.value.clone().map(ConfigOp::Set),
@@ -78,7 +82,7 @@ pub(super) fn changes(config: &FlowConfig, source: &TopicSettings, copy: &TopicS
         };
         differs.then(|| ConfigChange { name: entry.name.clone(), op })
     };
-    source.0.iter().filter_map(change).collect()
+    source.0.iter().filter_map(change).filter(|change| !would_shorten(change, source, copy)).collect()
 }
 
 /// Raises the built-in retention of a copy to that of its source, unless the flow excludes that or stays in its cluster.
