@@ -2,6 +2,8 @@
 
 /// The cause in the message about an object in Glacier or a similar class.
 pub(crate) const ARCHIVED: &str = "the object is archived";
+/// The cause in the message about a store that has answered, but asks for a retry.
+pub(crate) const BUSY: &str = "cannot serve the request now";
 
 /// What a caller can do about a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tidemark_system::{Mutex, Random};
 use tokio::time::{Instant, sleep};
 
-use crate::{ErrorKind, Listing, Page, Reply, SharedStore, Store, StoreError, store::list_all_pages};
+use crate::{ErrorKind, Listing, Page, Reply, SharedStore, Store, StoreError, error::BUSY, store::list_all_pages};
 
 const FIRST_PAUSE_MS: u64 = 500;
 const PAUSE_MS_MAX: u64 = 30_000;
@@ -87,6 +87,10 @@ impl Patient {
     /// Returns how much longer the request may be repeated.
     fn note_failure(&self, error: &StoreError, since: Instant) -> Duration {
         let mut state = self.state.lock();
+        // A store that asks for a retry has the right address.
+        if error.message.contains(BUSY) && !state.limit.is_zero() {
+            state.limit = self.patience.later;
+        }
         let left = state.limit.saturating_sub(since.elapsed());
         if left.is_zero() {
             // The requests with which a command cleans up must not wait all over again.
@@ -126,5 +130,24 @@ impl Store for Patient {
 
     fn delete<'a>(&'a self, name: &'a str) -> Reply<'a, ()> {
         self.outlast(move || self.store.delete(name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::MemoryStore;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_store_that_has_never_answered_gets_the_short_limit() {
+        for (cause, seconds) in [("the connection was refused", 30), (BUSY, 900)] {
+            let patience = Patience { at_first: Duration::from_secs(30), later: Duration::from_secs(900) };
+            let state = Mutex::new(State { limit: patience.at_first, reported: None });
+            let store = Patient { store: Arc::new(MemoryStore::default()), patience, report: |_| (), state };
+            let began = Instant::now();
+            let failure = || -> Reply<'_, ()> { Box::pin(async move { Err(StoreError::unavailable(cause)) }) };
+            assert!(store.outlast(failure).await.is_err());
+            assert_eq!(began.elapsed().as_secs(), seconds);
+        }
     }
 }

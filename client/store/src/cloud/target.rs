@@ -3,7 +3,7 @@
 use super::refusal::{Refusal, find, first_cause};
 use crate::{
     ErrorKind, StoreError,
-    error::{ARCHIVED, Action},
+    error::{ARCHIVED, Action, BUSY},
 };
 
 const TOO_SHORT: &str = "it is shorter than expected";
@@ -98,7 +98,7 @@ impl Target {
                 format!("{ARCHIVED}; restore it, and remove the bucket's rule that archives objects"),
             ),
             _ if refusal.is_temporary() || is_contested => {
-                (ErrorKind::Unavailable, format!("{} cannot serve the request now; try again later", self.endpoint))
+                (ErrorKind::Unavailable, format!("{} {BUSY}; try again later", self.endpoint))
             }
             _ => {
                 (ErrorKind::Refused, self.wrong_region(refusal).unwrap_or_else(|| self.wrong_setting(action, refusal)))
