@@ -74,7 +74,9 @@ async fn send_requests(tiering: &Tiering, probe: &Probe) {
 /// found out, a new point matters more.
 async fn is_ahead(tiering: &Tiering, clients: &LocalClients, generation: u64) -> bool {
     let Ok(client) = Client::connect(client_config(clients)).await else { return false };
-    records_only_in(&client, tiering.store().clone(), generation, false).await.is_ok_and(|lacking| !lacking.is_empty())
+    records_only_in(&client, tiering.store().clone(), generation, false)
+        .await
+        .is_ok_and(|all| all.iter().any(|one| one.lacking.records > 0))
 }
 
 async fn write_points(tiering: &Tiering, clients: &LocalClients) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use tidemark_client::{
     Client, ClientConfig,
-    wire::{amount::Amount, store_upkeep::NoteDamageRequest},
+    wire::store_upkeep::{NoteDamageRequest, PointDifference},
 };
 use tidemark_operations::backup::records_only_in;
 use tidemark_server::tiering::TieringHost;
@@ -30,7 +30,7 @@ impl TieringHost for Host {
         })
     }
 
-    fn records_only_in(&self, generation: u64) -> BoxFuture<'_, Result<Vec<(String, Amount)>, String>> {
+    fn records_only_in(&self, generation: u64) -> BoxFuture<'_, Result<Vec<PointDifference>, String>> {
         Box::pin(async move {
             let client = Client::connect(self.client.clone()).await.map_err(|error| error.to_string())?;
             records_only_in(&client, self.store.clone(), generation, true).await.map_err(|error| error.to_string())

@@ -6,6 +6,7 @@ use tidemark_client::{
     Admin,
     wire::{
         slice::generation_folder,
+        store_upkeep::LIST,
         tiering::{ADOPT, ADOPT_UNCHECKED, AlterStoreRequest},
     },
 };
@@ -45,7 +46,7 @@ impl Adopt {
         );
         let (names, adopts) = (folders.join(", "), self.yes && !folders.is_empty());
         if !folders.is_empty() {
-            warn_of_unknown_records(&admin, &store.url).await;
+            warn_of_unknown_records(&admin).await;
         }
         let text = if adopts {
             let action = if self.force { ADOPT_UNCHECKED } else { ADOPT };
@@ -62,9 +63,9 @@ impl Adopt {
     }
 }
 
-async fn warn_of_unknown_records(admin: &Admin, url: &str) {
-    let unknown = match super::clean::survey(admin, false).await {
-        Ok(unknown) => unknown,
+async fn warn_of_unknown_records(admin: &Admin) {
+    let responses = match super::clean::survey(admin, LIST).await {
+        Ok(responses) => responses,
         Err(failure) => {
             return output::note(&format!(
                 "warning: the store may have records that this cluster lacks: {}",
@@ -72,10 +73,17 @@ async fn warn_of_unknown_records(admin: &Admin, url: &str) {
             ));
         }
     };
+    for one in responses.iter().flat_map(|response| &response.expired) {
+        let records = one.describe(time::now_ms());
+        output::note(&format!(
+            "warning: this cluster has deleted {records}, and an adoption lets them go from there too"
+        ));
+    }
+    let unknown = Vec::from_iter(responses.iter().flat_map(|response| &response.unknown));
     for one in &unknown {
         output::note(&format!("warning: this cluster lacks {}", one.describe(time::now_ms())));
     }
-    if let Some(first) = unknown.first() {
-        output::note(&format!("an adoption leaves them in the store, and {}", super::clean::advice(url, first)));
+    if !unknown.is_empty() {
+        output::note(&format!("an adoption leaves them in the store, and {}", super::clean::advice(&unknown)));
     }
 }

@@ -3,7 +3,13 @@
 use clap::Args;
 use futures_util::future::try_join_all;
 use serde_json::json;
-use tidemark_client::{Admin, wire::store_upkeep::UnknownRecords};
+use tidemark_client::{
+    Admin,
+    wire::{
+        slice::POINTS_FOLDER,
+        store_upkeep::{DELETE, LIST, SurveyStoreResponse, UnknownRecords},
+    },
+};
 
 use crate::{connect::Bootstrap, failure::Failure, output, time};
 
@@ -29,24 +35,27 @@ pub(crate) struct Clean {
 }
 
 /// Asks every running broker.
-pub(super) async fn survey(admin: &Admin, deletes: bool) -> Result<Vec<UnknownRecords>, Failure> {
+pub(super) async fn survey(admin: &Admin, action: i8) -> Result<Vec<SurveyStoreResponse>, Failure> {
     let brokers = admin.describe_cluster().await?.brokers;
-    Ok(try_join_all(brokers.iter().map(|broker| admin.survey_store(broker.id, deletes))).await?.concat())
+    Ok(try_join_all(brokers.iter().map(|broker| admin.survey_store(broker.id, action))).await?)
 }
 
 /// Says how to get the records back.
-pub(super) fn advice(url: &str, example: &UnknownRecords) -> String {
-    let generation = example.folder.strip_prefix(url).and_then(|rest| rest.split('/').nth(1)).unwrap_or_default();
-    format!(
-        "`tidemark topic restore TOPIC --from {url}/{generation}/points --as NAME` brings back what the recovery points have of them"
-    )
+pub(super) fn advice(unknown: &[&UnknownRecords]) -> String {
+    match unknown.iter().find(|one| one.folder.ends_with(POINTS_FOLDER)) {
+        Some(UnknownRecords { folder, .. }) => format!(
+            "`tidemark topic restore TOPIC --from {folder} --as NAME` brings back what the recovery points have of them"
+        ),
+        None => "no recovery point has them, so only the original's disks or a backup can bring them back".to_owned(),
+    }
 }
 
 impl Clean {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
-        let (_, store) = super::status::describe(&admin).await?.swap_remove(0);
-        let unknown = survey(&admin, self.yes).await?;
+        super::status::describe(&admin).await?;
+        let responses = survey(&admin, if self.yes { DELETE } else { LIST }).await?;
+        let unknown = Vec::from_iter(responses.iter().flat_map(|response| &response.unknown));
         for one in &unknown {
             let object =
                 json!({"folder": one.folder, "topic": one.topic, "records": one.amount.records, "deleted": self.yes});
@@ -55,9 +64,7 @@ impl Clean {
         }
         match unknown.first() {
             None => output::note("the running brokers find no records in the store that the cluster lacks"),
-            Some(first) if !self.yes => {
-                output::note(&format!("{}\nnothing was changed; add --yes", advice(&store.url, first)))
-            }
+            Some(_) if !self.yes => output::note(&format!("{}\nnothing was changed; add --yes", advice(&unknown))),
             Some(_) => {}
         }
         Ok(())

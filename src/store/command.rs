@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 
-use super::{adopt::Adopt, check::Check, clean::Clean, status::Status};
+use super::{adopt::Adopt, check::Check, clean::Clean, repair::Repair, status::Status};
 use crate::{connect, failure::Failure};
 
 #[derive(Debug, Subcommand)]
@@ -11,6 +11,7 @@ pub(crate) enum StoreCommand {
     Status(Status),
     Adopt(Adopt),
     Clean(Clean),
+    Repair(Repair),
 }
 
 impl StoreCommand {
@@ -20,6 +21,7 @@ impl StoreCommand {
             Self::Status(status) => connect::run(status.run()),
             Self::Adopt(adopt) => connect::run(adopt.run()),
             Self::Clean(clean) => connect::run(clean.run()),
+            Self::Repair(repair) => connect::run(repair.run()),
         }
     }
 }

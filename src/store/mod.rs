@@ -5,6 +5,7 @@ mod check;
 mod clean;
 mod command;
 mod options;
+mod repair;
 mod status;
 
 pub(crate) use command::StoreCommand;

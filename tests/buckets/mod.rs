@@ -10,7 +10,7 @@ mod garage;
 mod keys;
 mod many_slices;
 mod mock;
-mod mock_bucket;
+pub mod mock_bucket;
 mod patience;
 mod points;
 mod requests;

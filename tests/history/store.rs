@@ -8,6 +8,7 @@ use harness::{
 };
 
 use super::setup::*;
+use crate::buckets::mock_bucket::MockBucket;
 use crate::buckets::tiering::{
     recovery::{await_point, with_points},
     setup::{LOCAL_START, await_cold, await_health, quick_deletion, slices, tiered, write_cold},
@@ -99,16 +100,21 @@ fn an_older_image_deletes_newer_records_only_on_request() {
         says(&old, "store adopt", &format!("lacks {count} records"));
     }
     cli(&old, "store clean --yes").error();
+    delete_records(&mut old.connect(), "cold", 100);
+    says(&old, "store adopt", "this cluster has deleted 100 records");
     says(&old, "store adopt --yes", &points);
     await_problem(&old, "the store has records that this cluster lacks");
+    let own_slices = || slices(&bucket).keys().filter(|name| !before.contains_key(*name)).count();
+    cli(&old, "topic delete cold --permanently").success();
+    until("the cluster has emptied its own folder", || own_slices() == 0);
     for (topic, count) in [("cold", 1500), ("later-cold", 20), ("plain", 30)] {
         cli(&old, &format!("topic restore {topic} --from {points} --as {topic}-2 --yes")).success();
         assert_has(&old, &format!("{topic}-2"), 0..count);
     }
-    says(&old, "store clean --yes", "has deleted 1400 records");
+    says(&old, "store clean --yes", "has deleted 1500 records");
     says(&old, "store clean", "no records");
     await_health(&old);
-    assert_has(&old, "cold --max 100", 0..100);
+    assert_has(&old, "cold-2", 0..1500);
 }
 
 #[test]
@@ -125,4 +131,50 @@ fn tiered_records_return_after_a_short_retention_and_after_a_deletion() {
     says(&broker, "topic restore cold --yes", "restored with 200 records");
     await_cold(&broker, "cold");
     assert_has(&broker, "cold", 0..200);
+}
+
+#[test]
+fn a_flipped_bit_in_a_bucket_is_repaired_on_request_and_before_the_segments_go() {
+    let cloud = MockBucket::start();
+    let broker = tiered(broker(), &cloud.bucket).start();
+    cli(&broker, "topic create cold --config local.retention.bytes=-2").success();
+    write_slice(&broker, 0..100);
+    let name = slices(&cloud.bucket).into_keys().next().unwrap();
+    let damage = || {
+        let store = cloud.bucket.store();
+        block_on(async {
+            let mut bytes = store.get(&name, None).await.unwrap().to_vec();
+            bytes[100] ^= 1;
+            store.put(&name, bytes.into()).await.unwrap();
+        });
+    };
+    damage();
+    says(&broker, "store repair", "slices read: 1, uploaded again: 1");
+    says(&broker, "store repair", "uploaded again: 0");
+    damage();
+    cli(&broker, "topic config unset cold local.retention.bytes").success();
+    await_cold(&broker, "cold");
+    assert_has(&broker, "cold", 0..100);
+}
+
+#[test]
+fn a_follower_uploads_its_last_copy_of_a_slice_before_it_takes_a_snapshot() {
+    let bucket = Bucket::file();
+    let mut three = ThreeBrokers::start_with(|_, options| tiered(options, &bucket));
+    cli(three.broker(1), "topic create cold --replication-factor 3 --config local.retention.bytes=-2").success();
+    let leader = three.leader("cold");
+    let follower = leader % 3 + 1;
+    write_slice(three.broker(leader), 0..100);
+    write_slice(three.broker(leader), 100..200);
+    three.stop(follower);
+    cli(three.broker(leader), "topic config unset cold local.retention.bytes").success();
+    for first in [200, 300] {
+        write_cold(three.broker(leader), first..first + 100);
+    }
+    std::fs::remove_file(&paths(&bucket)[0]).unwrap();
+    // Its own local retention must not be what saves the slice.
+    three.change(follower, |options| options.set("log.retention.check.interval.ms", "300000"));
+    three.start_again(&[follower]);
+    until("the slice is back", || slices(&bucket).len() == 4);
+    assert_has(three.broker(leader), "cold", 0..400);
 }

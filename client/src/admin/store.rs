@@ -8,7 +8,7 @@ use crate::{
     error::{ClientError, Subject},
     mirror_link::version_served,
     wire::{
-        store_upkeep::{NoteDamageRequest, SurveyStoreRequest, UnknownRecords},
+        store_upkeep::{NoteDamageRequest, SurveyStoreRequest, SurveyStoreResponse},
         tiering::{AlterStoreRequest, DescribeStoreRequest, DescribeStoreResponse},
     },
 };
@@ -33,15 +33,15 @@ impl Admin {
         check(Subject::Cluster, response.error_code, response.error_message)
     }
 
-    /// Lists or deletes the unknown objects for which a broker is responsible.
+    /// Lists or deletes the unknown objects for which a broker is responsible, or repairs its slices.
     #[doc(hidden)]
-    pub async fn survey_store(&self, broker: i32, deletes: bool) -> Result<Vec<UnknownRecords>, ClientError> {
+    pub async fn survey_store(&self, broker: i32, action: i8) -> Result<SurveyStoreResponse, ClientError> {
         let connection = self.cluster().broker(broker).await?;
         let version = version_served::<SurveyStoreRequest>(&connection).await?;
-        let response =
-            connection.start_at(Reply::Frame, version, &SurveyStoreRequest { deletes })?.response(SURVEY_WAIT).await?;
-        check(Subject::Named(format!("broker {broker}")), response.error_code, response.error_message)
-            .map(|()| response.unknown)
+        let mut response =
+            connection.start_at(Reply::Frame, version, &SurveyStoreRequest { action })?.response(SURVEY_WAIT).await?;
+        check(Subject::Named(format!("broker {broker}")), response.error_code, response.error_message.take())
+            .map(|()| response)
     }
 
     /// Changes which objects the cluster owns.

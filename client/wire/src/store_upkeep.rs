@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! NoteDamage   stores that a slice is damaged, or no longer is (controller)
-//! SurveyStore  lists or deletes the objects that the cluster does not know (each broker)
+//! SurveyStore  lists or deletes the objects that the cluster does not know, or repairs slices (each broker)
 //! ```
 
 use bytes::Bytes;
@@ -12,6 +12,13 @@ use super::{
     amount::Amount,
     own_message::{exchanges, fields},
 };
+
+/// Lists the unknown objects.
+pub const LIST: i8 = 0;
+/// Deletes them.
+pub const DELETE: i8 = 1;
+/// Reads the slices whose records the broker has, and uploads the damaged ones again.
+pub const REPAIR: i8 = 2;
 
 fields! {
     /// Tells the controller what a broker has found.
@@ -32,8 +39,8 @@ fields! {
 
     /// Asks a broker about the partitions that it leads. The controller adds what belongs to no topic.
     SurveyStoreRequest {
-        /// Whether to delete the objects.
-        deletes: bool,
+        /// [`LIST`], [`DELETE`] or [`REPAIR`].
+        action: i8,
     }
 
     /// The response to SurveyStore.
@@ -44,6 +51,14 @@ fields! {
         error_message: Option<String>,
         /// What the broker has found.
         unknown: Vec<UnknownRecords>,
+        /// What the recovery points of earlier generations have and the cluster has deleted, so that an adoption deletes it.
+        expired: Vec<UnknownRecords>,
+        /// The slices that a repair has read.
+        checked: i64,
+        /// Those of them that it has uploaded again.
+        repaired: i64,
+        /// Those that are still damaged.
+        waiting: i64,
     }
 
     /// Records in the store that the cluster neither has nor has deleted.
@@ -70,4 +85,15 @@ impl UnknownRecords {
     pub fn describe(&self, now_ms: i64) -> String {
         format!("{} of topic {} in {}", self.amount.describe(now_ms), self.topic, self.folder)
     }
+}
+
+/// The records of one topic that a recovery point has, and the cluster has not.
+#[derive(Debug, Clone)]
+pub struct PointDifference {
+    /// The topic.
+    pub topic: String,
+    /// The cluster has never had these.
+    pub lacking: Amount,
+    /// It has deleted these.
+    pub expired: Amount,
 }

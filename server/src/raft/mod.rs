@@ -26,6 +26,7 @@ mod error;
 mod log_start;
 mod manifest;
 mod node_id;
+mod replacement;
 mod replica;
 mod role;
 mod storage;

@@ -23,6 +23,7 @@ use super::{
     consensus::{RaftGroup, RaftMember},
     error::ReplicaError,
     node_id::NodeId,
+    replacement::Replacement,
     role::Role,
     storage::{bypass::BypassState, directory::Shared},
 };
@@ -88,6 +89,7 @@ pub struct Replica {
     pub(super) flushing: Mutex<Option<Vec<OnDurable>>>,
     /// Set while writers must wait, because the log is about to be synced under its lock.
     pub(super) paused: AtomicBool,
+    pub(super) replacement: Mutex<Option<Replacement>>,
 }
 
 /// The state that the replica's lock guards.
@@ -172,6 +174,7 @@ impl Replica {
             unflushed: AtomicI64::new(0),
             flushing: Mutex::default(),
             paused: AtomicBool::new(false),
+            replacement: Mutex::default(),
         })
     }
 

@@ -74,19 +74,6 @@ impl Tiering {
             let has_records = image.remote().is_used() || image.topics().any(|topic| !is_state(&topic.name));
             return if has_records { self.draw_generation(&image).await } else { Ok(()) };
         }
-        for (id, _) in image.remote().deleted_topics.iter().filter(|(_, ms)| **ms != 0 && self.has_waited_since(**ms)) {
-            if image.undo().is_needed(*id) {
-                continue;
-            }
-            let generations = self.confirm_deletion().await?;
-            if generations.adopted_ms != known.adopted_ms {
-                return Ok(());
-            }
-            for generation in generations.owned() {
-                self.delete_folder(format!("{}/{id}", generation_folder(generation))).await?;
-            }
-            self.controller.commit_planned(|_| vec![MetadataRecord::Remote(RemoteRecord::EmptiedTopic(*id))]).await?;
-        }
         let has_own_point = self.status.lock().point_ms > known.adopted_ms || self.config.recovery_interval.is_none();
         if known.foreign().is_empty()
             && *cleared != known.earlier
@@ -102,6 +89,19 @@ impl Tiering {
             let unknown = self.survey_cluster(&Vec::from_iter(generations.owned()), false).await?;
             self.status.lock().unknown = unknown;
             cleared.clone_from(&known.earlier);
+        }
+        for (id, _) in image.remote().deleted_topics.iter().filter(|(_, ms)| **ms != 0 && self.has_waited_since(**ms)) {
+            if image.undo().deleted.contains_key(id) && image.undo().is_held(*id) {
+                continue;
+            }
+            let generations = self.confirm_deletion().await?;
+            if generations.adopted_ms != known.adopted_ms {
+                return Ok(());
+            }
+            for generation in self.without_points(generations.owned().collect()).await? {
+                self.delete_folder(format!("{}/{id}", generation_folder(generation))).await?;
+            }
+            self.controller.commit_planned(|_| vec![MetadataRecord::Remote(RemoteRecord::EmptiedTopic(*id))]).await?;
         }
         Ok(())
     }

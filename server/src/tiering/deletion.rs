@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use tidemark_store::Object;
-use tidemark_wire::slice::{Slice, partition_folder};
+use tidemark_wire::slice::{Slice, partition_folder, points_folder};
 
 use super::{Tiering, sweep::Found, tiering::Result};
 use crate::{
@@ -18,9 +18,28 @@ const DELETES_AT_ONCE: usize = 8;
 const SLICES_PER_TURN: usize = 256;
 
 impl Tiering {
+    /// Drops the earlier generations that still have recovery points. These stay while they have records that the cluster
+    /// lacks, and a restore from them needs all their slices.
+    pub(super) async fn without_points(&self, owned: Vec<u64>) -> Result<Vec<u64>> {
+        let current = self.controller.image().remote().generations.current;
+        let mut deletable = Vec::new();
+        for generation in owned {
+            let is_known = generation == current || self.status.lock().without_points.contains(&generation);
+            if !is_known {
+                if !self.store.list_page(&points_folder(generation), None).await?.listing.objects.is_empty() {
+                    continue;
+                }
+                self.status.lock().without_points.push(generation);
+            }
+            deletable.push(generation);
+        }
+        Ok(deletable)
+    }
+
     /// Deletes the first slices whose delay has passed, and then removes their rows.
     pub(super) async fn delete_retired(&self, partition: &Arc<Partition>, epoch: i32) -> Result {
-        let (owned, (topic_id, index)) = (Vec::from_iter(self.confirm_deletion().await?.owned()), partition.key());
+        let owned = self.without_points(self.confirm_deletion().await?.owned().collect()).await?;
+        let (topic_id, index) = partition.key();
         let first = |log: &Log| {
             let manifest = log.manifest();
             (

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use futures_util::future::BoxFuture;
-use tidemark_wire::{amount::Amount, store_upkeep::NoteDamageRequest};
+use tidemark_wire::store_upkeep::{NoteDamageRequest, PointDifference};
 
 use super::tiering::{Result, Tiering, TieringError};
 
@@ -14,7 +14,7 @@ pub trait TieringHost: Send + Sync {
     fn note_damage(&self, request: NoteDamageRequest) -> BoxFuture<'_, ()>;
 
     /// Returns, by topic, the records that the newest recovery point of a generation has and the cluster lacks.
-    fn records_only_in(&self, generation: u64) -> BoxFuture<'_, Result<Vec<(String, Amount)>, String>>;
+    fn records_only_in(&self, generation: u64) -> BoxFuture<'_, Result<Vec<PointDifference>, String>>;
 }
 
 impl Tiering {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 
 use super::{
+    repair::Depth,
     status::Activity,
     tiering::{Result, Tiering, TieringError},
 };
@@ -60,8 +61,10 @@ impl Tiering {
                     .take_while(|slice| slice.start.max(start) < update.freed_end),
             )
         };
+        // One download is enough, because the leader keeps its segments until the slice is intact.
+        let depth = if partition.role().leads() { Depth::Whole } else { Depth::Footer };
         for slice in partition.replica().with_log(leaving)? {
-            if !self.secure(partition, slice).await? {
+            if !self.secure(partition, slice, depth).await? {
                 return Ok(plan(LocalRetention { kept_from: slice.start.min(limits.kept_from), ..limits }).await);
             }
         }

@@ -5,8 +5,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use futures_util::future::join_all;
 use tidemark_store::{ErrorKind, StoreError};
-use tidemark_wire::{slice::Slice, store_upkeep::NoteDamageRequest};
+use tidemark_wire::{
+    slice::Slice,
+    store_upkeep::{NoteDamageRequest, SurveyStoreResponse},
+};
 use tokio::time::sleep;
 
 use super::tiering::{Result, Tiering, TieringError};
@@ -23,21 +27,40 @@ const FOOTER_TICKS: u64 = 32;
 const CHUNK_TICKS: u64 = 1024;
 const SHOWN_MAX: usize = 20;
 
+/// How much of a slice is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Depth {
+    /// The footer, and any chunk that is under suspicion.
+    Footer,
+    Whole,
+}
+
+enum Outcome {
+    Intact,
+    Repaired,
+    /// The slice lacks records of this replica, at least until the metadata names a substitute.
+    Damaged,
+}
+
 fn reference(damaged: &DamagedSlice, slice: Slice) -> SliceRef {
     SliceRef::new(LogIdentity { topic_id: damaged.topic_id, partition: damaged.partition }, slice)
 }
 
 impl Tiering {
     /// Makes sure that the store has what this replica has of a slice. Returns false if it does not yet.
-    pub(super) async fn secure(&self, partition: &Arc<Partition>, slice: Slice) -> Result<bool> {
+    pub(super) async fn secure(&self, partition: &Arc<Partition>, slice: Slice, depth: Depth) -> Result<bool> {
+        Ok(matches!(self.examine(partition, slice, depth).await?, Outcome::Intact | Outcome::Repaired))
+    }
+
+    async fn examine(&self, partition: &Arc<Partition>, slice: Slice, depth: Depth) -> Result<Outcome> {
         let (topic_id, index) = partition.key();
         let image = self.controller.image();
         let stored = image.topic_by_id(topic_id).and_then(|topic| topic.damaged_slices.of(index, &slice));
         let mut damaged =
             stored.cloned().unwrap_or(DamagedSlice { topic_id, partition: index, slice, ..Default::default() });
         let of = reference(&damaged, slice);
-        let Some((position, error)) = self.find_damage(&of, stored.map(|stored| stored.position)).await? else {
-            return self.end_damage(damaged).await.map(|()| true);
+        let Some((position, error)) = self.find_damage(&of, stored.map(|stored| stored.position), depth).await? else {
+            return self.end_damage(damaged).await.map(|()| Outcome::Intact);
         };
         // In a folder that is not mounted, intact objects look missing too.
         self.read_marker(self.confirm().await?.current).await?;
@@ -48,24 +71,29 @@ impl Tiering {
         damaged.cause = error.to_string();
         let start = partition.local_start_offset().max(slice.start);
         if let Some(substitute) = damaged.substitute.filter(|substitute| substitute.start <= start)
-            && self.find_damage(&reference(&damaged, substitute), None).await?.is_none()
+            && self.find_damage(&reference(&damaged, substitute), None, depth).await?.is_none()
         {
-            return Ok(true);
+            return Ok(Outcome::Intact);
         }
         let uploaded = if start < slice.end { self.upload_again(partition, &damaged, start).await } else { Ok(None) };
         match uploaded {
-            Ok(Some(same)) if same == slice => return self.end_damage(damaged).await.map(|()| true),
+            Ok(Some(same)) if same == slice => return self.end_damage(damaged).await.map(|()| Outcome::Repaired),
             Ok(Some(substitute)) => damaged.substitute = Some(substitute),
             Ok(None) | Err(_) => {}
         }
         self.report(damaged, false).await?;
-        uploaded.map(|_| false)
+        uploaded.map(|_| Outcome::Damaged)
     }
 
-    /// A bucket keeps checksums itself, so its footer and any suspected chunk are enough. A directory is read in full.
-    async fn find_damage(&self, of: &SliceRef, suspected: Option<u64>) -> Result<Option<(u64, StoreError)>> {
+    /// A directory keeps no checksums of its own and costs no download, so it is always read in full.
+    async fn find_damage(
+        &self,
+        of: &SliceRef,
+        suspected: Option<u64>,
+        depth: Depth,
+    ) -> Result<Option<(u64, StoreError)>> {
         let positions = match suspected.or(self.cache.damaged_at(of)) {
-            _ if self.store.url().starts_with("file:") => 0..u64::MAX,
+            _ if depth == Depth::Whole || self.store.url().starts_with("file:") => 0..u64::MAX,
             Some(position) => position..position + 1,
             None => 0..0,
         };
@@ -115,6 +143,41 @@ impl Tiering {
         Ok(())
     }
 
+    /// Handles SurveyStore for `tidemark store repair`.
+    pub(crate) async fn repair_all(&self) -> Result<SurveyStoreResponse> {
+        let mut counts = SurveyStoreResponse::default();
+        for partition in self.partitions.tiered() {
+            let local = |log: &Log| log.manifest().above(log.local_start_offset().max(log.log_start_offset())).to_vec();
+            for slice in partition.replica().with_log(local)? {
+                counts.checked += 1;
+                match self.examine(&partition, slice, Depth::Whole).await? {
+                    Outcome::Intact => {}
+                    Outcome::Repaired => counts.repaired += 1,
+                    Outcome::Damaged => counts.waiting += 1,
+                }
+            }
+        }
+        Ok(counts)
+    }
+
+    /// Secures the slices of the replicas whose logs a snapshot is about to replace.
+    pub(super) async fn prepare_snapshots(&self) {
+        let prepare = async |partition: Arc<Partition>| {
+            let replica = partition.replica();
+            while let Some(start) = replica.unchecked_start()
+                && let Ok(Some(slice)) = replica.with_log(|log| log.manifest().above(start).first().copied())
+                && let Ok(true) = self.secure(&partition, slice, Depth::Footer).await
+            {
+                replica.note_checked(slice.end);
+            }
+        };
+        loop {
+            sleep(self.tick()).await;
+            let waiting = self.partitions.tiered().into_iter().filter(|one| one.replica().unchecked_start().is_some());
+            join_all(Vec::from_iter(waiting.map(prepare))).await;
+        }
+    }
+
     /// Returns the damage that the metadata has or this broker has found, in the partitions here, by the object's name.
     fn known_damage(&self) -> BTreeMap<Arc<str>, (Arc<Partition>, DamagedSlice)> {
         let image = self.controller.image();
@@ -161,7 +224,7 @@ impl Tiering {
                 .is_some_and(|topic| topic.damaged_slices.of(partition, &of.slice).is_some());
             let is_served =
                 self.partitions.get(topic_id, partition).is_some_and(|own| own.log_start_offset() < of.slice.end);
-            if (is_stored || !is_served) && !image.undo().is_needed(topic_id) {
+            if (is_stored || !is_served) && !image.undo().is_held(topic_id) {
                 self.cache.forget_damage(&of);
             }
         }
@@ -176,7 +239,7 @@ impl Tiering {
         let leads = partition.role().leads();
         match row.filter(|row| self.is_in_use(partition, row, &slice)) {
             Some(row) if leads || partition.local_start_offset() < row.end => {
-                self.secure(partition, row).await.map(drop)
+                self.secure(partition, row, Depth::Footer).await.map(drop)
             }
             None if leads && known_end >= slice.end => self.end_damage(damaged).await,
             _ => Err(TieringError::Changing),

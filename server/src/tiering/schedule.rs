@@ -22,8 +22,6 @@ use crate::{
 };
 
 const WORK_AT_ONCE: usize = 8;
-/// Each partition is listed once in this many delays of deletion, which is a week by default.
-const DELAYS_PER_SWEEP: u128 = 7;
 /// A partition pauses for twice as many ticks after each failure, up to this number.
 const PAUSE_TICKS_MAX: u32 = 32;
 
@@ -130,11 +128,12 @@ impl Tiering {
             Some(settings) => self.plan_upload(partition, settings, known).await.unwrap_or_default(),
             None => Default::default(),
         };
-        let Ok((is_unlisted, retired_ms, expired_end)) = partition.replica().with_log(|log| {
+        let Ok((is_unlisted, has_slices, retired_ms, expired_end)) = partition.replica().with_log(|log| {
             let manifest = log.manifest();
             let retired_ms = manifest.below(manifest.retired_end).last().map(|_| manifest.retired_ms);
             (
                 log.unlisted_end().is_some(),
+                manifest.end > 0,
                 retired_ms,
                 manifest.below(log.durable_log_start()).last().map(|last| last.end),
             )
@@ -145,7 +144,7 @@ impl Tiering {
         let adopted_ms =
             Some(image.remote().generations.adopted_ms).filter(|ms| *ms != 0 && self.has_waited_since(*ms));
         let deletion = match retired_ms {
-            Some(_) if image.undo().is_needed(partition.topic_id()) => None,
+            Some(_) if image.undo().is_held(partition.topic_id()) => None,
             Some(retired_ms) => self.has_waited_since(retired_ms).then_some(Work::DeleteRetired),
             None => expired_end.map(|end| Work::Retire { end }),
         };
@@ -158,7 +157,8 @@ impl Tiering {
             next: [None; 2],
             turns: [(Instant::now(), 0); 2],
             is_busy: false,
-            swept_period: period,
+            // A broker that is switched off every night may never see a period end.
+            swept_period: if has_slices { 0 } else { period },
         });
         let rebuild = (is_unlisted && matches!(partition.role(), Role::Solo { .. })).then_some(Work::Rebuild);
         // Adopted folders may have unknown objects, so each new leader looks at them at once.
@@ -168,11 +168,11 @@ impl Tiering {
         led.failure.take_if(|_| led.next == [None; 2]);
     }
 
-    /// The periods follow the wall clock, so that restarts neither repeat a sweep nor put it off. Each partition has its own.
+    /// A partition is listed once in each delay of deletion. Each has its own periods, so that the listings are spread.
     fn sweep_period(&self, partition: &Partition) -> u128 {
         let shift = partition.topic_id().as_u64_pair().1.wrapping_mul(partition.partition_index() as u64 + 1);
         (u128::from(shift) + u128::from(self.clock.wall_ms().unsigned_abs()))
-            / (self.config.delete_delay.as_millis() * DELAYS_PER_SWEEP)
+            / self.config.delete_delay.as_millis().max(1)
     }
 
     async fn plan_upload(

@@ -62,6 +62,8 @@ pub(super) struct Status {
     pub point_ms: i64,
     /// What belongs to no topic of this cluster, as the controller has last found it.
     pub unknown: Vec<UnknownRecords>,
+    /// The earlier generations whose recovery points are known to be gone.
+    pub without_points: Vec<u64>,
 }
 
 impl Status {

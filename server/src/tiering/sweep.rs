@@ -5,9 +5,12 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use tidemark_record::batch::{BatchHeader, HEADER_LEN};
 use tidemark_store::Object;
-use tidemark_wire::slice::{Slice, points_folder};
+use tidemark_wire::slice::Slice;
 
-use super::tiering::{Result, Tiering};
+use super::{
+    repair::Depth,
+    tiering::{Result, Tiering},
+};
 use crate::{
     log::{Log, ManifestChange, keys::whole_batches},
     os::cached::when_cached,
@@ -44,14 +47,16 @@ impl Tiering {
         let missing = Vec::from_iter(rows.into_iter().filter(is_missing));
         for (place, row) in missing.iter().enumerate() {
             if place < REPORTED_MAX || partition.local_start_offset() < row.end {
-                self.secure(partition, *row).await?;
+                self.secure(partition, *row, Depth::Footer).await?;
             }
         }
         // Another object may be all that is left of a missing slice.
         found.retain(|(slice, _)| missing.iter().all(|row| row.end <= slice.start || slice.end <= row.start));
         let Unlisted { mut surplus, unknown } = self.sort_out(partition, epoch, found).await?;
-        surplus.retain(|(_, object)| self.has_waited_since(object.written_ms));
-        self.spare_those_of_points(partition, &mut surplus).await?;
+        let deletable = self.without_points(owned).await?;
+        surplus.retain(|(slice, object)| {
+            self.has_waited_since(object.written_ms) && deletable.contains(&slice.generation)
+        });
         #[cfg(any(test, feature = "test-hooks"))]
         if crate::os::planted::Bug::UnknownObjectsSwept.is_planted() {
             self.delete_found(partition.key(), &unknown).await?;
@@ -59,20 +64,6 @@ impl Tiering {
         self.delete_found(partition.key(), &surplus).await?;
         let unknown = self.describe_unknown(partition.key(), &unknown).await;
         self.remember_unknown(partition.key(), unknown);
-        Ok(())
-    }
-
-    /// The recovery points of an earlier generation stay while they have records that the cluster lacks. A restore of those
-    /// also needs the slices before them.
-    async fn spare_those_of_points(&self, partition: &Partition, surplus: &mut Found) -> Result {
-        let mut generations = BTreeSet::from_iter(surplus.iter().map(|(slice, _)| slice.generation));
-        generations.remove(&self.controller.image().remote().generations.current);
-        for generation in generations {
-            if !self.store.list_page(&points_folder(generation), None).await?.listing.objects.is_empty() {
-                surplus
-                    .retain(|(slice, _)| slice.generation != generation || slice.end <= partition.log_start_offset());
-            }
-        }
         Ok(())
     }
 

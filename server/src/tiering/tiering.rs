@@ -173,7 +173,8 @@ impl Tiering {
             self.watch_generation(),
             self.run_cluster(),
             self.apply_local_retention(),
-            self.watch_damage()
+            self.watch_damage(),
+            self.prepare_snapshots()
         );
     }
 

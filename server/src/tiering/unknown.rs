@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use tidemark_wire::{
     amount::{Amount, rough_span},
     slice::{POINTS_FOLDER, generation_folder, partition_folder, points_folder},
-    store_upkeep::UnknownRecords,
+    store_upkeep::{PointDifference, SurveyStoreResponse, UnknownRecords},
 };
 use uuid::Uuid;
 
@@ -24,7 +24,7 @@ const PARTITIONS_AT_ONCE: usize = 16;
 
 impl Tiering {
     /// Handles SurveyStore.
-    pub(crate) async fn survey(&self, deletes: bool) -> Result<Vec<UnknownRecords>> {
+    pub(crate) async fn survey(&self, deletes: bool) -> Result<SurveyStoreResponse> {
         let generations = Vec::from_iter(self.controller.image().remote().generations.all());
         if deletes {
             self.confirm_cleaning(&generations).await?;
@@ -37,10 +37,14 @@ impl Tiering {
                 Vec::from_iter(some.iter().map(|partition| self.survey_partition(partition, &generations, deletes)));
             unknown.extend(try_join_all(surveys).await?.concat());
         }
+        let mut expired = Vec::new();
         if self.is_controller() {
             unknown.extend(self.survey_cluster(&generations, deletes).await?);
+            for generation in self.controller.image().remote().generations.foreign() {
+                expired.extend(self.compare_points(*generation, |one| one.expired).await?);
+            }
         }
-        Ok(unknown)
+        Ok(SurveyStoreResponse { unknown, expired, ..Default::default() })
     }
 
     async fn confirm_cleaning(&self, generations: &[u64]) -> Result {
@@ -124,12 +128,19 @@ impl Tiering {
     }
 
     pub(super) async fn survey_points(&self, generation: u64) -> Result<Vec<UnknownRecords>> {
+        self.compare_points(generation, |one| one.lacking).await
+    }
+
+    async fn compare_points(
+        &self,
+        generation: u64,
+        part: fn(&PointDifference) -> Amount,
+    ) -> Result<Vec<UnknownRecords>> {
         let folder = format!("{}/{}", self.store.url(), points_folder(generation));
-        let lacking = self.host()?.records_only_in(generation).await.map_err(TieringError::Other)?;
-        Ok(lacking
-            .into_iter()
-            .map(|(topic, amount)| UnknownRecords { folder: folder.clone(), topic, amount })
-            .collect())
+        let differences = self.host()?.records_only_in(generation).await.map_err(TieringError::Other)?;
+        let records =
+            |one: PointDifference| UnknownRecords { folder: folder.clone(), amount: part(&one), topic: one.topic };
+        Ok(differences.into_iter().map(records).filter(|one| one.amount.records > 0).collect())
     }
 
     /// Sums up objects by their generation. The ages are those in the footers of the first and the last.

@@ -1,9 +1,9 @@
-//! SurveyStore, a Tidemark request: lists or deletes the objects that the cluster does not know.
+//! SurveyStore, a Tidemark request: lists or deletes the objects that the cluster does not know, or repairs slices.
 
 use kafka_protocol::ResponseError;
 use tidemark_wire::{
     shape::Shape,
-    store_upkeep::{SurveyStoreRequest, SurveyStoreResponse},
+    store_upkeep::{DELETE, REPAIR, SurveyStoreRequest, SurveyStoreResponse},
 };
 
 use crate::{
@@ -32,10 +32,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: SurveyStoreReque
 async fn survey(context: &RequestContext, request: &SurveyStoreRequest) -> Result<SurveyStoreResponse, ResourceError> {
     context.authorize_cluster(Operation::Alter)?;
     let Some(tiering) = &context.broker.tiering else { return Ok(SurveyStoreResponse::default()) };
-    let surveyed = tiering.survey(request.deletes).await;
-    let unknown = surveyed.map_err(|error| ResourceError::new(ResponseError::PolicyViolation, error.to_string()))?;
-    for deleted in unknown.iter().filter(|_| request.deletes) {
+    let deletes = request.action == DELETE;
+    let surveyed = if request.action == REPAIR { tiering.repair_all().await } else { tiering.survey(deletes).await };
+    let response = surveyed.map_err(|error| ResourceError::new(ResponseError::PolicyViolation, error.to_string()))?;
+    for deleted in response.unknown.iter().filter(|_| deletes) {
         context.audit("unknown objects deleted", &deleted.folder);
     }
-    Ok(SurveyStoreResponse { unknown, ..Default::default() })
+    Ok(response)
 }

@@ -41,7 +41,7 @@ pub enum ServeError {
     /// This broker does not host the addressed member.
     #[error("this broker does not host the addressed Raft member")]
     NoSuchMember,
-    /// The member's log may have lost its tail and is not confirmed yet.
+    /// The member's log may have lost its tail and is not confirmed yet, or the store has yet to confirm its slices.
     #[error("this member's log is not confirmed yet")]
     Unconfirmed,
     /// The Raft group has stopped.

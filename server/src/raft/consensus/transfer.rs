@@ -259,6 +259,9 @@ impl RaftGroup {
         if let Some(known) = known.filter(|known| *known > begin.vote) {
             return Ok(BeginResponse::HigherVote(known));
         }
+        if !replica.may_be_replaced(begin.log_start_offset) {
+            return Err(ServeError::Unconfirmed);
+        }
         let mut incoming = self.incoming.lock();
         // Delete the files of the previous transfer first.
         drop(incoming.take());

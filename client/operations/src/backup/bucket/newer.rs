@@ -1,9 +1,13 @@
 //! Compares the last recovery point of a generation with the cluster, before anybody deletes or supersedes it.
 
+use std::ops::Range;
+
 use tidemark_client::{
     Client,
     admin::OffsetSpec,
-    wire::{amount::Amount, own_topics::is_state, slice::Slice, tiering::ExportSlicesRequest},
+    wire::{
+        amount::Amount, own_topics::is_state, slice::Slice, store_upkeep::PointDifference, tiering::ExportSlicesRequest,
+    },
 };
 use tidemark_record::batch::BatchHeader;
 use tidemark_store::{ErrorKind, SharedStore, Store};
@@ -14,7 +18,7 @@ use crate::{
     error::Result,
 };
 
-/// Returns, by topic, the records that the newest point of a generation has and the cluster lacks. Their time is the point's.
+/// Returns, by topic, the records that the newest point of a generation has and the cluster lacks.
 /// Without `counts_absent`, a topic that the cluster lacks is taken for deleted.
 ///
 /// # Errors
@@ -25,7 +29,7 @@ pub async fn records_only_in(
     store: SharedStore,
     generation: u64,
     counts_absent: bool,
-) -> Result<Vec<(String, Amount)>> {
+) -> Result<Vec<PointDifference>> {
     let mut points = Backups::open(store.clone(), Some(generation), Identities::default(), |ms| ms.to_string()).await?;
     if points.numbers().is_empty() {
         return Ok(Vec::new());
@@ -33,25 +37,25 @@ pub async fn records_only_in(
     let point = points.manifest(None).await?;
     let rows = points.slices(&point, &mut Series::of(&point)).await?;
     let present = client.admin().list_topics().await?;
-    let mut lacking = Vec::new();
+    let mut differences = Vec::new();
     for topic in point.topics.iter().filter(|topic| !is_state(&topic.name)) {
         let partitions = present.iter().find(|own| own.id == Some(uuid(&topic.id))).map_or(0, |own| own.partitions);
         if partitions == 0 && !counts_absent {
             continue;
         }
-        let mut records = 0;
+        let (mut lacking, mut expired) = (Vec::new(), Vec::new());
         for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| partition.start < partition.end)
         {
             let slices = partition.slices.as_ref().and_then(|own| rows.get(&own.series)).map_or(&[][..], Vec::as_slice);
             let comparison = Comparison { client, store: &*store, topic, index, partition, slices };
-            let common_end = if index < partitions { comparison.common_end().await? } else { 0 };
-            records += (partition.end - common_end.max(partition.start)).max(0);
+            let common = if index < partitions { comparison.common().await? } else { 0..0 };
+            lacking.push(comparison.amount(common.end.max(partition.start)..partition.end));
+            expired.push(comparison.amount(partition.start..common.start.min(partition.end)));
         }
-        if records > 0 {
-            lacking.push((topic.name.clone(), Amount { records, oldest_ms: 0, newest_ms: point.time_ms }));
-        }
+        let [lacking, expired] = [lacking, expired].map(|all| all.into_iter().sum());
+        differences.push(PointDifference { topic: topic.name.clone(), lacking, expired });
     }
-    Ok(lacking)
+    Ok(differences)
 }
 
 /// One partition of a point, beside the same partition of the cluster.
@@ -65,9 +69,19 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    /// Returns the offset up to which the cluster has the point's records or has deleted them. The last batch decides
-    /// whether the two have the same history.
-    async fn common_end(&self) -> Result<i64> {
+    /// Counts some of the point's offsets. The ages of tiered records are those of each slice's newest.
+    fn amount(&self, offsets: Range<i64>) -> Amount {
+        let tiered = self.slices.iter().filter(|slice| slice.start < offsets.end && offsets.start < slice.end);
+        let copied = self.partition.periods.bounds(&(offsets.start.max(self.partition.copied_start())..offsets.end));
+        let times = tiered.map(|slice| slice.max_timestamp).chain(copied.into_iter().flat_map(<[i64; 2]>::from));
+        let times = times.filter(|ms| *ms > 0 && !offsets.is_empty());
+        let records = (offsets.end - offsets.start).max(0);
+        Amount { records, oldest_ms: times.clone().min().unwrap_or(0), newest_ms: times.max().unwrap_or(0) }
+    }
+
+    /// Returns the cluster's log start offset, and the offset up to which it has the point's records or has deleted them.
+    /// The last batch decides whether the two have the same history.
+    async fn common(&self) -> Result<Range<i64>> {
         let mut bounds = [0; 2];
         for (bound, spec) in bounds.iter_mut().zip([OffsetSpec::Earliest, OffsetSpec::Latest]) {
             for (.., listed) in self.client.admin().list_offsets(&[(&self.topic.name, self.index, spec)]).await {
@@ -86,14 +100,14 @@ impl Comparison<'_> {
             _ => false,
         };
         if !differs {
-            return Ok(end);
+            return Ok(start..end);
         }
         for slice in self.slices.iter().rev().take_while(|slice| slice.end > start) {
             if self.has_slice(slice).await? {
-                return Ok(slice.end);
+                return Ok(start..slice.end);
             }
         }
-        Ok(start)
+        Ok(start..start)
     }
 
     async fn has_slice(&self, slice: &Slice) -> Result<bool> {

@@ -128,7 +128,7 @@ impl Backups {
             [] => Ok(()),
             missing => Err(refused(
                 format!("backup {} is incomplete:\n  {}", manifest.number, missing.join("\n  ")),
-                "put these objects back or take them out of the archive, or restore without their records",
+                "if the cluster runs, `tidemark store repair` uploads again what its disks have; otherwise put these objects back, take them out of the archive, or restore without their records",
             )),
         }
     }
