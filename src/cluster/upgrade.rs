@@ -7,7 +7,7 @@ use serde_json::json;
 use tidemark_client::{
     ClientError,
     admin::{BrokerDescription, BrokerRelease},
-    wire::broker::kind::UNSAFE_SETTING,
+    wire::{broker::kind::UNSAFE_SETTING, broker_files::UPGRADE_DANGER},
 };
 use tidemark_operations::health::Descriptions;
 use tidemark_server::metadata::TIDEMARK_VERSION;
@@ -109,11 +109,15 @@ fn check_releases(releases: &[BrokerRelease], level: i16) -> Result<(), Failure>
 }
 
 /// A broker with a setting that is unsafe to ignore starts only at level 0, so the upgrade would end it at its next
-/// restart.
+/// restart. An upgrade must not shorten a retention either.
 fn check_settings(descriptions: &Descriptions, releases: &[BrokerRelease]) -> Result<(), Failure> {
     if let Some((id, problem)) = descriptions.problems().find(|(_, problem)| problem.kind == UNSAFE_SETTING) {
         return Err(Failure::new(format!("broker {id} would not start at the new level: {}", problem.message))
             .next("correct its settings, restart it, and run this command again"));
+    }
+    if let Some((_, problem)) = descriptions.problems().find(|(_, problem)| problem.message.ends_with(UPGRADE_DANGER)) {
+        return Err(Failure::new(format!("the new level would delete records: {}", problem.message))
+            .next("correct the files or use `tidemark cluster config set`, and run this command again"));
     }
     for BrokerRelease { broker_id, .. } in releases {
         if !descriptions.0.get(broker_id).is_some_and(Result::is_ok) {

@@ -99,3 +99,48 @@ fn confirm_counts_what_it_deletes_and_can_be_undone() {
     await_start(&new, "orders", 300);
     says(&new, "topic restore orders --yes", "300 records");
 }
+
+#[test]
+fn an_upgrade_refuses_to_shorten_the_retention_of_a_silent_broker() {
+    let mut three = ThreeBrokers::start_with(|id, options| match at_level_2(options) {
+        options if id == 3 => options,
+        options => options.set("log.retention.hours", "1"),
+    });
+    for id in 1..=3 {
+        three.stop(id);
+        three.change(id, |options| options.environment("TIDEMARK_TEST_LEVEL", "3"));
+        three.start_again(&[id]);
+    }
+    await_problem(three.broker(1), "would follow the others and keep less");
+    cli(three.broker(1), "cluster upgrade").fails_with("the new level would delete records");
+    cli(three.broker(1), "cluster config set retention.ms=7d").success();
+    says(three.broker(1), "cluster upgrade", "rose from 2 to 3");
+}
+
+#[test]
+fn the_removal_of_the_only_broker_with_a_long_retention_deletes_nothing() {
+    let mut three = ThreeBrokers::start_with(|id, options| match id {
+        3 => forever(eager(options)),
+        _ => eager(options).set("log.retention.hours", "1"),
+    });
+    cli(three.broker(1), "topic create orders").success();
+    cli(three.broker(1), "partition move orders --to 1").success();
+    write_old(three.broker(1), "orders", 0..300);
+    three.stop(3);
+    until("the broker is removed", || cli(three.broker(1), "cluster remove 3").code == Some(0));
+    await_problem(three.broker(1), "the cluster keeps \"-1\" from a former broker");
+    assert_keeps(three.broker(1), "orders", 0..300);
+    says(three.broker(1), "cluster config set retention.ms=1h", "loses 300 records");
+    assert!(!format!("{:?}", cli(three.broker(1), "cluster status --check")).contains("differing-setting"));
+}
+
+#[test]
+fn one_file_keeps_more_but_changes_no_timestamps_and_the_check_names_it() {
+    let three = ThreeBrokers::start_with(|id, options| match id {
+        3 => forever(options).set("log.message.timestamp.type", "LogAppendTime"),
+        _ => options.set("log.cleanup.policy", "compact"),
+    });
+    await_problem(three.broker(1), "log.retention.ms (brokers 1, 2: not set; broker 3: -1)");
+    await_problem(three.broker(1), "broker 3: LogAppendTime), so the cluster uses \"CreateTime\"");
+    says(three.broker(3), "cluster config get cleanup.policy", "log.cleanup.policy=compact ");
+}

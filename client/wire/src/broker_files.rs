@@ -10,9 +10,11 @@ pub const KIND: &str = "differing-setting";
 
 /// The feature level from which the metadata has the files.
 pub const FIRST_LEVEL: i16 = 3;
-/// The end of each sentence of [`unreplicated_differences`].
-pub const UPGRADE_ADVICE: &str =
-    "give all brokers the same value, or run `tidemark cluster upgrade`, after which the value that keeps more holds";
+/// The end of a sentence of [`unreplicated_differences`] if the next level ends the danger.
+pub const UPGRADE_ADVICE: &str = "give all brokers the same value, or run `tidemark cluster upgrade`, after which they use one that deletes nothing more";
+/// The end of such a sentence otherwise.
+pub const UPGRADE_DANGER: &str =
+    "give all brokers the same value, because after an upgrade those without one would follow the others and keep less";
 
 /// Keys and values of one broker.
 pub type File = BTreeMap<String, String>;
@@ -99,7 +101,11 @@ pub fn unreplicated_differences(files: &BTreeMap<i32, File>) -> Vec<String> {
             files.iter().map(|(id, file)| (*id, file.get(rule.key).map_or(rule.built_in, String::as_str))),
         );
         let differs = values.iter().any(|(_, value)| !rule.is_same(value, values[0].1));
-        differs.then(|| format!("{}, so {RETENTION}; {UPGRADE_ADVICE}", who_has_what(rule.key, &values)))
+        let named = Vec::from_iter(files.values().filter_map(|file| file.get(rule.key)).map(String::as_str));
+        let is_short = rule.longest(named.iter().copied()).is_some_and(|longest| !rule.covers(&longest, rule.built_in));
+        let shortens = rule.guards_history && is_short && named.len() < files.len() && 2 * named.len() > files.len();
+        let advice = if shortens { UPGRADE_DANGER } else { UPGRADE_ADVICE };
+        differs.then(|| format!("{}, so {RETENTION}; {advice}", who_has_what(rule.key, &values)))
     };
     RULES.iter().filter(|rule| **rule != UNDO_MS).filter_map(sentence).collect()
 }

@@ -27,11 +27,13 @@ pub struct Rule {
     pub built_in: &'static str,
     /// Whether a return to the built-in value can delete what is stored already.
     pub guards_history: bool,
+    /// Whether the value that keeps more also changes new records, so that one file must not decide it.
+    pub needs_majority: bool,
     order: Order,
 }
 
 const fn rule(key: &'static str, built_in: &'static str, order: Order) -> Rule {
-    Rule { key, topic_key: None, built_in, guards_history: false, order }
+    Rule { key, topic_key: None, built_in, guards_history: false, needs_majority: false, order }
 }
 
 /// The age at which records expire.
@@ -41,6 +43,11 @@ pub const RETENTION_BYTES: Rule = rule("log.retention.bytes", "-1", Order::Highe
 /// Whether records expire, are compacted, or both.
 pub const CLEANUP_POLICY: Rule =
     rule("log.cleanup.policy", "delete", Order::FewerItems).of("cleanup.policy").guarding();
+/// Whose clock gives records their age.
+pub const TIMESTAMP_TYPE: Rule = Rule {
+    needs_majority: true,
+    ..rule("log.message.timestamp.type", "CreateTime", Order::Word("LogAppendTime")).of("message.timestamp.type")
+};
 /// Whether anything is compacted.
 pub const CLEANER: Rule = rule("log.cleaner.enable", "true", Order::Word("false"));
 /// Whether clients may delete topics.
@@ -61,7 +68,7 @@ pub static RULES: &[Rule] = &[
     CLEANUP_POLICY,
     rule("log.cleaner.delete.retention.ms", "86400000", Order::Higher).of("delete.retention.ms").guarding(),
     rule("log.cleaner.min.compaction.lag.ms", "0", Order::Higher).of("min.compaction.lag.ms").guarding(),
-    rule("log.message.timestamp.type", "CreateTime", Order::Word("LogAppendTime")).of("message.timestamp.type"),
+    TIMESTAMP_TYPE,
     rule("log.local.retention.ms", "-2", Order::Higher).of("local.retention.ms"),
     rule("log.local.retention.bytes", "-2", Order::Higher).of("local.retention.bytes"),
     CLEANER,

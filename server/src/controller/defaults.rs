@@ -1,6 +1,7 @@
 //! Derives the cluster's defaults from the files of its brokers, and reports the files that differ.
 //!
-//! One file is enough to keep more. Keeping less needs the files of a majority, and no file that keeps more.
+//! One file is enough to keep more. Keeping less needs the files of a majority, and no file that keeps more. It also needs an
+//! edit, because whoever adds or removes a broker has not chosen to delete records.
 
 use std::collections::BTreeMap;
 
@@ -32,15 +33,23 @@ pub(crate) fn kept_defaults(image: &Image) -> impl Iterator<Item = (&String, &St
         .filter_map(|rule| image.defaults().in_force.get_key_value(rule.key))
 }
 
-/// Returns the next value in force. `was_withdrawn` says that a file has just stopped setting the rule.
-fn decide(rule: &Rule, present: Option<&str>, named: &[&str], brokers: usize, was_withdrawn: bool) -> Option<String> {
+/// Returns the next value in force. `is_edit` says that a file has just changed its value.
+fn decide(rule: &Rule, present: Option<&str>, named: &[&str], brokers: usize, is_edit: bool) -> Option<String> {
     let effective = present.unwrap_or(rule.built_in);
+    let is_agreed = |value: &&&str| 2 * named.iter().filter(|other| rule.is_same(other, value)).count() > brokers;
     match rule.longest(named.iter().copied()) {
+        Some(_) if rule.needs_majority => named.iter().find(is_agreed).copied().or(present).map(str::to_owned),
         Some(longest) if 2 * named.len() > brokers || rule.covers(&longest, effective) => Some(longest),
         Some(longest) if !rule.covers(effective, &longest) => Some(rule.longer(effective, &longest)),
-        None if was_withdrawn && (!rule.guards_history || rule.covers(rule.built_in, effective)) => None,
+        None if is_edit && (!rule.guards_history || rule.covers(rule.built_in, effective)) => None,
         _ => present.map(str::to_owned),
     }
+}
+
+/// Whether a value in force only bridges the time until most brokers have sent their files.
+fn is_provisional(rule: &Rule, present: &str, named: &[&str], brokers: usize) -> bool {
+    let short = rule.longest(named.iter().copied()).filter(|longest| !rule.covers(longest, rule.built_in));
+    2 * named.len() <= brokers && short.is_some_and(|short| rule.is_same(present, &rule.longer(rule.built_in, &short)))
 }
 
 pub(super) fn plan_in_force(image: &Image, values: File) -> Option<MetadataRecord> {
@@ -74,11 +83,17 @@ impl Controller {
         after.apply(&record);
         let controllers = after.brokers().filter(|broker| broker.is_only_controller()).count();
         let brokers = after.brokers().len().max(self.quorum().voters.len()) - controllers;
-        let is_edit = matches!(record, MetadataRecord::Defaults(_));
+        let edit = match &record {
+            MetadataRecord::Defaults(DefaultsRecord::File(id, file)) => before.defaults().files.get(id).zip(Some(file)),
+            _ => None,
+        };
         let values = RULES.iter().filter_map(|rule| {
             let present = before.defaults().in_force.get(rule.key).map(String::as_str);
-            let was_withdrawn = is_edit && !named(&before, rule).is_empty();
-            Some((rule.key.to_owned(), decide(rule, present, &named(&after, rule), brokers, was_withdrawn)?))
+            let is_edit = edit.is_some_and(|(old, new)| old.get(rule.key) != new.get(rule.key));
+            let next = decide(rule, present, &named(&after, rule), brokers, is_edit)?;
+            let is_chosen = |present: &&str| !is_provisional(rule, present, &named(&before, rule), brokers);
+            let kept = present.filter(|_| rule.guards_history && !is_edit).filter(is_chosen);
+            Some((rule.key.to_owned(), kept.map_or(next.clone(), |kept| rule.longer(&next, kept))))
         });
         let change = plan_in_force(&before, values.collect());
         [record].into_iter().chain(change).collect()
@@ -109,19 +124,28 @@ impl Controller {
         let of_rules = RULES.iter().filter_map(|rule| {
             let held = image.default_of(rule, -1, &Default::default()).text;
             let value = |id: &i32| files[id].get(rule.key).map(String::as_str);
-            let first = files.keys().next().and_then(value).unwrap_or(&held);
-            if files.keys().all(|id| rule.is_same(value(id).unwrap_or(&held), first)) {
+            let set = Vec::from_iter(files.keys().filter_map(value));
+            let is_held = set.iter().all(|one| rule.is_same(one, &held));
+            // A file that says nothing follows the others, but it should not follow a minority unnoticed.
+            if is_held && (2 * set.len() >= files.len() || rule.is_same(&held, rule.built_in)) || set.is_empty() {
                 return None;
             }
-            let values = Vec::from_iter(files.keys().map(|id| (*id, value(id).unwrap_or_default())));
             let is_own = |id: &i32| image.broker_configs(*id).is_some_and(|own| own.contains_key(rule.key));
+            if set.len() == files.len() && set.iter().all(|one| rule.is_same(one, set[0])) {
+                let key = rule.key;
+                return (!files.keys().all(is_own)).then(|| format!(
+                    "the brokers' files have {key}={}, but the cluster keeps {held:?} from a former broker; choose one with `tidemark cluster config set {key}=VALUE`",
+                    set[0]
+                ));
+            }
+            let values = Vec::from_iter(files.keys().map(|id| (*id, value(id).unwrap_or_default())));
             let rest = match files.keys().find(|id| is_own(id)) {
                 Some(id) => format!(
                     "a record's life depends on which broker leads; use `tidemark cluster config set`, and then \
                      `kafka-configs --alter --entity-type brokers --entity-name {id} --delete-config {}`",
                     rule.key
                 ),
-                None => format!("the cluster uses {held:?}, which keeps more; give all files the same value"),
+                None => format!("the cluster uses {held:?}; give all files the same value"),
             };
             Some(format!("{}, so {rest}", who_has_what(rule.key, &values)))
         });
@@ -132,7 +156,7 @@ impl Controller {
 
 #[cfg(test)]
 mod tests {
-    use tidemark_wire::lifetime::{CLEANUP_POLICY, RETENTION_MS, TOPIC_DELETION};
+    use tidemark_wire::lifetime::{CLEANUP_POLICY, RETENTION_MS, TIMESTAMP_TYPE, TOPIC_DELETION};
 
     use super::*;
 
@@ -145,6 +169,14 @@ mod tests {
         assert_eq!(next(Some("-1"), &["1000", "1000", "1000", "-1"]).as_deref(), Some("-1"));
         assert_eq!(next(Some("1000"), &[]).as_deref(), Some("1000"), "a restored value needs no file");
         assert_eq!(decide(&CLEANUP_POLICY, None, &["compact"], 3, false).as_deref(), Some(""));
+    }
+
+    #[test]
+    fn one_file_does_not_change_the_timestamps_of_all_brokers() {
+        let next = |present, named: &[&str]| decide(&TIMESTAMP_TYPE, present, named, 3, false);
+        assert_eq!(next(None, &["LogAppendTime"]), None);
+        assert_eq!(next(None, &["LogAppendTime"; 2]).as_deref(), Some("LogAppendTime"));
+        assert_eq!(next(Some("LogAppendTime"), &["CreateTime"]).as_deref(), Some("LogAppendTime"));
     }
 
     #[test]

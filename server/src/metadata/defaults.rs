@@ -104,11 +104,12 @@ impl Image {
         let has_most_files = 2 * files.len() > self.brokers().len();
         // Until the controller has heard of a file, that can only lengthen what the others have decided.
         let applies = |value: &&str| {
-            stored.is_none() && !has_most_files || !is_reported && rule.covers(value, stored.unwrap_or(rule.built_in))
+            let lengthens = !rule.needs_majority && rule.covers(value, stored.unwrap_or(rule.built_in));
+            stored.is_none() && !has_most_files || !is_reported && lengthens
         };
         let chosen = in_file.filter(applies).or(stored);
         // A life that was chosen for one broker at run time must survive a move of its partitions.
-        let others = self.brokers().filter(|other| other.id != broker_id);
+        let others = self.brokers().filter(|other| other.id != broker_id && !rule.needs_majority);
         let of_others = others.filter_map(|other| self.broker_configs(other.id)?.get(rule.key)).map(String::as_str);
         let longer = of_others.filter(|value| !rule.covers(chosen.unwrap_or(rule.built_in), value));
         rule.longest(chosen.into_iter().chain(longer))

@@ -9,7 +9,7 @@ use tidemark_client::{
     cluster::Broker,
     wire::{
         broker::kind,
-        broker_files::{self, File},
+        broker_files::{self, File, UPGRADE_ADVICE, UPGRADE_DANGER},
     },
 };
 use tokio::time::timeout;
@@ -56,7 +56,7 @@ impl Descriptions {
     #[doc(hidden)]
     pub fn retention_conflict(&self) -> Option<&str> {
         let mut messages = self.problems().map(|(_, problem)| problem.message.as_str());
-        messages.find(|message| message.ends_with(broker_files::UPGRADE_ADVICE))
+        messages.find(|message| [UPGRADE_ADVICE, UPGRADE_DANGER].iter().any(|end| message.ends_with(end)))
     }
 
     /// Returns the description with the highest level, which is the most recent one.
