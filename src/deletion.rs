@@ -6,9 +6,12 @@ use tidemark_client::{
     admin::{ConfigChange, ConfigOp, ConfigResource, ConfigSource},
     wire::lifetime::RETENTION_MS,
 };
-use tidemark_operations::deletion::{Effect, Limits, records_beyond, settings_of};
+use tidemark_operations::{
+    backup::one_topic::{Inventory, Restorable},
+    deletion::{Effect, Limits, records_beyond, settings_of},
+};
 
-use crate::{failure::Failure, output};
+use crate::{failure::Failure, output, time};
 
 /// Under the built-in settings, a segment takes records for a week and stays for another.
 const BUILT_IN_AGE_MAX_MS: i64 = 14 * 86_400_000;
@@ -46,4 +49,32 @@ pub(crate) async fn keep_unexplained_history(admin: &Admin, topics: &[String], b
         ));
     }
     Ok(())
+}
+
+/// Names the records that can be restored until a command deletes them for good.
+pub(crate) fn warn_of_set_aside<'a>(cause: &str, topics: impl IntoIterator<Item = &'a Restorable>) {
+    for one in topics.into_iter().filter(|one| one.first_removal_ms().is_some()) {
+        let records = one.amount().describe(time::now_ms());
+        output::note(&format!("warning: {cause} deletes {records} that topic {} has lost earlier", one.topic.name));
+    }
+}
+
+/// Names the records that can be restored only while a broker belongs to the cluster.
+pub(crate) async fn warn_of_leaving(admin: &Admin, broker: i32) {
+    let inventory = Inventory::query(admin, None).await.unwrap_or_default();
+    for one in inventory.topics.values() {
+        let name = &one.topic.name;
+        let is_replica = one.topic.deleted_ms != 0 && one.topic.partitions.iter().any(|all| all.brokers == [broker]);
+        match one.only_on(broker) {
+            0 if inventory.silent.contains(&broker) && (one.topic.was_shortened || is_replica) => {
+                output::note(&format!(
+                    "warning: broker {broker} may have deleted records of topic {name}, which cannot be restored without it"
+                ))
+            }
+            0 => {}
+            records => output::note(&format!(
+                "warning: only broker {broker} has {records} deleted records of topic {name}; if you need them, run `tidemark topic restore {name}` before you remove it"
+            )),
+        }
+    }
 }

@@ -9,11 +9,12 @@ use tidemark_client::{
     admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource},
     wire::{
         amount::rough_span,
-        lifetime::{RULES, Rule},
+        lifetime::{RULES, Rule, UNDO_MS},
         own_topics::is_state,
     },
 };
 use tidemark_operations::{
+    backup::one_topic::Inventory,
     deletion::{Effect, Limits, settings_of},
     only,
 };
@@ -178,6 +179,7 @@ async fn show(admin: &Admin, keys: &[String], as_json: bool) -> Result<(), Failu
             ConfigSource::StaticBroker if is_replicated && rule.is_some() => {
                 ("files", "from the brokers' files".to_owned())
             }
+            ConfigSource::StaticBroker => ("broker", format!("from the file of broker {broker}")),
             ConfigSource::Default => ("default", "built in".to_owned()),
             _ => ("broker", format!("set for broker {broker}")),
         };
@@ -191,7 +193,7 @@ async fn show(admin: &Admin, keys: &[String], as_json: bool) -> Result<(), Failu
             false => rows.push(vec![
                 format!("{}={}", entry.name, value.unwrap_or_default()),
                 meaning,
-                format!("({explanation})"),
+                format!("({explanation}{})", if entry.read_only { "; only files can set it" } else { "" }),
             ]),
         }
     }
@@ -206,6 +208,7 @@ impl Change {
         let resource = ConfigResource::Broker(None);
         admin.alter_configs(&resource, &changes, true).await?;
         let effect = effect(&admin, &changes).await?;
+        warn_of_shorter_undo(&admin, &changes).await?;
         let keys = Vec::from_iter(changes.iter().map(|change| change.name.clone()));
         if self.dry_run {
             deletion::warn_with_way_back(&effect, &admin).await;
@@ -222,18 +225,34 @@ impl Change {
     }
 }
 
+/// Returns the value that a rule has after the changes, if they touch it.
+async fn new_value(admin: &Admin, rule: &Rule, changes: &[ConfigChange]) -> Result<Option<String>, Failure> {
+    let value = match changes.iter().find(|change| change.name == rule.key).map(|change| &change.op) {
+        None => return Ok(None),
+        Some(ConfigOp::Set(value)) => Some(value.clone()),
+        Some(_) => admin.describe_static_configs(describe(admin).await?.0).await?.remove(rule.key).flatten(),
+    };
+    Ok(Some(value.unwrap_or_else(|| rule.built_in.to_owned())))
+}
+
+async fn warn_of_shorter_undo(admin: &Admin, changes: &[ConfigChange]) -> Result<(), Failure> {
+    let Some(Ok(undo_ms)) = new_value(admin, &UNDO_MS, changes).await?.map(|ms| ms.parse::<i64>()) else {
+        return Ok(());
+    };
+    let inventory = Inventory::query(admin, None).await.unwrap_or_default();
+    let due_ms = time::now_ms().saturating_sub(undo_ms);
+    let ended =
+        inventory.topics.values().filter(|one| undo_ms < inventory.undo_ms && one.first_removal_ms() <= Some(due_ms));
+    deletion::warn_of_set_aside("the shorter tidemark.undo.ms", ended);
+    Ok(())
+}
+
 /// Counts what the changes delete in the topics that have no value of their own.
 async fn effect(admin: &Admin, changes: &[ConfigChange]) -> Result<Effect, Failure> {
-    let (broker, _) = describe(admin).await?;
     let mut defaults = BTreeMap::new();
     for rule in RULES {
         let Some(key) = rule.topic_key.filter(|key| Limits::KEYS.contains(key)) else { continue };
-        let value = match changes.iter().find(|change| change.name == rule.key).map(|change| &change.op) {
-            None => continue,
-            Some(ConfigOp::Set(value)) => Some(value.clone()),
-            Some(_) => admin.describe_static_configs(broker).await?.remove(rule.key).flatten(),
-        };
-        defaults.insert(key, value.unwrap_or_else(|| rule.built_in.to_owned()));
+        defaults.extend(new_value(admin, rule, changes).await?.map(|value| (key, value)));
     }
     if defaults.is_empty() {
         return Ok(Effect::default());

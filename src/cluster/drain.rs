@@ -5,6 +5,7 @@ use tidemark_operations::balance::{Placement, Plan};
 
 use super::balance::{MoveOptions, check_complete, warn_of_old_brokers};
 use crate::{
+    deletion,
     failure::Failure,
     output,
     partition::{check_retention, moved},
@@ -56,6 +57,7 @@ impl Drain {
         warn_of_old_brokers(&state);
         check_complete(&Plan::drain(&state, *id), &state)?;
         check_retention(&state.descriptions)?;
+        deletion::warn_of_leaving(&admin, *id).await;
         if !self.dry_run && state.broker(*id).is_some() && state.brokers.len() > 1 {
             if let Err(error) = admin.set_cordoned(*id, true).await {
                 output::note(&format!("warning: broker {id} may still get new partitions: {error}"));

@@ -13,7 +13,7 @@ use super::{
     target::Target,
     voters::{Reporter, report_change, report_nothing, set_voters},
 };
-use crate::{connect::all_topics, failure::Failure, output};
+use crate::{connect::all_topics, deletion, failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -49,6 +49,7 @@ impl Remove {
         let (id, mut local) = (self.id, self.target.local()?);
         let admin = self.target.client().await?.admin();
         ensure_empty(&admin, id).await?;
+        deletion::warn_of_leaving(&admin, id).await;
         remove_voter(&admin, id, local.as_mut(), if self.json { report_nothing } else { report_change }).await?;
         if let Some(cluster) = &local {
             stop(cluster, id).await?;

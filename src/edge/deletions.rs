@@ -1,6 +1,9 @@
-//! Counts the records that new settings would delete at the sites, for the plan of `edge apply`.
+//! Counts the records that new settings would delete at the sites, for the plans of `edge apply` and `edge settings`.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures_util::future::join_all;
 use tidemark_client::{
@@ -24,14 +27,14 @@ const WAIT: Duration = Duration::from_secs(20);
 /// The changes of one topic's limits.
 type Changes = (String, Vec<ConfigChange>);
 
-/// Returns the limits that the sites do not have from the former document.
-fn new_limits(before: Option<&Document>, after: &Document) -> Vec<Changes> {
-    let before = before.filter(|before| before.select == after.select);
-    let of_topics = after.settings.iter().filter_map(|(item, values)| {
-        let former = before.and_then(|before| before.settings.get(item));
+/// Returns the changes of limits between two documents. A site that had no value of its own returns to its default.
+fn new_limits(before: Option<&Document>, after: Option<&Document>) -> Vec<Changes> {
+    let items = BTreeSet::from_iter(before.into_iter().chain(after).flat_map(|document| document.settings.keys()));
+    let of_topics = items.into_iter().filter_map(|item| {
         let changes = Vec::from_iter(Limits::KEYS.iter().filter_map(|&key| {
-            let value = values.get(key).filter(|value| former.and_then(|former| former.get(key)) != Some(value))?;
-            (value != "-1").then(|| ConfigChange { name: key.to_owned(), op: ConfigOp::Set(value.clone()) })
+            let [old, new] = [before, after].map(|document| document?.settings.get(item)?.get(key));
+            let op = new.cloned().map_or(ConfigOp::Delete, ConfigOp::Set);
+            (old != new && new.is_none_or(|value| value != "-1")).then(|| ConfigChange { name: key.to_owned(), op })
         }));
         Some((item.strip_prefix("topics.")?.to_owned(), changes))
     });
@@ -52,27 +55,27 @@ async fn ask(operator: &Operator, site: &str, limits: &[Changes]) -> Result<Vec<
 
 /// Returns what the first sites that can be asked would lose, and names the others.
 pub(super) async fn warnings(operator: &Operator, SettingsPlan { before, after, sites }: &SettingsPlan) -> Vec<String> {
-    let Some(document) = &after.current else { return Vec::new() };
-    let limits = new_limits(before.current.as_ref(), document);
-    if limits.is_empty() {
-        return Vec::new();
-    }
-    let mut uncounted = Vec::from_iter(sites.keys().filter(|site| document.selects(site, &sites[*site].labels)));
-    let asked = Vec::from_iter(uncounted.iter().copied().filter(|site| sites[*site].is_online).take(ASKED_MAX));
-    let answers = join_all(asked.iter().map(|site| timeout(WAIT, ask(operator, site, &limits)))).await;
+    let of_sites = sites.iter().map(|(site, own)| {
+        let [old, new] =
+            [before, after].map(|one| one.current.as_ref().filter(|document| document.selects(site, &own.labels)));
+        (site, new_limits(old, new))
+    });
+    let mut uncounted = BTreeMap::from_iter(of_sites.filter(|(_, limits)| !limits.is_empty()));
+    let asked = Vec::from_iter(uncounted.keys().copied().filter(|site| sites[*site].is_online).take(ASKED_MAX));
+    let answers = join_all(asked.iter().map(|site| timeout(WAIT, ask(operator, site, &uncounted[site])))).await;
     let mut lines = Vec::new();
     for (site, answer) in asked.into_iter().zip(answers) {
         if let Ok(Ok(sentences)) = answer {
             lines.extend(sentences.iter().map(|sentence| format!("warning: {site}: {sentence}")));
-            uncounted.retain(|other| *other != site);
+            uncounted.remove(site);
         }
     }
     if !uncounted.is_empty() {
         lines.push(format!(
             "warning: the new limits of {} may delete records at {}; a plan counts them at up to {ASKED_MAX} sites that are \
              online and run with --expose kafka, and every site reports them when it applies the change",
-            named(limits.iter().map(|(topic, _)| topic)),
-            named(uncounted)
+            named(BTreeSet::from_iter(uncounted.values().flatten().map(|(topic, _)| topic))),
+            named(uncounted.keys().copied())
         ));
     }
     lines

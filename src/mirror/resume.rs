@@ -64,7 +64,12 @@ impl Resume {
         };
         resume(&client, &self.topic, &resumption).await?;
         if let Some(content) = content {
-            let way_back = deletion::way_back(&client.admin(), &format!("{} --as NAME", self.topic)).await;
+            let way_back = deletion::way_back(
+                &client.admin(),
+                std::slice::from_ref(&self.topic),
+                &format!("{} --as NAME", self.topic),
+            )
+            .await;
             output::note(&format!("the copy had {content}; {way_back}"));
         }
         if !self.json {

@@ -5,7 +5,7 @@ use std::io::Write;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemark_client::admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource};
-use tidemark_operations::deletion::Effect;
+use tidemark_operations::{backup::one_topic::Inventory, deletion::Effect};
 
 use super::setting;
 use crate::{
@@ -128,12 +128,17 @@ impl Change {
     async fn apply(&self, topic: &str, changes: Vec<ConfigChange>) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
         let effect = Effect::of_change(&admin, topic, &changes, time::now_ms()).await;
+        let mut inventory = Inventory::default();
+        if self.permanently {
+            inventory = Inventory::query(&admin, Some(vec![topic.to_owned()])).await.unwrap_or_default();
+        }
         admin.alter_configs(&ConfigResource::Topic(topic.to_owned()), &changes, self.dry_run).await?;
         if self.permanently && !self.dry_run {
             admin.purge_topic(topic, false).await?;
         }
         if self.permanently {
             deletion::warn(&effect);
+            deletion::warn_of_set_aside("--permanently also", inventory.with_predecessors(topic));
         } else {
             deletion::warn_with_way_back(&effect, &admin).await;
         }

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use clap::Args;
 use futures_util::{StreamExt, stream};
 use serde_json::json;
-use tidemark_client::{Admin, KafkaError};
+use tidemark_client::KafkaError;
 use tidemark_operations::{REPORTS_AT_ONCE, backup::one_topic::Inventory, deletion::consequence};
 
-use crate::{connect::Bootstrap, failure::Failure, output, report::report, time};
+use crate::{connect::Bootstrap, deletion, failure::Failure, output, report::report, time};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -42,18 +42,6 @@ pub(crate) struct Delete {
 }
 
 impl Delete {
-    /// Only an administrator may know what earlier topics have left.
-    async fn note_set_aside(&self, admin: &Admin) {
-        let inventory = Inventory::query(admin, Some(self.topics.clone())).await.unwrap_or_default();
-        for one in inventory.topics.values().filter(|one| one.first_removal_ms().is_some()) {
-            output::note(&format!(
-                "--permanently also deletes {} that topic {} has lost earlier",
-                one.amount().describe(time::now_ms()),
-                one.topic.name
-            ));
-        }
-    }
-
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
         let names: Vec<_> = self.topics.iter().map(String::as_str).collect();
@@ -62,7 +50,9 @@ impl Delete {
             .map(|name| async { (*name, consequence(&admin, name, self.permanently, time::now_ms()).await) });
         let notes: BTreeMap<_, _> = stream::iter(counts).buffered(REPORTS_AT_ONCE).collect().await;
         if self.permanently {
-            self.note_set_aside(&admin).await;
+            // Only an administrator may know what earlier topics have left.
+            let inventory = Inventory::query(&admin, Some(self.topics.clone())).await.unwrap_or_default();
+            deletion::warn_of_set_aside("--permanently also", inventory.topics.values());
         }
         if self.dry_run {
             let described = admin.describe_topics(&names).await?;

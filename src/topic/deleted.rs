@@ -16,11 +16,15 @@ pub(super) async fn list(admin: &Admin, as_json: bool) -> Result<(), Failure> {
         let until_ms = removed_ms.saturating_add(inventory.undo_ms);
         let cause = if topic.deleted_ms == 0 { "retention" } else { "deletion" };
         let object = json!({"topic": topic.name, "id": topic.id.to_string(), "cause": cause, "records": amount.records, "removed_ms": removed_ms, "until_ms": until_ms});
+        // The sources of a restore stay beyond their time.
+        let until =
+            if until_ms > time::now_ms() { format!("until {}", time::format(until_ms)) } else { "for now".to_owned() };
+        let is_partial = topic.origin.as_ref().is_some_and(|origin| origin.is_loading());
         let text = format!(
-            "{}: {} removed by {cause}, restorable until {}, id {}",
+            "{}{}: {} removed by {cause}, restorable {until}, id {}",
             topic.name,
+            if is_partial { " (an unfinished restore)" } else { "" },
             amount.describe(time::now_ms()),
-            time::format(until_ms),
             topic.id
         );
         output::result(as_json, &object, &text)?;

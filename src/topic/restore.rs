@@ -32,7 +32,7 @@ const EXAMPLES: &str = r#"Examples:
   tidemark topic restore orders --from backups/ --as orders-old --yes
   tidemark topic restore orders --from s3://backups/core --yes
 
-The records keep their offsets, and the topic gets a new id. It is closed to clients until the command ends; if that is interrupted, run it again. It needs Alter on the cluster.
+The records keep their offsets, and the topic gets a new id. It is closed to clients until the command ends; if that is interrupted, run it again. It needs Alter on the cluster and Describe on the topic.
 
 With --json; `restored` is false without --yes:
   {"topic":"orders","restored":true,"records":300}"#;
@@ -46,7 +46,7 @@ pub(crate) struct Restore {
     /// Restore under this name
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
-    /// Take the place of an existing topic. Its records stay if they continue the restored ones, and are deleted otherwise
+    /// Take the place of an existing topic. After a shortened retention, and in a mirror's copy, its records stay. Otherwise they are deleted
     #[arg(long)]
     replace: bool,
     /// The id from `topic list --deleted`, if several topics had the name [default: the last]
@@ -67,7 +67,7 @@ pub(crate) struct Restore {
     /// Apply the change instead of only printing it
     #[arg(long)]
     yes: bool,
-    /// Go on without the records that are damaged, gone or on a stopped broker
+    /// Go on without the records that are damaged, gone or on a stopped broker, and on a nearly full disk
     #[arg(long)]
     force: bool,
     /// Print JSON
@@ -97,7 +97,7 @@ impl Restore {
             return Ok(report(
                 true,
                 0,
-                format!("topic {name} was already restored from {origin}, so nothing was changed"),
+                format!("topic {name} was already restored with these records, so nothing was changed"),
             )?);
         }
         plan.notes.iter().for_each(|note| output::note(note));
@@ -114,11 +114,12 @@ impl Restore {
             return Ok(report(false, amount.records, text)?);
         }
         let meter = Meter::new(None);
+        plan.verify(&admin, &|step, bytes| meter.add(step, bytes)).await?;
         let restored = plan.run(&admin, &|step, bytes| meter.add(step, bytes)).await;
         drop(meter);
         let restored = restored.inspect_err(|_| {
             output::note(&format!(
-                "a restore that has begun keeps topic {name} closed until you repeat the command or delete the topic"
+                "a restore that has begun keeps topic {name} closed until you repeat the command; if you delete the topic instead, `tidemark topic list --deleted` still has its sources"
             ))
         })?;
         restored.warnings.iter().for_each(|warning| output::note(warning));
@@ -148,6 +149,8 @@ impl Restore {
             replaces: self.replace,
             accepts_gaps: self.force,
             replication_factor: self.replication_factor.unwrap_or(0),
+            store_wait: self.store.wait(),
+            notify: Some(output::note),
         };
         let mut notes = Vec::new();
         let source = match &self.from {
@@ -175,7 +178,7 @@ async fn note_replacement(admin: &Admin, name: &str, Replaced { amount, is_joine
         (_, true) => format!("the present topic {name} has {records}, which stay at their offsets"),
         (_, false) => format!(
             "warning: this deletes the present topic {name} with its {records}; {}",
-            way_back(admin, &format!("{name} --as NAME")).await
+            way_back(admin, &[name.to_owned()], &format!("{name} --as NAME")).await
         ),
     });
 }

@@ -69,6 +69,11 @@ fn a_shorter_retention_is_counted_in_the_plan_and_reported_by_every_site() {
     assert!(plan.contains("a: topic sensors loses 3 records") && plan.contains("may delete records at b;"), "{plan}");
     let applied = apply(&core, &retention(1), "--yes").err;
     assert!(applied.contains("b: [topics.sensors] topic sensors loses 3 records"), "{applied}");
+    let without_retention = "select = { kind = \"bakery\" }\n[topics.archive]\n";
+    apply(&core, &format!("{without_retention}config.retention.ms = -1\n"), "--yes").success();
+    crate::history::setup::write_old(&sites[0], "archive", 0..4);
+    let plan = apply(&core, without_retention, "").err;
+    assert!(plan.contains("a: topic archive loses 4 records"), "{plan}");
 }
 
 #[test]

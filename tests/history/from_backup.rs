@@ -41,3 +41,46 @@ fn records_beyond_their_retention_stay_for_a_day_with_a_warning() {
     cli(&new, "topic config set orders retention.ms=1000").success();
     await_start(&new, "orders", 300);
 }
+
+#[test]
+fn the_replaced_topic_passes_on_a_longer_retention_than_the_backup_has() {
+    let broker = with_orders(broker(), "--config retention.ms=400d");
+    let backups = crate::operations::setup::Backups::of(&broker);
+    cli(&broker, "topic config set orders retention.ms=-1").success();
+    let line = format!("topic restore orders --from {} --replace --yes", backups.path().display());
+    says(&broker, &line, "keeps retention.ms=-1");
+    says(&broker, "topic config get orders", "retention.ms=-1");
+}
+
+#[test]
+fn keep_spares_the_last_backup_of_a_topic_that_is_being_restored() {
+    let broker = with_orders(forever(broker()), "");
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let places = [dirs[0].path().display().to_string(), format!("file://{}", dirs[1].path().display())];
+    places.iter().for_each(|place| drop(cli(&broker, &format!("backup create {place}")).success()));
+    cli(&broker, "topic delete orders").success();
+    begin_restore(&broker, "orders");
+    for place in places.iter().chain(&places) {
+        says(&broker, &format!("backup create {place} --keep 1"), "backup 1 and all later ones stay");
+    }
+    cli(&broker, "topic restore orders --yes").success();
+    for place in &places {
+        says(&broker, &format!("backup create {place} --keep 1"), "--keep deletes backups 1 to 3");
+    }
+}
+
+#[test]
+fn keep_does_not_take_the_offsets_of_another_history_for_the_same_records() {
+    let mut original = with_orders(forever(broker()), "");
+    let image = tempfile::tempdir().unwrap();
+    original.terminate();
+    harness::files::copy_dir(original.data(), image.path());
+    let original = original.restart();
+    write(&original, "orders", 300..400);
+    let backups = crate::operations::setup::Backups::of(&original);
+    let old = broker().data(image.path()).start();
+    write(&old, "orders", 5000..5200);
+    let line = format!("backup create {} --keep 1", backups.path().display());
+    says(&old, &line, "400 offsets of topic orders were copied anew");
+    says(&old, &line, "whose offsets are all in the remaining backups");
+}

@@ -6,7 +6,8 @@ use std::{
 };
 
 pub use harness::{Broker, BrokerOptions, until};
-use harness::{now_ms, requests, topics::batch};
+use harness::{block_on, now_ms, requests, topics::batch};
+use tidemark_client::wire::undo::{BEGIN, RestoreTopicRequest};
 use tidemark_record::Compression;
 
 pub use crate::{
@@ -71,6 +72,14 @@ pub fn await_retention(broker: &Broker, id: usize) {
 
 pub fn await_start(broker: &Broker, topic: &str, start: i64) {
     until(&format!("{topic} starts at {start}"), || offset(broker, topic, -2) == start);
+}
+
+/// Takes the first step of the restore of the only deleted topic, as a command that is interrupted does.
+pub fn begin_restore(broker: &Broker, name: &str) {
+    let id = cli(broker, "topic list --deleted --json").json()["id"].as_str().unwrap().parse().unwrap();
+    let request =
+        RestoreTopicRequest { step: BEGIN, name: name.into(), restore_id: id, source_id: id, ..Default::default() };
+    block_on(async { broker.client().await.admin().restore_topic(&request).await.unwrap() });
 }
 
 /// Runs a command that must succeed, and say something on stdout or stderr.

@@ -3,12 +3,10 @@
 use std::path::PathBuf;
 
 use harness::{
-    block_on,
     files::{files, flip},
     requests::delete_records,
     transactions,
 };
-use tidemark_client::wire::undo::{BEGIN, RestoreTopicRequest};
 
 use super::setup::*;
 use crate::mqtt::setup::{options, power_cut};
@@ -95,14 +93,14 @@ fn ordinary_expiry_and_delete_records_set_nothing_aside() {
 fn records_go_for_good_on_request_after_their_time_and_on_a_full_disk() {
     for lines in [
         ["topic delete orders", "topic delete orders --permanently"],
-        ["topic delete orders", "cluster config set tidemark.undo.ms=1s"],
+        ["topic delete orders", "cluster config set tidemark.undo.ms=1"],
         ["topic config set orders retention.bytes=0", "topic config set orders retention.bytes=0 --permanently"],
-        ["topic config unset orders retention.ms", "cluster config set tidemark.undo.ms=1s"],
+        ["topic config unset orders retention.ms", "cluster config set tidemark.undo.ms=1"],
     ] {
         let broker = with_orders(broker(), "--config retention.ms=-1");
         says(&broker, lines[0], "300 records");
         until("the records are set aside", || !segments_set_aside(&broker).is_empty());
-        cli(&broker, lines[1]).success();
+        says(&broker, lines[1], "deletes 300 records (365 days old) that topic orders has lost earlier");
         until("they are gone", || segments_set_aside(&broker).is_empty());
         cli(&broker, "topic restore orders").fails_with("no deleted records");
     }
@@ -132,10 +130,7 @@ fn a_new_topic_with_the_name_makes_way_only_on_request_and_can_return_too() {
 fn an_interrupted_restore_keeps_its_topic_closed_and_its_records_beyond_their_time() {
     let broker = with_orders(forever(broker()), "");
     cli(&broker, "topic delete orders").success();
-    let id = cli(&broker, "topic list --deleted --json").json()["id"].as_str().unwrap().parse().unwrap();
-    let request =
-        RestoreTopicRequest { step: BEGIN, name: "orders".into(), restore_id: id, source_id: id, ..Default::default() };
-    block_on(async { broker.client().await.admin().restore_topic(&request).await.unwrap() });
+    begin_restore(&broker, "orders");
     cli(&broker, "cluster config set tidemark.undo.ms=0").success();
     let broker = broker.restart();
     await_problem(&broker, "topic orders is closed");
@@ -176,4 +171,48 @@ fn an_open_transaction_is_aborted_and_a_producer_may_begin_again() {
     says(&broker, "topic restore orders --yes", "count as aborted");
     assert_eq!(transactions::produce(&mut broker.connect(), "orders", first_batch(harness::now_ms())), (0, 3));
     assert_eq!(cli(&broker, "consume orders --read-committed").success(), "7\n7\n");
+}
+
+#[test]
+fn the_end_of_a_hold_is_counted_and_can_be_undone() {
+    let broker = with_orders(broker(), "--config tidemark.hold.until.mirrored=true");
+    assert_keeps(&broker, "orders", 0..300);
+    says(&broker, "topic config unset orders tidemark.hold.until.mirrored", "loses 300 records (365 days old)");
+    await_start(&broker, "orders", 300);
+    says(&broker, "topic restore orders --yes", "tidemark.hold.until.mirrored=true");
+    assert_keeps(&broker, "orders", 0..300);
+}
+
+#[test]
+fn unmirrored_records_that_a_new_limit_drops_can_return() {
+    let broker = broker().start();
+    let settings = "--config tidemark.hold.until.mirrored=true --config tidemark.hold.bytes=100MB";
+    cli(&broker, &format!("topic create orders {settings} --config segment.bytes=1048576")).success();
+    let records = format!("{}\n", "x".repeat(100_000)).repeat(40);
+    crate::program::tidemark_with(&broker, &["produce", "orders"], &records).success();
+    let line = "topic config set orders tidemark.hold.full=drop-oldest tidemark.hold.bytes=1048576";
+    says(&broker, line, "beyond tidemark.hold.bytes, unless a mirror has copied them");
+    until("records are dropped", || offset(&broker, "orders", -2) > 0);
+    says(&broker, "topic restore orders --replace --yes", "tidemark.hold.full=refuse");
+    assert!(cli(&broker, "consume orders").success() == records);
+}
+
+#[test]
+fn a_shorter_lag_of_compaction_is_counted() {
+    let broker = with_orders(forever(broker()), "");
+    cli(&broker, "topic config set orders cleanup.policy=compact min.compaction.lag.ms=400d").success();
+    says(
+        &broker,
+        "topic config set orders min.compaction.lag.ms=1d --dry-run",
+        "300 records (365 days old), of which compaction",
+    );
+}
+
+#[test]
+fn a_permanent_change_also_deletes_the_topic_from_which_this_one_was_restored() {
+    let broker = with_orders(forever(broker()), "");
+    cli(&broker, "topic delete orders").success();
+    cli(&broker, "topic restore orders --yes").success();
+    says(&broker, "topic config set orders retention.ms=1 --permanently", "also deletes 300 records");
+    until("nothing is left", || segments_set_aside(&broker).is_empty() && offset(&broker, "orders", -2) == 300);
 }

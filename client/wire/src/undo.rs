@@ -9,6 +9,8 @@
 //!
 //! PurgeTopic needs Delete on the topic. The others need Alter on the cluster, because a name may have a new owner.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use kafka_protocol::protocol::Request;
 use uuid::Uuid;
@@ -49,8 +51,10 @@ fields! {
         kept_defaults: Vec<String>,
         /// The topics that a restore is filling, as far as the caller may describe them.
         being_restored: Vec<String>,
-        /// The topics that were deleted, shortened or restored.
+        /// The topics with the names, or else all that were deleted, shortened or restored.
         topics: Vec<UndoTopic>,
+        /// The space that this broker has above its reserve once it has given up what other topics have left.
+        free_bytes: i64,
     }
 
     /// A topic with what one broker has set aside of it.
@@ -65,13 +69,17 @@ fields! {
         partitions: Vec<Replicas>,
         /// Whether its retention was shortened so recently that any broker may have records of it.
         was_shortened: bool,
+        /// A broker that has left the cluster or lost its disk since then, if there is one.
+        lost_brokers: Vec<i32>,
+        /// The largest segment of each partition on this broker. A restore must copy them before it can free their space.
+        largest_bytes: i64,
         /// How it was restored, if it was.
         origin: Option<Origin>,
         /// Whether this broker has yet to set a replica of the deleted topic aside.
         is_pending: bool,
         /// The records.
         ranges: Vec<SetAsideRange>,
-        /// Where the groups were that this broker coordinated when the topic was deleted.
+        /// Where this broker's groups were when the topic was deleted, or when its retention was shortened.
         positions: Vec<GroupPosition>,
     }
 
@@ -95,6 +103,8 @@ fields! {
         joins_replaced: bool,
         /// When the topic was opened to clients, or 0 while it is being filled.
         finished_ms: i64,
+        /// The producers whose transactions stay open, because their coordinators will end them.
+        open_producers: Vec<i64>,
     }
 
     /// Consecutive offsets of one partition that a broker has set aside.
@@ -133,6 +143,8 @@ fields! {
         metadata: String,
         /// The state of a queue. It is empty for other groups.
         state: Bytes,
+        /// Whether this is from the moment at which the retention was shortened.
+        is_before_shortening: bool,
     }
 
     /// Asks for the next batches of a range.
@@ -179,6 +191,8 @@ fields! {
         metadata: Bytes,
         /// The replicas of each partition, or 0 for as many as it had.
         replication_factor: i16,
+        /// For a repeated [`BEGIN`]: see [`Origin`].
+        open_producers: Vec<i64>,
         /// For [`FINISH`]: the end offset of each partition.
         ends: Vec<i64>,
     }
@@ -243,8 +257,24 @@ impl Origin {
         self.finished_ms == 0
     }
 
-    /// Whether the restore reads the records of a topic.
-    pub fn reads(&self, topic_id: Uuid) -> bool {
-        topic_id == self.source_id || self.joins_replaced && topic_id == self.replaced_id
+    /// Returns the topics whose records the restore reads, in that order.
+    pub fn sources(&self) -> impl Iterator<Item = Uuid> + use<> {
+        let joined = Some(self.replaced_id).filter(|id| self.joins_replaced && *id != self.source_id);
+        [self.source_id].into_iter().chain(joined)
     }
+
+    /// Whether the restore reads the records of a topic, or has taken its place.
+    pub fn involves(&self, topic_id: Uuid) -> bool {
+        topic_id == self.source_id || topic_id == self.replaced_id
+    }
+}
+
+/// Returns the topics from which a restored one has its records, directly or through others.
+pub fn predecessors<'a>(origin: Option<&'a Origin>, origin_of: impl Fn(Uuid) -> Option<&'a Origin>) -> BTreeSet<Uuid> {
+    let mut found = BTreeSet::new();
+    let mut origins = Vec::from_iter(origin);
+    while let Some(origin) = origins.pop() {
+        origins.extend(origin.sources().filter(|id| found.insert(*id)).filter_map(&origin_of));
+    }
+    found
 }

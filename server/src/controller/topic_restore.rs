@@ -63,6 +63,10 @@ impl Controller {
             (FINISH, Some((topic, origin))) if origin.is_loading() => {
                 self.plan_finish(&image, topic, origin, &request.ends)
             }
+            (BEGIN, Some((topic, origin))) if origin.is_loading() && !request.open_producers.is_empty() => {
+                let origin = Some(Origin { open_producers: request.open_producers.clone(), ..origin.clone() });
+                vec![MetadataRecord::Undo(UndoRecord::Topic(topic.id, TopicUndo { origin, ..topic.undo.clone() }))]
+            }
             (PLAN | BEGIN | FINISH, Some(_)) => Vec::new(),
             _ => return Err(InvalidRequest(format!("This restore of topic {} has not begun.", request.name))),
         };
@@ -114,7 +118,17 @@ impl Controller {
             notes.push(format!("the replication factor is {replication_factor} instead of {former_factor}"));
         }
         let partitions = source.partitions.len().max(joined.map_or(0, |present| present.partitions.len()));
-        let configs = self.restored_configs(&image, backup, source, request, notes);
+        let mut configs = self.restored_configs(&image, backup, source, request, notes);
+        // Somebody may have chosen a longer life since the backup or the deletion.
+        if let Some(present) = replaced.filter(|present| present.id != source.id || backup.is_some()) {
+            let own = Retention::of(&self.topic_settings(&image, &present.configs));
+            let mut longer = self.raised_limits(&image, &configs, own);
+            longer.retain(|key, _| present.configs.contains_key(key));
+            if !longer.is_empty() {
+                notes.push(format!("topic {name} keeps {}, which is set on the present one", listed(&longer)));
+            }
+            configs.extend(longer);
+        }
         let new = NewTopic {
             name: name.clone(),
             partitions: partitions as i32,
@@ -130,7 +144,7 @@ impl Controller {
             source_id: *source_id,
             replaced_id: replaced.map_or(Uuid::nil(), |topic| topic.id),
             joins_replaced: joined.is_some(),
-            finished_ms: 0,
+            ..Origin::default()
         };
         let undo = TopicUndo { origin: Some(origin), ..TopicUndo::default() };
         let epoch = epoch_above(source, self.wall_ms()).max(epoch_above(replaced.unwrap_or(source), self.wall_ms()));
@@ -182,8 +196,19 @@ impl Controller {
     /// Returns the limits that a recent change has lowered. Under its own name, a topic keeps an operator's correction.
     fn retention_before_mistake(&self, image: &Image, source: &Topic, has_own_name: bool) -> File {
         let mistake = self.recent_shortening(image, source).filter(|last| !(last.is_corrected && has_own_name));
-        let present = Retention::of(&self.topic_settings(image, &source.configs));
-        let wanted = mistake.map_or(present, |last| last.former.longer(present));
+        let Some(mistake) = mistake else { return File::new() };
+        let mut former = self.raised_limits(image, &source.configs, mistake.former);
+        if has_own_name && mistake.releases_hold {
+            let hold = [("tidemark.hold.until.mirrored", "true"), ("tidemark.hold.full", "refuse")];
+            former.extend(hold.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        }
+        former
+    }
+
+    /// Returns the settings that a topic needs to keep whatever `other` keeps.
+    fn raised_limits(&self, image: &Image, configs: &File, other: Retention) -> File {
+        let present = Retention::of(&self.topic_settings(image, configs));
+        let wanted = other.longer(present);
         let limits = [("retention.ms", wanted.ms, present.ms), ("retention.bytes", wanted.bytes, present.bytes)];
         let raised = limits.into_iter().filter(|(_, wanted, present)| wanted != present);
         raised.map(|(key, wanted, _)| (key.to_owned(), wanted.to_string())).collect()
@@ -192,7 +217,7 @@ impl Controller {
     fn plan_finish(&self, image: &Image, topic: &Topic, origin: &Origin, ends: &[i64]) -> Vec<MetadataRecord> {
         let now_ms = self.wall_ms().max(1);
         let undo = TopicUndo {
-            origin: Some(Origin { finished_ms: now_ms, ..origin.clone() }),
+            origin: Some(Origin { finished_ms: now_ms, open_producers: Vec::new(), ..origin.clone() }),
             kept_until_ms: now_ms.saturating_add(self.undo_ms(image).unwrap_or(0)),
             ..topic.undo.clone()
         };

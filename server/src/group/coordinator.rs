@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     coordinator::{CoordinatorError, Shard, Shards},
-    metadata::Image,
+    metadata::{Image, Topic},
     os::{clock::Clock, random::Random},
     partition::{AppendOptions, Partitions, VerifiedAt},
     set_aside::SetAside,
@@ -61,17 +61,23 @@ impl GroupCoordinator {
     pub fn follow(&self, old: &Image, new: &Image) {
         self.context.follow(old, new);
         self.shards.follow(new);
-        for gone in new.topic_changes(old).into_iter().filter_map(|(old, new)| old.filter(|_| new.is_none())) {
+        let shortened_ms = |topic: &Topic| topic.undo.shortening.map(|last| last.at_ms);
+        for (former, present) in new.topic_changes(old) {
+            let Some(former) = former else { continue };
+            let is_deleted = present.is_none();
+            if present.is_some_and(|present| shortened_ms(present) <= shortened_ms(former)) {
+                continue;
+            }
             for shard in self.shards.all() {
-                let (topic, topic_id) = (gone.name.clone(), gone.id);
+                let (topic, topic_id) = (former.name.clone(), former.id);
                 let set_aside = self.set_aside.clone();
                 shard.when_active(move |active, at| {
-                    set_aside.keep_positions(
-                        topic_id,
-                        [active.positions_in(&topic), active.queue_positions_in(topic_id)].concat(),
-                    );
-                    active.forget_topic(&topic, at);
-                    active.forget_share_topic(topic_id, at);
+                    let positions = [active.positions_in(&topic), active.queue_positions_in(topic_id)].concat();
+                    set_aside.keep_positions(topic_id, is_deleted, positions);
+                    if is_deleted {
+                        active.forget_topic(&topic, at);
+                        active.forget_share_topic(topic_id, at);
+                    }
                 });
             }
         }

@@ -123,6 +123,10 @@ impl Log {
             .collect()
     }
 
+    pub(crate) fn largest_segment_bytes(&self) -> u32 {
+        self.segments.iter().map(|segment| segment.size).max().unwrap_or(0)
+    }
+
     /// The largest timestamp in the newest segment. The clock is checked against it before anything expires.
     pub fn newest_timestamp(&self) -> i64 {
         self.active().max_timestamp

@@ -30,7 +30,7 @@ use super::{
     security::{Security, Users},
     shared_map::ListedMap,
     topic::{NO_BROKER, PartitionInfo, Topic},
-    undo::{DeletedTopic, Undo, UndoRecord},
+    undo::{Undo, UndoRecord},
 };
 
 /// The cluster's metadata at one moment.
@@ -169,10 +169,10 @@ impl Image {
             }
             UndoRecord::Keep(id, at_ms) => {
                 if let Some(topic) = self.topic_by_id(*id).cloned() {
-                    self.undo.deleted.insert_mut(*id, DeletedTopic { topic, at_ms: *at_ms });
+                    self.undo.keep(topic, *at_ms);
                 }
             }
-            UndoRecord::Forget(id) => _ = self.undo.deleted.remove_mut(id),
+            UndoRecord::Forget(id) => self.undo.forget(*id),
         }
     }
 

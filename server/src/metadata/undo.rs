@@ -37,6 +37,10 @@ pub(crate) struct Shortening {
     pub at_ms: i64,
     /// Whether somebody has raised the retention since.
     pub is_corrected: bool,
+    /// Whether the change has weakened the hold for a mirror, under which any record may have been kept.
+    pub releases_hold: bool,
+    /// A broker that has left the cluster or lost its disk since, with whatever it had set aside.
+    pub lost_broker: Option<i32>,
 }
 
 /// A topic's state for undoing.
@@ -63,17 +67,42 @@ pub(crate) struct Undo {
     pub deleted: Map<Uuid, DeletedTopic>,
     /// The topics that a restore is filling.
     pub loading: Map<Uuid, Origin>,
+    /// Those of the deleted topics that a restore was filling.
+    pub abandoned: Map<Uuid, Origin>,
 }
 
 impl Undo {
     /// Returns the topics that are being filled with the records of this one.
     pub fn readers_of(&self, topic_id: Uuid) -> impl Iterator<Item = Uuid> {
-        self.loading.iter().filter(move |(_, origin)| origin.reads(topic_id)).map(|(id, _)| *id)
+        self.loading.iter().filter(move |(_, origin)| origin.sources().any(|id| id == topic_id)).map(|(id, _)| *id)
     }
 
-    /// Whether a restore needs the records of a topic, so that they must stay beyond their time.
+    /// Whether a running restore reads a topic or has taken its place.
     pub fn is_needed(&self, topic_id: Uuid) -> bool {
-        self.readers_of(topic_id).next().is_some()
+        self.loading.values().any(|origin| origin.involves(topic_id))
+    }
+
+    /// Returns when somebody has last given up a restore that needed a topic.
+    pub fn abandoned_ms(&self, topic_id: Uuid) -> Option<i64> {
+        let attempts = self.abandoned.iter().filter(|(_, origin)| origin.involves(topic_id));
+        attempts.filter_map(|(id, _)| Some(self.deleted.get(id)?.at_ms)).max()
+    }
+
+    /// Whether the records of a topic stay beyond their time. Whoever gives up a restore has a day for another one.
+    pub fn is_held(&self, topic_id: Uuid) -> bool {
+        self.is_needed(topic_id) || self.abandoned_ms(topic_id).is_some()
+    }
+
+    pub(super) fn keep(&mut self, topic: Arc<Topic>, at_ms: i64) {
+        if let Some(origin) = self.loading.get(&topic.id) {
+            self.abandoned.insert_mut(topic.id, origin.clone());
+        }
+        self.deleted.insert_mut(topic.id, DeletedTopic { topic, at_ms });
+    }
+
+    pub(super) fn forget(&mut self, topic_id: Uuid) {
+        self.deleted.remove_mut(&topic_id);
+        self.abandoned.remove_mut(&topic_id);
     }
 }
 
@@ -127,6 +156,8 @@ impl TopicUndo {
             out.long(shortening.former.bytes);
             out.long(shortening.at_ms);
             out.flag(shortening.is_corrected);
+            out.flag(shortening.releases_hold);
+            out.int(shortening.lost_broker.unwrap_or(-1));
         }
         out.flag(self.origin.is_some());
         if let Some(origin) = &self.origin {
@@ -135,6 +166,7 @@ impl TopicUndo {
             out.uuid(&origin.replaced_id);
             out.flag(origin.joins_replaced);
             out.long(origin.finished_ms);
+            out.list(&origin.open_producers, |out, id| out.long(*id));
         }
     }
 
@@ -142,7 +174,13 @@ impl TopicUndo {
         let mut undo = Self { purges: body.uint()?, kept_until_ms: body.long()?, ..Self::default() };
         if body.flag()? {
             let former = Retention { ms: body.long()?, bytes: body.long()? };
-            undo.shortening = Some(Shortening { former, at_ms: body.long()?, is_corrected: body.flag()? });
+            undo.shortening = Some(Shortening {
+                former,
+                at_ms: body.long()?,
+                is_corrected: body.flag()?,
+                releases_hold: body.flag()?,
+                lost_broker: Some(body.int()?).filter(|id| *id >= 0),
+            });
         }
         if body.flag()? {
             undo.origin = Some(Origin {
@@ -151,6 +189,7 @@ impl TopicUndo {
                 replaced_id: body.uuid()?,
                 joins_replaced: body.flag()?,
                 finished_ms: body.long()?,
+                open_producers: body.list(8, FieldReader::long)?,
             });
         }
         Some(undo)

@@ -71,7 +71,7 @@ impl Partition {
         let has_expired =
             settings.log.deletes && retention_ms >= 0 && header.max_timestamp >= 0 && age_ms > retention_ms;
         // Under a wrong clock, `clock_history` protects what is appended.
-        if !has_expired || header.is_control() || settings.undo.is_loading() || now.is_behind() {
+        if !has_expired || header.is_control() || settings.is_retention_paused || now.is_behind() {
             return;
         }
         self.expired.records.fetch_add(header.records_count.unsigned_abs().into(), Ordering::Relaxed);

@@ -72,14 +72,17 @@ impl Partition {
         if tiered_end()? >= end { Ok(()) } else { Err(AppendError::NotLeader) }
     }
 
-    /// Aborts the transactions that were open in the backup, because no coordinator knows them, and returns the new end.
-    /// Those of a mirrored copy get their markers from its source.
+    /// Aborts the open transactions that no coordinator will end, and returns the new end. Those of a mirrored copy get
+    /// their markers from its source.
     ///
     /// # Errors
     /// Those of [`Self::append_mirrored`].
     pub async fn abort_restored_transactions(&self) -> Result<i64, AppendError> {
-        let (mut end, is_copy) = (self.committed_log_end().await?, self.settings.load().is_copy);
-        for open in self.producers().into_iter().filter(|producer| producer.current_txn_start_offset >= 0 && !is_copy) {
+        let mut end = self.committed_log_end().await?;
+        let settings = self.settings.load_full();
+        let known = settings.undo.origin.as_ref().map_or(&[][..], |origin| &origin.open_producers);
+        let all_open = self.producers().into_iter().filter(|producer| producer.current_txn_start_offset >= 0);
+        for open in all_open.filter(|open| !settings.is_copy && !known.contains(&open.producer_id)) {
             let marker = EndTransactionMarker {
                 result: TransactionResult::Abort,
                 coordinator_epoch: open.coordinator_epoch.max(0),

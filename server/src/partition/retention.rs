@@ -34,6 +34,7 @@ impl Partitions {
                 let Some(start) = overflow.filter(|_| partition.role().leads()) else { continue };
                 let (topic_id, index) = partition.key();
                 tracing::warn!(%topic_id, partition = index, start, "tidemark.hold.bytes is exceeded: deleting unmirrored records");
+                self.set_expired_aside(&partition, start, self.expiry_ms(), |_, timestamp_ms| timestamp_ms).await;
                 partition.delete_before(start).await;
             }
         }

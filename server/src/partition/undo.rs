@@ -3,12 +3,13 @@
 
 use std::{ops::Range, sync::Arc};
 
-use tidemark_wire::undo::{ReadSetAsideRequest, ReadSetAsideResponse};
+use tidemark_wire::undo::{ReadSetAsideRequest, ReadSetAsideResponse, UndoTopic};
 use uuid::Uuid;
 
 use super::{Partition, Partitions};
 use crate::{
     log::{Log, LogConfig},
+    metadata::Retention,
     os::blocking::off_runtime,
     raft::{Replica, StorageError},
     set_aside::Unreadable,
@@ -51,7 +52,8 @@ impl Partitions {
                 let config = LogConfig { retention_ms, retention_bytes, ..log.config() };
                 log.expired_log_start_under(config, at_ms, &aged_from).ok().flatten().unwrap_or(log.log_start_offset())
             };
-            let start = expired(shortening.former.ms, shortening.former.bytes, now_ms);
+            let former = if shortening.releases_hold { Retention::UNLIMITED } else { shortening.former };
+            let start = expired(former.ms, former.bytes, now_ms);
             // A broker that was off, or distrusted its clock, removes late what the change has let expire.
             start..if now_ms < closes_ms { end } else { end.min(expired(log.config().retention_ms, -1, closes_ms)) }
         };
@@ -67,6 +69,17 @@ impl Partitions {
     pub(crate) fn has_replica_of(&self, topic_id: Uuid) -> bool {
         let is_open = self.topics.read().contains_key(&topic_id);
         is_open || self.to_delete.lock().iter().any(|one| one.topic_id() == topic_id)
+    }
+
+    /// Adds what this broker has of each topic, and returns the space that a restore of them can use.
+    pub(crate) async fn describe_set_aside(&self, topics: &mut [UndoTopic]) -> u64 {
+        let free_bytes = self.set_aside.describe(topics).await;
+        for topic in topics {
+            let open = (0..topic.partitions.len()).filter_map(|index| self.get(topic.id, index as i32));
+            let largest = open.map(|one| one.replica.with_log(Log::largest_segment_bytes).unwrap_or(0));
+            topic.largest_bytes = topic.largest_bytes.max(largest.map(i64::from).sum());
+        }
+        free_bytes
     }
 
     pub(crate) async fn read_set_aside(

@@ -64,6 +64,7 @@ impl Description {
             out.long(position.offset);
             out.text(&position.metadata);
             out.blob(&position.state);
+            out.flag(position.is_before_shortening);
         });
         let mut bytes = out.finish();
         bytes.extend(crc32c(&bytes).to_be_bytes());
@@ -98,6 +99,7 @@ impl Description {
                     offset: fields.long()?,
                     metadata: fields.text()?,
                     state: fields.blob()?.to_vec().into(),
+                    is_before_shortening: fields.flag()?,
                 })
             })?,
         })
@@ -140,6 +142,7 @@ mod tests {
                 offset: 17,
                 metadata: "m".into(),
                 state: "s".into(),
+                is_before_shortening: true,
             }],
         };
         let bytes = description.encode();

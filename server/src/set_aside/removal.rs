@@ -14,6 +14,8 @@ use super::{
 
 /// Entries leave a tenth of the disk free above its reserve, or this much if that is less.
 const MARGIN_BYTES_MAX: u64 = 1 << 30;
+/// The topic of a restore that was given up is set aside within this time, and then makes room for its sources.
+const COPY_WAIT_MS: u64 = 60_000;
 
 fn unless_gone(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
@@ -43,11 +45,10 @@ impl SetAside {
 
     fn remove_ended(&self, due_ms: Option<i64>) -> io::Result<()> {
         for entry in self.all() {
-            let Description { topic_id, range, positions, .. } = &entry.description;
+            let Description { topic_id, range, .. } = &entry.description;
             // What a deleted topic has left goes when the controller forgets the topic.
-            let is_of_retention = !range.is_replica && positions.is_empty();
             let has_expired =
-                is_of_retention && Some(range.at_ms) <= due_ms && !self.image.load().undo().is_needed(*topic_id);
+                !range.is_replica && Some(range.at_ms) <= due_ms && !self.image.load().undo().is_held(*topic_id);
             if has_expired || self.is_purged(&entry) {
                 unless_gone(self.disk.remove_dir_all(&entry.dir))?;
                 self.entries.lock().remove(&entry.number);
@@ -56,8 +57,8 @@ impl SetAside {
         Ok(())
     }
 
-    /// First gives up what a running restore has copied already, and then the oldest entries. Their descriptions stay,
-    /// so that a restore can say what is missing.
+    /// First gives up what a restore has copied, on the side that is not needed, and then the oldest entries. Their
+    /// descriptions stay, so that a restore can say what is missing.
     fn make_room(&self, high_watermark: impl Fn(Uuid, i32) -> i64) -> io::Result<()> {
         if self.has_room_for(0) {
             return Ok(());
@@ -65,7 +66,14 @@ impl SetAside {
         let mut entries = self.all();
         entries.retain(|entry| !entry.kept_segments().is_empty());
         let image = self.image.load_full();
-        entries.sort_by_key(|entry| !image.undo().is_needed(entry.description.topic_id));
+        let undo = image.undo();
+        let is_awaiting_copy =
+            |id| undo.abandoned_ms(id).is_some_and(|ms| ms.abs_diff(self.clock.wall_ms()) < COPY_WAIT_MS);
+        entries.retain(|entry| !is_awaiting_copy(entry.description.topic_id));
+        entries.sort_by_key(|entry| {
+            let id = entry.description.topic_id;
+            (!undo.abandoned.contains_key(&id), undo.readers_of(id).next().is_none(), undo.is_held(id))
+        });
         for entry in entries.iter().take_while(|_| !self.has_room_for(0)) {
             let Description { topic_id, range, segments, .. } = &entry.description;
             let image = self.image.load_full();

@@ -152,19 +152,32 @@ impl SetAside {
             .sum()
     }
 
-    /// Adds what this broker has of each topic.
-    pub async fn describe(&self, topics: &mut [UndoTopic]) {
+    /// Adds what this broker has of each topic. Returns the space above the reserve, with that of all other entries.
+    pub async fn describe(&self, topics: &mut [UndoTopic]) -> u64 {
         if topics.is_empty() {
-            return;
+            return 0;
         }
-        self.jobs.run(|| ()).await;
+        let disk = self.disk.clone();
+        let data_dir = self.data_dir.clone();
+        let mut free_bytes = self.jobs.run(move || disk.free_space(&data_dir)).await.unwrap_or(u64::MAX);
         let mut by_id = BTreeMap::from_iter(topics.iter_mut().map(|topic| (topic.id, topic)));
-        for entry in self.all().iter().filter(|entry| !self.is_purged(entry)) {
-            let Some(topic) = by_id.get_mut(&entry.description.topic_id) else { continue };
-            match &entry.description.positions[..] {
-                [] => topic.ranges.push(entry.range()),
-                positions => topic.positions.extend_from_slice(positions),
+        let mut largest = BTreeMap::<_, u32>::new();
+        for entry in self.all() {
+            let Description { topic_id, range, positions, .. } = &entry.description;
+            let sizes = entry.kept_segments().iter().map(|segment| segment.bytes);
+            match by_id.get_mut(topic_id).filter(|_| !self.is_purged(&entry)) {
+                None => free_bytes = free_bytes.saturating_add(sizes.map(u64::from).sum()),
+                Some(topic) if positions.is_empty() => {
+                    let known = largest.entry((*topic_id, range.partition)).or_default();
+                    *known = sizes.fold(*known, u32::max);
+                    topic.ranges.push(entry.range());
+                }
+                Some(topic) => topic.positions.extend_from_slice(positions),
             }
         }
+        for ((topic_id, _), bytes) in largest {
+            by_id.entry(topic_id).and_modify(|topic| topic.largest_bytes += i64::from(bytes));
+        }
+        free_bytes.saturating_sub(self.reserve_bytes)
     }
 }

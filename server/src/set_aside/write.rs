@@ -83,11 +83,12 @@ impl SetAside {
         })
     }
 
-    /// Sets the positions of groups aside in the background, if their deleted topic can be restored.
-    pub fn keep_positions(self: &Arc<Self>, topic_id: Uuid, positions: Vec<GroupPosition>) {
+    /// Sets the positions of groups aside in the background, if their topic was deleted or shortened and can be restored.
+    pub fn keep_positions(self: &Arc<Self>, topic_id: Uuid, is_deleted: bool, mut positions: Vec<GroupPosition>) {
+        positions.iter_mut().for_each(|position| position.is_before_shortening = !is_deleted);
         let purges = self.image.load().restorable(topic_id).map(|topic| topic.undo.purges);
         let Some(purges) = purges.filter(|_| !positions.is_empty()) else { return };
-        let range = SetAsideRange { at_ms: self.clock.wall_ms(), ..Default::default() };
+        let range = SetAsideRange { at_ms: self.clock.wall_ms(), is_replica: is_deleted, ..Default::default() };
         let own = self.clone();
         self.jobs.spawn(move || {
             let added = own.add(|entry| {

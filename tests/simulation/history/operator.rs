@@ -151,6 +151,7 @@ pub async fn restore_topic(client: &Client, topic: &str, name: &str, generation:
         };
         let mut plan = Plan::new(&admin, &inventory, source, options.clone()).await?;
         if !plan.is_done {
+            plan.verify(&admin, &|_, _| ()).await?;
             plan.run(&admin, &|_, _| ()).await?;
         }
         Ok(())

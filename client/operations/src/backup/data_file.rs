@@ -56,12 +56,18 @@ impl DataFile {
     }
 
     pub fn open(&self, directory: &Directory) -> Result<DataReader<'_>> {
+        let reader = self.open_damaged(directory)?;
+        let found = reader.input.get_ref().get_ref().metadata().map_err(|cause| damaged(&reader.path, &cause))?;
+        if found.len() < self.bytes {
+            return Err(damaged(&reader.path, &io::Error::other("it is too short")));
+        }
+        Ok(reader)
+    }
+
+    /// Opens a file that may be too short.
+    pub fn open_damaged(&self, directory: &Directory) -> Result<DataReader<'_>> {
         let path = directory.data_path(self.number);
-        let file = File::open(&path).and_then(|file| match file.metadata()?.len() < self.bytes {
-            true => Err(io::Error::other("it is too short")),
-            false => Ok(file),
-        });
-        let input = BufReader::new(file.map_err(|cause| damaged(&path, &cause))?).take(self.bytes);
+        let input = BufReader::new(File::open(&path).map_err(|cause| damaged(&path, &cause))?).take(self.bytes);
         Ok(DataReader { path, input, expected: self, seen: Self::default() })
     }
 
@@ -88,19 +94,37 @@ impl DataReader<'_> {
 
     fn read(&mut self, from: i64) -> io::Result<Vec<u8>> {
         let mut piece = Vec::new();
-        while self.input.limit() > 0 && piece.len() < PIECE_BYTES {
+        while !self.is_at_end() && piece.len() < PIECE_BYTES {
             let start = piece.len();
-            (&mut self.input).take(HEADER_LEN as u64).read_to_end(&mut piece)?;
-            let rest = BatchHeader::parse(&piece[start..]).map_err(io::Error::other)?.size_in_bytes() - HEADER_LEN;
-            (&mut self.input).take(rest as u64).read_to_end(&mut piece)?;
+            self.read_batch(&mut piece)?;
             self.seen.note(&batch::verify(&piece[start..]).map_err(io::Error::other)?);
             if self.seen.end <= from {
                 piece.truncate(start);
             }
         }
-        if self.input.limit() == 0 && self.seen.digest != self.expected.digest {
+        if self.is_at_end() && self.seen.digest != self.expected.digest {
             return Err(io::Error::other("it has other batches than the manifest describes"));
         }
         Ok(piece)
+    }
+
+    fn is_at_end(&self) -> bool {
+        self.input.limit() == 0
+    }
+
+    fn read_batch(&mut self, piece: &mut Vec<u8>) -> io::Result<()> {
+        let start = piece.len();
+        (&mut self.input).take(HEADER_LEN as u64).read_to_end(piece)?;
+        let rest = BatchHeader::parse(&piece[start..]).map_err(io::Error::other)?.size_in_bytes() - HEADER_LEN;
+        (&mut self.input).take(rest as u64).read_to_end(piece).map(drop)
+    }
+
+    /// Returns the next batch of a damaged file, or `None` in place of a damaged one. It ends at a damaged header.
+    pub fn salvage(mut self) -> impl Iterator<Item = Option<(BatchHeader, Vec<u8>)>> {
+        std::iter::from_fn(move || {
+            let mut bytes = Vec::new();
+            self.read_batch(&mut bytes).ok()?;
+            Some(batch::verify(&bytes).ok().map(|header| (header, bytes)))
+        })
     }
 }

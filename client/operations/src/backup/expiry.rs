@@ -1,6 +1,9 @@
 //! Decides which backups `--keep` retires, and counts the records that only these have.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use serde_json::{Value, json};
 use tidemark_client::wire::own_topics::is_state;
@@ -36,6 +39,12 @@ pub struct Expiry {
     covered: Offsets,
     /// What a kept backup could not read, and no newer one has.
     lacking: Offsets,
+    /// Whether the newest backup that knows a topic's name lacks the topic, because a restore was filling it.
+    is_awaited: BTreeMap<String, bool>,
+    /// The files of the backups so far. A partition that is copied anew gets others.
+    files: BTreeSet<u64>,
+    /// By topic, the offsets whose records the backups that go and those that stay have copied separately.
+    uncompared: BTreeMap<String, i64>,
     /// The oldest backup with such records. A newer copy of them may be damaged, so it stays with all later backups.
     held: Option<u32>,
     /// The backups that go, in descending order.
@@ -72,6 +81,12 @@ impl Expiry {
 
     pub(super) fn add(&mut self, manifest: &Manifest) {
         let mut is_needed = false;
+        for topic in &manifest.topics {
+            is_needed |= self.is_awaited.insert(topic.name.clone(), false) == Some(true);
+        }
+        for name in manifest.being_restored.iter().filter(|_| self.left > 0) {
+            self.is_awaited.entry(name.clone()).or_insert(true);
+        }
         for (topic, index, partition) in manifest.partitions() {
             let key = (uuid(&topic.id), index);
             let covered = self.covered.entry(key).or_default();
@@ -79,12 +94,17 @@ impl Expiry {
             let own = without(&[all], &partition.unreadable);
             let only_here = without(&own, covered);
             covered.extend_from_slice(&only_here);
+            let shares_files = partition.files.iter().filter(|file| !self.files.insert(file.number)).count() > 0;
             let lacking = self.lacking.entry(key).or_default();
             if self.left > 0 {
                 lacking.extend(without(&without(&partition.unreadable, covered), lacking));
                 continue;
             }
             is_needed |= without(&own, lacking) != own;
+            let recopied: i64 = without(&own, &only_here).iter().map(|offsets| offsets.end - offsets.start).sum();
+            if recopied > 0 && !shares_files && !is_state(&topic.name) {
+                *self.uncompared.entry(topic.name.clone()).or_default() += recopied;
+            }
             for offsets in only_here.iter().filter(|_| !is_state(&topic.name)) {
                 self.count(&topic.name, partition, offsets, manifest.time_ms);
             }
@@ -116,6 +136,7 @@ impl Expiry {
         self.retired.clear();
         self.unread.clear();
         self.losses.clear();
+        self.uncompared.clear();
     }
 
     fn count(&mut self, topic: &str, partition: &Partition, offsets: &Range<i64>, backup_ms: i64) {
@@ -139,7 +160,7 @@ impl Expiry {
         let mut text = format!("--keep {verb} {backups}");
         if !self.losses.is_empty() {
             text += ", and so the last backup of these records:";
-        } else if self.unread.is_empty() {
+        } else if self.unread.is_empty() && self.uncompared.is_empty() {
             text += ", whose offsets are all in the remaining backups";
         }
         for (topic, Loss { records, oldest_ms, newest_ms }) in self.losses.iter().take(NAMED_MAX) {
@@ -151,6 +172,11 @@ impl Expiry {
             text += &format!("\n  up to {records} of {} more topics", self.losses.len() - NAMED_MAX);
         }
         sentences.push(text);
+        for (topic, offsets) in self.uncompared.iter().take(NAMED_MAX) {
+            sentences.push(format!(
+                "warning: {offsets} offsets of topic {topic} were copied anew since, so the remaining backups may have other records there, as after compaction or a start from an older disk image"
+            ));
+        }
         for number in &self.unread {
             sentences
                 .push(format!("the records of backup {number} are not counted, because its manifest cannot be read"));

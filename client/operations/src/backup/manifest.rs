@@ -37,6 +37,9 @@ pub struct Manifest {
     /// What was deleted before it could be copied, or could not be read.
     #[serde(default)]
     pub(super) losses: Vec<String>,
+    /// The topics that are missing because a restore was filling them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) being_restored: Vec<String>,
     #[serde(default, skip_serializing_if = "Catalog::is_empty")]
     pub(super) catalog: Catalog,
 }

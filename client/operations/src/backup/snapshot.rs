@@ -146,6 +146,7 @@ async fn note(client: &Client, pause: &Pause) -> Result<Manifest> {
         topics,
         groups,
         losses: being_restored.iter().map(|name| format!("topic {name}, which was being restored")).collect(),
+        being_restored,
         ..Manifest::default()
     })
 }

@@ -33,6 +33,8 @@ pub(super) struct Target<'a> {
     pub partition: &'a Partition,
     /// The committed end of the new log.
     pub end: i64,
+    /// Whether the batches are only read, to learn whether a restore can succeed.
+    is_trial: bool,
 }
 
 impl<'a> Target<'a> {
@@ -42,10 +44,19 @@ impl<'a> Target<'a> {
         backup_id: Uuid,
         partitions: Vec<(&'a Topic, i32, &'a Partition)>,
     ) -> Result<Vec<Self>> {
-        let target = |(topic, index, partition)| Self { admin, backup_id, topic, index, partition, end: 0 };
+        let target =
+            |(topic, index, partition)| Self { admin, backup_id, topic, index, partition, end: 0, is_trial: false };
         let mut targets: Vec<_> = partitions.into_iter().map(target).collect();
         run_all(targets.iter_mut().map(|target| target.append(Bytes::new(), -1)).collect()).await?;
         Ok(targets)
+    }
+
+    /// Returns targets that take batches and send them nowhere.
+    pub fn for_trial(admin: &'a Admin, partitions: impl Iterator<Item = (&'a Topic, i32, &'a Partition)>) -> Vec<Self> {
+        let backup_id = Uuid::nil();
+        let target =
+            |(topic, index, partition)| Self { admin, backup_id, topic, index, partition, end: 0, is_trial: true };
+        partitions.map(target).collect()
     }
 
     fn failed(&self, cause: &str) -> OperationError {
@@ -99,11 +110,14 @@ impl<'a> Target<'a> {
                 let header = BatchHeader::parse(rest).ok().filter(|header| header.size_in_bytes() <= rest.len());
                 let header = header.ok_or_else(|| self.failed("has a damaged batch in the backup"))?;
                 piece.end += header.size_in_bytes();
+                if self.is_trial {
+                    self.end = self.end.max(header.next_offset());
+                }
                 if header.next_offset() <= self.end {
                     piece.start = piece.end;
                 }
             }
-            progress("restoring", piece.start as u64);
+            progress(if self.is_trial { "verifying" } else { "restoring" }, piece.start as u64);
             batches = batches.slice(piece.start..);
             if !piece.is_empty() {
                 self.append(batches.slice(..piece.len()), -1).await?;

@@ -30,16 +30,32 @@ pub struct Limits {
     pub bytes: Option<i64>,
     /// Whether the records go that only the store has.
     pub drops_tiered: bool,
-    /// Whether compaction removes the older values of each key.
-    pub compacts: bool,
+    /// If compaction removes the older values of each key: `min.compaction.lag.ms`.
+    pub compacts_after_ms: Option<i64>,
+    /// `tidemark.hold.bytes`, if unmirrored records beyond it are dropped.
+    pub hold_bytes: Option<i64>,
+    /// Whether the other limits wait for a mirror.
+    pub is_held: bool,
 }
 
 impl Limits {
     /// The settings that [`Self::of`] reads.
-    pub const KEYS: [&str; 5] =
-        ["cleanup.policy", "retention.ms", "retention.bytes", "remote.log.delete.on.disable", "remote.storage.enable"];
-    /// Keeps no record.
-    pub const NOTHING: Self = Self { ms: None, bytes: Some(0), drops_tiered: false, compacts: false };
+    pub const KEYS: [&str; 9] = [
+        "cleanup.policy",
+        "min.compaction.lag.ms",
+        "retention.ms",
+        "retention.bytes",
+        "remote.log.delete.on.disable",
+        "remote.storage.enable",
+        "tidemark.hold.bytes",
+        "tidemark.hold.full",
+        "tidemark.hold.until.mirrored",
+    ];
+
+    /// Returns the limits that keep this much of each partition.
+    pub fn of_size(bytes: i64) -> Self {
+        Self { bytes: Some(bytes), ..Self::default() }
+    }
 
     /// Reads the limits from a topic's settings.
     pub fn of(settings: &[ConfigEntry]) -> Self {
@@ -54,23 +70,30 @@ impl Limits {
         let is_on = |name| value(name).eq_ignore_ascii_case("true");
         let policy = value("cleanup.policy");
         let limit = |name| value(name).parse().ok().filter(|limit| *limit >= 0 && policy.contains("delete"));
+        let is_held = is_on("tidemark.hold.until.mirrored");
+        let drops = is_held && value("tidemark.hold.full") == "drop-oldest" && !is_on("remote.storage.enable");
         Self {
             ms: limit("retention.ms"),
             bytes: limit("retention.bytes"),
             drops_tiered: is_on("remote.log.delete.on.disable") && !is_on("remote.storage.enable"),
-            compacts: policy.contains("compact"),
+            compacts_after_ms: policy.contains("compact").then(|| value("min.compaction.lag.ms").parse().unwrap_or(0)),
+            hold_bytes: limit("tidemark.hold.bytes").filter(|_| drops),
+            is_held,
         }
     }
 
-    /// Returns those of these limits that are tighter than the former ones.
+    /// Returns those of these limits that are tighter than the former ones. The end of a hold lets all of them act.
     #[must_use]
     pub fn beyond(self, former: Self) -> Self {
+        let former = if former.is_held && !self.is_held { Self::default() } else { former };
         let tighter = |new: Option<i64>, old: Option<i64>| new.filter(|new| old.is_none_or(|old| *new < old));
         Self {
             ms: tighter(self.ms, former.ms),
             bytes: tighter(self.bytes, former.bytes),
             drops_tiered: self.drops_tiered && !former.drops_tiered,
-            compacts: self.compacts && !former.compacts,
+            compacts_after_ms: tighter(self.compacts_after_ms, former.compacts_after_ms),
+            hold_bytes: tighter(self.hold_bytes, former.hold_bytes),
+            is_held: false,
         }
     }
 }
@@ -89,7 +112,7 @@ pub async fn settings_of(admin: &Admin, topics: &[String]) -> Result<BTreeMap<St
 
 /// Counts all records of a topic.
 pub async fn records_of(admin: &Admin, topic: &str) -> Result<Amount> {
-    records_beyond(admin, topic, Limits::NOTHING, 0).await
+    records_beyond(admin, topic, Limits::of_size(0), 0).await
 }
 
 /// Counts the records of a topic that lie beyond the limits of retention. For a size, the number is an estimate.

@@ -10,7 +10,7 @@ use tidemark_client::{
     },
 };
 
-use super::{Limits, records_beyond, records_of, settings_of, way_back};
+use super::{Limits, records_beyond, settings_of, way_back};
 use crate::{REPORTS_AT_ONCE, error::Result};
 
 const SENTENCES_MAX: usize = 20;
@@ -60,8 +60,19 @@ impl Effect {
                 effect.sentences.push(format!("topic {topic} may lose records, which cannot be counted ({error})"));
             }
         }
-        if limits.compacts
-            && let Ok(amount @ Amount { records: 1.., .. }) = records_of(admin, topic).await
+        if let Some(bytes) = limits.hold_bytes
+            && let Ok(amount @ Amount { records: 1.., .. }) =
+                records_beyond(admin, topic, Limits::of_size(bytes), now_ms).await
+        {
+            effect.sentences.push(format!(
+                "topic {topic} loses about {} beyond tidemark.hold.bytes, unless a mirror has copied them",
+                amount.describe(now_ms)
+            ));
+            effect.topics = vec![topic.to_owned()];
+        }
+        let older_than = |ms| if ms > 0 { Limits { ms: Some(ms), ..Limits::default() } } else { Limits::of_size(0) };
+        if let Some(ms) = limits.compacts_after_ms
+            && let Ok(amount @ Amount { records: 1.., .. }) = records_beyond(admin, topic, older_than(ms), now_ms).await
         {
             effect.sentences.push(format!(
                 "topic {topic} has {}, of which compaction keeps the last for each key; that cannot be undone",
@@ -74,7 +85,8 @@ impl Effect {
     /// Counts what the present retention of these topics deletes.
     pub async fn of_retention(admin: &Admin, topics: &[String], now_ms: i64) -> Result<Self> {
         let settings = settings_of(admin, topics).await?.into_iter();
-        let limits = settings.map(|(topic, own)| (topic, Limits { compacts: false, ..Limits::of(&own) }));
+        let limits = settings
+            .map(|(topic, own)| (topic, Limits { compacts_after_ms: None, is_held: false, ..Limits::of(&own) }));
         Ok(Self::of(admin, limits.collect(), now_ms).await)
     }
 
@@ -94,8 +106,8 @@ impl Effect {
     pub async fn way_back(&self, admin: &Admin) -> Option<String> {
         match &self.topics[..] {
             [] => None,
-            [only] => Some(way_back(admin, only).await),
-            _ => Some(way_back(admin, "TOPIC").await),
+            [only] => Some(way_back(admin, &self.topics, only).await),
+            _ => Some(way_back(admin, &self.topics, "TOPIC").await),
         }
     }
 }

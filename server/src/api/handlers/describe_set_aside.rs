@@ -38,7 +38,8 @@ async fn describe(
         context.authorize_cluster(Operation::Alter)?;
     }
     let image = broker.controller.image();
-    let existing = image.topics().filter(|topic| topic.undo != Default::default()).map(|topic| (topic, 0));
+    let existing =
+        image.topics().filter(|topic| names.is_some() || topic.undo != Default::default()).map(|topic| (topic, 0));
     let deleted = image.undo().deleted.values().map(|deleted| (&deleted.topic, deleted.at_ms));
     let wanted =
         existing.chain(deleted).filter(|(topic, _)| names.as_ref().is_none_or(|names| names.contains(&topic.name)));
@@ -48,11 +49,14 @@ async fn describe(
         deleted_ms,
         partitions: topic.partitions.iter().map(replicas).collect(),
         was_shortened: broker.controller.recent_shortening(&image, topic).is_some(),
+        lost_brokers: Vec::from_iter(
+            broker.controller.recent_shortening(&image, topic).and_then(|last| last.lost_broker),
+        ),
         origin: topic.undo.origin.clone(),
         is_pending: deleted_ms != 0 && broker.partitions.has_replica_of(topic.id),
         ..Default::default()
     }));
-    broker.partitions.set_aside.describe(&mut topics).await;
+    let free_bytes = broker.partitions.describe_set_aside(&mut topics).await;
     let loading = image.undo().loading.keys().filter_map(|id| image.topic_by_id(*id)).map(|topic| topic.name.clone());
     Ok(DescribeSetAsideResponse {
         error_code: 0,
@@ -60,6 +64,7 @@ async fn describe(
         kept_defaults: crate::controller::kept_defaults(&image).map(|(key, _)| key.clone()).collect(),
         undo_ms: broker.controller.undo_ms(&image).unwrap_or(-1),
         topics,
+        free_bytes: free_bytes.try_into().unwrap_or(i64::MAX),
     })
 }
 

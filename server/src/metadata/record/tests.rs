@@ -323,11 +323,14 @@ fn any_of_lifetimes(id: impl Strategy<Value = Uuid>) -> impl Strategy<Value = Me
                 former: Retention { ms, bytes: ms / 2 },
                 at_ms: ms / 3,
                 is_corrected: ms < 0,
+                releases_hold: ms % 2 == 0,
+                lost_broker: (ms % 5 == 0).then_some(3),
             }),
             origin: (ms % 3 != 0).then(|| Origin {
                 source_id: id,
                 joins_replaced: flag,
                 finished_ms: ms.max(0),
+                open_producers: vec![ms],
                 ..Origin::default()
             }),
             kept_until_ms: ms / 5,

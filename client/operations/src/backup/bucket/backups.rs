@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tidemark_client::wire::slice::Slice;
 use tidemark_record::{BatchHeader, batch};
@@ -11,7 +12,7 @@ use super::{
     Identities,
     folder::{Folder, manifest_name, manifest_numbers},
     generations::{choose, parse_generation, points_folder},
-    pack::{Content, Pack, PackName},
+    pack::{Content, Pack, PackName, Section},
     series::Series,
     verify::Verified,
 };
@@ -151,18 +152,15 @@ impl Backups {
 
     /// Downloads, decrypts and checks packs of batches. A damaged one gives `None`.
     pub(super) async fn read(&self, manifest: &Manifest, packs: &[Pack]) -> Result<Vec<Option<Content>>> {
-        let open = |mut content: Content| {
-            for (section, bytes) in &mut content {
-                if manifest.catalog.encrypted.is_some() {
-                    *bytes = self.identities.decrypt(bytes)?;
-                }
-                if bytes.len() != section.bytes as usize || checked_end(bytes)? != section.end {
-                    return None;
-                }
-            }
-            Some(content)
-        };
-        Ok(self.download(packs).await?.into_iter().map(|content| content.and_then(open)).collect())
+        let open = |(section, stored)| Some((section, self.open_section(manifest, &section, stored)?));
+        let open_all = |content: Option<Content>| content?.into_iter().map(open).collect();
+        Ok(self.download(packs).await?.into_iter().map(open_all).collect())
+    }
+
+    /// Decrypts and checks one section of batches.
+    pub(super) fn open_section(&self, manifest: &Manifest, section: &Section, stored: Bytes) -> Option<Bytes> {
+        let bytes = if manifest.catalog.encrypted.is_some() { self.identities.decrypt(&stored)? } else { stored };
+        (bytes.len() == section.bytes as usize && checked_end(&bytes)? == section.end).then_some(bytes)
     }
 
     async fn download(&self, packs: &[Pack]) -> Result<Vec<Option<Content>>> {

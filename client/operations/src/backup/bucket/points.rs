@@ -112,7 +112,7 @@ fn oldest_kept(newest: &Manifest, due_ms: i64) -> u32 {
 
 /// Returns the oldest point that must stay for the records that the next one lacks.
 fn held(last: &Manifest, next: &Manifest) -> Option<u32> {
-    if next.is_complete() {
+    if next.is_complete() && next.being_restored.is_empty() {
         return None;
     }
     last.catalog.held.or_else(|| Expiry::fills_gap(last, next).then_some(last.number))

@@ -58,7 +58,7 @@ impl Backups {
         Ok(missing.iter().map(|sentence| format!("warning: {sentence}")).chain(notes).collect())
     }
 
-    pub(super) async fn batches(&self, manifest: &Manifest, packs: &[Pack], series: &mut Series) -> Result<Batches> {
+    async fn batches(&self, manifest: &Manifest, packs: &[Pack], series: &mut Series) -> Result<Batches> {
         let mut batches = Batches::new();
         for (pack, content) in packs.iter().zip(self.read(manifest, packs).await?) {
             for (section, bytes) in content.ok_or_else(|| self.damaged(manifest, pack))? {
@@ -71,7 +71,7 @@ impl Backups {
     }
 }
 
-pub(super) async fn append(targets: &mut [Target<'_>], mut batches: Batches, progress: Progress<'_>) -> Result {
+async fn append(targets: &mut [Target<'_>], mut batches: Batches, progress: Progress<'_>) -> Result {
     let mut jobs = Vec::new();
     for target in targets {
         if let Some(sections) = target.partition.files.first().and_then(|file| batches.remove(&file.number)) {

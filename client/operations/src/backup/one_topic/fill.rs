@@ -1,26 +1,23 @@
 //! Creates the topic, copies its records and the positions of its groups, and opens it. A second run continues the first.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::ops::Range;
 
-use base64::{Engine, prelude::BASE64_STANDARD};
 use tidemark_client::{
     Admin,
+    admin::{TransactionDescription, TransactionFilter},
     wire::{
         amount::Amount,
-        undo::{BEGIN, FINISH, GroupPosition, ReadSetAsideRequest},
+        undo::{BEGIN, FINISH},
     },
 };
+use uuid::Uuid;
 
-use super::{
-    Files, Gaps, Inventory, Plan, Restorable, Source,
-    plan::take_step,
-    ranges::{Ranges, Readable},
-};
+use super::{Files, Inventory, Plan, Restorable, Source, copy::Copier, plan::take_step};
 use crate::{
+    OperationError,
     backup::{
         Manifest, Progress,
-        manifest::{Group, Partition, Topic},
-        restore::commit,
+        manifest::{Partition, Topic},
         retry::{patiently, run_all},
         target::Target,
     },
@@ -41,59 +38,58 @@ pub struct Restored {
 }
 
 impl Plan {
+    /// Reads the whole source if the restore closes a topic with records, so that a fault leaves that one alone.
+    pub async fn verify(&mut self, admin: &Admin, progress: Progress<'_>) -> Result {
+        match &self.source {
+            Source::Backup(Files::Directory(directory), manifest) if !self.options.accepts_gaps => {
+                return directory.verify(manifest, progress).map_err(|error| match error {
+                    OperationError::Refused { cause, .. } => {
+                        refused(cause, "choose another --backup, or add --force to restore the rest")
+                    }
+                    other => other,
+                });
+            }
+            _ if self.replaced.is_none_or(|replaced| replaced.amount.records == 0) => return Ok(()),
+            _ => {}
+        }
+        let copier = Copier::new(admin, &self.options, progress);
+        let topic = self.new_topic(Uuid::nil(), self.source.partitions());
+        let mut targets = Target::for_trial(admin, places(&topic));
+        match &mut self.source {
+            Source::Backup(files, manifest) => copier.copy_backup(files, manifest, &mut targets).await,
+            Source::SetAside(source) => copier.copy_set_aside(source, &mut targets).await,
+        }
+    }
+
     /// Restores the topic. After an error, it may exist and be closed to clients.
     pub async fn run(&mut self, admin: &Admin, progress: Progress<'_>) -> Result<Restored> {
+        let created = take_step(admin, &self.request, BEGIN).await?;
+        let topic = self.new_topic(created.topic_id, created.partitions as usize);
         let Self { source, options, request, .. } = self;
-        if let Source::Backup(Files::Directory(directory), manifest) = source {
-            directory.verify(manifest, progress)?;
-        }
-        let created = take_step(admin, request, BEGIN).await?;
         let inventory = Inventory::query(admin, Some(vec![options.topic.clone(), options.name.clone()])).await?;
         let unknown =
             || refused(format!("a broker does not know the restore of {} yet", options.name), "run the command again");
         let origin = inventory.origin_of(&options.name).ok_or_else(unknown)?;
-        let mut ids = Vec::from_iter(matches!(source, Source::SetAside(_)).then_some(origin.source_id));
-        ids.extend(origin.joins_replaced.then_some(origin.replaced_id));
-        ids.dedup();
-        let set_aside =
-            ids.iter().map(|id| inventory.topics.get(id).ok_or_else(unknown)).collect::<Result<Vec<_>>>()?;
+        let ids = origin.sources().skip(usize::from(matches!(source, Source::Backup(..))));
+        let set_aside = ids.map(|id| inventory.topics.get(&id).ok_or_else(unknown)).collect::<Result<Vec<_>>>()?;
 
-        let mut manifest = match source {
-            Source::Backup(_, manifest) => Manifest::clone(manifest),
-            Source::SetAside(_) => Manifest::default(),
-        };
-        let mut partitions = manifest.topics.pop().map(|topic| topic.partitions).unwrap_or_default();
-        partitions.resize(created.partitions as usize, Partition::default());
-        manifest.topics = vec![Topic {
-            name: options.name.clone(),
-            id: created.topic_id.to_string(),
-            is_volatile: false,
-            partitions,
-        }];
-        let mut targets = Target::open_all(admin, request.restore_id, manifest.partitions().collect()).await?;
-        let gaps = Gaps::new(options.accepts_gaps);
-        gaps.add_those_of(&manifest)?;
-        match source {
-            Source::Backup(Files::Directory(directory), _) => {
-                run_all(targets.iter_mut().map(|target| target.fill(directory, progress)).collect()).await?
-            }
-            Source::Backup(Files::Store(backups), _) => {
-                backups.fill(&manifest, request.source_id, &mut targets, &gaps, progress).await?
-            }
-            Source::SetAside(_) => {}
+        let mut targets = Target::open_all(admin, request.restore_id, places(&topic).collect()).await?;
+        let copier = Copier::new(admin, options, progress);
+        if let Source::Backup(files, manifest) = source {
+            copier.copy_backup(files, manifest, &mut targets).await?;
         }
         for topic in &set_aside {
-            inventory.check(topic, &Vec::from_iter(targets.iter().map(|target| target.end)), &gaps)?;
-            run_all(
-                targets
-                    .iter_mut()
-                    .map(|target| copy(admin, topic.partition(target.index), target, &gaps, progress))
-                    .collect(),
-            )
-            .await?;
+            inventory.check(topic, &Vec::from_iter(targets.iter().map(|target| target.end)), &copier.gaps)?;
+            copier.copy_set_aside(topic, &mut targets).await?;
+        }
+        if let Some(last) = set_aside.last().filter(|_| options.name == options.topic && !created.is_copy) {
+            // If the coordinators cannot be asked, the transactions are aborted with a warning.
+            request.open_producers = patiently(|| open_producers(admin, last)).await.unwrap_or_default();
+            take_step(admin, request, BEGIN).await?;
         }
         run_all(targets.iter_mut().map(|target| target.close(bounds(target, &set_aside))).collect()).await?;
 
+        let gaps = copier.gaps;
         let mut restored =
             Restored { amount: source.amount(), is_copy: created.is_copy, groups: 0, warnings: gaps.warnings() };
         restored.amount.records -= gaps.unreadable.into_inner().min(restored.amount.records);
@@ -103,29 +99,28 @@ impl Plan {
             ));
         }
         if options.name == options.topic {
-            restored.commit_all(admin, &groups(&options.name, &manifest, &set_aside)).await;
+            let none = Manifest::default();
+            let manifest = if let Source::Backup(_, manifest) = source { manifest } else { &none };
+            restored.move_groups(admin, &options.name, manifest, &set_aside).await;
         }
         request.ends = targets.iter().map(|target| target.end).collect();
         request.metadata.clear();
         take_step(admin, request, FINISH).await.map(|_| restored)
     }
+
+    /// Describes the restored topic, with what a backup has of each partition.
+    fn new_topic(&self, id: Uuid, count: usize) -> Topic {
+        let mut partitions = match &self.source {
+            Source::Backup(_, manifest) => manifest.partitions().map(|(.., partition)| partition.clone()).collect(),
+            Source::SetAside(_) => Vec::new(),
+        };
+        partitions.resize(count, Partition::default());
+        Topic { name: self.options.name.clone(), id: id.to_string(), is_volatile: false, partitions }
+    }
 }
 
-impl Restored {
-    /// A group with members refuses its offsets, and that must not keep the topic closed.
-    async fn commit_all(&mut self, admin: &Admin, groups: &[Group]) {
-        for group in groups {
-            if commit(admin, group, &mut None).await.is_ok() {
-                self.groups += 1;
-                continue;
-            }
-            let offsets = Vec::from_iter(group.offsets.iter().map(|(_, index, offset, _)| format!("{index}:{offset}")));
-            self.warnings.push(format!(
-                "warning: group {:?} has members or cannot be reached, so it was not moved to its former partition:offset {}; stop it and use `tidemark {} reset`",
-                group.name, offsets.join(", "), if group.is_queue { "queue" } else { "group" }
-            ));
-        }
-    }
+fn places(topic: &Topic) -> impl Iterator<Item = (&Topic, i32, &Partition)> {
+    (0..).zip(&topic.partitions).map(move |(index, partition)| (topic, index, partition))
 }
 
 fn bounds(target: &Target<'_>, set_aside: &[&Restorable]) -> Range<i64> {
@@ -135,71 +130,19 @@ fn bounds(target: &Target<'_>, set_aside: &[&Restorable]) -> Range<i64> {
     written.reduce(|first, next| first.start..first.end.max(next.end)).unwrap_or_default()
 }
 
-/// Copies one partition. Where a broker's copy is damaged, it takes another's.
-async fn copy(admin: &Admin, ranges: Ranges, target: &mut Target<'_>, gaps: &Gaps, progress: Progress<'_>) -> Result {
-    for kept in ranges.kept() {
-        let mut offset = kept.start.max(target.end);
-        while offset < kept.end {
-            let first = offset;
-            let mut damage = Vec::new();
-            for readable in &ranges.readable {
-                if readable.offsets.contains(&offset) {
-                    damage.extend(copy_range(admin, readable, &mut offset, target, progress).await?);
-                }
-            }
-            if let Some((end, cause)) = damage.into_iter().min().filter(|_| offset == first) {
-                gaps.add_unreadable(target.index, offset..end, &cause)?;
-                offset = end;
-            }
+/// Returns the producers whose transactions have written to a deleted topic, and have yet to end. Their markers wait until
+/// the restored topic is open, so a commit that the producer was told of takes effect.
+async fn open_producers(admin: &Admin, source: &Restorable) -> Result<Vec<i64>> {
+    let states = ["Ongoing", "PrepareCommit", "PrepareAbort"].map(str::to_owned).into();
+    let listed = admin.list_transactions(&TransactionFilter { states, ..Default::default() }).await?;
+    let ids = Vec::from_iter(listed.iter().map(|one| one.transactional_id.as_str()));
+    let mut producers = Vec::new();
+    for (_, described) in admin.describe_transactions(&ids).await {
+        let TransactionDescription { producer_id, start_time_ms, partitions, .. } = described?;
+        let is_earlier = start_time_ms.is_some_and(|ms| ms <= source.topic.deleted_ms);
+        if is_earlier && partitions.iter().any(|(topic, _)| *topic == source.topic.name) {
+            producers.push(producer_id);
         }
     }
-    Ok(())
-}
-
-/// Advances `offset` to the end of a range, or to damage. Returns where that ends, and its cause.
-async fn copy_range(
-    admin: &Admin,
-    from: &Readable,
-    offset: &mut i64,
-    target: &mut Target<'_>,
-    progress: Progress<'_>,
-) -> Result<Option<(i64, String)>> {
-    let mut position = 0;
-    while *offset < from.offsets.end {
-        let request = ReadSetAsideRequest { number: from.number, offset: *offset, end: from.offsets.end, position };
-        let response = patiently(|| async { Ok(admin.read_set_aside(from.broker, &request).await?) }).await?;
-        let next_offset = response.next_offset.clamp(*offset + 1, from.offsets.end);
-        if let Some(cause) = response.error_message {
-            return Ok(Some((next_offset, format!("broker {} reports: {cause}", from.broker))));
-        }
-        target.add_batches(response.records, progress).await?;
-        position = response.position;
-        *offset = next_offset;
-    }
-    Ok(None)
-}
-
-/// Returns the positions of all groups in the topic. Those of a later source win.
-fn groups(name: &str, manifest: &Manifest, set_aside: &[&Restorable]) -> Vec<Group> {
-    let of_backup = manifest.groups.iter().flat_map(|group| {
-        let own = group.offsets.iter().enumerate().filter(|(_, (topic, ..))| topic == name);
-        own.map(move |(place, (_, index, offset, metadata))| {
-            let state = group.states.get(place).cloned().unwrap_or_default();
-            ((&group.name, group.is_queue, *index), (*offset, metadata, state))
-        })
-    });
-    let of_brokers = set_aside.iter().flat_map(|one| &one.topic.positions).map(|position| {
-        let GroupPosition { group, partition, offset, metadata, state } = position;
-        ((group, !state.is_empty(), *partition), (*offset, metadata, BASE64_STANDARD.encode(state)))
-    });
-    let mut groups = Vec::<Group>::new();
-    for ((group, is_queue, index), (offset, metadata, state)) in BTreeMap::from_iter(of_backup.chain(of_brokers)) {
-        let known = groups.pop_if(|last| last.name == *group && last.is_queue == is_queue);
-        let mut group =
-            known.unwrap_or(Group { name: group.clone(), is_queue, offsets: Vec::new(), states: Vec::new() });
-        group.offsets.push((name.to_owned(), index, offset, metadata.clone()));
-        group.states.push(state);
-        groups.push(group);
-    }
-    groups
+    Ok(producers)
 }

@@ -7,7 +7,7 @@ use tidemark_client::{
     Admin,
     wire::{
         amount::Amount,
-        undo::{Origin, SetAsideRange, UndoTopic},
+        undo::{Origin, SetAsideRange, UndoTopic, predecessors},
     },
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -30,6 +30,8 @@ pub struct Restorable {
     pub topic: UndoTopic,
     /// The ranges by partition, each with its broker.
     pub(super) ranges: BTreeMap<i32, Vec<(i32, SetAsideRange)>>,
+    /// The space that its restore needs at least, by broker.
+    largest_bytes: BTreeMap<i32, i64>,
 }
 
 impl Restorable {
@@ -42,6 +44,19 @@ impl Restorable {
     /// Whether a shortened retention has removed records.
     pub(super) fn has_expired_records(&self) -> bool {
         self.ranges.values().flatten().any(|(_, range)| !range.is_replica)
+    }
+
+    /// Returns the offset up to which a shortened retention has removed the records of a partition.
+    pub(super) fn expired_end(&self, index: i32) -> i64 {
+        let ranges = self.ranges.get(&index).into_iter().flatten();
+        ranges.filter(|(_, range)| !range.is_replica).map(|(_, range)| range.end).max().unwrap_or(0)
+    }
+
+    /// Returns the records that a restore takes from this broker alone.
+    pub fn only_on(&self, broker: i32) -> i64 {
+        let mut others = self.clone();
+        others.ranges.values_mut().for_each(|ranges| ranges.retain(|(id, _)| *id != broker));
+        self.amount().records - others.amount().records
     }
 
     /// Returns when the first records were removed, if any were.
@@ -69,10 +84,12 @@ impl Restorable {
 pub struct Inventory {
     /// How long a deletion can be undone.
     pub undo_ms: i64,
-    /// The topics that were deleted, shortened or restored, by id.
+    /// The topics with the names, or else all that were deleted, shortened or restored, by id.
     pub topics: BTreeMap<Uuid, Restorable>,
     /// The brokers that have not answered.
     pub silent: Vec<i32>,
+    /// The space that a restore of these topics can use, by broker.
+    free_bytes: BTreeMap<i32, i64>,
 }
 
 impl Inventory {
@@ -106,7 +123,10 @@ impl Inventory {
         let mut is_pending = false;
         for (broker, response) in brokers.iter().zip(responses) {
             let topics = match response {
-                Ok(Ok(response)) => response.topics,
+                Ok(Ok(response)) => {
+                    self.free_bytes.insert(broker.id, response.free_bytes);
+                    response.topics
+                }
                 Ok(Err(error)) if !error.retryable() => return Err(error.into()),
                 _ => {
                     self.silent.push(broker.id);
@@ -123,8 +143,13 @@ impl Inventory {
     fn add(&mut self, broker: i32, mut topic: UndoTopic) {
         let ranges = std::mem::take(&mut topic.ranges);
         let positions = std::mem::take(&mut topic.positions);
-        let deleted_ms = topic.deleted_ms;
-        let known = self.topics.entry(topic.id).or_insert(Restorable { topic, ranges: BTreeMap::new() });
+        let UndoTopic { id, deleted_ms, largest_bytes, .. } = topic;
+        let known = self.topics.entry(id).or_insert(Restorable {
+            topic,
+            ranges: BTreeMap::new(),
+            largest_bytes: BTreeMap::new(),
+        });
+        known.largest_bytes.insert(broker, largest_bytes);
         known.topic.deleted_ms = known.topic.deleted_ms.max(deleted_ms);
         known.topic.positions.extend(positions);
         for range in ranges {
@@ -134,8 +159,34 @@ impl Inventory {
 
     /// Returns how the existing topic with this name was restored, if it was.
     pub fn origin_of(&self, name: &str) -> Option<&Origin> {
-        let mut topics = self.topics.values().map(|one| &one.topic);
-        topics.find(|topic| topic.name == name && topic.deleted_ms == 0)?.origin.as_ref()
+        self.existing(name)?.topic.origin.as_ref()
+    }
+
+    fn existing(&self, name: &str) -> Option<&Restorable> {
+        self.topics.values().find(|one| one.topic.name == name && one.topic.deleted_ms == 0)
+    }
+
+    /// Returns the existing topic with this name, and those with the same name from which it was restored.
+    pub fn with_predecessors(&self, name: &str) -> Vec<&Restorable> {
+        let earlier = predecessors(self.origin_of(name), |id| self.topics.get(&id)?.topic.origin.as_ref());
+        let earlier = earlier.iter().filter_map(|id| self.topics.get(id)).filter(|one| one.topic.name == name);
+        earlier.chain(self.existing(name)).collect()
+    }
+
+    /// Fails if a broker would fill its disk before it can free the first segment of these topics.
+    pub(super) fn check_room(&self, sources: &[Uuid]) -> Result {
+        for (broker, free) in &self.free_bytes {
+            let needed = sources.iter().filter_map(|id| self.topics.get(id)?.largest_bytes.get(broker)).max();
+            if let Some(needed) = needed.filter(|needed| *needed > free) {
+                return Err(refused(
+                    format!(
+                        "the restore needs {needed} free bytes on broker {broker}, which has {free} above its reserve"
+                    ),
+                    "add space or delete other topics; --force tries it all the same, and can fill the disk",
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Reports what a topic lacks above the offsets that are restored already.
@@ -144,6 +195,9 @@ impl Inventory {
         // Only a partition's leader has set aside what retention has removed.
         if let Some(cause) = silent.as_ref().filter(|_| source.topic.was_shortened) {
             gaps.add_doubt(format!("records that the retention has removed may be missing, because {cause}"))?;
+        }
+        for id in &source.topic.lost_brokers {
+            gaps.add_doubt(format!("records that the retention has removed may be missing, because broker {id} has since left the cluster or lost its disk"))?;
         }
         for index in 0..source.topic.partitions.len() {
             let ranges = source.partition(index as i32);

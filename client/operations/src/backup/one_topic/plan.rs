@@ -1,7 +1,9 @@
 //! Checks a restore before it changes anything.
 
+use std::time::Duration;
+
 use tidemark_client::{
-    Admin,
+    Admin, KafkaError,
     wire::{
         amount::Amount,
         undo::{RestoreTopicRequest, RestoreTopicResponse},
@@ -9,12 +11,13 @@ use tidemark_client::{
 };
 use uuid::Uuid;
 
-use super::{Gaps, Inventory, Source};
+use super::{Files, Gaps, Inventory, Source};
 use crate::{
     BROKER_TIMEOUT,
     backup::retry::patiently,
     deletion::records_of,
     error::{Result, refused},
+    only,
 };
 
 /// What the operator has asked for.
@@ -32,6 +35,10 @@ pub struct Options {
     pub accepts_gaps: bool,
     /// The replicas of each partition, or 0 for as many as it had.
     pub replication_factor: i16,
+    /// How long to wait while a broker cannot reach its store.
+    pub store_wait: Duration,
+    /// Tells the user why the restore waits.
+    pub notify: Option<fn(&str)>,
 }
 
 /// The topic that has the name now.
@@ -83,7 +90,13 @@ impl Plan {
                 ));
             }
         }
-        let present = admin.list_topics().await?.into_iter().find(|topic| topic.name == *name);
+        // This fails for a user who may not describe the topic, and who could therefore not fill it.
+        let present = match only(admin.describe_topics(&[name]).await?) {
+            Err(error) if error.kafka_error().is_some_and(|one| one.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION) => {
+                None
+            }
+            described => Some(described?),
+        };
         plan.request.replaced_id = present.as_ref().and_then(|topic| topic.id).unwrap_or_default();
         let planned = take_step(admin, &plan.request, tidemark_client::wire::undo::PLAN).await?;
         if present.is_some() {
@@ -92,12 +105,22 @@ impl Plan {
             plan.replaced = Some(replaced);
         }
         let gaps = Gaps::new(plan.options.accepts_gaps);
-        match &plan.source {
-            Source::SetAside(source) => inventory.check(source, &[], &gaps)?,
-            Source::Backup(_, manifest) => {
+        let mut on_disks = Vec::from_iter(planned.joins_replaced.then_some(plan.request.replaced_id));
+        match &mut plan.source {
+            Source::SetAside(source) => {
+                inventory.check(source, &[], &gaps)?;
+                on_disks.push(source.topic.id);
+            }
+            Source::Backup(files, manifest) => {
                 gaps.add_those_of(manifest)?;
+                if let Files::Store(backups) = files {
+                    backups.check_presence(manifest, &gaps).await?;
+                }
                 check_space(admin, manifest.bytes() * u64::from(planned.local_copies.unsigned_abs())).await?
             }
+        }
+        if !plan.options.accepts_gaps {
+            inventory.check_room(&on_disks)?;
         }
         Ok(Self { notes: planned.notes, warnings: gaps.warnings(), ..plan })
     }

@@ -60,10 +60,12 @@ impl Source {
             .id
             .or(earlier.filter(|origin| origin.restore_id == origin.source_id).map(|origin| origin.source_id));
         let Some(chosen) = all.iter().rfind(|one| id.is_none_or(|id| one.topic.id == id)) else {
-            let cause = match inventory.silent.first() {
-                Some(id) => format!("unless broker {id} has them, which does not answer"),
-                None if options.id.is_some() => "with this id".to_owned(),
-                None => format!("from the last {}", rough_span(inventory.undo_ms)),
+            let named = inventory.topics.values().filter(|one| one.topic.name == *name);
+            let cause = match (inventory.silent.first(), named.flat_map(|one| &one.topic.lost_brokers).next()) {
+                (Some(id), _) => format!("unless broker {id} has them, which does not answer"),
+                _ if options.id.is_some() => "with this id".to_owned(),
+                (_, Some(id)) => format!("since broker {id} has left it or lost its disk"),
+                _ => format!("from the last {}", rough_span(inventory.undo_ms)),
             };
             return Err(refused(
                 format!("the cluster has no deleted records of topic {name} {cause}"),
@@ -131,6 +133,13 @@ impl Source {
         match self {
             Self::SetAside(restorable) => restorable.amount(),
             Self::Backup(_, manifest) => amount_of(manifest),
+        }
+    }
+
+    pub(super) fn partitions(&self) -> usize {
+        match self {
+            Self::SetAside(restorable) => restorable.topic.partitions.len(),
+            Self::Backup(_, manifest) => manifest.partitions().count(),
         }
     }
 

@@ -1,0 +1,94 @@
+//! A restore that cannot finish says so first, and costs no record.
+
+use harness::files::{files, flip};
+
+use super::setup::*;
+use crate::buckets::{
+    mock_bucket::MockBucket,
+    tiering::setup::{tiered, write_cold},
+};
+
+#[test]
+fn the_sources_of_a_restore_that_was_given_up_get_another_day_and_their_room() {
+    let clock = tempfile::NamedTempFile::new().unwrap();
+    let mut first = with_orders(forever(broker()).environment("TIDEMARK_TEST_CLOCK", clock.path()), "");
+    cli(&first, "topic delete orders").success();
+    begin_restore(&first, "orders");
+    cli(&first, "topic delete recent").success();
+    first.terminate();
+    std::fs::write(clock.path(), (30 * 3_600_000).to_string()).unwrap();
+    let mut first = first.restart();
+    until("the day is over", || !cli(&first, "topic list --deleted").success().contains("recent"));
+    cli(&first, "topic delete orders").success();
+    says(&first, "topic list --deleted", "orders (an unfinished restore)");
+    first.kill();
+
+    let options = || broker().environment("TIDEMARK_TEST_CLOCK", clock.path()).data(first.data());
+    let mut full = options().set("tidemark.disk.reserve.bytes", &(1_u64 << 60).to_string()).start();
+    cli(&full, "topic restore orders --yes").fails_with("free bytes on broker 1, which has 0 above its reserve");
+    full.kill();
+    let broker = options().start();
+    await_retention(&broker, 1);
+    says(&broker, "topic restore orders --yes", "restored with 300 records");
+}
+
+#[test]
+fn the_present_topic_stays_open_while_the_store_is_away() {
+    let cloud = MockBucket::start();
+    let broker = tiered(broker(), &cloud.bucket).start();
+    write_cold(&broker, 0..100);
+    cli(&broker, "topic config set cold retention.ms=1").success();
+    await_start(&broker, "cold", 100);
+    cli(&broker, "topic config set cold retention.ms=-1 local.retention.bytes=-2").success();
+    write(&broker, "cold", 100..110);
+    let broker = broker.restart();
+    cloud.refuse("GET", "", "503 SlowDown");
+    cli(&broker, "topic restore cold --replace --yes --store-wait 1s").fails_with("waits for the broker's store");
+    assert_has(&broker, "cold", 100..110);
+    cloud.heal();
+    cli(&broker, "topic restore cold --replace --yes").success();
+    assert_has(&broker, "cold", 0..110);
+}
+
+#[test]
+fn a_damaged_backup_leaves_the_present_topic_alone_and_gives_the_rest_on_request() {
+    let broker = with_orders(forever(broker()), "");
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let places = [dirs[0].path().display().to_string(), format!("file://{}", dirs[1].path().display())];
+    cli(&broker, "topic delete recent").success();
+    for end in [300, 310] {
+        places.iter().for_each(|place| drop(cli(&broker, &format!("backup create {place}")).success()));
+        write(&broker, "orders", end..end + 10);
+    }
+    flip(&files(&dirs[0].path().join("data"), "log")[0], 1000);
+    let packs = std::fs::read_dir(dirs[1].path().join("packs")).unwrap().map(|entry| entry.unwrap().path());
+    flip(&packs.min().unwrap(), 1000);
+    for (number, place) in places.iter().enumerate() {
+        cli(&broker, &format!("topic restore orders --from {place} --replace --yes")).fails_with("--force");
+        assert_has(&broker, "orders", 0..320);
+        let forced = cli(&broker, &format!("topic restore orders --from {place} --as rest-{number} --yes --force"));
+        assert!(forced.err.contains("offsets 0 to 299 of partition 0 cannot be restored"), "{forced:?}");
+        assert!(forced.success().contains("restored with 10 records"));
+        assert_has(&broker, &format!("rest-{number} --from 300"), 300..310);
+    }
+}
+
+#[test]
+fn a_restore_says_that_a_broker_has_left_with_what_it_had_set_aside() {
+    let mut three = ThreeBrokers::start_with(|_, options| forever(eager(options)));
+    three.run(&["topic", "create", "orders", "--replication-factor", "3"]).success();
+    let leader = three.leader("orders");
+    let other = leader % 3 + 1;
+    three.write(leader, "orders", 0..100);
+    cli(three.broker(leader), "topic config set orders retention.ms=1").success();
+    await_start(three.broker(leader), "orders", 100);
+    cli(three.broker(leader), &format!("partition move orders --to {other}")).success();
+    says(three.broker(other), &format!("cluster drain {leader} --dry-run"), "has 100 deleted records of topic orders");
+    three.write(other, "orders", 100..110);
+    await_start(three.broker(other), "orders", 110);
+    three.kill(leader);
+    std::fs::remove_dir_all(three.data(leader)).unwrap();
+    three.start_again(&[leader]);
+    cli(three.broker(other), "topic restore orders --yes").fails_with(&format!("broker {leader} has since left"));
+    says(three.broker(other), "topic restore orders --yes --force", "restored with 10 records");
+}
