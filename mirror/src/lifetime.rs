@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tidemark_client::{
     Admin, ClientError,
     admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource},
-    wire::lifetime::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, Rule, topic_rules},
+    wire::lifetime::{RETENTION_BYTES, RETENTION_MS, Rule},
 };
 
 use crate::settings::TopicSettings;
@@ -33,35 +33,11 @@ fn find<'a>(settings: &'a TopicSettings, key: &str, rule: &Rule) -> Option<(&'a 
     Some((entry, value, entry.source != ConfigSource::Default || !rule.is_same(value, rule.built_in)))
 }
 
-fn deletes(settings: &TopicSettings) -> bool {
-    settings.value("cleanup.policy").is_none_or(|policy| policy.contains("delete"))
-}
-
-/// Whether a change from the source would let compaction remove what the target's operator has chosen to keep. A copy that
-/// has `cleanup.policy=delete` and a long retention of its own is an archive of a compacted topic.
-pub(crate) fn would_shorten(change: &ConfigChange, source: &TopicSettings, copy: &TopicSettings) -> bool {
-    let own = copy.overrides();
-    let rule = topic_rules().find(|(key, _)| *key == change.name && !key.starts_with("retention."));
-    let Some(((key, rule), present)) = rule.zip(own.get(&change.name)) else { return false };
-    let next = if let ConfigOp::Set(value) = &change.op { value } else { rule.built_in };
-    let shortens = if *rule == CLEANUP_POLICY {
-        let of_source = source.value("retention.ms").unwrap_or(RETENTION_MS.built_in);
-        let is_long = own.get("retention.ms").is_some_and(|ms| ms == "-1" || !RETENTION_MS.covers(of_source, ms));
-        next.contains("compact") && !present.contains("compact") && (is_long || !deletes(copy))
-    } else {
-        !rule.covers(next, present)
-    };
-    if shortens {
-        tracing::info!("a copy keeps its own {key}={present}, because the source's {next} would remove more");
-    }
-    shortens
-}
-
 impl Lifetime {
     pub fn of(settings: &TopicSettings) -> Self {
         let chosen = LIMITS.iter().filter_map(|(key, rule)| {
             let value = find(settings, key, rule).filter(|(.., is_chosen)| *is_chosen).map(|(_, value, _)| value);
-            Some(((*key).to_owned(), if deletes(settings) { value? } else { "-1" }.to_owned()))
+            Some(((*key).to_owned(), if settings.deletes() { value? } else { "-1" }.to_owned()))
         });
         Self(chosen.collect())
     }
@@ -85,7 +61,7 @@ impl Lifetime {
     ) -> (Vec<String>, Vec<ConfigChange>) {
         let mut sentences = Vec::new();
         let mut changes = Vec::new();
-        for (key, rule) in LIMITS.iter().filter(|_| deletes(copy)) {
+        for (key, rule) in LIMITS.iter().filter(|_| copy.deletes()) {
             let Some((wanted, (entry, own, is_chosen))) = self.0.get(*key).zip(find(copy, key, rule)) else { continue };
             let gives_way = match entry.source {
                 ConfigSource::Topic => former.0.get(*key).is_some_and(|former| rule.is_same(former, own)),

@@ -8,14 +8,11 @@ use tidemark_client::{
     admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource},
     wire::{
         edge::{INHERITED_PRIORITY, PRIORITY},
-        lifetime::topic_rules,
+        lifetime::{RETENTION_MS, topic_rules},
     },
 };
 
-use crate::{
-    lifetime::would_shorten,
-    permission::{PermissionContext, Side, is_denied},
-};
+use crate::permission::{PermissionContext, Side, is_denied};
 
 /// Prefixes of the settings that stay the target's own. Retention goes by the records' timestamps, so the source's
 /// value would immediately delete what an outage had held back; `lifetime` follows only a longer one.
@@ -46,6 +43,26 @@ pub(crate) fn is_target_setting(key: &str) -> bool {
 pub(crate) fn outlasts_built_in(entry: &ConfigEntry) -> bool {
     let rule = topic_rules().find(|(key, _)| *key == entry.name);
     rule.zip(entry.value.as_ref()).is_some_and(|((_, rule), value)| !rule.covers(rule.built_in, value))
+}
+
+/// Whether a change from the source would let compaction remove what the target's operator has chosen to keep. A copy that
+/// has `cleanup.policy=delete` and a long retention of its own is an archive of a compacted topic.
+pub(crate) fn would_shorten(change: &ConfigChange, source: &TopicSettings, copy: &TopicSettings) -> bool {
+    let own = copy.overrides();
+    let rule = topic_rules().find(|(key, _)| *key == change.name && !key.starts_with("retention."));
+    let Some(((key, rule), present)) = rule.zip(own.get(&change.name)) else { return false };
+    let next = if let ConfigOp::Set(value) = &change.op { value } else { rule.built_in };
+    let shortens = if key == CLEANUP_POLICY {
+        let of_source = source.value("retention.ms").unwrap_or(RETENTION_MS.built_in);
+        let is_long = own.get("retention.ms").is_some_and(|ms| ms == "-1" || !RETENTION_MS.covers(of_source, ms));
+        next.contains("compact") && !present.contains("compact") && (is_long || !copy.deletes())
+    } else {
+        !rule.covers(next, present)
+    };
+    if shortens {
+        tracing::info!("a copy keeps its own {key}={present}, because the source's {next} would remove more");
+    }
+    shortens
 }
 
 /// The settings of a topic, as its cluster describes them.
@@ -88,6 +105,11 @@ impl TopicSettings {
 
     pub fn is_compacted(&self) -> bool {
         self.value(CLEANUP_POLICY).is_some_and(|policy| policy.contains("compact"))
+    }
+
+    /// Whether retention deletes the topic's old records.
+    pub fn deletes(&self) -> bool {
+        self.value(CLEANUP_POLICY).is_none_or(|policy| policy.contains("delete"))
     }
 
     /// Whether the topic stores the timestamps that its producers send.

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::schedule::Schedule;
 use crate::{
-    lifetime::{Lifetime, would_shorten},
+    lifetime::Lifetime,
     lookup::has_code,
     pace::poll_pause,
     relay::{
@@ -19,7 +19,7 @@ use crate::{
         session::Session,
     },
     retention::Retention,
-    settings::{TopicSettings, alter, is_target_setting, outlasts_built_in},
+    settings::{TopicSettings, alter, is_target_setting, outlasts_built_in, would_shorten},
 };
 
 /// Kafka's default for `max.message.bytes`.
