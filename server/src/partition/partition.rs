@@ -78,6 +78,8 @@ pub struct Partition {
     /// Set only if the broker has a store.
     pub(super) cache: Arc<OnceLock<Arc<SliceCache>>>,
     pub(super) manifest_turn: tokio::sync::Mutex<()>,
+    /// Held while a slice is checked and repaired, so that it gets only one substitute.
+    pub(crate) repair_turn: tokio::sync::Mutex<()>,
     pub(super) indexing_ahead: super::key_index::IndexingAhead,
     pub(super) reassignment: ReassignmentTarget,
     /// The replication factor from the metadata, or `usize::MAX` until it is known.
@@ -129,6 +131,7 @@ impl Partition {
             dedup: DedupSlot::default(),
             cache,
             manifest_turn: tokio::sync::Mutex::default(),
+            repair_turn: tokio::sync::Mutex::default(),
             indexing_ahead: Default::default(),
             reassignment: ReassignmentTarget::default(),
             replication_factor: AtomicUsize::new(usize::MAX),

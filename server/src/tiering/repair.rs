@@ -53,6 +53,7 @@ impl Tiering {
     }
 
     async fn examine(&self, partition: &Arc<Partition>, slice: Slice, depth: Depth) -> Result<Outcome> {
+        let _turn = partition.repair_turn.lock().await;
         let (topic_id, index) = partition.key();
         let image = self.controller.image();
         let stored = image.topic_by_id(topic_id).and_then(|topic| topic.damaged_slices.of(index, &slice));
