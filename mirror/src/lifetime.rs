@@ -13,7 +13,8 @@ use tidemark_client::{
 use crate::settings::TopicSettings;
 
 const LIMITS: [(&str, Rule); 2] = [("retention.ms", RETENTION_MS), ("retention.bytes", RETENTION_BYTES)];
-const SETTINGS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
+const POLICY: &str = "cleanup.policy";
+const SETTINGS: [&str; 3] = [POLICY, "retention.ms", "retention.bytes"];
 
 /// Which of the target's values give way. One that an operator has set on the topic never does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +23,8 @@ pub(crate) enum Yielding {
     AnyDefault,
 }
 
-/// The limits that somebody has chosen for a topic, by key.
+/// The limits that somebody has chosen for a topic, by key. `cleanup.policy` is among them if the topic deletes, because a
+/// compacted copy is then about to delete, too.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lifetime(pub BTreeMap<String, String>);
 
@@ -39,7 +41,11 @@ impl Lifetime {
             let value = find(settings, key, rule).filter(|(.., is_chosen)| *is_chosen).map(|(_, value, _)| value);
             Some(((*key).to_owned(), if settings.deletes() { value? } else { "-1" }.to_owned()))
         });
-        Self(chosen.collect())
+        let mut limits = BTreeMap::from_iter(chosen);
+        if settings.deletes() && !limits.is_empty() {
+            limits.insert(POLICY.to_owned(), "delete".to_owned());
+        }
+        Self(limits)
     }
 
     pub async fn read(admin: &Admin, topic: &str) -> Result<Self, ClientError> {
@@ -61,7 +67,7 @@ impl Lifetime {
     ) -> (Vec<String>, Vec<ConfigChange>) {
         let mut sentences = Vec::new();
         let mut changes = Vec::new();
-        for (key, rule) in LIMITS.iter().filter(|_| copy.deletes()) {
+        for (key, rule) in LIMITS.iter().filter(|_| copy.deletes() || self.0.contains_key(POLICY)) {
             let Some((wanted, (entry, own, is_chosen))) = self.0.get(*key).zip(find(copy, key, rule)) else { continue };
             let gives_way = match entry.source {
                 ConfigSource::Topic => former.0.get(*key).is_some_and(|former| rule.is_same(former, own)),

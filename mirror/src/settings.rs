@@ -45,17 +45,22 @@ pub(crate) fn outlasts_built_in(entry: &ConfigEntry) -> bool {
     rule.zip(entry.value.as_ref()).is_some_and(|((_, rule), value)| !rule.covers(rule.built_in, value))
 }
 
-/// Whether a change from the source would let compaction remove what the target's operator has chosen to keep. A copy that
-/// has `cleanup.policy=delete` and a long retention of its own is an archive of a compacted topic.
-pub(crate) fn would_shorten(change: &ConfigChange, source: &TopicSettings, copy: &TopicSettings) -> bool {
+/// Whether a change from the source would let compaction remove what the target's operator has chosen to keep.
+///
+/// A copy with `cleanup.policy=delete` of its own may be an archive of a compacted topic. It is none if it has merely followed
+/// the `former` settings of its source, which only a mirror that sees the change can know.
+pub(crate) fn would_shorten(change: &ConfigChange, former: Option<&TopicSettings>, copy: &TopicSettings) -> bool {
     let own = copy.overrides();
     let rule = topic_rules().find(|(key, _)| *key == change.name && !key.starts_with("retention."));
     let Some(((key, rule), present)) = rule.zip(own.get(&change.name)) else { return false };
     let next = if let ConfigOp::Set(value) = &change.op { value } else { rule.built_in };
     let shortens = if key == CLEANUP_POLICY {
-        let of_source = source.value("retention.ms").unwrap_or(RETENTION_MS.built_in);
-        let is_long = own.get("retention.ms").is_some_and(|ms| ms == "-1" || !RETENTION_MS.covers(of_source, ms));
-        next.contains("compact") && !present.contains("compact") && (is_long || !copy.deletes())
+        let has_followed = former.is_some_and(|former| {
+            let keeps_no_more =
+                [former.retention_ms(), RETENTION_MS.built_in].map(|ms| RETENTION_MS.covers(ms, copy.retention_ms()));
+            former.overrides().get(key) == Some(present) && keeps_no_more.contains(&true)
+        });
+        next.contains("compact") && !present.contains("compact") && !has_followed
     } else {
         !rule.covers(next, present)
     };
@@ -112,6 +117,17 @@ impl TopicSettings {
         self.value(CLEANUP_POLICY).is_none_or(|policy| policy.contains("delete"))
     }
 
+    fn retention_ms(&self) -> &str {
+        self.value("retention.ms").unwrap_or(RETENTION_MS.built_in)
+    }
+
+    /// Returns the part that [`would_shorten`] needs of a source's former settings.
+    pub fn into_policy(mut self) -> Self {
+        self.0.retain(|entry| [CLEANUP_POLICY, "retention.ms"].contains(&entry.name.as_str()));
+        self.0.shrink_to_fit();
+        self
+    }
+
     /// Whether the topic stores the timestamps that its producers send.
     pub fn keeps_timestamps(&self) -> bool {
         self.value("message.timestamp.type") != Some("LogAppendTime")
@@ -151,7 +167,7 @@ impl TopicSettings {
 
     /// Returns the changes that make a copy follow these settings. `max.message.bytes` is never lowered, because larger
     /// batches may still be waiting at the source.
-    fn changes_for(&self, copy: &Self) -> Vec<ConfigChange> {
+    fn changes_for(&self, former: Option<&Self>, copy: &Self) -> Vec<ConfigChange> {
         let (mirrored, overrides) = (self.mirrored(), copy.overrides());
         let set = mirrored.iter().filter(|(key, value)| overrides.get(*key) != Some(*value));
         let set = set.map(|(key, value)| (key, ConfigOp::Set(value.clone())));
@@ -165,16 +181,21 @@ impl TopicSettings {
         set.chain(removed.map(|key| (key, ConfigOp::Delete)))
             .filter(|(key, _)| *key != MAX_MESSAGE_BYTES || self.batch_bytes_max() > copy.batch_bytes_max())
             .map(|(key, op)| ConfigChange { name: key.clone(), op })
-            .filter(|change| !would_shorten(change, self, copy))
+            .filter(|change| !would_shorten(change, former, copy))
             .chain(priority.map(|op| ConfigChange { name: PRIORITY.to_owned(), op }))
             .collect()
     }
 
     /// Makes a copy follow these settings. Settings that the target rejects are logged and skipped. Returns
     /// a warning if that is the case for `cleanup.policy`, because the copy then keeps other records than its source.
-    pub async fn apply_to(&self, target: &Client, copy: &str) -> Result<Option<String>, ClientError> {
+    pub async fn apply_to(
+        &self,
+        former: Option<&Self>,
+        target: &Client,
+        copy: &str,
+    ) -> Result<Option<String>, ClientError> {
         let own = Self::read(target, Side::Target, copy).await?;
-        let changes = self.changes_for(&own);
+        let changes = self.changes_for(former, &own);
         let refused = alter(&target.admin(), copy, &changes).await.requires(Side::Target, "AlterConfigs", copy)?;
         for (setting, error) in &refused {
             tracing::warn!(copy, setting, %error, "the target rejects a setting of the source");

@@ -108,12 +108,13 @@ fn a_topic_that_is_restored_at_an_edge_is_not_repeated_in_the_core() {
 #[test]
 fn a_copy_is_compacted_like_its_source_unless_the_target_has_chosen_to_keep_more() {
     let source = broker().set("log.cleanup.policy", "compact").start();
-    cli(&source, "topic create orders --config segment.ms=99999999").success();
+    cli(&source, "topic create orders --config segment.ms=99999999 --config retention.ms=-1").success();
     for mode in ["exact", "relay"] {
         for (own, kept) in [
             ("", "cleanup.policy=compact"),
             ("--config min.compaction.lag.ms=1d", "min.compaction.lag.ms=86400000"),
-            ("--config cleanup.policy=delete --config retention.ms=-1", "cleanup.policy=delete"),
+            ("--config cleanup.policy=delete", "cleanup.policy=delete"),
+            ("--config cleanup.policy=delete --config retention.ms=730d", "cleanup.policy=delete"),
         ] {
             let target = broker().start();
             cli(&target, &format!("topic create orders {own}")).success();
@@ -121,5 +122,34 @@ fn a_copy_is_compacted_like_its_source_unless_the_target_has_chosen_to_keep_more
             await_output(&target, "topic config get orders", "segment.ms");
             says(&target, "topic config get orders", kept);
         }
+    }
+}
+
+#[test]
+fn a_copy_follows_each_change_of_the_policy_and_has_its_retention_before_it_deletes() {
+    for is_exact in [true, false] {
+        let source = with_orders(forever(broker()), "--config cleanup.policy=delete");
+        let target = broker().start();
+        let file = source.data().join("mm2.properties");
+        let text = format!(
+            "clusters=A,B\nA.bootstrap.servers={}\nB.bootstrap.servers={}\nA->B.enabled=true\ntopics=orders,keys\n\
+             sync.topic.configs.interval.seconds=1\nreplication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy\n",
+            source.kafka(),
+            target.kafka()
+        );
+        std::fs::write(&file, text).unwrap();
+        cli(&source, "topic create keys --config cleanup.policy=compact").success();
+        let flags = format!("--from {} --to {} --topics orders,keys", source.kafka(), target.kafka());
+        let _mirror = start(&format!("mirror run {}", if is_exact { flags } else { file.display().to_string() }));
+        await_output(&target, "topic config get keys", "cleanup.policy=compact");
+        await_output(&target, "topic config get orders", "retention.ms=-1");
+        cli(&source, "topic config set orders segment.ms=99999999").success();
+        await_output(&target, "topic config get orders", "segment.ms");
+
+        cli(&source, "topic config set keys cleanup.policy=delete").success();
+        cli(&source, "topic config set orders cleanup.policy=compact").success();
+        await_output(&target, "topic config get keys", "cleanup.policy=delete");
+        says(&target, "topic config get keys", "retention.ms=-1");
+        await_output(&target, "topic config get orders", "cleanup.policy=compact");
     }
 }

@@ -132,12 +132,18 @@ async fn claim(
     if let Some(refusal) = refusal_by_state(&copy) {
         return Ok(Err(refusal));
     }
+    let (lifetime, none) = (Lifetime::of(&settings), Lifetime::default());
+    if settings.deletes() {
+        follow_lifetime(clusters, &lifetime, &none, name).await?;
+    }
     // After an error, the settings are applied with the next report.
     let has_settings = match claim.known_epoch {
         0 => copy.configs_left_out.is_empty(),
-        _ => settings.apply_to(&clusters.target, name).await.is_ok_and(|warning| warning.is_none()),
+        _ => settings.apply_to(None, &clusters.target, name).await.is_ok_and(|warning| warning.is_none()),
     };
-    follow_lifetime(clusters, &Lifetime::of(&settings), &Lifetime::default(), name).await?;
+    if !settings.deletes() {
+        follow_lifetime(clusters, &lifetime, &none, name).await?;
+    }
     if clusters.work.as_ref().is_some_and(|work| work.commands_of(name).is_some()) {
         adopt_retention(clusters, &settings, name).await?;
     }

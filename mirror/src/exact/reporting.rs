@@ -165,14 +165,8 @@ impl Reporter {
                 (state.groups, state.starts) = (group_offsets::stored(&stored, &keys), None);
                 state.report = StoredReport { condition: Condition::Silent, ..StoredReport::default() };
             }
-            state.follow_settings(&clusters.target, &topic).await?;
-            let lifetime = Lifetime::of(&topic.settings);
-            // A failure is tried again with the next report.
-            if lifetime != state.lifetime
-                && follow_lifetime(clusters, &lifetime, &state.lifetime, &topic.copy.name).await.is_ok()
-            {
-                offsets.insert(keys.lifetime(), serde_json::json!(lifetime));
-                state.lifetime = lifetime;
+            if state.follow_source(clusters, &topic).await? {
+                offsets.insert(keys.lifetime(), serde_json::json!(state.lifetime));
             }
             report.report.trouble = report.report.trouble.or_else(|| state.settings_error.clone());
             report.warning = report.warning.or_else(|| state.rejection.clone().map(|(warning, _)| warning));
@@ -204,6 +198,24 @@ impl Reporter {
 }
 
 impl TargetState {
+    /// Applies the source's settings and retention, and returns whether the latter has changed. A copy gets its retention before
+    /// it begins to delete, and needs none once it only compacts. A failure is tried again with the next report.
+    async fn follow_source(&mut self, clusters: &Clusters, topic: &Topic) -> Result<bool, CopyError> {
+        if !topic.settings.deletes() {
+            self.follow_settings(&clusters.target, topic).await?;
+        }
+        let lifetime = Lifetime::of(&topic.settings);
+        let has_changed = lifetime != self.lifetime;
+        if has_changed && follow_lifetime(clusters, &lifetime, &self.lifetime, &topic.copy.name).await.is_err() {
+            return Ok(false);
+        }
+        if topic.settings.deletes() {
+            self.follow_settings(&clusters.target, topic).await?;
+        }
+        self.lifetime = lifetime;
+        Ok(has_changed)
+    }
+
     /// Applies changed settings to the copy. A failure is reported and retried, but does not hold up records.
     async fn follow_settings(&mut self, target: &Client, topic: &Topic) -> Result<(), CopyError> {
         let is_retry_due = self.rejection.as_ref().is_some_and(|(_, due)| *due <= Instant::now());
@@ -215,7 +227,8 @@ impl TargetState {
         if copy.is_none_or(|copy| CopyHandle::of(&copy) != topic.copy || copy.state != MirrorState::Mirroring) {
             return Ok(());
         }
-        match topic.settings.apply_to(target, &topic.copy.name).await.map_err(CopyError::from) {
+        match topic.settings.apply_to(self.settings.as_deref(), target, &topic.copy.name).await.map_err(CopyError::from)
+        {
             Ok(warning) => {
                 (self.settings, self.settings_error) = (Some(topic.settings.clone()), None);
                 self.rejection = warning.map(|warning| (warning, Instant::now() + REJECTION_PAUSE));

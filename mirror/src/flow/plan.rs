@@ -83,7 +83,9 @@ pub async fn plan(config: &FlowConfig) -> Result<Plan, FlowError> {
         if existing.is_none() {
             settings.extend(settings::initial(config, &wanted).into_iter().map(|(name, value)| (name, Some(value))));
         } else if config.settings_interval.is_some() {
-            for change in settings::changes(config, &wanted, &TopicSettings::describe(&target.admin, &copy).await?) {
+            for change in
+                settings::changes(config, &wanted, None, &TopicSettings::describe(&target.admin, &copy).await?)
+            {
                 settings.push((change.name, if let ConfigOp::Set(value) = change.op { Some(value) } else { None }));
             }
         }

@@ -71,7 +71,12 @@ pub(super) fn initial(config: &FlowConfig, source: &TopicSettings) -> Vec<(Strin
 }
 
 /// Returns the changes that an existing copy needs. Settings that the target does not know are left out.
-pub(super) fn changes(config: &FlowConfig, source: &TopicSettings, copy: &TopicSettings) -> Vec<ConfigChange> {
+pub(super) fn changes(
+    config: &FlowConfig,
+    source: &TopicSettings,
+    former: Option<&TopicSettings>,
+    copy: &TopicSettings,
+) -> Vec<ConfigChange> {
     let change = |entry: &ConfigEntry| {
         let (op, current) = (operation(config, entry)?, copy.0.iter().find(|current| current.name == entry.name)?);
         let differs = match &op {
@@ -82,7 +87,7 @@ pub(super) fn changes(config: &FlowConfig, source: &TopicSettings, copy: &TopicS
         };
         differs.then(|| ConfigChange { name: entry.name.clone(), op })
     };
-    source.0.iter().filter_map(change).filter(|change| !would_shorten(change, source, copy)).collect()
+    source.0.iter().filter_map(change).filter(|change| !would_shorten(change, former, copy)).collect()
 }
 
 /// Raises the built-in retention of a copy to that of its source, unless the flow excludes that or stays in its cluster.
@@ -130,11 +135,11 @@ pub(super) async fn create_with_accepted(
 pub(super) async fn run(session: &Session<'_>) -> Infallible {
     let Some(interval) = session.config.settings_interval else { return pending().await };
     let mut schedule = Schedule::new("copy topic settings", interval, &session.config.target);
-    let mut lifetimes = HashMap::new();
+    let mut followed = HashMap::new();
     loop {
         let (begun, mut result) = (Instant::now(), Ok(()));
         for (topic, copy) in session.topics() {
-            let synced = sync(session, &topic, &copy, lifetimes.entry(copy.clone()).or_default()).await;
+            let synced = sync(session, &topic, &copy, followed.entry(copy.clone()).or_default()).await;
             result = result.and(synced);
         }
         let took = if session.config.is_paced && result.is_ok() { begun.elapsed() } else { Duration::ZERO };
@@ -144,21 +149,47 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
     }
 }
 
-async fn sync(session: &Session<'_>, topic: &str, copy: &str, former: &mut Lifetime) -> Result<(), ClientError> {
+/// What a copy has last followed.
+#[derive(Default)]
+struct Followed {
+    lifetime: Lifetime,
+    policy: Option<TopicSettings>,
+}
+
+impl Followed {
+    async fn follow_lifetime(
+        &mut self,
+        session: &Session<'_>,
+        source: &TopicSettings,
+        copy: &str,
+    ) -> Result<(), ClientError> {
+        let lifetime = Lifetime::of(source);
+        if lifetime != self.lifetime {
+            follow_lifetime(session, lifetime.clone(), &self.lifetime, copy).await?;
+            self.lifetime = lifetime;
+        }
+        Ok(())
+    }
+}
+
+async fn sync(session: &Session<'_>, topic: &str, copy: &str, former: &mut Followed) -> Result<(), ClientError> {
     let target = &session.target.admin;
     let wanted = TopicSettings::describe(&session.source.admin, topic).await?;
-    let lifetime = Lifetime::of(&wanted);
-    if lifetime != *former {
-        follow_lifetime(session, lifetime.clone(), former, copy).await?;
-        *former = lifetime;
+    // A copy gets its retention before it begins to delete, and needs none once it only compacts.
+    if wanted.deletes() {
+        former.follow_lifetime(session, &wanted, copy).await?;
     }
     let mut current = TopicSettings::describe(target, copy).await?;
-    let (changes, mut result) = (changes(session.config, &wanted, &current), Ok(()));
+    let (changes, mut result) = (changes(session.config, &wanted, former.policy.as_ref(), &current), Ok(()));
     if !changes.is_empty() {
         result = alter(target, copy, &changes)
             .await
             .and_then(|mut rejected| rejected.pop().map_or(Ok(()), |(_, error)| Err(error)));
         current = TopicSettings::describe(target, copy).await?;
+    }
+    former.follow_lifetime(session, &wanted, copy).await?;
+    if !result.as_ref().is_err_and(ClientError::retryable) {
+        former.policy = Some(wanted.into_policy());
     }
     let range = (copy.to_owned(), 0)..=(copy.to_owned(), i32::MAX);
     let limits = limits(&current);
