@@ -5,9 +5,12 @@ use std::io::Write;
 use clap::Args;
 use serde_json::json;
 use tidemark_client::{
-    ClientError,
+    Admin, ClientError,
     admin::{BrokerDescription, BrokerRelease},
-    wire::{broker::kind::UNSAFE_SETTING, broker_files::UPGRADE_DANGER},
+    wire::{
+        broker::kind::UNSAFE_SETTING,
+        broker_files::{FIRST_LEVEL, UPGRADE_DANGER},
+    },
 };
 use tidemark_operations::health::Descriptions;
 use tidemark_server::metadata::TIDEMARK_VERSION;
@@ -56,7 +59,10 @@ impl Upgrade {
         let level_max = releases.iter().map(|broker| broker.level_max).fold(*before, i16::max);
         let mut outcome = Ok(());
         if level_max > *before {
-            outcome = check_releases(releases, level_max).and_then(|()| check_settings(&descriptions, releases));
+            outcome = check_releases(releases, level_max).and_then(|()| check_settings(&descriptions));
+            if outcome.is_ok() {
+                outcome = check_absent(&admin, &descriptions, releases, *before).await;
+            }
         }
         let raises = level_max > *before && outcome.is_ok() && !self.dry_run;
         if raises {
@@ -110,7 +116,7 @@ fn check_releases(releases: &[BrokerRelease], level: i16) -> Result<(), Failure>
 
 /// A broker with a setting that is unsafe to ignore starts only at level 0, so the upgrade would end it at its next
 /// restart. An upgrade must not shorten a retention either.
-fn check_settings(descriptions: &Descriptions, releases: &[BrokerRelease]) -> Result<(), Failure> {
+fn check_settings(descriptions: &Descriptions) -> Result<(), Failure> {
     if let Some((id, problem)) = descriptions.problems().find(|(_, problem)| problem.kind == UNSAFE_SETTING) {
         return Err(Failure::new(format!("broker {id} would not start at the new level: {}", problem.message))
             .next("correct its settings, restart it, and run this command again"));
@@ -119,10 +125,28 @@ fn check_settings(descriptions: &Descriptions, releases: &[BrokerRelease]) -> Re
         return Err(Failure::new(format!("the new level would delete records: {}", problem.message))
             .next("correct the files or use `tidemark cluster config set`, and run this command again"));
     }
-    for BrokerRelease { broker_id, .. } in releases {
-        if !descriptions.0.get(broker_id).is_some_and(Result::is_ok) {
-            output::note(&format!("warning: broker {broker_id} does not answer, so its settings were not checked"));
-        }
+    Ok(())
+}
+
+/// Nobody knows the file of a stopped broker, so it may keep more than the others.
+async fn check_absent(
+    admin: &Admin,
+    descriptions: &Descriptions,
+    releases: &[BrokerRelease],
+    level: i16,
+) -> Result<(), Failure> {
+    let ids = releases.iter().map(|broker| broker.broker_id);
+    let absent = Vec::from_iter(ids.filter(|id| !descriptions.0.get(id).is_some_and(Result::is_ok)));
+    if let Some(id) = absent.first().filter(|_| level < FIRST_LEVEL)
+        && descriptions.upgrade_endangers(admin, &absent).await
+    {
+        return Err(Failure::new(format!(
+            "broker {id} does not answer, and at the new level it may follow the others and keep less"
+        ))
+        .next("start it or choose a value with `tidemark cluster config set`, and run this command again"));
+    }
+    for id in absent {
+        output::note(&format!("warning: broker {id} does not answer, so its settings were not checked"));
     }
     Ok(())
 }

@@ -113,6 +113,8 @@ fn an_upgrade_refuses_to_shorten_the_retention_of_a_silent_broker() {
     }
     await_problem(three.broker(1), "would follow the others and keep less");
     cli(three.broker(1), "cluster upgrade").fails_with("the new level would delete records");
+    three.stop(3);
+    cli(three.broker(1), "cluster upgrade").fails_with("broker 3 does not answer, and at the new level it may");
     cli(three.broker(1), "cluster config set retention.ms=7d").success();
     says(three.broker(1), "cluster upgrade", "rose from 2 to 3");
 }
@@ -129,6 +131,10 @@ fn the_removal_of_the_only_broker_with_a_long_retention_deletes_nothing() {
     three.stop(3);
     until("the broker is removed", || cli(three.broker(1), "cluster remove 3").code == Some(0));
     await_problem(three.broker(1), "the cluster keeps \"-1\" from a former broker");
+    three.stop(2);
+    three.change(2, |options| options.set("log.retention.hours", "2"));
+    three.start_again(&[2]);
+    await_problem(three.broker(1), "broker 2: 7200000");
     assert_keeps(three.broker(1), "orders", 0..300);
     says(three.broker(1), "cluster config set retention.ms=1h", "loses 300 records");
     assert!(!format!("{:?}", cli(three.broker(1), "cluster status --check")).contains("differing-setting"));

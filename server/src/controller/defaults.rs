@@ -92,7 +92,10 @@ impl Controller {
             let is_edit = edit.is_some_and(|(old, new)| old.get(rule.key) != new.get(rule.key));
             let next = decide(rule, present, &named(&after, rule), brokers, is_edit)?;
             let is_chosen = |present: &&str| !is_provisional(rule, present, &named(&before, rule), brokers);
-            let kept = present.filter(|_| rule.guards_history && !is_edit).filter(is_chosen);
+            // A file that has kept less than the cluster has not chosen its value, and cannot take it back.
+            let former = edit.and_then(|(old, _)| old.get(rule.key));
+            let is_withdrawn = |present: &&str| is_edit && former.is_none_or(|former| rule.covers(former, present));
+            let kept = present.filter(|present| rule.guards_history && !is_withdrawn(present)).filter(is_chosen);
             Some((rule.key.to_owned(), kept.map_or(next.clone(), |kept| rule.longer(&next, kept))))
         });
         let change = plan_in_force(&before, values.collect());

@@ -34,22 +34,35 @@ impl Descriptions {
 
     /// Adds the differences that the brokers cannot see themselves at their level. That takes DescribeConfigs.
     async fn compare_files(&mut self, admin: &Admin) {
-        let calls = self.0.keys().copied().map(|id| async move {
+        let files = self.files(admin, &[]).await;
+        let messages = [broker_files::unreplicated_differences(&files), broker_files::differences(&files)].concat();
+        if let Some(first) = self.0.values_mut().flatten().next() {
+            first.problems.extend(messages.into_iter().map(|message| BrokerProblem::new(broker_files::KIND, message)));
+        }
+    }
+
+    /// Whether level 3 would shorten the retention of these absent brokers, if their files say nothing.
+    #[doc(hidden)]
+    pub async fn upgrade_endangers(&self, admin: &Admin, absent: &[i32]) -> bool {
+        let differences = broker_files::unreplicated_differences(&self.files(admin, absent).await);
+        differences.iter().any(|message| message.ends_with(UPGRADE_DANGER))
+    }
+
+    /// Returns the brokers' files with the cluster's dynamic settings on top. Those of the `absent` ones count as empty.
+    async fn files(&self, admin: &Admin, absent: &[i32]) -> BTreeMap<i32, File> {
+        let calls = self.0.keys().copied().filter(|id| !absent.contains(id)).map(|id| async move {
             let settings = timeout(BROKER_TIMEOUT, admin.describe_static_configs(id)).await.ok()?.ok()?;
             Some((id, settings.into_iter().filter_map(|(key, value)| Some((key, value?))).collect::<File>()))
         });
         let files = join_all(Vec::from_iter(calls)).await;
         let dynamic = timeout(BROKER_TIMEOUT, admin.describe_configs(&[ConfigResource::Broker(None)])).await;
         let dynamic = dynamic.ok().and_then(|described| crate::only(described.ok()?).ok()).unwrap_or_default();
-        let shared = files.into_iter().flatten().map(|(id, mut file)| {
+        let empty = absent.iter().map(|id| (*id, File::new()));
+        let shared = files.into_iter().flatten().chain(empty).map(|(id, mut file)| {
             file.extend(dynamic.iter().filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))));
             (id, broker_files::shared_part(&file))
         });
-        let files = shared.collect();
-        let messages = [broker_files::unreplicated_differences(&files), broker_files::differences(&files)].concat();
-        if let Some(first) = self.0.values_mut().flatten().next() {
-            first.problems.extend(messages.into_iter().map(|message| BrokerProblem::new(broker_files::KIND, message)));
-        }
+        shared.collect()
     }
 
     /// Returns why a move of partitions can delete records, which it can only below feature level 3.
