@@ -16,6 +16,7 @@ use tidemark_link::{Change, ErrorKind, Invitation, Limits, Overview, settings::L
 use super::{
     apply::{REVERTED, named},
     command::{AnyEdge, OneEdge},
+    deletions,
 };
 use crate::{failure::Failure, key_value::key_value, output, quota, time};
 
@@ -86,7 +87,7 @@ impl SiteOptions {
 
     /// A mistyped label must not take a long retention away from a site.
     async fn check_documents(&self, OneEdge { name, shared }: &OneEdge) -> Result<(), Failure> {
-        if self.label.is_empty() || self.force {
+        if self.label.is_empty() {
             return Ok(());
         }
         let operator = shared.operator().await?;
@@ -95,11 +96,15 @@ impl SiteOptions {
             described => described.ok().and_then(|mut overview| overview.sites.remove(name)),
         };
         let Some(mut site) = site.filter(|site| site.is_managed) else { return Ok(()) };
+        let former_labels = site.labels.clone();
         site.labels.extend(self.labels());
         let documents = operator.documents().await?;
         site.documents
             .retain(|own| documents.get(own).and_then(|stored| stored.for_site(name, &site.labels)).is_none());
-        if site.documents.is_empty() {
+        let left =
+            Vec::from_iter(site.documents.iter().filter_map(|own| documents.get(own)?.for_site(name, &former_labels)));
+        deletions::of_leaving(&operator, name, &left).await.iter().for_each(|line| output::note(line));
+        if site.documents.is_empty() || self.force {
             return Ok(());
         }
         Err(Failure::new(format!(

@@ -1,4 +1,4 @@
-//! Counts the records that new settings would delete at the sites, for the plans of `edge apply` and `edge settings`.
+//! Counts the records that new settings would delete at the sites, for `edge apply`, `edge settings` and a change of labels.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -51,6 +51,20 @@ async fn ask(operator: &Operator, site: &str, limits: &[Changes]) -> Result<Vec<
         sentences.extend(Effect::of_change(&admin, topic, changes, time::now_ms()).await.sentences);
     }
     Ok(sentences)
+}
+
+/// Returns what a site would lose if it left these documents.
+pub(super) async fn of_leaving(operator: &Operator, site: &str, documents: &[&Document]) -> Vec<String> {
+    let limits = Vec::from_iter(documents.iter().flat_map(|document| new_limits(Some(document), None)));
+    if limits.is_empty() {
+        return Vec::new();
+    }
+    match timeout(WAIT, ask(operator, site, &limits)).await {
+        Ok(Ok(sentences)) => sentences.iter().map(|sentence| format!("warning: {site}: {sentence}")).collect(),
+        _ => vec![format!(
+            "warning: the records that {site} loses can be counted only while it is online and runs with --expose kafka"
+        )],
+    }
 }
 
 /// Returns what the first sites that can be asked would lose, and names the others.

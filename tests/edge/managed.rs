@@ -74,6 +74,7 @@ fn a_shorter_retention_is_counted_in_the_plan_and_reported_by_every_site() {
     crate::history::setup::write_old(&sites[0], "archive", 0..4);
     let plan = apply(&core, without_retention, "").err;
     assert!(plan.contains("a: topic archive loses 4 records"), "{plan}");
+    cli(&core, "edge set a --label kind=shop").fails_with("a: topic archive loses 4 records");
 }
 
 #[test]
