@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use futures_util::{StreamExt, stream};
 use serde_json::json;
-use tidemark_client::KafkaError;
+use tidemark_client::{Admin, KafkaError};
 use tidemark_operations::{REPORTS_AT_ONCE, backup::one_topic::Inventory, deletion::consequence};
 
 use crate::{connect::Bootstrap, deletion, failure::Failure, output, report::report, time};
@@ -31,6 +31,9 @@ pub(crate) struct Delete {
     /// Set nothing aside, and delete what earlier topics with these names have left
     #[arg(long)]
     permanently: bool,
+    /// Delete an unfinished restore even if it has the last copy of records
+    #[arg(long)]
+    force: bool,
     /// Only print the topics that would be deleted
     #[arg(long)]
     dry_run: bool,
@@ -53,6 +56,9 @@ impl Delete {
             // Only an administrator may know what earlier topics have left.
             let inventory = Inventory::query(&admin, Some(self.topics.clone())).await.unwrap_or_default();
             deletion::warn_of_set_aside("--permanently also", inventory.topics.values());
+        }
+        if !self.permanently && !self.force {
+            check_restores(&admin, &self.topics).await?;
         }
         if self.dry_run {
             let described = admin.describe_topics(&names).await?;
@@ -81,4 +87,18 @@ impl Delete {
             false => format!("topic {name} deleted"),
         })
     }
+}
+
+/// Fails if a topic is an unfinished restore whose sources have already given way to it on a nearly full disk.
+async fn check_restores(admin: &Admin, topics: &[String]) -> Result<(), Failure> {
+    for name in admin.topics_being_restored().await.unwrap_or_default().iter().filter(|name| topics.contains(name)) {
+        let inventory = Inventory::query(admin, None).await.unwrap_or_default();
+        if let records @ 1.. = inventory.moved_into(name) {
+            return Err(Failure::new(format!(
+                "the unfinished restore of topic {name} has the last copy of up to {records} records"
+            ))
+            .next("make room and repeat `tidemark topic restore`, or add --force to lose them"));
+        }
+    }
+    Ok(())
 }

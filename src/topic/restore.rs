@@ -94,6 +94,7 @@ impl Restore {
             output::result(self.json, &json!({"topic": name, "restored": restored, "records": records}), &text)
         };
         if plan.is_done {
+            plan.warnings.iter().for_each(|warning| output::note(warning));
             return Ok(report(
                 true,
                 0,
@@ -119,7 +120,7 @@ impl Restore {
         drop(meter);
         let restored = restored.inspect_err(|_| {
             output::note(&format!(
-                "a restore that has begun keeps topic {name} closed until you repeat the command; if you delete the topic instead, `tidemark topic list --deleted` still has its sources"
+                "a restore that has begun keeps topic {name} closed until you repeat the command, or delete the topic"
             ))
         })?;
         restored.warnings.iter().for_each(|warning| output::note(warning));
@@ -131,7 +132,7 @@ impl Restore {
         )?;
         if restored.groups > 0 {
             output::note(&format!(
-                "the number of groups and queues that continue at their former positions is {}",
+                "the number of groups and queues whose positions were carried over is {}",
                 restored.groups
             ));
         }
@@ -177,7 +178,7 @@ async fn note_replacement(admin: &Admin, name: &str, Replaced { amount, is_joine
         (0, _) => format!("the present topic {name} is empty, and makes way"),
         (_, true) => format!("the present topic {name} has {records}, which stay at their offsets"),
         (_, false) => format!(
-            "warning: this deletes the present topic {name} with its {records}; {}",
+            "warning: this deletes the present topic {name} with its {records} and the positions of its groups; {}",
             way_back(admin, &[name.to_owned()], &format!("{name} --as NAME")).await
         ),
     });

@@ -1,6 +1,14 @@
 //! A restore that cannot finish says so first, and costs no record.
 
-use harness::files::{files, flip};
+use harness::{
+    block_on,
+    files::{files, flip},
+    now_ms,
+    topics::batch,
+};
+use tidemark_client::wire::backup::RestoreAppendRequest;
+use tidemark_operations::backup::one_topic::Inventory;
+use tidemark_record::Compression;
 
 use super::setup::*;
 use crate::buckets::{
@@ -91,4 +99,56 @@ fn a_restore_says_that_a_broker_has_left_with_what_it_had_set_aside() {
     three.start_again(&[leader]);
     cli(three.broker(other), "topic restore orders --yes").fails_with(&format!("broker {leader} has since left"));
     says(three.broker(other), "topic restore orders --yes --force", "restored with 10 records");
+}
+
+#[test]
+fn a_second_restore_adds_what_a_forced_one_had_to_leave_out() {
+    let broker = forever(broker()).start();
+    cli(&broker, "topic create orders").success();
+    (0..3).for_each(|batch| write_old(&broker, "orders", batch * 100..batch * 100 + 100));
+    let dir = tempfile::tempdir().unwrap();
+    let place = format!("file://{}", dir.path().display());
+    cli(&broker, &format!("backup create {place}")).success();
+    let pack = std::fs::read_dir(dir.path().join("packs")).unwrap().next().unwrap().unwrap().path();
+    cli(&broker, "topic delete orders").success();
+    let restore = format!("topic restore orders --from {place} --yes");
+
+    flip(&pack, 100);
+    says(&broker, &format!("{restore} --force"), "restored with 200 records");
+    assert_has(&broker, "orders", 100..300);
+    assert_eq!(offset(&broker, "orders", -2), 100);
+    write(&broker, "orders", 300..310);
+    assert_has(&broker, "orders --group billing --max 205", 100..305);
+    says(&broker, &format!("{restore} --force"), "was restored with gaps");
+    flip(&pack, 100);
+    says(&broker, &format!("{restore} --replace"), "which stay at their offsets");
+    assert_has(&broker, "orders", 0..310);
+    assert_has(&broker, "orders --group billing --max 5", 305..310);
+    says(&broker, &restore, "already restored");
+}
+
+#[test]
+fn an_unfinished_restore_that_has_the_last_copy_is_deleted_only_by_force() {
+    let mut first = with_orders(forever(broker()), "");
+    cli(&first, "topic delete orders").success();
+    begin_restore(&first, "orders");
+    block_on(async {
+        let admin = first.client().await.admin();
+        let inventory = Inventory::query(&admin, None).await.unwrap();
+        let topic = inventory.topics.values().find(|one| one.topic.deleted_ms == 0).unwrap();
+        let records = batch(Compression::None, (0..300).map(|number| (now_ms(), number.to_string())));
+        let request = RestoreAppendRequest {
+            backup_id: inventory.origin_of("orders").unwrap().restore_id,
+            topic_id: topic.topic.id,
+            records: records.into(),
+            start_offset: -1,
+            ..Default::default()
+        };
+        admin.restore_append("orders", &request).await.unwrap();
+    });
+    first.kill();
+    let full = broker().data(first.data()).set("tidemark.disk.reserve.bytes", &(1_u64 << 60).to_string()).start();
+    until("the source has given way", || cli(&full, "topic delete orders --dry-run").code == Some(1));
+    cli(&full, "topic delete orders").fails_with("has the last copy of up to 300 records");
+    cli(&full, "topic delete orders --force").success();
 }

@@ -84,3 +84,18 @@ fn keep_does_not_take_the_offsets_of_another_history_for_the_same_records() {
     says(&old, &line, "400 offsets of topic orders were copied anew");
     says(&old, &line, "whose offsets are all in the remaining backups");
 }
+
+#[test]
+fn backups_continue_after_the_only_topic_is_restored_and_its_groups_are_named() {
+    let broker = forever(broker()).start();
+    cli(&broker, "topic create orders").success();
+    write_old(&broker, "orders", 0..300);
+    let dir = tempfile::tempdir().unwrap();
+    let place = dir.path().display();
+    cli(&broker, &format!("backup create {place}")).success();
+    says(&broker, &format!("backup create {place} --keep 1 --dry-run"), "whose offsets are all in the remaining");
+    assert_has(&broker, "orders --group later --max 60", 0..60);
+    let restore = format!("topic restore orders --from {place} --replace --yes");
+    says(&broker, &restore, "group \"later\" has lost its position");
+    cli(&broker, &format!("backup create {place}")).success();
+}

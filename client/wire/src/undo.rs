@@ -105,6 +105,10 @@ fields! {
         finished_ms: i64,
         /// The producers whose transactions stay open, because their coordinators will end them.
         open_producers: Vec<i64>,
+        /// Whether the restore has gone on without some records.
+        has_gaps: bool,
+        /// Whether those may include the last ones, so that new records may have taken their offsets.
+        lacks_end: bool,
     }
 
     /// Consecutive offsets of one partition that a broker has set aside.
@@ -195,6 +199,10 @@ fields! {
         open_producers: Vec<i64>,
         /// For [`FINISH`]: the end offset of each partition.
         ends: Vec<i64>,
+        /// For [`FINISH`]: see [`Origin`].
+        has_gaps: bool,
+        /// For [`FINISH`]: see [`Origin`].
+        lacks_end: bool,
     }
 
     /// The response to RestoreTopic.

@@ -29,6 +29,12 @@ fn share_offsets(source: &Topic, present: &Topic, is_of_backup: bool) -> bool {
     source.id == present.id && !is_of_backup || original(source).is_some() && original(source) == original(present)
 }
 
+/// Whether an earlier run of this restore has left gaps in a topic, whose later records follow those of the source.
+fn is_incomplete_result(present: &Topic, request: &RestoreTopicRequest) -> bool {
+    let origin = present.undo.origin.as_ref().filter(|origin| origin.has_gaps && !origin.lacks_end);
+    origin.is_some_and(|origin| origin.restore_id == request.restore_id && origin.source_id == request.source_id)
+}
+
 /// Returns the records that make a topic the copy that `former` was. The new epoch fences its mirror, which claims it again.
 fn plan_copy(topic_id: Uuid, former: &Topic) -> Vec<MetadataRecord> {
     let Some(mut mirror) = former.mirror.clone() else { return Vec::new() };
@@ -60,9 +66,7 @@ impl Controller {
         let mut notes = Vec::new();
         let records = match (request.step, begun) {
             (PLAN | BEGIN, None) => self.plan_beginning(&image, request, &mut notes)?,
-            (FINISH, Some((topic, origin))) if origin.is_loading() => {
-                self.plan_finish(&image, topic, origin, &request.ends)
-            }
+            (FINISH, Some((topic, origin))) if origin.is_loading() => self.plan_finish(&image, topic, origin, request),
             (BEGIN, Some((topic, origin))) if origin.is_loading() && !request.open_producers.is_empty() => {
                 let origin = Some(Origin { open_producers: request.open_producers.clone(), ..origin.clone() });
                 vec![MetadataRecord::Undo(UndoRecord::Topic(topic.id, TopicUndo { origin, ..topic.undo.clone() }))]
@@ -105,8 +109,10 @@ impl Controller {
             ));
         }
         let replaced = image.topic(name).filter(|topic| topic.id == request.replaced_id);
-        let joined =
-            replaced.filter(|present| source.name == *name && share_offsets(source, present, backup.is_some()));
+        let joined = replaced.filter(|present| {
+            is_incomplete_result(present, request)
+                || source.name == *name && share_offsets(source, present, backup.is_some())
+        });
         let mut records = Vec::from_iter(replaced.map(|topic| MetadataRecord::DeleteTopic { topic_id: topic.id }));
         let mut image = image.clone();
         records.iter().for_each(|record| image.apply(record));
@@ -214,10 +220,23 @@ impl Controller {
         raised.map(|(key, wanted, _)| (key.to_owned(), wanted.to_string())).collect()
     }
 
-    fn plan_finish(&self, image: &Image, topic: &Topic, origin: &Origin, ends: &[i64]) -> Vec<MetadataRecord> {
+    fn plan_finish(
+        &self,
+        image: &Image,
+        topic: &Topic,
+        origin: &Origin,
+        request: &RestoreTopicRequest,
+    ) -> Vec<MetadataRecord> {
+        let RestoreTopicRequest { ref ends, has_gaps, lacks_end, .. } = *request;
         let now_ms = self.wall_ms().max(1);
         let undo = TopicUndo {
-            origin: Some(Origin { finished_ms: now_ms, open_producers: Vec::new(), ..origin.clone() }),
+            origin: Some(Origin {
+                finished_ms: now_ms,
+                open_producers: Vec::new(),
+                has_gaps,
+                lacks_end,
+                ..origin.clone()
+            }),
             kept_until_ms: now_ms.saturating_add(self.undo_ms(image).unwrap_or(0)),
             ..topic.undo.clone()
         };

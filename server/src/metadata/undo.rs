@@ -167,6 +167,8 @@ impl TopicUndo {
             out.flag(origin.joins_replaced);
             out.long(origin.finished_ms);
             out.list(&origin.open_producers, |out, id| out.long(*id));
+            out.flag(origin.has_gaps);
+            out.flag(origin.lacks_end);
         }
     }
 
@@ -190,6 +192,8 @@ impl TopicUndo {
                 joins_replaced: body.flag()?,
                 finished_ms: body.long()?,
                 open_producers: body.list(8, FieldReader::long)?,
+                has_gaps: body.flag()?,
+                lacks_end: body.flag()?,
             });
         }
         Some(undo)

@@ -10,6 +10,7 @@ use super::{
     copy::{Copier, Output},
     journal::Journal,
     manifest::{Topic, uuid},
+    one_topic::Inventory,
     retry::{patiently, run_all},
     snapshot::snapshot,
     unknown,
@@ -58,7 +59,7 @@ pub async fn create_with(client: &Client, path: &Path, options: CreateOptions<'_
     let mut last = Manifest::default();
     match last_number.map(|number| directory.manifest(Some(number))) {
         Some(Ok(found)) => {
-            check_same_cluster(&path.to_string_lossy(), &found, &exported)?;
+            check_same_cluster(client, &path.to_string_lossy(), &found, &exported).await?;
             last = found;
         }
         Some(Err(error)) => notes.push(format!("everything is copied again, because {error}")),
@@ -111,7 +112,7 @@ pub async fn plan(client: &Client, path: &Path, keep: usize) -> Result<Expiry> {
     }
     let directory = Directory::open(path)?;
     if let Ok(last) = directory.manifest(None) {
-        check_same_cluster(&path.to_string_lossy(), &last, &exported)?;
+        check_same_cluster(client, &path.to_string_lossy(), &last, &exported).await?;
     }
     directory.expiry(keep, Some(&patiently(|| snapshot(client)).await?))
 }
@@ -228,8 +229,20 @@ fn loss(Topic { name, id, partitions, is_volatile }: &Topic, next: &Manifest) ->
     (lost > 0 && !is_volatile).then(|| format!("{lost} offsets of topic {name}, which were deleted while it ran"))
 }
 
+/// Whether `topic restore` has given a new id to every topic of a backup.
+async fn has_restored_all(client: &Client, backup: &Manifest) -> bool {
+    let inventory = Inventory::query(&client.admin(), None).await.unwrap_or_default();
+    let origins = || inventory.topics.values().filter_map(|one| one.topic.origin.as_ref());
+    backup.topics.iter().all(|topic| origins().any(|origin| origin.involves(uuid(&topic.id))))
+}
+
 /// A cluster that waits for its restore has the old id, and its empty backups must not displace the real ones.
-pub(super) fn check_same_cluster(path: &str, last: &Manifest, now: &ExportMetadataResponse) -> Result {
+pub(super) async fn check_same_cluster(
+    client: &Client,
+    path: &str,
+    last: &Manifest,
+    now: &ExportMetadataResponse,
+) -> Result {
     let (other, own) = (&last.cluster_id, &now.cluster_id);
     if other != own {
         Err(refused(
@@ -238,6 +251,7 @@ pub(super) fn check_same_cluster(path: &str, last: &Manifest, now: &ExportMetada
         ))
     } else if !last.topics.is_empty()
         && now.topics.iter().all(|topic| last.topic(&topic.name, &topic.id.to_string()).is_none())
+        && !has_restored_all(client, last).await
     {
         Err(refused(
             format!("the cluster has none of the topics of the last backup in {path}, so it may have lost its data"),

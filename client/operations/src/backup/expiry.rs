@@ -43,6 +43,8 @@ pub struct Expiry {
     is_awaited: BTreeMap<String, bool>,
     /// The files of the backups so far. A partition that is copied anew gets others.
     files: BTreeSet<u64>,
+    /// Whether the last backup so far is only planned. It has no files yet, and will continue those of the next.
+    is_last_planned: bool,
     /// By topic, the offsets whose records the backups that go and those that stay have copied separately.
     uncompared: BTreeMap<String, i64>,
     /// The oldest backup with such records. A newer copy of them may be damaged, so it stays with all later backups.
@@ -81,6 +83,8 @@ impl Expiry {
 
     pub(super) fn add(&mut self, manifest: &Manifest) {
         let mut is_needed = false;
+        let has_files = manifest.partitions().any(|(.., partition)| !partition.files.is_empty());
+        let is_continued = std::mem::replace(&mut self.is_last_planned, self.files.is_empty() && !has_files);
         for topic in &manifest.topics {
             is_needed |= self.is_awaited.insert(topic.name.clone(), false) == Some(true);
         }
@@ -94,7 +98,8 @@ impl Expiry {
             let own = without(&[all], &partition.unreadable);
             let only_here = without(&own, covered);
             covered.extend_from_slice(&only_here);
-            let shares_files = partition.files.iter().filter(|file| !self.files.insert(file.number)).count() > 0;
+            let shares_files =
+                partition.files.iter().filter(|file| !self.files.insert(file.number)).count() > 0 || is_continued;
             let lacking = self.lacking.entry(key).or_default();
             if self.left > 0 {
                 lacking.extend(without(&without(&partition.unreadable, covered), lacking));

@@ -35,6 +35,10 @@ pub(super) struct Target<'a> {
     pub end: i64,
     /// Whether the batches are only read, to learn whether a restore can succeed.
     is_trial: bool,
+    /// Where this run has begun the log, unless an earlier one has.
+    pub first_offset: Option<i64>,
+    /// Whether this run has seen a batch of a transaction.
+    pub has_transactions: bool,
 }
 
 impl<'a> Target<'a> {
@@ -44,19 +48,26 @@ impl<'a> Target<'a> {
         backup_id: Uuid,
         partitions: Vec<(&'a Topic, i32, &'a Partition)>,
     ) -> Result<Vec<Self>> {
-        let target =
-            |(topic, index, partition)| Self { admin, backup_id, topic, index, partition, end: 0, is_trial: false };
+        let target = |place| Self { backup_id, is_trial: false, ..Self::for_trial(admin, place) };
         let mut targets: Vec<_> = partitions.into_iter().map(target).collect();
         run_all(targets.iter_mut().map(|target| target.append(Bytes::new(), -1)).collect()).await?;
         Ok(targets)
     }
 
-    /// Returns targets that take batches and send them nowhere.
-    pub fn for_trial(admin: &'a Admin, partitions: impl Iterator<Item = (&'a Topic, i32, &'a Partition)>) -> Vec<Self> {
+    /// Returns a target that takes batches and sends them nowhere.
+    pub fn for_trial(admin: &'a Admin, (topic, index, partition): (&'a Topic, i32, &'a Partition)) -> Self {
         let backup_id = Uuid::nil();
-        let target =
-            |(topic, index, partition)| Self { admin, backup_id, topic, index, partition, end: 0, is_trial: true };
-        partitions.map(target).collect()
+        Self {
+            admin,
+            backup_id,
+            topic,
+            index,
+            partition,
+            end: 0,
+            is_trial: true,
+            first_offset: None,
+            has_transactions: false,
+        }
     }
 
     fn failed(&self, cause: &str) -> OperationError {
@@ -109,6 +120,10 @@ impl<'a> Target<'a> {
                 let rest = &batches[piece.end..];
                 let header = BatchHeader::parse(rest).ok().filter(|header| header.size_in_bytes() <= rest.len());
                 let header = header.ok_or_else(|| self.failed("has a damaged batch in the backup"))?;
+                if self.end == 0 {
+                    self.first_offset.get_or_insert(header.base_offset);
+                }
+                self.has_transactions |= header.attributes.is_transactional();
                 piece.end += header.size_in_bytes();
                 if self.is_trial {
                     self.end = self.end.max(header.next_offset());

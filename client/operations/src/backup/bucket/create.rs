@@ -62,7 +62,7 @@ async fn open(client: &Client, store: &SharedStore, recipients: Recipients, prog
     let writer = Writer::open(Folder(store.clone()), manifest_numbers(&top), recipients, progress).await?;
     match &writer.last {
         Some(last) if last.manifest.is_recovery_point() => return Err(belongs_to_cluster(&url)),
-        Some(last) => check_same_cluster(&url, &last.manifest, &exported)?,
+        Some(last) => check_same_cluster(client, &url, &last.manifest, &exported).await?,
         None if writer.folder.numbers().await? != writer.numbers => return Err(overtaken(&url)),
         // Nothing tells whose backups these are, or whether they are encrypted.
         None if !writer.numbers.is_empty() => {

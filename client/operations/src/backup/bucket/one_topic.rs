@@ -1,8 +1,10 @@
 //! Reads one topic of a backup. The slices of a recovery point are copied, because the restored topic has another id.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use tidemark_client::wire::slice::Slice;
-use tidemark_record::BatchHeader;
+use tidemark_record::{BatchHeader, batch};
 use tidemark_store::ErrorKind;
 use uuid::Uuid;
 
@@ -17,7 +19,7 @@ use crate::{
     error::Result,
 };
 
-/// The sections of a pack, each with its batches unless they are damaged.
+/// The sections of a pack with their batches. A damaged one comes in parts, with `None` in place of what is lost.
 type Sections = Vec<(Section, Option<Bytes>)>;
 
 impl Backups {
@@ -117,14 +119,18 @@ impl Backups {
         Ok(())
     }
 
-    /// Returns the sections of a damaged pack, each with its batches if their checksums hold.
+    /// Returns the batches of a damaged pack whose checksums hold. An encrypted section is intact or lost as a whole.
     async fn salvage(&self, manifest: &Manifest, pack: &Pack, directory: Vec<Section>) -> Result<Sections> {
         let mut body = self.folder.get(&pack.name.path(), None).await?.unwrap_or_default();
         let open = |section: Section| {
             let stored = body.split_to(body.len().min(section.stored_bytes as usize));
-            (section, self.open_section(manifest, &section, stored))
+            let parts = match self.open_section(manifest, &section, stored.clone()) {
+                None if manifest.catalog.encrypted.is_none() => intact_batches(stored, section.end),
+                whole => vec![whole],
+            };
+            parts.into_iter().map(move |part| (section, part))
         };
-        Ok(directory.into_iter().map(open).collect())
+        Ok(directory.into_iter().flat_map(open).collect())
     }
 
     async fn read_slice(&self, name: &str, slice: &Slice) -> Result<Option<Bytes>> {
@@ -133,6 +139,32 @@ impl Backups {
             batches => Ok(Some(batches?).filter(|batches| checked_end(batches) == Some(slice.end))),
         }
     }
+}
+
+/// Returns the runs of intact batches in a damaged section, with `None` for the damage between them. The checksum does not
+/// cover the base offset, so a batch also counts as damaged if it reaches into the next one.
+fn intact_batches(bytes: Bytes, end: i64) -> Vec<Option<Bytes>> {
+    let mut batches = Vec::new();
+    let mut position = 0;
+    while let Ok(header) = BatchHeader::parse(&bytes[position..])
+        && position + header.size_in_bytes() <= bytes.len()
+    {
+        batches.push((header, position..position + header.size_in_bytes()));
+        position += header.size_in_bytes();
+    }
+    let mut runs = Vec::from([Range::default()]);
+    let mut last_end = 0;
+    for (place, (header, range)) in batches.iter().enumerate() {
+        let next = batches.get(place + 1).map_or(end, |(next, _)| next.base_offset.min(end));
+        let is_in_order = last_end <= header.base_offset && header.base_offset < next && header.next_offset() <= next;
+        if !is_in_order || batch::verify(&bytes[range.clone()]).is_err() {
+            runs.push(range.end..range.end);
+        } else if let Some(run) = runs.last_mut() {
+            run.end = range.end;
+            last_end = header.next_offset();
+        }
+    }
+    runs.into_iter().flat_map(|run| [(!run.is_empty()).then(|| bytes.slice(run)), None]).collect()
 }
 
 /// Appends a target's share of one pack.

@@ -24,6 +24,9 @@ use crate::{
     error::{Result, refused},
 };
 
+const MARKERS_LOST: &str = "warning: the topic has transactions, and one whose marker is among the missing records ends like its \
+    producer's next one, so aborted records may be visible";
+
 /// A topic that is open to clients again.
 #[derive(Debug)]
 pub struct Restored {
@@ -54,7 +57,7 @@ impl Plan {
         }
         let copier = Copier::new(admin, &self.options, progress);
         let topic = self.new_topic(Uuid::nil(), self.source.partitions());
-        let mut targets = Target::for_trial(admin, places(&topic));
+        let mut targets = Vec::from_iter(places(&topic).map(|place| Target::for_trial(admin, place)));
         match &mut self.source {
             Source::Backup(files, manifest) => copier.copy_backup(files, manifest, &mut targets).await,
             Source::SetAside(source) => copier.copy_set_aside(source, &mut targets).await,
@@ -82,14 +85,22 @@ impl Plan {
             inventory.check(topic, &Vec::from_iter(targets.iter().map(|target| target.end)), &copier.gaps)?;
             copier.copy_set_aside(topic, &mut targets).await?;
         }
-        if let Some(last) = set_aside.last().filter(|_| options.name == options.topic && !created.is_copy) {
+        if let Some(last) = set_aside.last().filter(|last| last.topic.name == options.name && !created.is_copy) {
             // If the coordinators cannot be asked, the transactions are aborted with a warning.
             request.open_producers = patiently(|| open_producers(admin, last)).await.unwrap_or_default();
             take_step(admin, request, BEGIN).await?;
         }
-        run_all(targets.iter_mut().map(|target| target.close(bounds(target, &set_aside))).collect()).await?;
-
         let gaps = copier.gaps;
+        request.has_gaps = !gaps.warnings().is_empty();
+        request.lacks_end = set_aside.iter().any(|topic| !topic.knows_ends());
+        let closings = targets.iter_mut().map(|target| {
+            let Range { start, end } = bounds(target, &set_aside);
+            // Offsets without records at the front would count as records later.
+            let first = if target.end == 0 { Some(end) } else { target.first_offset };
+            target.close(first.filter(|_| request.has_gaps).map_or(start, |first| first.max(start))..end)
+        });
+        run_all(closings.collect()).await?;
+
         let mut restored =
             Restored { amount: source.amount(), is_copy: created.is_copy, groups: 0, warnings: gaps.warnings() };
         restored.amount.records -= gaps.unreadable.into_inner().min(restored.amount.records);
@@ -98,11 +109,18 @@ impl Plan {
                 "warning: {aborted} of the partitions ended within a transaction, whose records count as aborted"
             ));
         }
-        if options.name == options.topic {
-            let none = Manifest::default();
-            let manifest = if let Source::Backup(_, manifest) = source { manifest } else { &none };
-            restored.move_groups(admin, &options.name, manifest, &set_aside).await;
+        if request.has_gaps && targets.iter().any(|target| target.has_transactions) {
+            restored.warnings.push(MARKERS_LOST.to_owned());
         }
+        let none = Manifest::default();
+        let manifest = if let Source::Backup(_, manifest) = source { manifest } else { &none };
+        // Under another name, the groups of the source have never read this topic.
+        let has_own_name = options.name == options.topic;
+        let readers = Vec::from_iter(set_aside.iter().copied().filter(|one| one.topic.name == options.name));
+        let replaced = inventory.topics.get(&origin.replaced_id);
+        restored
+            .move_groups(admin, &options.name, if has_own_name { manifest } else { &none }, &readers, replaced)
+            .await;
         request.ends = targets.iter().map(|target| target.end).collect();
         request.metadata.clear();
         take_step(admin, request, FINISH).await.map(|_| restored)

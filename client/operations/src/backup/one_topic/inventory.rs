@@ -73,6 +73,11 @@ impl Restorable {
         Ranges::choose(self.ranges.get(&index).map_or(&[], Vec::as_slice), replicas)
     }
 
+    /// Whether no committed record can lie beyond what the brokers have described.
+    pub(super) fn knows_ends(&self) -> bool {
+        (0..self.topic.partitions.len()).all(|index| self.partition(index as i32).knows_end)
+    }
+
     /// Returns the records that a restore would bring back.
     pub fn amount(&self) -> Amount {
         self.ranges.keys().map(|index| self.partition(*index).amount()).sum()
@@ -171,6 +176,15 @@ impl Inventory {
         let earlier = predecessors(self.origin_of(name), |id| self.topics.get(&id)?.topic.origin.as_ref());
         let earlier = earlier.iter().filter_map(|id| self.topics.get(id)).filter(|one| one.topic.name == name);
         earlier.chain(self.existing(name)).collect()
+    }
+
+    /// Returns the number of records that a nearly full disk has removed from the sources of an unfinished restore. It takes
+    /// only those that the restore has copied.
+    pub fn moved_into(&self, name: &str) -> i64 {
+        let ids = self.origin_of(name).filter(|origin| origin.is_loading()).into_iter().flat_map(Origin::sources);
+        let sources = ids.filter_map(|id| self.topics.get(&id));
+        let partitions = sources.flat_map(|source| source.ranges.keys().map(|index| source.partition(*index)));
+        partitions.flat_map(|ranges| ranges.missing_from(0)).map(|offsets| offsets.end - offsets.start).sum()
     }
 
     /// Fails if a broker would fill its disk before it can free the first segment of these topics.

@@ -81,7 +81,11 @@ impl Plan {
         if let Some(origin) = inventory.origin_of(name) {
             let is_same = origin.restore_id == plan.request.restore_id && origin.source_id == plan.request.source_id;
             let has_more = matches!(&plan.source, Source::SetAside(one) if one.topic.name != *name && one.last_removal_ms() > Some(origin.finished_ms));
-            if is_same && (origin.is_loading() || !has_more) {
+            let fills_gaps = origin.has_gaps && !plan.options.accepts_gaps;
+            if is_same && (origin.is_loading() || !has_more && !fills_gaps) {
+                plan.warnings.extend(origin.has_gaps.then(|| {
+                    format!("warning: topic {name} was restored with gaps; once those records can be read, --replace without --force adds them")
+                }));
                 return Ok(Self { is_done: !origin.is_loading(), ..plan });
             } else if origin.is_loading() {
                 return Err(refused(

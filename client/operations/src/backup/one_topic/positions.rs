@@ -1,6 +1,6 @@
 //! Gives groups and queues the positions that they had in a restored topic.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use tidemark_client::{
@@ -52,6 +52,7 @@ impl Restored {
         name: &str,
         manifest: &Manifest,
         set_aside: &[&Restorable],
+        replaced: Option<&Restorable>,
     ) {
         let mut positions = of_backup(name, manifest);
         for source in set_aside {
@@ -59,6 +60,11 @@ impl Restored {
             positions.extend(last.map(|position| (key(position), position.clone())));
             self.reconsider(name, source, &mut positions);
         }
+        let former = replaced.into_iter().flat_map(|replaced| &replaced.topic.positions);
+        let dropped = former.filter(|one| !one.is_before_shortening && !positions.contains_key(&key(one)));
+        self.warnings.extend(BTreeSet::from_iter(dropped.map(|position| &position.group)).into_iter().map(|group| {
+            format!("warning: group {group:?} has lost its position with the replaced topic {name}; `tidemark group reset` or `queue reset` gives it one")
+        }));
         let mut groups = Vec::<Group>::new();
         for ((group, is_queue, index), position) in positions {
             let known = groups.pop_if(|last| last.name == group && last.is_queue == is_queue);
