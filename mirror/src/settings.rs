@@ -60,12 +60,14 @@ pub(crate) fn would_shorten(change: &ConfigChange, former: Option<&TopicSettings
                 [former.retention_ms(), RETENTION_MS.built_in].map(|ms| RETENTION_MS.covers(ms, copy.retention_ms()));
             former.overrides().get(key) == Some(present) && keeps_no_more.contains(&true)
         });
-        next.contains("compact") && !present.contains("compact") && !has_followed
+        // Without a value of its own, the copy would follow a later change.
+        let may_compact = next.contains("compact") || change.op == ConfigOp::Delete;
+        may_compact && !present.contains("compact") && !has_followed
     } else {
         !rule.covers(next, present)
     };
     if shortens {
-        tracing::info!("a copy keeps its own {key}={present}, because the source's {next} would remove more");
+        tracing::info!("a copy keeps its own {key}={present}, because the source's setting may remove more");
     }
     shortens
 }

@@ -123,6 +123,12 @@ fn a_copy_is_compacted_like_its_source_unless_the_target_has_chosen_to_keep_more
             says(&target, "topic config get orders", kept);
         }
     }
+    let source = with_orders(forever(broker()), "--config segment.ms=99999999");
+    let target = broker().start();
+    cli(&target, "topic create orders --config cleanup.policy=delete").success();
+    let _mirror = mirror(&source, &target, "exact");
+    await_output(&target, "topic config get orders", "segment.ms");
+    says(&target, "topic config get orders", "cleanup.policy=delete");
 }
 
 #[test]
