@@ -75,7 +75,11 @@ impl Delete {
             let is_gone = outcome.as_ref().err().is_none_or(|error| {
                 error.kafka_error().is_some_and(|error| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION)
             });
-            let was_purged = self.permanently && is_gone && admin.purge_topic(name, true).await?;
+            let purged = if self.permanently && is_gone { admin.purge_topic(name, true).await } else { Ok(false) };
+            if purged.is_err() && outcome.is_ok() {
+                output::note(&format!("topic {name} is deleted, but its records are still set aside"));
+            }
+            let was_purged = purged?;
             if outcome.is_ok() {
                 output::note(&format!("topic {name} had {}", notes[&**name]));
             } else if was_purged {

@@ -140,7 +140,7 @@ fn an_unfinished_restore_that_has_the_last_copy_is_deleted_only_by_force() {
         let request = RestoreAppendRequest {
             backup_id: inventory.origin_of("orders").unwrap().restore_id,
             topic_id: topic.topic.id,
-            records: records.into(),
+            records,
             start_offset: -1,
             ..Default::default()
         };
@@ -151,4 +151,25 @@ fn an_unfinished_restore_that_has_the_last_copy_is_deleted_only_by_force() {
     until("the source has given way", || cli(&full, "topic delete orders --dry-run").code == Some(1));
     cli(&full, "topic delete orders").fails_with("has the last copy of up to 300 records");
     cli(&full, "topic delete orders --force").success();
+}
+
+#[test]
+fn a_missing_partition_is_added_later_unless_new_records_have_its_offsets() {
+    let mut three = ThreeBrokers::start_with(|_, options| forever(eager(options)));
+    cli(three.broker(1), "topic create orders --replication-factor 1").success();
+    cli(three.broker(1), "partition move orders --to 3").success();
+    write_old(three.broker(3), "orders", 0..100);
+    cli(three.broker(1), "topic delete orders").success();
+    says(three.broker(3), "topic list --deleted", "100 records");
+    three.stop(3);
+    for name in ["idle", "busy"] {
+        says(three.broker(1), &format!("topic restore orders --as {name} --yes --force"), "may lack records");
+    }
+    write(three.broker(1), "busy", 500..520);
+    three.start_again(&[3]);
+    until("broker 3 answers", || cli(three.broker(1), "topic restore orders --as idle --replace").code == Some(0));
+    cli(three.broker(1), "topic restore orders --as idle --replace --yes").success();
+    assert_has(three.broker(1), "idle", 0..100);
+    cli(three.broker(1), "topic restore orders --as busy --replace --yes").fails_with("20 new records of topic busy");
+    assert_has(three.broker(1), "busy", 500..520);
 }

@@ -105,10 +105,8 @@ fields! {
         finished_ms: i64,
         /// The producers whose transactions stay open, because their coordinators will end them.
         open_producers: Vec<i64>,
-        /// Whether the restore has gone on without some records.
-        has_gaps: bool,
-        /// Whether those may include the last ones, so that new records may have taken their offsets.
-        lacks_end: bool,
+        /// The end offset of each partition if the restore has gone on without some records, and otherwise nothing.
+        incomplete_ends: Vec<i64>,
     }
 
     /// Consecutive offsets of one partition that a broker has set aside.
@@ -199,10 +197,8 @@ fields! {
         open_producers: Vec<i64>,
         /// For [`FINISH`]: the end offset of each partition.
         ends: Vec<i64>,
-        /// For [`FINISH`]: see [`Origin`].
+        /// For [`FINISH`]: whether some records are missing.
         has_gaps: bool,
-        /// For [`FINISH`]: see [`Origin`].
-        lacks_end: bool,
     }
 
     /// The response to RestoreTopic.
@@ -263,6 +259,11 @@ impl Origin {
     /// Whether the topic is still closed to clients.
     pub fn is_loading(&self) -> bool {
         self.finished_ms == 0
+    }
+
+    /// Whether the restore has gone on without some records.
+    pub fn has_gaps(&self) -> bool {
+        !self.incomplete_ends.is_empty()
     }
 
     /// Returns the topics whose records the restore reads, in that order.

@@ -31,7 +31,7 @@ fn share_offsets(source: &Topic, present: &Topic, is_of_backup: bool) -> bool {
 
 /// Whether an earlier run of this restore has left gaps in a topic, whose later records follow those of the source.
 fn is_incomplete_result(present: &Topic, request: &RestoreTopicRequest) -> bool {
-    let origin = present.undo.origin.as_ref().filter(|origin| origin.has_gaps && !origin.lacks_end);
+    let origin = present.undo.origin.as_ref().filter(|origin| origin.has_gaps());
     origin.is_some_and(|origin| origin.restore_id == request.restore_id && origin.source_id == request.source_id)
 }
 
@@ -227,20 +227,15 @@ impl Controller {
         origin: &Origin,
         request: &RestoreTopicRequest,
     ) -> Vec<MetadataRecord> {
-        let RestoreTopicRequest { ref ends, has_gaps, lacks_end, .. } = *request;
+        let end = |index| request.ends.get(index).copied().unwrap_or(0);
+        let offsets = Vec::from_iter((0..topic.partitions.len()).map(end));
+        let incomplete_ends = if request.has_gaps { offsets.clone() } else { Vec::new() };
         let now_ms = self.wall_ms().max(1);
         let undo = TopicUndo {
-            origin: Some(Origin {
-                finished_ms: now_ms,
-                open_producers: Vec::new(),
-                has_gaps,
-                lacks_end,
-                ..origin.clone()
-            }),
+            origin: Some(Origin { finished_ms: now_ms, open_producers: Vec::new(), incomplete_ends, ..origin.clone() }),
             kept_until_ms: now_ms.saturating_add(self.undo_ms(image).unwrap_or(0)),
             ..topic.undo.clone()
         };
-        let offsets = (0..topic.partitions.len()).map(|index| ends.get(index).copied().unwrap_or(0)).collect();
         vec![
             MetadataRecord::RestoredEnds { topic_id: topic.id, offsets, epoch: topic.restored_epoch },
             MetadataRecord::Undo(UndoRecord::Topic(topic.id, undo)),

@@ -167,8 +167,7 @@ impl TopicUndo {
             out.flag(origin.joins_replaced);
             out.long(origin.finished_ms);
             out.list(&origin.open_producers, |out, id| out.long(*id));
-            out.flag(origin.has_gaps);
-            out.flag(origin.lacks_end);
+            out.list(&origin.incomplete_ends, |out, end| out.long(*end));
         }
     }
 
@@ -192,8 +191,7 @@ impl TopicUndo {
                 joins_replaced: body.flag()?,
                 finished_ms: body.long()?,
                 open_producers: body.list(8, FieldReader::long)?,
-                has_gaps: body.flag()?,
-                lacks_end: body.flag()?,
+                incomplete_ends: body.list(8, FieldReader::long)?,
             });
         }
         Some(undo)

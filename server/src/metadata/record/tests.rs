@@ -331,8 +331,7 @@ fn any_of_lifetimes(id: impl Strategy<Value = Uuid>) -> impl Strategy<Value = Me
                 joins_replaced: flag,
                 finished_ms: ms.max(0),
                 open_producers: vec![ms],
-                has_gaps: ms % 2 == 0,
-                lacks_end: ms % 4 == 0,
+                incomplete_ends: vec![ms / 7],
                 ..Origin::default()
             }),
             kept_until_ms: ms / 5,

@@ -205,12 +205,14 @@ impl Backups {
     }
 }
 
-/// Checks batches against their checksums, and returns the header of the last.
+/// Checks batches against their checksums, and returns the header of the last. The checksums do not cover the offsets, which
+/// must ascend.
 pub(super) fn checked_last(mut batches: &[u8]) -> Option<BatchHeader> {
-    let mut last = None;
+    let mut last = None::<BatchHeader>;
     while !batches.is_empty() {
         let (first, rest) = batches.split_at_checked(BatchHeader::parse(batches).ok()?.size_in_bytes())?;
-        last = Some(batch::verify(first).ok()?);
+        let end = last.map_or(0, |last| last.next_offset());
+        last = Some(batch::verify(first).ok().filter(|header| header.base_offset >= end)?);
         batches = rest;
     }
     last

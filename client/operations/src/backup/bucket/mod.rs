@@ -24,6 +24,7 @@ mod prune;
 mod repack;
 mod restore;
 mod resume;
+mod salvage;
 mod series;
 mod slice_check;
 mod slices;

@@ -1,10 +1,8 @@
 //! Reads one topic of a backup. The slices of a recovery point are copied, because the restored topic has another id.
 
-use std::ops::Range;
-
 use bytes::Bytes;
 use tidemark_client::wire::slice::Slice;
-use tidemark_record::{BatchHeader, batch};
+use tidemark_record::BatchHeader;
 use tidemark_store::ErrorKind;
 use uuid::Uuid;
 
@@ -12,6 +10,7 @@ use super::{
     Backups,
     backups::{check_complete, checked_end, next_group},
     pack::{Pack, Section},
+    salvage::intact_batches,
     series::Series,
 };
 use crate::{
@@ -124,9 +123,9 @@ impl Backups {
         let mut body = self.folder.get(&pack.name.path(), None).await?.unwrap_or_default();
         let open = |section: Section| {
             let stored = body.split_to(body.len().min(section.stored_bytes as usize));
-            let parts = match self.open_section(manifest, &section, stored.clone()) {
-                None if manifest.catalog.encrypted.is_none() => intact_batches(stored, section.end),
-                whole => vec![whole],
+            let parts = match manifest.catalog.encrypted {
+                Some(_) => vec![self.open_section(manifest, &section, stored)],
+                None => intact_batches(&stored, &section),
             };
             parts.into_iter().map(move |part| (section, part))
         };
@@ -139,32 +138,6 @@ impl Backups {
             batches => Ok(Some(batches?).filter(|batches| checked_end(batches) == Some(slice.end))),
         }
     }
-}
-
-/// Returns the runs of intact batches in a damaged section, with `None` for the damage between them. The checksum does not
-/// cover the base offset, so a batch also counts as damaged if it reaches into the next one.
-fn intact_batches(bytes: Bytes, end: i64) -> Vec<Option<Bytes>> {
-    let mut batches = Vec::new();
-    let mut position = 0;
-    while let Ok(header) = BatchHeader::parse(&bytes[position..])
-        && position + header.size_in_bytes() <= bytes.len()
-    {
-        batches.push((header, position..position + header.size_in_bytes()));
-        position += header.size_in_bytes();
-    }
-    let mut runs = Vec::from([Range::default()]);
-    let mut last_end = 0;
-    for (place, (header, range)) in batches.iter().enumerate() {
-        let next = batches.get(place + 1).map_or(end, |(next, _)| next.base_offset.min(end));
-        let is_in_order = last_end <= header.base_offset && header.base_offset < next && header.next_offset() <= next;
-        if !is_in_order || batch::verify(&bytes[range.clone()]).is_err() {
-            runs.push(range.end..range.end);
-        } else if let Some(run) = runs.last_mut() {
-            run.end = range.end;
-            last_end = header.next_offset();
-        }
-    }
-    runs.into_iter().flat_map(|run| [(!run.is_empty()).then(|| bytes.slice(run)), None]).collect()
 }
 
 /// Appends a target's share of one pack.

@@ -92,7 +92,6 @@ impl Plan {
         }
         let gaps = copier.gaps;
         request.has_gaps = !gaps.warnings().is_empty();
-        request.lacks_end = set_aside.iter().any(|topic| !topic.knows_ends());
         let closings = targets.iter_mut().map(|target| {
             let Range { start, end } = bounds(target, &set_aside);
             // Offsets without records at the front would count as records later.
@@ -107,6 +106,16 @@ impl Plan {
         if let aborted @ 1.. = targets.iter().filter(|target| target.end > bounds(target, &set_aside).end).count() {
             restored.warnings.push(format!(
                 "warning: {aborted} of the partitions ended within a transaction, whose records count as aborted"
+            ));
+        }
+        if let [source, joined] = set_aside[..]
+            && let Some(earlier) = joined.topic.origin.as_ref().filter(|earlier| earlier.source_id == source.topic.id)
+            && let taken @ 1.. =
+                source.taken_offsets(earlier, |index| joined.partition(index).bounds().unwrap_or_default().end)
+        {
+            restored.warnings.push(format!(
+                "warning: {taken} records that were written during this command have lost their offsets to restored ones; `tidemark topic restore {} --id {} --as NAME` has them",
+                options.name, joined.topic.id
             ));
         }
         if request.has_gaps && targets.iter().any(|target| target.has_transactions) {

@@ -73,9 +73,14 @@ impl Restorable {
         Ranges::choose(self.ranges.get(&index).map_or(&[], Vec::as_slice), replicas)
     }
 
-    /// Whether no committed record can lie beyond what the brokers have described.
-    pub(super) fn knows_ends(&self) -> bool {
-        (0..self.topic.partitions.len()).all(|index| self.partition(index as i32).knows_end)
+    /// Returns the number of offsets that have a record here, and another one in a topic that was restored from here with gaps.
+    /// `end_of` returns the present end of a partition in that topic.
+    pub(super) fn taken_offsets(&self, restored: &Origin, end_of: impl Fn(i32) -> i64) -> i64 {
+        let taken = |(index, restored_end): (i32, &i64)| {
+            let own_end = self.partition(index).bounds().unwrap_or_default().end;
+            (own_end.min(end_of(index)) - restored_end).max(0)
+        };
+        (0..).zip(&restored.incomplete_ends).map(taken).sum()
     }
 
     /// Returns the records that a restore would bring back.

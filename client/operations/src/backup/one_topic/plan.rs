@@ -1,17 +1,18 @@
 //! Checks a restore before it changes anything.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use tidemark_client::{
     Admin, KafkaError,
+    admin::OffsetSpec,
     wire::{
         amount::Amount,
-        undo::{RestoreTopicRequest, RestoreTopicResponse},
+        undo::{Origin, RestoreTopicRequest, RestoreTopicResponse},
     },
 };
 use uuid::Uuid;
 
-use super::{Files, Gaps, Inventory, Source};
+use super::{Files, Gaps, Inventory, Restorable, Source};
 use crate::{
     BROKER_TIMEOUT,
     backup::retry::patiently,
@@ -81,10 +82,14 @@ impl Plan {
         if let Some(origin) = inventory.origin_of(name) {
             let is_same = origin.restore_id == plan.request.restore_id && origin.source_id == plan.request.source_id;
             let has_more = matches!(&plan.source, Source::SetAside(one) if one.topic.name != *name && one.last_removal_ms() > Some(origin.finished_ms));
-            let fills_gaps = origin.has_gaps && !plan.options.accepts_gaps;
+            let fills_gaps = origin.has_gaps() && !plan.options.accepts_gaps;
             if is_same && (origin.is_loading() || !has_more && !fills_gaps) {
-                plan.warnings.extend(origin.has_gaps.then(|| {
-                    format!("warning: topic {name} was restored with gaps; once those records can be read, --replace without --force adds them")
+                let backup = match &plan.source {
+                    Source::Backup(_, manifest) => format!("--backup {} ", manifest.number),
+                    Source::SetAside(_) => String::new(),
+                };
+                plan.warnings.extend(origin.has_gaps().then(|| {
+                    format!("warning: topic {name} was restored with gaps; once those records can be read, `{backup}--replace` without --force adds them")
                 }));
                 return Ok(Self { is_done: !origin.is_loading(), ..plan });
             } else if origin.is_loading() {
@@ -92,6 +97,8 @@ impl Plan {
                     format!("another restore is filling topic {name}"),
                     "repeat that command, or delete the topic",
                 ));
+            } else if let (true, Source::SetAside(source)) = (is_same, &plan.source) {
+                check_free_offsets(admin, source, name, origin).await?;
             }
         }
         // This fails for a user who may not describe the topic, and who could therefore not fill it.
@@ -143,6 +150,25 @@ impl Plan {
             format!("topic {name} exists, and the number of its records is {}", amount.records),
             &format!("add `--as {name}-old` to restore the records under another name, or --replace {effect}"),
         ))
+    }
+}
+
+/// Fails if clients have written to a topic with gaps at offsets that its missing records need.
+async fn check_free_offsets(admin: &Admin, source: &Restorable, name: &str, origin: &Origin) -> Result {
+    let wanted =
+        Vec::from_iter((0..origin.incomplete_ends.len()).map(|index| (name, index as i32, OffsetSpec::Latest)));
+    let mut ends = BTreeMap::new();
+    for (_, index, listed) in admin.list_offsets(&wanted).await {
+        ends.insert(index, listed?.offset.unwrap_or(0));
+    }
+    match source.taken_offsets(origin, |index| ends.get(&index).copied().unwrap_or(0)) {
+        0 => Ok(()),
+        taken => Err(refused(
+            format!(
+                "{taken} new records of topic {name} have the offsets of records that its restore had to leave out"
+            ),
+            "restore those under another name with --as",
+        )),
     }
 }
 
