@@ -59,6 +59,8 @@ impl Volume {
 
     /// Frees the space again.
     pub fn free(&self) {
+        // A process that another thread is starting may still have the file open, so its removal alone frees nothing.
+        let _ = File::create(self.filler());
         let _ = std::fs::remove_file(self.filler());
     }
 }
