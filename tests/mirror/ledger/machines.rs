@@ -30,8 +30,10 @@ enum Disk {
 }
 
 impl Trial {
-    fn is_released(&self, side: usize) -> bool {
-        self.site.options[side].binary() != Path::new(BINARY)
+    /// Whether a side runs a release from before 0.2.0, whose copies do not continue after a break.
+    fn is_early_release(&self, side: usize) -> bool {
+        let version = Command::new(self.site.options[side].binary()).arg("--version").output().unwrap();
+        version.stdout.starts_with(b"tidemark 0.1.")
     }
 
     /// Runs `backup` with the program of that side.
@@ -123,7 +125,7 @@ impl Trial {
 
     /// Waits until the core knows that the device has finished the commands which it has now.
     fn await_finished_commands(&self) {
-        if self.is_released(EDGE) || self.is_released(CORE) {
+        if self.is_early_release(EDGE) || self.is_early_release(CORE) {
             return;
         }
         let received = || self.book.open().received.entry(COMMANDS).or_default().ids();
@@ -149,7 +151,7 @@ impl Trial {
         self.start_writers();
         self.await_writes();
         if side == EDGE {
-            if let Some(old) = [CORE, EDGE].into_iter().find(|side| self.is_released(*side)) {
+            if let Some(old) = [CORE, EDGE].into_iter().find(|side| self.is_early_release(*side)) {
                 self.upgrade(old);
             }
             await_problem(self.site.broker(CORE), "tidemark cluster acknowledge");
@@ -159,12 +161,12 @@ impl Trial {
             let now = readers::consume(&self.site.door(CORE), "--read-committed");
             now.ids().contains(&newest) && now.continues(&before)
         });
-        if !self.is_released(CORE) && !self.is_released(EDGE) {
+        if !self.is_early_release(CORE) && !self.is_early_release(EDGE) {
             acknowledge(self.site.broker(CORE));
         }
     }
 
-    /// Beside the last release, a copy stops and says so. It continues once both sides are upgraded.
+    /// Beside such an early release, a copy stops and says so. It continues once both sides are upgraded.
     fn upgrade(&mut self, side: usize) {
         await_problem(self.site.broker(CORE), "topic t ");
         self.site.options[side] = self.site.options[side].clone().program(BINARY);
