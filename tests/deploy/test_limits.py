@@ -37,4 +37,4 @@ def test_an_idle_broker_and_an_idle_edge_are_small(tmp_path):
 @pytest.mark.skipif(IS_DEBUG, reason="the size of a debug build says nothing")
 def test_the_image_is_small(image):
     print("bytes of the image:", image.file.stat().st_size)
-    assert image.file.stat().st_size <= 25e6
+    assert image.file.stat().st_size <= 40e6

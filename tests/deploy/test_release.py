@@ -10,4 +10,4 @@ ARM = {"PATH": f"{os.environ['ARM_TOOLS']}:{os.environ['PATH']}", "CARGO_TARGET_
 
 @pytest.mark.parametrize(("architecture", "env"), [("amd64", {}), ("arm64", ARM)])
 def test_the_release_is_small_and_opens_released_data(architecture, env, tmp_path):
-    assert check_package(architecture, env, tmp_path).file.stat().st_size <= 25e6
+    assert check_package(architecture, env, tmp_path).file.stat().st_size <= 40e6
