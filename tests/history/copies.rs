@@ -159,3 +159,20 @@ fn a_copy_follows_each_change_of_the_policy_and_has_its_retention_before_it_dele
         await_output(&target, "topic config get orders", "cleanup.policy=compact");
     }
 }
+
+#[test]
+fn a_copy_that_is_restored_from_its_backup_keeps_what_has_arrived_since() {
+    let source = with_orders(forever(broker()), "");
+    let target = forever(broker()).start();
+    let running = mirror(&source, &target, "exact");
+    await_end(&target, "orders", 300);
+    let dir = tempfile::tempdir().unwrap();
+    cli(&target, &format!("backup create {}", dir.path().display())).success();
+    write(&source, "orders", 300..350);
+    await_end(&target, "orders", 350);
+    drop(running);
+    let restore = format!("topic restore orders --from {} --replace --yes", dir.path().display());
+    says(&target, &restore, "which stay at their offsets");
+    assert_eq!(offset(&target, "orders", -1), 350);
+    assert_has(&target, "orders", 0..350);
+}

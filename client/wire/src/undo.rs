@@ -272,6 +272,12 @@ impl Origin {
         [self.source_id].into_iter().chain(joined)
     }
 
+    /// Returns those of the sources that the brokers have set aside. A backup's topic may have the id of the replaced one.
+    pub fn set_aside_sources(&self) -> impl Iterator<Item = Uuid> {
+        let is_of_backup = self.restore_id != self.source_id;
+        self.sources().filter(move |id| !is_of_backup || self.joins_replaced && *id == self.replaced_id)
+    }
+
     /// Whether the restore reads the records of a topic, or has taken its place.
     pub fn involves(&self, topic_id: Uuid) -> bool {
         topic_id == self.source_id || topic_id == self.replaced_id

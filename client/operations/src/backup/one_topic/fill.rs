@@ -73,7 +73,7 @@ impl Plan {
         let unknown =
             || refused(format!("a broker does not know the restore of {} yet", options.name), "run the command again");
         let origin = inventory.origin_of(&options.name).ok_or_else(unknown)?;
-        let ids = origin.sources().skip(usize::from(matches!(source, Source::Backup(..))));
+        let ids = origin.set_aside_sources();
         let set_aside = ids.map(|id| inventory.topics.get(&id).ok_or_else(unknown)).collect::<Result<Vec<_>>>()?;
 
         let mut targets = Target::open_all(admin, request.restore_id, places(&topic).collect()).await?;
