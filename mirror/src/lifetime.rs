@@ -10,11 +10,10 @@ use tidemark_client::{
     wire::lifetime::{RETENTION_BYTES, RETENTION_MS, Rule},
 };
 
-use crate::settings::TopicSettings;
+use crate::settings::{CLEANUP_POLICY, TopicSettings};
 
 const LIMITS: [(&str, Rule); 2] = [("retention.ms", RETENTION_MS), ("retention.bytes", RETENTION_BYTES)];
-const POLICY: &str = "cleanup.policy";
-const SETTINGS: [&str; 3] = [POLICY, "retention.ms", "retention.bytes"];
+const SETTINGS: [&str; 3] = [CLEANUP_POLICY, "retention.ms", "retention.bytes"];
 
 /// Which of the target's values give way. One that an operator has set on the topic never does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,7 +42,7 @@ impl Lifetime {
         });
         let mut limits = BTreeMap::from_iter(chosen);
         if settings.deletes() && !limits.is_empty() {
-            limits.insert(POLICY.to_owned(), "delete".to_owned());
+            limits.insert(CLEANUP_POLICY.to_owned(), "delete".to_owned());
         }
         Self(limits)
     }
@@ -67,7 +66,7 @@ impl Lifetime {
     ) -> (Vec<String>, Vec<ConfigChange>) {
         let mut sentences = Vec::new();
         let mut changes = Vec::new();
-        for (key, rule) in LIMITS.iter().filter(|_| copy.deletes() || self.0.contains_key(POLICY)) {
+        for (key, rule) in LIMITS.iter().filter(|_| copy.deletes() || self.0.contains_key(CLEANUP_POLICY)) {
             let Some((wanted, (entry, own, is_chosen))) = self.0.get(*key).zip(find(copy, key, rule)) else { continue };
             let gives_way = match entry.source {
                 ConfigSource::Topic => former.0.get(*key).is_some_and(|former| rule.is_same(former, own)),

@@ -29,7 +29,7 @@ const TARGET_SETTINGS: &[&str] = &[
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
 ];
-const CLEANUP_POLICY: &str = "cleanup.policy";
+pub(crate) const CLEANUP_POLICY: &str = "cleanup.policy";
 const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 const HOLD: &str = "tidemark.hold.until.mirrored";
 const HOLD_BYTES: &str = "tidemark.hold.bytes";

@@ -261,6 +261,11 @@ impl Origin {
         self.finished_ms == 0
     }
 
+    /// Whether a request names the same records as this restore.
+    pub fn is_of(&self, request: &RestoreTopicRequest) -> bool {
+        self.restore_id == request.restore_id && self.source_id == request.source_id
+    }
+
     /// Whether the restore has gone on without some records.
     pub fn has_gaps(&self) -> bool {
         !self.incomplete_ends.is_empty()

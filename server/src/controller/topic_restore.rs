@@ -31,8 +31,7 @@ fn share_offsets(source: &Topic, present: &Topic, is_of_backup: bool) -> bool {
 
 /// Whether an earlier run of this restore has left gaps in a topic, whose later records follow those of the source.
 fn is_incomplete_result(present: &Topic, request: &RestoreTopicRequest) -> bool {
-    let origin = present.undo.origin.as_ref().filter(|origin| origin.has_gaps());
-    origin.is_some_and(|origin| origin.restore_id == request.restore_id && origin.source_id == request.source_id)
+    present.undo.origin.as_ref().is_some_and(|origin| origin.has_gaps() && origin.is_of(request))
 }
 
 /// Returns the records that make a topic the copy that `former` was. The new epoch fences its mirror, which claims it again.
@@ -59,8 +58,7 @@ impl Controller {
         if image.restore().is_loading() {
             return Err(ControllerError::incomplete_restore());
         }
-        let is_same =
-            |origin: &&Origin| origin.restore_id == request.restore_id && origin.source_id == request.source_id;
+        let is_same = |origin: &&Origin| origin.is_of(request);
         let present = image.topic(&request.name).filter(|topic| topic.id != request.replaced_id);
         let begun = present.and_then(|topic| Some((topic, topic.undo.origin.as_ref().filter(is_same)?)));
         let mut notes = Vec::new();

@@ -80,7 +80,7 @@ impl Plan {
             Self { source, replaced: None, is_done: false, notes: Vec::new(), warnings: Vec::new(), options, request };
         let name = &plan.options.name;
         if let Some(origin) = inventory.origin_of(name) {
-            let is_same = origin.restore_id == plan.request.restore_id && origin.source_id == plan.request.source_id;
+            let is_same = origin.is_of(&plan.request);
             let has_more = matches!(&plan.source, Source::SetAside(one) if one.topic.name != *name && one.last_removal_ms() > Some(origin.finished_ms));
             let fills_gaps = origin.has_gaps() && !plan.options.accepts_gaps;
             if is_same && (origin.is_loading() || !has_more && !fills_gaps) {
