@@ -4,11 +4,12 @@ use harness::{
     block_on,
     files::{files, flip},
     now_ms,
+    requests::produce,
     topics::batch,
 };
 use tidemark_client::wire::backup::RestoreAppendRequest;
 use tidemark_operations::backup::one_topic::Inventory;
-use tidemark_record::Compression;
+use tidemark_record::{BatchBuilder, BatchHeader, Compression};
 
 use super::setup::*;
 use crate::buckets::{
@@ -172,4 +173,32 @@ fn a_missing_partition_is_added_later_unless_new_records_have_its_offsets() {
     assert_has(three.broker(1), "idle", 0..100);
     cli(three.broker(1), "topic restore orders --as busy --replace --yes").fails_with("20 new records of topic busy");
     assert_has(three.broker(1), "busy", 500..520);
+}
+
+#[test]
+fn a_damaged_pack_cannot_confirm_the_offsets_of_a_compacted_topic() {
+    let broker = forever(broker()).set("log.cleaner.backoff.ms", "100").start();
+    let settings = "--config cleanup.policy=compact --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
+    cli(&broker, &format!("topic create keys {settings}")).success();
+    let mut keys = ["a", "b", "b", "b", "c", "c", "c"].into_iter().chain(std::iter::repeat("z"));
+    until("compaction has left gaps", || {
+        // Without a producer id, compaction leaves no empty batches.
+        let mut builder = BatchBuilder::new();
+        builder.append_plain(now_ms(), keys.next().map(str::as_bytes), Some(b"1"));
+        assert_eq!(produce(&mut broker.connect(), "keys", -1, builder.build().unwrap()).error_code, 0);
+        offset(&broker, "keys", -1) > 9
+            && cli(&broker, "consume keys --from earliest --to 7").success().lines().count() == 3
+    });
+    let dir = tempfile::tempdir().unwrap();
+    let place = format!("file://{}", dir.path().display());
+    cli(&broker, &format!("backup create {place}")).success();
+    let pack = std::fs::read_dir(dir.path().join("packs")).unwrap().next().unwrap().unwrap().path();
+    let mut bytes = std::fs::read(&pack).unwrap();
+    let second = BatchHeader::parse(&bytes).unwrap().size_in_bytes();
+    assert_eq!(bytes[second + 7], 3);
+    bytes[second + 7] = 2;
+    std::fs::write(&pack, bytes).unwrap();
+    let restore = format!("topic restore keys --from {place} --replace --yes");
+    cli(&broker, &restore).fails_with("may be at wrong offsets");
+    says(&broker, &format!("{restore} --force"), "may be at wrong offsets");
 }

@@ -10,11 +10,17 @@ use super::{
     Backups,
     backups::{check_complete, checked_end, next_group},
     pack::{Pack, Section},
-    salvage::intact_batches,
+    salvage::{intact_batches, skips_offsets},
     series::Series,
 };
 use crate::{
-    backup::{Manifest, Progress, manifest::uuid, one_topic::Gaps, retry::run_all, target::Target},
+    backup::{
+        Manifest, Progress,
+        manifest::{Partition, uuid},
+        one_topic::Gaps,
+        retry::run_all,
+        target::Target,
+    },
     error::Result,
 };
 
@@ -101,6 +107,8 @@ impl Backups {
         while let group @ [_, ..] = next_group(&mut packs) {
             let contents = self.read(manifest, group).await?;
             for ((pack, content), directory) in group.iter().zip(contents).zip(&mut directories) {
+                // Encryption confirms each section by itself.
+                let is_confirmed = content.is_some() || manifest.catalog.encrypted.is_some();
                 let sections = match (content, directory) {
                     (Some(content), _) => content.into_iter().map(|(section, bytes)| (section, Some(bytes))).collect(),
                     (None, Some(directory)) => self.salvage(manifest, pack, directory).await?,
@@ -111,6 +119,14 @@ impl Backups {
                     }
                 };
                 let cause = self.damage_of(pack);
+                for target in targets.iter().filter(|_| !is_confirmed) {
+                    if share_of(target.partition, &sections, &series).flatten().any(|run| skips_offsets(run)) {
+                        gaps.add_doubt(format!(
+                            "compacted records of partition {} may be at wrong offsets, because {cause}",
+                            target.index
+                        ))?;
+                    }
+                }
                 let jobs = targets.iter_mut().map(|target| add(target, &sections, &series, (gaps, &cause), progress));
                 run_all(jobs.collect()).await?;
             }
@@ -140,6 +156,17 @@ impl Backups {
     }
 }
 
+/// Returns the parts of one pack that a partition needs.
+fn share_of<'a>(
+    partition: &Partition,
+    sections: &'a Sections,
+    series: &'a Series,
+) -> impl Iterator<Item = &'a Option<Bytes>> + use<'a> {
+    let number = partition.files.first().map(|file| file.number);
+    let own = sections.iter().filter(move |(section, _)| Some(section.series) == number && series.needs(section));
+    own.map(|(_, batches)| batches)
+}
+
 /// Appends a target's share of one pack.
 async fn add(
     target: &mut Target<'_>,
@@ -148,8 +175,7 @@ async fn add(
     (gaps, cause): (&Gaps, &str),
     progress: Progress<'_>,
 ) -> Result {
-    let number = target.partition.files.first().map(|file| file.number);
-    for (_, batches) in sections.iter().filter(|(section, _)| Some(section.series) == number && series.needs(section)) {
+    for batches in share_of(target.partition, sections, series) {
         let Some(batches) = batches else {
             gaps.begin_damage(target.index, cause.to_owned());
             continue;

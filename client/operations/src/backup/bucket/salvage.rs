@@ -19,6 +19,19 @@ fn is_in_place(offsets: &[Range<i64>], place: usize, end: i64) -> bool {
     before == Some(own.start) || own.end == after.unwrap_or(end) || fits_gap && !is_only_gap()
 }
 
+/// Whether a batch does not begin where the last one ends, as after compaction. It could then have been anywhere in the gap.
+pub(super) fn skips_offsets(mut run: &[u8]) -> bool {
+    let mut end = None;
+    while let Ok(header) = BatchHeader::parse(run) {
+        if end.is_some_and(|end| end != header.base_offset) {
+            return true;
+        }
+        end = Some(header.next_offset());
+        run = run.get(header.size_in_bytes()..).unwrap_or_default();
+    }
+    false
+}
+
 /// Returns the runs of intact batches, with `None` for damage. A header that cannot be read ends them.
 pub(super) fn intact_batches(bytes: &Bytes, section: &Section) -> Vec<Option<Bytes>> {
     let (mut offsets, mut places) = (Vec::new(), Vec::new());
