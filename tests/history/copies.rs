@@ -176,3 +176,21 @@ fn a_copy_that_is_restored_from_its_backup_keeps_what_has_arrived_since() {
     assert_eq!(offset(&target, "orders", -1), 350);
     assert_has(&target, "orders", 0..350);
 }
+
+#[test]
+fn a_restore_leaves_a_hole_in_a_copy_only_on_request() {
+    let source = with_orders(forever(broker()), "");
+    let target = forever(broker()).start();
+    let running = mirror(&source, &target, "exact");
+    await_end(&target, "orders", 300);
+    let dir = tempfile::tempdir().unwrap();
+    cli(&target, &format!("backup create {}", dir.path().display())).success();
+    write(&source, "orders", 300..350);
+    await_end(&target, "orders", 350);
+    drop(running);
+    delete_records(&mut target.connect(), "orders", 320);
+    let restore = format!("topic restore orders --from {} --replace --yes", dir.path().display());
+    cli(&target, &restore).fails_with("offsets 300 to 319 of partition 0");
+    assert_has(&target, "orders", 320..350);
+    says(&target, &format!("{restore} --force"), "offsets 300 to 319 of partition 0");
+}

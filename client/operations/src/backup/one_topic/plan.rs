@@ -109,11 +109,15 @@ impl Plan {
             described => Some(described?),
         };
         plan.request.replaced_id = present.as_ref().and_then(|topic| topic.id).unwrap_or_default();
-        let planned = take_step(admin, &plan.request, tidemark_client::wire::undo::PLAN).await?;
+        let mut planned = take_step(admin, &plan.request, tidemark_client::wire::undo::PLAN).await?;
         if present.is_some() {
             let replaced = Replaced { amount: records_of(admin, name).await?, is_joined: planned.joins_replaced };
             plan.check_replacement(replaced, planned.is_copy)?;
             plan.replaced = Some(replaced);
+        }
+        let is_own_source = matches!(&plan.source, Source::SetAside(one) if one.topic.id == plan.request.replaced_id);
+        if planned.joins_replaced && !is_own_source {
+            planned.notes.extend(plan.check_holes(admin, planned.is_copy).await?);
         }
         let gaps = Gaps::new(plan.options.accepts_gaps);
         let mut on_disks = Vec::from_iter(planned.joins_replaced.then_some(plan.request.replaced_id));
@@ -136,6 +140,24 @@ impl Plan {
         Ok(Self { notes: planned.notes, warnings: gaps.warnings(), ..plan })
     }
 
+    /// Returns warnings about the offsets between the source's end and the start of the present topic. A copy needs
+    /// consent for them, because a promotion looks only at its start and its end.
+    async fn check_holes(&self, admin: &Admin, is_copy: bool) -> Result<Vec<String>> {
+        let holes = Gaps::new(self.options.accepts_gaps || !is_copy);
+        let indexes = (0..self.source.partitions() as i32).filter(|index| self.source.end_of(*index) > 0);
+        for (index, start) in offsets(admin, &self.options.name, indexes, OffsetSpec::Earliest).await? {
+            let hole = self.source.end_of(index)..start;
+            if !hole.is_empty() {
+                holes.add(
+                    index,
+                    hole,
+                    "the present topic has deleted them, and the restored records end before them",
+                )?;
+            }
+        }
+        Ok(holes.warnings())
+    }
+
     /// A client or a mirror soon creates a deleted topic again. That one makes way by itself if nothing is lost with it.
     fn check_replacement(&self, Replaced { amount, is_joined }: Replaced, is_copy: bool) -> Result {
         let Options { name, topic, replaces, .. } = &self.options;
@@ -153,14 +175,21 @@ impl Plan {
     }
 }
 
+/// Returns an offset of each of these partitions.
+async fn offsets(
+    admin: &Admin,
+    name: &str,
+    indexes: impl Iterator<Item = i32>,
+    spec: OffsetSpec,
+) -> Result<BTreeMap<i32, i64>> {
+    let wanted = Vec::from_iter(indexes.map(|index| (name, index, spec)));
+    let listed = admin.list_offsets(&wanted).await.into_iter();
+    listed.map(|(_, index, listed)| Ok((index, listed?.offset.unwrap_or(0)))).collect()
+}
+
 /// Fails if clients have written to a topic with gaps at offsets that its missing records need.
 async fn check_free_offsets(admin: &Admin, source: &Restorable, name: &str, origin: &Origin) -> Result {
-    let wanted =
-        Vec::from_iter((0..origin.incomplete_ends.len()).map(|index| (name, index as i32, OffsetSpec::Latest)));
-    let mut ends = BTreeMap::new();
-    for (_, index, listed) in admin.list_offsets(&wanted).await {
-        ends.insert(index, listed?.offset.unwrap_or(0));
-    }
+    let ends = offsets(admin, name, 0..origin.incomplete_ends.len() as i32, OffsetSpec::Latest).await?;
     match source.taken_offsets(origin, |index| ends.get(&index).copied().unwrap_or(0)) {
         0 => Ok(()),
         taken => Err(refused(

@@ -136,6 +136,16 @@ impl Source {
         }
     }
 
+    /// Returns the offset after the last one that it has had in a partition.
+    pub(super) fn end_of(&self, index: i32) -> i64 {
+        match self {
+            Self::SetAside(restorable) => restorable.partition(index).bounds().unwrap_or_default().end,
+            Self::Backup(_, manifest) => {
+                manifest.topics.first().and_then(|topic| topic.partitions.get(index as usize)).map_or(0, |one| one.end)
+            }
+        }
+    }
+
     pub(super) fn partitions(&self) -> usize {
         match self {
             Self::SetAside(restorable) => restorable.topic.partitions.len(),
