@@ -1,31 +1,20 @@
 //! The Tidemark broker.
 //!
 //! A record flows from `net` through `api`, `partition` and `raft` to `log` and `journal`. Imports follow the same
-//! direction, which `tests/architecture` enforces.
+//! direction, which `tests/architecture` enforces. The lower modules are crates of their own, so that a change above
+//! them does not compile them again.
 
 pub mod api;
 pub mod auth;
 pub mod config;
-pub mod controller;
-pub mod coordinator;
-pub mod group;
-pub mod journal;
-pub mod log;
-pub mod metadata;
-pub mod metrics;
 pub mod net;
 pub mod node;
-pub mod os;
-pub mod partition;
-mod queue;
 pub mod quota;
-pub mod raft;
-mod remote;
-mod set_aside;
-pub mod tasks;
-pub mod tiering;
 pub mod transport;
-pub mod txn;
 
+use tidemark_coordinators::queue;
+pub use tidemark_coordinators::{controller, coordinator, group, tiering, txn};
 #[cfg(test)]
-mod tests;
+use tidemark_storage::fixtures;
+pub use tidemark_storage::{journal, log, metadata, metrics, os, partition, raft, tasks};
+use tidemark_storage::{remote, set_aside};

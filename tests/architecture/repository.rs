@@ -91,16 +91,16 @@ fn every_exception_is_still_needed() {
 fn each_rule_finds_what_it_forbids() {
     let broken: &[(&str, &str, &str)] = &[
         (
-            "server/src/log/x.rs",
+            "server/storage/src/log/x.rs",
             "//! x\nuse crate::{os::clock, partition::Partition};",
             "x.rs:2: `log` must not import `partition`",
         ),
         (
-            "server/src/log/x.rs",
+            "server/storage/src/log/x.rs",
             "//! x\nfn f() {\n    crate::api::dispatch();\n}",
             "x.rs:3: `log` must not import `api`",
         ),
-        ("server/src/os/x.rs", "//! x\nuse super::super::journal::Lsn;", "`os` must not import `journal`"),
+        ("server/storage/src/os/x.rs", "//! x\nuse super::super::journal::Lsn;", "`os` must not import `journal`"),
         ("server/src/api/x.rs", "//! x\nuse crate::os::disk::SharedDisk;", "`api` must not import `os::disk`"),
         ("server/src/net/x.rs", "//! x\nuse crate::log::Log;", "`net` must not import `log`"),
         ("server/src/attic/x.rs", "//! x\nuse crate::os::clock;", "`attic` is not in the table"),
@@ -118,25 +118,25 @@ fn each_rule_finds_what_it_forbids() {
         ("server/src/api/x.rs", "//! x\nuse tidemark_client::Producer;", "must not import `tidemark_client`"),
         ("bridge-http/src/x.rs", "//! x\nuse tidemark_server::node;", "must not import `tidemark_server`"),
         ("client/record/src/x.rs", "//! x\nuse tidemark_client::wire;", "must not import `tidemark_client`"),
-        ("server/src/log/x.rs", "//! x\nuse kafka_protocol::messages;", "`kafka_protocol` is confined"),
-        ("server/src/partition/x.rs", "//! x\nuse openraft as raft;", "`openraft` is confined"),
-        ("server/src/log/x.rs", "//! x\nfn f() { memmap2::Mmap::map(); }", "`memmap2` is confined"),
-        ("server/src/log/x.rs", "//! x\nfn f() { crc32c::crc32c(b\"\"); }", "`crc32c` is confined"),
+        ("server/storage/src/log/x.rs", "//! x\nuse kafka_protocol::messages;", "`kafka_protocol` is confined"),
+        ("server/storage/src/partition/x.rs", "//! x\nuse openraft as raft;", "`openraft` is confined"),
+        ("server/storage/src/log/x.rs", "//! x\nfn f() { memmap2::Mmap::map(); }", "`memmap2` is confined"),
+        ("server/storage/src/log/x.rs", "//! x\nfn f() { crc32c::crc32c(b\"\"); }", "`crc32c` is confined"),
         ("server/src/net/x.rs", "//! x\nuse axum::Router;", "`axum` is confined"),
-        ("server/src/journal/x.rs", "//! x\nuse tokio::sync::mpsc;", "`tokio` must not be known"),
-        ("server/src/log/x.rs", "// x\nfn f() {}", "x.rs:1: the first line must be `//!`"),
-        ("server/src/log/mod.rs", "//! x\nmod a;\npub struct B;", "mod.rs:3: a `mod.rs` holds only docs"),
-        ("server/src/log/mod.rs", "//! x\n#[derive(Debug)]\nenum B { C }", "mod.rs:3: a `mod.rs` holds only docs"),
-        ("server/src/log/util.rs", "//! x", "the name `util` says nothing"),
+        ("server/storage/src/journal/x.rs", "//! x\nuse tokio::sync::mpsc;", "`tokio` must not be known"),
+        ("server/storage/src/log/x.rs", "// x\nfn f() {}", "x.rs:1: the first line must be `//!`"),
+        ("server/storage/src/log/mod.rs", "//! x\nmod a;\npub struct B;", "mod.rs:3: a `mod.rs` holds only docs"),
+        ("server/storage/src/log/mod.rs", "//! x\n#[derive(Debug)]\nenum B { C }", "mod.rs:3: a `mod.rs` holds only docs"),
+        ("server/storage/src/log/util.rs", "//! x", "the name `util` says nothing"),
         ("server/src/common/x.rs", "//! x", "the name `common` says nothing"),
-        ("server/src/log/x.rs", "//! x\nmod type_manager {}", "the name `type_manager` says nothing"),
+        ("server/storage/src/log/x.rs", "//! x\nmod type_manager {}", "the name `type_manager` says nothing"),
     ];
     for (path, text, expected) in broken {
         let findings = rules::judge(path, text);
         assert!(findings.iter().any(|finding| finding.contains(expected)), "{path}: {text}\nfound {findings:?}");
     }
     let long = format!("//! x\n{}", "fn f() {}\n".repeat(600));
-    assert!(rules::judge("server/src/log/x.rs", &long)[0].contains("601 production lines"));
+    assert!(rules::judge("server/storage/src/log/x.rs", &long)[0].contains("601 production lines"));
     let manifest = "[dependencies]\ntidemark-server.workspace = true\n[dev-dependencies]\ntempfile = \"3\"\n";
     assert!(rules::judge_manifest("mirror", manifest, &["tidemark-client"])[0].contains("tidemark-server"));
 }
@@ -146,21 +146,21 @@ fn allowed_code_has_no_findings() {
     let long_tests = format!("//! x\n#[cfg(test)]\nmod tests {{\n{}}}\n", "fn f() {}\n".repeat(700));
     let fine: &[(&str, &str)] = &[
         (
-            "server/src/log/x.rs",
+            "server/storage/src/log/x.rs",
             "//! crate::api\n// use crate::api;\nconst A: &str = \"crate::api\";\nconst B: &str = r#\"crate::\"api\"#;",
         ),
-        ("server/src/log/x.rs", "//! x\nfn f<'a>(c: char) -> bool { c == '\"' || c == '\\'' }\nuse crate::os::disk;"),
-        ("server/src/log/x.rs", "//! x\n#[cfg(test)]\nmod tests {\n    use crate::partition::Partition;\n}"),
-        ("server/src/log/tests.rs", "//! x\nuse crate::partition::Partition;"),
+        ("server/storage/src/log/x.rs", "//! x\nfn f<'a>(c: char) -> bool { c == '\"' || c == '\\'' }\nuse crate::os::disk;"),
+        ("server/storage/src/log/x.rs", "//! x\n#[cfg(test)]\nmod tests {\n    use crate::partition::Partition;\n}"),
+        ("server/storage/src/log/tests.rs", "//! x\nuse crate::partition::Partition;"),
         (
-            "server/src/log/mod.rs",
+            "server/storage/src/log/mod.rs",
             "//! x\n#![allow(x)]\n#[cfg(test)]\nmod tests;\npub(crate) mod a;\npub use a::{B, c::D};",
         ),
-        ("server/src/raft/x.rs", "//! x\nuse openraft::Raft;\nuse super::super::log::Log;"),
+        ("server/storage/src/raft/x.rs", "//! x\nuse openraft::Raft;\nuse super::super::log::Log;"),
         ("server/src/api/x.rs", "//! x\nuse tidemark_wire::shape;\nuse tidemark_record::BatchHeader;"),
         ("mirror/src/relay/x.rs", "//! x\nuse tidemark_client::Producer;"),
         ("server/src/config/x.rs", "//! x\nfn f() { settings.tidemark_value::<u32>(KEY); }"),
-        ("server/src/log/x.rs", &long_tests),
+        ("server/storage/src/log/x.rs", &long_tests),
     ];
     for (path, text) in fine {
         assert_eq!(rules::judge(path, text), Vec::<String>::new(), "{text}");

@@ -235,7 +235,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
 
 /// Each exception has a file, the path that it may import despite the rules, and the reason.
 pub const EXCEPTIONS: &[(&str, &str, &str)] = &[
-    ("server/src/log/mod.rs", "journal::LogEnd", "the journal writes the log's checkpoint type"),
+    ("server/storage/src/log/mod.rs", "journal::LogEnd", "the journal writes the log's checkpoint type"),
     (
         "server/src/api/reply.rs",
         "os::disk::SharedFile",
@@ -339,10 +339,10 @@ pub const CONFINED: &[(&str, &[&str])] = &[
         "kafka_protocol",
         &["client/src/", "client/wire/", "server/src/api/", "server/gateway/src/fake/", "tests/", "benches/"],
     ),
-    ("openraft", &["server/src/raft/"]),
-    ("memmap2", &["server/src/os/"]),
-    ("crc32c", &["server/src/os/checksum.rs", "client/record/src/batch.rs"]),
-    ("rustls", &["server/src/os/network/", "client/", "mirror/link/", "src/cert/", "tests/", "benches/"]),
+    ("openraft", &["server/storage/src/raft/"]),
+    ("memmap2", &["server/storage/src/os/"]),
+    ("crc32c", &["server/storage/src/os/checksum.rs", "client/record/src/batch.rs"]),
+    ("rustls", &["server/storage/src/os/network/", "client/", "mirror/link/", "src/cert/", "tests/", "benches/"]),
     ("x509_parser", &["server/src/auth/", "client/", "src/cert/", "tests/"]),
     ("parquet", &["client/table/", "tests/"]),
     ("object_store", &["client/store/"]),
@@ -354,7 +354,7 @@ pub const CONFINED: &[(&str, &[&str])] = &[
 /// Third-party crates that must not be used under these path prefixes.
 pub const BANNED: &[(&str, &[&str])] = &[
     ("hyper", &["client/gateway/", "server/gateway/"]),
-    ("tokio", &["server/src/log/", "server/src/journal/", "server/src/metadata/"]),
+    ("tokio", &["server/storage/src/log/", "server/storage/src/journal/", "server/storage/src/metadata/"]),
 ];
 
 /// Vague words that may not be a file name or its last part.

@@ -29,7 +29,7 @@ use super::{
 use crate::{
     api::{
         ApiConfig, Dispatcher, Part, Reply, ReplyHeader,
-        tests::{broker, frame},
+        fixtures::{broker, frame},
     },
     metadata::ListenerEndpoint,
     metrics::Registry,

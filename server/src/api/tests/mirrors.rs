@@ -16,7 +16,7 @@ use super::{
     produce::{batch, name},
     *,
 };
-use crate::tests::edited;
+use crate::fixtures::edited;
 
 const COPY: &str = "plant.sensors";
 

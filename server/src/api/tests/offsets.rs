@@ -16,7 +16,7 @@ use super::{
     produce::{NOW_MS, batch, create, name, produce},
     *,
 };
-use crate::tests::edited;
+use crate::fixtures::edited;
 
 fn list(topic: &'static str, partitions: &[(i32, i32, i64)]) -> ListOffsetsRequest {
     let partition = |&(index, epoch, timestamp): &(i32, i32, i64)| {

@@ -15,7 +15,7 @@ use tidemark_record::BatchBuilder;
 use uuid::Uuid;
 
 use super::*;
-use crate::tests::edited;
+use crate::fixtures::edited;
 
 pub(super) const NOW_MS: i64 = 1_000_000;
 

@@ -69,7 +69,7 @@ impl Follower {
     }
 }
 
-impl ImageListener for Arc<Follower> {
+impl ImageListener for Follower {
     fn image_changed(&self, old: &Image, new: &Image) {
         if let Err(error) = self.adopt_level(new) {
             tracing::error!(%error, "cannot store the cluster's level; the next change of the metadata tries again");

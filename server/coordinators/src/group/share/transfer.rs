@@ -1,0 +1,70 @@
+//! Exports the states of a share group, and imports those that it had in another cluster.
+
+use tidemark_wire::{
+    queue::QueueState,
+    stored_queue::{NUMBER_MAX, StoredQueue},
+};
+
+use super::group::PartitionId;
+use crate::group::{GroupCoordinator, GroupError};
+
+/// Decodes a state, and applies its reset.
+pub(super) fn decoded(state: &QueueState) -> Result<StoredQueue, GroupError> {
+    let stored =
+        if state.records.is_empty() { Some(StoredQueue::default()) } else { StoredQueue::decode(&state.records) };
+    let stored = stored.ok_or(GroupError::Unknown)?;
+    Ok(match state.is_reset {
+        true => StoredQueue { next_offset: state.start_offset.clamp(0, NUMBER_MAX), unfinished: Vec::new(), ..stored },
+        false => stored,
+    })
+}
+
+impl GroupCoordinator {
+    /// Checks that this broker is still the coordinator. One that was replaced has old states.
+    pub(super) async fn confirm_shard(&self, id: &str) -> Result<(), GroupError> {
+        let unconfirmed = self.shards.unconfirmed(self.shards.partition_for(id).into_iter().collect()).await;
+        if unconfirmed.is_empty() { Ok(()) } else { Err(GroupError::NotCoordinator) }
+    }
+
+    /// Returns the states, sorted by partition.
+    pub async fn export_queue(&self, id: &str) -> Result<Vec<(PartitionId, StoredQueue)>, GroupError> {
+        self.confirm_shard(id).await?;
+        self.read_share(id, |group| {
+            group
+                .starts()
+                .iter()
+                .map(|one| Ok((one.id, group.with_accepted(one.id, &group.states[&one.id])?)))
+                .collect()
+        })?
+    }
+
+    /// Replaces the state of a partition in a group without members, or advances it in any group.
+    pub async fn import_queue(
+        &self,
+        id: &str,
+        partition: PartitionId,
+        given: &StoredQueue,
+        advances: bool,
+    ) -> Result<(), GroupError> {
+        self.change_share(id, true, &mut |group, at| {
+            if !advances {
+                group.check_delete()?;
+            }
+            let topics = at.config.topics();
+            group.first_sight(topics.name_of(partition.0).ok_or(GroupError::CoordinatorNotAvailable)?, &topics);
+            let own = group.states.get(&partition).filter(|_| advances).map(decoded).transpose()?;
+            // The leader epochs of the other cluster mean nothing here.
+            let mut new = own.clone().unwrap_or_else(|| StoredQueue { batch_epoch: None, ..given.clone() });
+            if let Some(own) = own {
+                new.advance(given);
+                if (own.next_offset, &own.unfinished) == (new.next_offset, &new.unfinished) {
+                    return Ok(Vec::new());
+                }
+            }
+
+            let (start_offset, records) = (new.start_offset(), new.encode().into());
+            Ok(vec![(partition, Some(QueueState { leader_epoch: -1, start_offset, records, ..QueueState::default() }))])
+        })
+        .await
+    }
+}

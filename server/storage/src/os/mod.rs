@@ -1,0 +1,24 @@
+//! Interfaces to the operating system, which tests and simulations can replace.
+//!
+//! The module knows nothing about Kafka or Raft. It is the only one with `unsafe` code.
+
+pub mod blocking;
+pub mod boot;
+pub mod budget;
+pub mod cached;
+pub mod checksum;
+pub mod clock;
+pub mod descriptors;
+pub mod disk;
+pub mod jobs;
+pub mod mapped;
+pub mod memory;
+pub mod network;
+#[cfg(any(test, feature = "test-hooks"))]
+pub mod planted;
+pub mod platform;
+pub mod random;
+#[cfg(feature = "test-hooks")]
+pub mod test_hooks;
+pub mod thread;
+pub(crate) mod zeros;
