@@ -1,6 +1,11 @@
 //! Connects commands to a cluster, and provides their async runtime.
 
-use std::{fmt::Display, future::Future, pin::pin, time::Duration};
+use std::{
+    fmt::Display,
+    future::Future,
+    pin::{Pin, pin},
+    time::Duration,
+};
 
 use clap::Args;
 use tidemark_client::{Client, ClientConfig, ClientError};
@@ -134,6 +139,11 @@ pub(crate) async fn from_controller<T>(request: impl Future<Output = T>) -> T {
 
 /// Runs a client command on two threads, so that compression and I/O overlap.
 pub(crate) fn run<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    run_pinned(pin!(command))
+}
+
+/// Commands with the same result share this, so the runtime is not compiled for each of them.
+fn run_pinned<T>(command: Pin<&mut dyn Future<Output = Result<T, Failure>>>) -> Result<T, Failure> {
     logging::for_commands()?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)

@@ -1,14 +1,10 @@
 //! The options with which commands select records by their content.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use tidemark_client::HttpEndpoint;
-use tidemark_mirror::{CopyFilter, Mode};
-use tidemark_query::{Clauses, Query, QueryError, SchemaLocation, SchemaSource, bundle_proto};
+use tidemark_query::{Clauses, Query, SchemaLocation, SchemaSource, bundle_proto};
 
 use crate::failure::Failure;
 
@@ -69,12 +65,6 @@ impl QueryOptions {
     }
 }
 
-impl From<QueryError> for Failure {
-    fn from(error: QueryError) -> Self {
-        Self::new(format!("--{error}"))
-    }
-}
-
 /// Reads a `.proto` file with its imports, which are looked for in its folder and then in those above it.
 pub(crate) fn read_proto(path: &Path) -> Result<String, String> {
     #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
@@ -110,31 +100,5 @@ impl FilterOptions {
         let endpoint = HttpEndpoint::new(url, self.schema_registry_ca.as_deref());
         let endpoint = endpoint.map_err(|cause| Failure::new(format!("--schema-registry: {cause}")))?;
         Ok(Some(SchemaLocation::Registry(SchemaSource::registry(endpoint))))
-    }
-}
-
-/// Returns the filter of a mirror, if it has one.
-pub(crate) fn copy_filter(
-    query: Query,
-    schemas: Option<SchemaLocation>,
-    mode: Mode,
-) -> Result<Option<CopyFilter>, Failure> {
-    match (query.is_empty(), &schemas) {
-        _ if query.changes_rows() => {
-            Err(Failure::new("a mirror copies single records, so its columns cannot have summaries or UNNEST")
-                .next("add a route with `tidemark route create`, and mirror its target"))
-        }
-        (true, _) if query.clauses().iter().next().is_some() => {
-            Err(Failure::new("a mirror decodes payloads only for a condition or for columns")
-                .next("--select '*' turns them into JSON"))
-        }
-        (true, Some(SchemaLocation::Topic(_))) => {
-            Err(Failure::new("a mirror uses schemas only for a condition or for columns")
-                .next("add one, or leave the schemas out"))
-        }
-        (true, _) => Ok(None),
-        _ if mode == Mode::Exact => Err(Failure::new("an exact copy has all records, so it cannot be filtered")
-            .next("use relay mode, or filter with `tidemark route create` and mirror the target of the route")),
-        _ => Ok(Some(CopyFilter { query: Arc::new(query), schemas })),
     }
 }

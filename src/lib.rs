@@ -4,12 +4,9 @@
 //! `cert` work on files. All of them use only the public APIs of the other crates.
 
 mod acl;
-mod address;
 mod arguments;
-pub mod assembly;
 mod backup;
 mod cert;
-mod client_file;
 mod clock;
 mod cluster;
 mod command;
@@ -20,7 +17,6 @@ mod deletion;
 mod device;
 mod edge;
 mod export;
-mod failure;
 mod filter_options;
 mod group;
 mod health;
@@ -28,24 +24,20 @@ mod json;
 mod key_value;
 mod log;
 mod logging;
-mod managed;
 mod mirror;
 mod mqtt;
-mod mqtt_rules;
 mod output;
 mod partition;
 mod produce;
 mod progress;
 mod queue;
 mod quota;
-mod reading;
 mod report;
 mod route;
 mod separator;
 mod server;
 mod signals;
 mod single_replicas;
-mod socket;
 mod store;
 mod time;
 mod topic;
@@ -55,6 +47,11 @@ mod user;
 use std::process::ExitCode;
 
 pub use failure::Failure;
+pub use tidemark_assembly as assembly;
+use tidemark_assembly::{client_file, socket};
+use tidemark_client::address;
+use tidemark_export::reading;
+use tidemark_failure as failure;
 use tidemark_query::position;
 
 /// Parses the arguments of the process, runs the command and returns its exit code.

@@ -15,6 +15,13 @@ use crate::failure::Failure;
 /// Overrides which events are shown.
 const ENV: &str = "TIDEMARK_LOG";
 
+/// The targets by which settings name modules, and the crates in which some of those modules are.
+const SPLIT_TARGETS: [(&str, &str); 3] = [
+    ("tidemark_server", "tidemark_storage"),
+    ("tidemark_server", "tidemark_coordinators"),
+    ("tidemark::assembly", "tidemark_assembly"),
+];
+
 /// How events are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub(crate) enum LogFormat {
@@ -40,7 +47,7 @@ pub(crate) fn for_server(filter: &str, format: LogFormat) -> Result<Loggers, Fai
         LogFormat::Json => events.json().flatten_event(true).boxed(),
     };
     let levels = levels(&shown);
-    let (shown, handle) = reload::Layer::new(shown);
+    let (shown, handle) = reload::Layer::new(targets(&levels));
     let installed = tracing_subscriber::registry().with(events).with(shown).try_init();
     installed.map_err(|cause| Failure::new(format!("logging could not start: {cause}")))?;
     Ok(Loggers::new(levels, move |levels| {
@@ -59,7 +66,15 @@ fn levels(shown: &Targets) -> Levels {
 fn targets(levels: &Levels) -> Targets {
     let root = levels.get(ROOT).copied().unwrap_or(LevelFilter::OFF);
     let others = levels.iter().filter(|(target, _)| *target != ROOT);
-    Targets::new().with_default(root).with_targets(others.map(|(target, level)| (target.clone(), *level)))
+    let mut targets = Targets::new().with_default(root);
+    for (target, level) in others.clone() {
+        for (name, actual) in SPLIT_TARGETS {
+            if let Some(module) = target.strip_prefix(name) {
+                targets = targets.with_target([actual, module].concat(), *level);
+            }
+        }
+    }
+    targets.with_targets(others.map(|(target, level)| (target.clone(), *level)))
 }
 
 /// Sets up logging for other commands if `TIDEMARK_LOG` is set.
@@ -74,4 +89,20 @@ pub(crate) fn for_commands() -> Result<(), Failure> {
 pub(crate) fn by_default(filter: &str) -> Result<(), Failure> {
     let is_set = std::env::var(ENV).is_ok_and(|filter| !filter.is_empty());
     if is_set { Ok(()) } else { for_server(filter, LogFormat::Text).map(drop) }
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::Level;
+
+    use super::*;
+
+    #[test]
+    fn a_filter_for_the_server_covers_all_of_its_crates() {
+        let shown = targets(&levels(&"warn,tidemark_server=info,tidemark_server::raft=debug".parse().unwrap()));
+        assert!(shown.would_enable("tidemark_storage::raft::replica", &Level::DEBUG));
+        assert!(shown.would_enable("tidemark_coordinators::group", &Level::INFO));
+        assert!(!shown.would_enable("tidemark_storage::log", &Level::DEBUG));
+        assert!(!shown.would_enable("tidemark_mirror", &Level::INFO));
+    }
 }

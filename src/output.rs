@@ -1,11 +1,9 @@
 //! Prints results, tables and messages.
 
-use std::{
-    io::{self, BufWriter, IsTerminal, Stdout, Write},
-    path::Path,
-};
+use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
 use serde_json::Value;
+pub(crate) use tidemark_failure::shell_word;
 
 const BUFFER_BYTES: usize = 64 * 1024;
 
@@ -64,13 +62,6 @@ pub(crate) fn cell(value: &Value) -> String {
 /// Formats broker ids as `1,2,3`.
 pub(crate) fn ids(brokers: &[i32]) -> String {
     brokers.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
-}
-
-/// Formats a path so that it can be pasted into a shell.
-pub(crate) fn shell_word(path: &Path) -> String {
-    let text = path.display().to_string();
-    let is_plain = text.chars().all(|next| next.is_alphanumeric() || "/._-:@".contains(next));
-    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 /// Prints items as JSON lines, or as a table if there are any. Control characters in the table are replaced.

@@ -56,6 +56,8 @@
 //! The client runs one task per connection, producer and consumer. While it is idle, only consumer heartbeats use a
 //! timer.
 
+#[doc(hidden)]
+pub mod address;
 pub mod admin;
 mod append;
 mod client;

@@ -1,16 +1,14 @@
 //! `tidemark cert describe`.
 
-use std::{
-    net::IpAddr,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
 use serde_json::json;
+use tidemark_authority::aliases::hosts_of;
 use tidemark_properties::{placeholders::read_file, shown_path};
 use tidemark_tls::{Password, Store, StoreError};
-use x509_parser::{certificate::X509Certificate, extensions::GeneralName, parse_x509_certificate};
+use x509_parser::parse_x509_certificate;
 
 use crate::{failure::Failure, output, time};
 
@@ -117,24 +115,9 @@ fn summarize(file: &Path, der: &[u8]) -> Option<Summary> {
         file: file.display().to_string(),
         subject: certificate.subject().to_string(),
         issuer: certificate.issuer().to_string(),
-        hosts: hosts(&certificate),
+        hosts: hosts_of(&certificate),
         expires: time::format(expires_ms),
         days_left: (expires_ms - time::now_ms()).div_euclid(DAY_MS),
         defects: tidemark_tls::defects(der),
     })
-}
-
-/// Returns the DNS names and IP addresses among the subject alternative names.
-pub(super) fn hosts(certificate: &X509Certificate<'_>) -> Vec<String> {
-    let names = certificate.subject_alternative_name().ok().flatten();
-    names.iter().flat_map(|names| &names.value.general_names).filter_map(host).collect()
-}
-
-fn host(name: &GeneralName<'_>) -> Option<String> {
-    match *name {
-        GeneralName::DNSName(name) => Some(name.to_owned()),
-        GeneralName::IPAddress(&[a, b, c, d]) => Some(IpAddr::from([a, b, c, d]).to_string()),
-        GeneralName::IPAddress(bytes) => Some(IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_string()),
-        _ => None,
-    }
 }

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufWriter, Stdout, Write};
 
+use futures_util::future::BoxFuture;
 use indicatif::ProgressBar;
 use tidemark_client::{Missed, Record};
 use tidemark_query::RecordFilter;
@@ -70,23 +71,25 @@ pub(super) struct TopicPrinter<'a> {
 }
 
 impl Sink for TopicPrinter<'_> {
-    async fn put(&mut self, item: Item) -> Result<(), Failure> {
-        match item {
-            Item::Record(partition, record) => {
-                self.meter = None;
-                self.printer.print(self.topic, partition, &record)?;
+    fn put(&mut self, item: Item) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async move {
+            match item {
+                Item::Record(partition, record) => {
+                    self.meter = None;
+                    self.printer.print(self.topic, partition, &record)?;
+                }
+                Item::Note(note) => self.printer.note(&note, false)?,
+                Item::Missed(note, is_loss) => self.printer.note(&note, is_loss)?,
+                Item::Total(total) => std::mem::replace(&mut self.printer.bar, bar(Some(total))).finish_and_clear(),
+                Item::Progress(done, all) => {
+                    self.printer.bar.finish_and_clear();
+                    self.meter.get_or_insert_with(|| Meter::new(all, true)).exported(done);
+                }
+                Item::Pause => self.printer.flush()?,
+                Item::Piece(_) | Item::Sampled(_) | Item::Counts(_) | Item::End(_) => {}
             }
-            Item::Note(note) => self.printer.note(&note, false)?,
-            Item::Missed(note, is_loss) => self.printer.note(&note, is_loss)?,
-            Item::Total(total) => std::mem::replace(&mut self.printer.bar, bar(Some(total))).finish_and_clear(),
-            Item::Progress(done, all) => {
-                self.printer.bar.finish_and_clear();
-                self.meter.get_or_insert_with(|| Meter::new(all, true)).exported(done);
-            }
-            Item::Pause => self.printer.flush()?,
-            Item::Piece(_) | Item::Sampled(_) | Item::Counts(_) | Item::End(_) => {}
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }
 

@@ -15,7 +15,7 @@ use tidemark_link::{
 use tokio::time::{Instant, sleep};
 
 use super::{command::Shared, recovery::Recovery};
-use crate::{failure::Failure, managed, output, time};
+use crate::{failure::Failure, output, time};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -87,7 +87,7 @@ impl Apply {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let name =
             self.name.unwrap_or_else(|| self.file.file_stem().unwrap_or_default().to_string_lossy().into_owned());
-        self.rollout.run(name, SettingsChange::Put(managed::file::read(&self.file)?)).await
+        self.rollout.run(name, SettingsChange::Put(super::document::read(&self.file)?)).await
     }
 }
 

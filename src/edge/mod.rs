@@ -4,6 +4,7 @@ mod apply;
 mod change;
 mod command;
 mod deletions;
+mod document;
 mod forward;
 mod list;
 mod recovery;

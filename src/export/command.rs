@@ -11,18 +11,21 @@ use clap::Args;
 use indicatif::{HumanBytes, HumanCount};
 use serde_json::{Value, json};
 use tidemark_client::{Bound, Client};
+use tidemark_export::{
+    directory::{Directory, FILE_BYTES, Report},
+    draft::{Draft, failed},
+    files::Files,
+    local::LocalFiles,
+    stored::StoredFiles,
+};
 use tidemark_store::{SharedStore, is_url};
-use tidemark_table::{Export, ExportConfig, Format, sample_size};
+use tidemark_table::{ExportConfig, Format, sample_size};
 
 use super::{
+    Meter,
     destination::{Destination, open_stream},
-    directory::{Directory, FILE_BYTES},
-    files::Files,
     follow::follow,
-    local::LocalFiles,
-    output::{Draft, failed},
     single::TableSink,
-    stored::StoredFiles,
 };
 use crate::{
     connect::{self, Bootstrap},
@@ -290,6 +293,7 @@ impl ExportCommand {
         let options: BTreeMap<_, _> =
             options.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned()))).collect();
         let (pattern, range, files) = (self.topic.clone(), read.reader_config(), open.await?);
+        let prints_json = self.json;
         let mut directory = Directory {
             client,
             pattern,
@@ -297,7 +301,7 @@ impl ExportCommand {
             config,
             options,
             files,
-            prints_json: self.json,
+            report: Box::new(move |offsets| Box::new(Round { meter: Meter::new(offsets, true), prints_json })),
             passed: HashMap::new(),
         };
         let every = self.every.unwrap_or(if self.url().is_some() { STORE_INTERVAL } else { INTERVAL });
@@ -311,24 +315,34 @@ impl ExportCommand {
     }
 }
 
-/// Writes all of an export, and returns its size.
-pub(super) async fn copy(
-    export: &mut Export,
-    out: &mut dyn Write,
-    show: impl Fn(u64),
-    failed: impl Fn(io::Error) -> Failure,
-) -> Result<u64, Failure> {
-    let mut bytes = 0;
-    while let Some(piece) = export.next().await? {
-        out.write_all(&piece).map_err(&failed)?;
-        bytes += piece.len() as u64;
-        show(export.offsets_read());
+/// Shows one round of an incremental export.
+struct Round {
+    meter: Meter,
+    prints_json: bool,
+}
+
+impl Report for Round {
+    fn sampled(&self, records: u64) {
+        self.meter.sampled(records);
     }
-    out.flush().map(|()| bytes).map_err(failed)
+
+    fn exported(&self, offsets: u64) {
+        self.meter.exported(offsets);
+    }
+
+    fn note(&self, line: &str) {
+        self.meter.note(line);
+    }
+
+    fn published(&self, path: &Path, counts: &[(&str, u64)], bytes: u64) -> Result<(), Failure> {
+        let (object, text) = summary(path, counts, bytes);
+        // A closed pipe must not end the export with exit code 0.
+        output::result(self.prints_json, &object, &text).map_err(|cause| Failure::new(format!("cannot print: {cause}")))
+    }
 }
 
 /// Returns the result for a file as JSON and as text.
-pub(super) fn summary(path: &Path, counts: &[(impl AsRef<str>, u64)], bytes: u64) -> (Value, String) {
+fn summary(path: &Path, counts: &[(impl AsRef<str>, u64)], bytes: u64) -> (Value, String) {
     let mut object = json!({ "file": path.to_string_lossy(), "bytes": bytes });
     counts.iter().for_each(|(name, count)| object[name.as_ref()] = (*count).into());
     let count = object["rows"].as_u64().unwrap_or(0);

@@ -6,9 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use tidemark_export::draft::parent;
 use tidemark_server::os::platform::DESCRIPTORS;
-
-use super::output::parent;
 
 /// What a path leads to.
 pub(super) enum Destination {

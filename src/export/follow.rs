@@ -4,10 +4,10 @@ use std::{collections::HashSet, path::Path, time::Duration};
 
 use indicatif::HumanDuration;
 use tidemark_client::{Client, admin::ConfigResource};
+use tidemark_export::{directory::Directory, files::Files};
 use tidemark_table::{ExportError, topics_matching};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{directory::Directory, files::Files};
 use crate::{failure::Failure, output};
 
 /// Begins a round `every` so often, or `after_failure` if the last one has failed. It returns only with an error.

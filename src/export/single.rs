@@ -5,7 +5,10 @@ use std::{
     path::Path,
 };
 
-use super::{Meter, output::failed};
+use futures_util::future::BoxFuture;
+use tidemark_export::draft::failed;
+
+use super::Meter;
 use crate::{
     failure::Failure,
     output,
@@ -28,26 +31,28 @@ impl<'a> TableSink<'a> {
 }
 
 impl Sink for TableSink<'_> {
-    async fn put(&mut self, item: Item) -> Result<(), Failure> {
-        let named = |cause: io::Error| match self.path {
-            Some(path) => failed(path)(cause),
-            None => cause.into(),
-        };
-        match item {
-            Item::Piece(piece) => {
-                self.bytes += self.out.write_all(&piece).map(|()| piece.len() as u64).map_err(named)?
+    fn put(&mut self, item: Item) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async move {
+            let named = |cause: io::Error| match self.path {
+                Some(path) => failed(path)(cause),
+                None => cause.into(),
+            };
+            match item {
+                Item::Piece(piece) => {
+                    self.bytes += self.out.write_all(&piece).map(|()| piece.len() as u64).map_err(named)?
+                }
+                Item::Progress(done, all) => {
+                    let is_seen = || self.path.is_some() || !io::IsTerminal::is_terminal(&io::stdout());
+                    self.meter.get_or_insert_with(|| Meter::new(all, is_seen())).exported(done);
+                }
+                Item::Sampled(records) => self.meter.iter().for_each(|meter| meter.sampled(records - records % 4096)),
+                Item::Counts(counts) => {
+                    (self.counts, self.meter) = self.out.flush().map(|()| (counts, None)).map_err(named)?
+                }
+                Item::Note(note) | Item::Missed(note, _) => output::note(&note),
+                Item::Record(..) | Item::Total(_) | Item::Pause | Item::End(_) => {}
             }
-            Item::Progress(done, all) => {
-                let is_seen = || self.path.is_some() || !io::IsTerminal::is_terminal(&io::stdout());
-                self.meter.get_or_insert_with(|| Meter::new(all, is_seen())).exported(done);
-            }
-            Item::Sampled(records) => self.meter.iter().for_each(|meter| meter.sampled(records - records % 4096)),
-            Item::Counts(counts) => {
-                (self.counts, self.meter) = self.out.flush().map(|()| (counts, None)).map_err(named)?
-            }
-            Item::Note(note) | Item::Missed(note, _) => output::note(&note),
-            Item::Record(..) | Item::Total(_) | Item::Pause | Item::End(_) => {}
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }

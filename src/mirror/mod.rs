@@ -18,5 +18,3 @@ mod status;
 mod verify;
 
 pub(crate) use command::MirrorCommand;
-pub(crate) use options::bytes_per_second;
-pub(crate) use selection::{check_own_state, selection};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::json;
-use tidemark_mirror::{FailoverError, GroupOutcome, Promotion, PromotionReport, PromotionRules, promote_all};
+use tidemark_mirror::{GroupOutcome, Promotion, PromotionReport, PromotionRules, promote_all};
 
 use super::{
     options::{Security, broker_or_edge, connect_to},
@@ -134,17 +134,5 @@ fn group_line((GroupOutcome { group, offsets, is_committed }, own): Group<'_>) -
             "group {group:?} has active members at the target and was not changed; to continue at the source's \
              partition:offset {offsets}, stop them and use `tidemark group reset`"
         ),
-    }
-}
-
-impl From<FailoverError> for Failure {
-    fn from(error: FailoverError) -> Self {
-        match error {
-            FailoverError::Behind { .. } => Self::new(error)
-                .next("stop the source's producers and check that its mirror runs, or give up the rest with --now"),
-            FailoverError::NoCopy(_) => Self::new(error)
-                .next("`tidemark mirror status` lists the copies; one in relay mode is writable already"),
-            error => Self::new(error),
-        }
     }
 }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use tidemark_assembly::mirror_options::{check_own_state, copy_filter, selection};
 use tidemark_mirror::{
     Bandwidth, Metrics, MirrorConfig, Mode, await_separate_state, run_file, run_filtered, run_with_mode,
 };
@@ -10,12 +11,11 @@ use tidemark_mirror::{
 use super::{
     file::{failed, load},
     options::{Security, TuningOptions},
-    selection::{check_own_state, selection},
 };
 use crate::{
     address,
     failure::Failure,
-    filter_options::{FilterOptions, copy_filter},
+    filter_options::FilterOptions,
     logging::{self, LogFormat},
     signals,
 };

@@ -1,6 +1,7 @@
 //! The options that select topics and name their copies.
 
 use clap::Args;
+use tidemark_assembly::mirror_options::selection;
 use tidemark_mirror::Selection;
 
 use crate::failure::Failure;
@@ -19,23 +20,5 @@ pub(super) struct Topics {
 impl Topics {
     pub fn selection(&self) -> Result<Selection, Failure> {
         selection(&self.topics, &self.prefix)
-    }
-}
-
-/// Compiles the topic patterns.
-pub(crate) fn selection(topics: &[String], prefix: &str) -> Result<Selection, Failure> {
-    let selection = Selection::new(topics, prefix);
-    selection
-        .map_err(|error| Failure::new(error).next("write `sensors[.].*`, or several with commas: `sensors,events`"))
-}
-
-/// Checks that a mirror can have a state topic of its own.
-pub(crate) fn check_own_state(prefix: &str, only_relays: bool) -> Result<(), Failure> {
-    match (prefix.ends_with('.'), only_relays) {
-        (true, false) => Ok(()),
-        (false, _) => {
-            Err(Failure::new("a state topic of its own needs a prefix that ends with a dot, such as plant-7."))
-        }
-        (_, true) => Err(Failure::new("only exact mode has the option of a state topic of its own")),
     }
 }

@@ -11,5 +11,5 @@ mod settings;
 mod work;
 
 pub(crate) use command::QueueCommand;
-pub(crate) use set::{QueueOptions, prepare_dead_letters};
+pub(crate) use set::QueueOptions;
 pub(crate) use work::open;

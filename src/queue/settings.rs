@@ -6,6 +6,7 @@ use tidemark_client::{
     admin::{ConfigEntry, ConfigSource},
     wire::queue::{DEAD_LETTER_TOPIC, ORDERED_KEYS},
 };
+pub(super) use tidemark_query::time::format_span as span;
 
 pub(super) const ATTEMPTS: &str = "share.delivery.count.limit";
 pub(super) const LOCK: &str = "share.record.lock.duration.ms";
@@ -61,16 +62,4 @@ impl Settings {
         let order = if self.text(ORDERED_KEYS).eq_ignore_ascii_case("true") { "; keys keep their order" } else { "" };
         format!("{} attempts; lock {}; {delay}{age}{order}; {letters}", self.text(ATTEMPTS), span(ms(LOCK)))
     }
-}
-
-/// Writes milliseconds as the options take them, such as `1h30m`.
-pub(super) fn span(mut ms: i64) -> String {
-    let mut text = String::new();
-    for (unit, unit_ms) in [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)] {
-        if ms >= unit_ms {
-            text += &format!("{}{unit}", ms / unit_ms);
-            ms %= unit_ms;
-        }
-    }
-    if text.is_empty() { "0s".to_owned() } else { text }
 }

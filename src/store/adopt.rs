@@ -6,10 +6,10 @@ use tidemark_client::{
     Admin,
     wire::{
         slice::generation_folder,
-        store_upkeep::LIST,
         tiering::{ADOPT, ADOPT_UNCHECKED, AlterStoreRequest},
     },
 };
+use tidemark_messages::store_upkeep::LIST;
 
 use crate::{connect::Bootstrap, failure::Failure, output, time};
 

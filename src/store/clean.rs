@@ -1,15 +1,12 @@
 //! `tidemark store clean`: lists and deletes the records in the store that the cluster does not have.
 
+use std::time::Duration;
+
 use clap::Args;
 use futures_util::future::try_join_all;
 use serde_json::json;
-use tidemark_client::{
-    Admin,
-    wire::{
-        slice::POINTS_FOLDER,
-        store_upkeep::{DELETE, LIST, SurveyStoreResponse, UnknownRecords},
-    },
-};
+use tidemark_client::{Admin, ClientError, error::Subject, wire::slice::POINTS_FOLDER};
+use tidemark_messages::store_upkeep::{DELETE, LIST, SurveyStoreRequest, SurveyStoreResponse, UnknownRecords};
 
 use crate::{connect::Bootstrap, failure::Failure, output, time};
 
@@ -37,7 +34,14 @@ pub(crate) struct Clean {
 /// Asks every running broker.
 pub(super) async fn survey(admin: &Admin, action: i8) -> Result<Vec<SurveyStoreResponse>, Failure> {
     let brokers = admin.describe_cluster().await?.brokers;
-    Ok(try_join_all(brokers.iter().map(|broker| admin.survey_store(broker.id, action))).await?)
+    Ok(try_join_all(brokers.iter().map(|broker| survey_broker(admin, broker.id, action))).await?)
+}
+
+async fn survey_broker(admin: &Admin, broker: i32, action: i8) -> Result<SurveyStoreResponse, ClientError> {
+    // A survey lists the objects of every partition.
+    let mut response = admin.send_to_broker(broker, &SurveyStoreRequest { action }, Duration::from_secs(3600)).await?;
+    Admin::check(Subject::Named(format!("broker {broker}")), response.error_code, response.error_message.take())?;
+    Ok(response)
 }
 
 /// Says how to get the records back.

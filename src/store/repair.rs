@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde_json::json;
-use tidemark_client::wire::store_upkeep::REPAIR;
+use tidemark_messages::store_upkeep::REPAIR;
 
 use crate::{connect::Bootstrap, failure::Failure, output};
 

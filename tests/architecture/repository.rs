@@ -43,7 +43,7 @@ fn planted_bugs_are_in_builds_for_tests_only() {
     let asks = |line: &str| line.contains("os::planted") || line.contains("mod planted;");
     let mut requested = 0;
     for (path, text) in sources(root) {
-        if !path.starts_with("server/src/") || path.contains("/tests") {
+        if !tables::BROKER.iter().any(|root| path.starts_with(root)) || path.contains("/tests") {
             continue;
         }
         let lines: Vec<&str> = text.lines().map(str::trim).collect();
@@ -111,7 +111,7 @@ fn each_rule_finds_what_it_forbids() {
         ("client/src/admin/x.rs", "//! x\nuse crate::Producer;", "`admin` must not import `producer`"),
         ("src/topic/x.rs", "//! x\nuse crate::server::Server;", "`topic` must not import `server`"),
         (
-            "client/gateway/src/x.rs",
+            "bridge-http/gateway/src/x.rs",
             "//! x\nuse tidemark_bridge_http::serve;",
             "must not import `tidemark_bridge_http`",
         ),
@@ -126,7 +126,11 @@ fn each_rule_finds_what_it_forbids() {
         ("server/storage/src/journal/x.rs", "//! x\nuse tokio::sync::mpsc;", "`tokio` must not be known"),
         ("server/storage/src/log/x.rs", "// x\nfn f() {}", "x.rs:1: the first line must be `//!`"),
         ("server/storage/src/log/mod.rs", "//! x\nmod a;\npub struct B;", "mod.rs:3: a `mod.rs` holds only docs"),
-        ("server/storage/src/log/mod.rs", "//! x\n#[derive(Debug)]\nenum B { C }", "mod.rs:3: a `mod.rs` holds only docs"),
+        (
+            "server/storage/src/log/mod.rs",
+            "//! x\n#[derive(Debug)]\nenum B { C }",
+            "mod.rs:3: a `mod.rs` holds only docs",
+        ),
         ("server/storage/src/log/util.rs", "//! x", "the name `util` says nothing"),
         ("server/src/common/x.rs", "//! x", "the name `common` says nothing"),
         ("server/storage/src/log/x.rs", "//! x\nmod type_manager {}", "the name `type_manager` says nothing"),
@@ -149,7 +153,10 @@ fn allowed_code_has_no_findings() {
             "server/storage/src/log/x.rs",
             "//! crate::api\n// use crate::api;\nconst A: &str = \"crate::api\";\nconst B: &str = r#\"crate::\"api\"#;",
         ),
-        ("server/storage/src/log/x.rs", "//! x\nfn f<'a>(c: char) -> bool { c == '\"' || c == '\\'' }\nuse crate::os::disk;"),
+        (
+            "server/storage/src/log/x.rs",
+            "//! x\nfn f<'a>(c: char) -> bool { c == '\"' || c == '\\'' }\nuse crate::os::disk;",
+        ),
         ("server/storage/src/log/x.rs", "//! x\n#[cfg(test)]\nmod tests {\n    use crate::partition::Partition;\n}"),
         ("server/storage/src/log/tests.rs", "//! x\nuse crate::partition::Partition;"),
         (

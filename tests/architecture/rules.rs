@@ -2,7 +2,7 @@
 
 use super::{
     lexer::{self, NamedPath, Token},
-    tables::{BANNED, CONFINED, EMPTY_NAMES, EXCEPTIONS, LAYERS, MODULES, PACKAGES, PRODUCTION_LINES_MAX},
+    tables::{BANNED, BROKER, CONFINED, EMPTY_NAMES, EXCEPTIONS, LAYERS, MODULES, PACKAGES, PRODUCTION_LINES_MAX},
 };
 
 /// All findings for one file.
@@ -79,8 +79,7 @@ fn resolve(path: &str, found: &NamedPath) -> Option<String> {
 }
 
 fn modules(path: &str, found: &[NamedPath], findings: &mut Vec<String>) {
-    let Some(module) =
-        module_of(path).filter(|_| path.starts_with("server/src/")).and_then(|module| module.first().copied())
+    let Some(module) = module_of(path).filter(|_| within(path, &BROKER)).and_then(|module| module.first().copied())
     else {
         return;
     };

@@ -1,6 +1,9 @@
 //! The allowed dependencies between modules and packages, the restrictions on third-party crates, and the exceptions.
 
-/// The path prefixes that each module of `server/src` may import. A module without a row here fails the test.
+/// The crates of the broker. Each names the modules of the others as its own.
+pub const BROKER: [&str; 3] = ["server/src/", "server/coordinators/src/", "server/storage/src/"];
+
+/// The path prefixes that each module of the broker may import. A module without a row here fails the test.
 pub const MODULES: &[(&str, &[&str])] = &[
     ("os", &[]),
     ("metrics", &[]),
@@ -46,6 +49,7 @@ pub const MODULES: &[(&str, &[&str])] = &[
     ("net", &["os", "api", "auth", "metadata::ListenerEndpoint", "metrics", "tasks"]),
     ("config", EVERY_MODULE),
     ("node", EVERY_MODULE),
+    ("fixtures", EVERY_MODULE),
     ("lib", EVERY_MODULE),
 ];
 
@@ -89,17 +93,15 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "device edge produce server",
             "clock",
             "cluster",
-            "assembly",
-            "managed",
             "topic",
             "consume quota",
             "backup cert export group health mirror partition queue route txn user",
             "store",
-            "connect deletion log reading",
+            "connect deletion log",
             "completion logging report signals",
             "filter_options",
-            "client_file failure json",
-            "address key_value mqtt_rules output progress separator single_replicas socket time",
+            "json",
+            "key_value output progress separator single_replicas time",
         ],
     ),
     (
@@ -228,7 +230,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "security",
             "retry",
             "error",
-            "hidden_bytes isolation kafka_error record stream tasks timestamp",
+            "address hidden_bytes isolation kafka_error record stream tasks timestamp",
         ],
     ),
 ];
@@ -249,6 +251,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ("client/record", &[]),
     ("client/properties", &[]),
     ("client/wire", &["tidemark-record"]),
+    ("client/messages", &["tidemark-wire"]),
     ("client/tls", &["tidemark-properties", "tidemark-record"]),
     ("client/web", &["tidemark-tls"]),
     ("client/store", &["tidemark-system", "tidemark-web"]),
@@ -257,8 +260,26 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
         &["tidemark-system", "tidemark-properties", "tidemark-record", "tidemark-tls", "tidemark-web", "tidemark-wire"],
     ),
     (
+        "server/storage",
+        &["tidemark-store", "tidemark-system", "tidemark-properties", "tidemark-record", "tidemark-wire"],
+    ),
+    (
+        "server/coordinators",
+        &[
+            "tidemark-storage",
+            "tidemark-messages",
+            "tidemark-store",
+            "tidemark-system",
+            "tidemark-record",
+            "tidemark-wire",
+        ],
+    ),
+    (
         "server",
         &[
+            "tidemark-coordinators",
+            "tidemark-storage",
+            "tidemark-messages",
             "tidemark-store",
             "tidemark-system",
             "tidemark-properties",
@@ -272,11 +293,18 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ("client/table", &["tidemark-client", "tidemark-query"]),
     (
         "client/operations",
-        &["tidemark-store", "tidemark-client", "tidemark-query", "tidemark-record", "tidemark-system"],
+        &[
+            "tidemark-store",
+            "tidemark-client",
+            "tidemark-messages",
+            "tidemark-query",
+            "tidemark-record",
+            "tidemark-system",
+        ],
     ),
     ("server/gateway", &["tidemark-client", "tidemark-record", "tidemark-system"]),
     (
-        "client/gateway",
+        "bridge-http/gateway",
         &["tidemark-server-gateway", "tidemark-client", "tidemark-record", "tidemark-system", "tidemark-tls"],
     ),
     (
@@ -330,6 +358,36 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ),
     ("mirror", &["tidemark-query", "tidemark-system", "tidemark-client", "tidemark-properties", "tidemark-record"]),
     ("mirror/link", &["tidemark-mirror", "tidemark-system", "tidemark-client", "tidemark-record"]),
+    (
+        "server/failure",
+        &[
+            "tidemark-link",
+            "tidemark-mirror",
+            "tidemark-operations",
+            "tidemark-table",
+            "tidemark-query",
+            "tidemark-client",
+            "tidemark-store",
+        ],
+    ),
+    (
+        "server/export",
+        &[
+            "tidemark-failure",
+            "tidemark-link",
+            "tidemark-storage",
+            "tidemark-table",
+            "tidemark-query",
+            "tidemark-client",
+            "tidemark-store",
+            "tidemark-record",
+            "tidemark-system",
+        ],
+    ),
+    (
+        "server/authority",
+        &["tidemark-failure", "tidemark-storage", "tidemark-client", "tidemark-properties", "tidemark-tls"],
+    ),
     ("tests", &["tidemark-store", "tidemark-system", "tidemark-client", "tidemark-record"]),
 ];
 
@@ -337,13 +395,32 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
 pub const CONFINED: &[(&str, &[&str])] = &[
     (
         "kafka_protocol",
-        &["client/src/", "client/wire/", "server/src/api/", "server/gateway/src/fake/", "tests/", "benches/"],
+        &[
+            "client/src/",
+            "client/wire/",
+            "client/messages/",
+            "server/src/api/",
+            "server/gateway/src/fake/",
+            "tests/",
+            "benches/",
+        ],
     ),
     ("openraft", &["server/storage/src/raft/"]),
     ("memmap2", &["server/storage/src/os/"]),
     ("crc32c", &["server/storage/src/os/checksum.rs", "client/record/src/batch.rs"]),
-    ("rustls", &["server/storage/src/os/network/", "client/", "mirror/link/", "src/cert/", "tests/", "benches/"]),
-    ("x509_parser", &["server/src/auth/", "client/", "src/cert/", "tests/"]),
+    (
+        "rustls",
+        &[
+            "server/storage/src/os/network/",
+            "client/",
+            "mirror/link/",
+            "server/authority/",
+            "src/cert/",
+            "tests/",
+            "benches/",
+        ],
+    ),
+    ("x509_parser", &["server/src/auth/", "client/", "server/authority/", "src/cert/", "tests/"]),
     ("parquet", &["client/table/", "tests/"]),
     ("object_store", &["client/store/"]),
     ("bcrypt", &["server/devices/src/password.rs"]),
@@ -353,7 +430,7 @@ pub const CONFINED: &[(&str, &[&str])] = &[
 
 /// Third-party crates that must not be used under these path prefixes.
 pub const BANNED: &[(&str, &[&str])] = &[
-    ("hyper", &["client/gateway/", "server/gateway/"]),
+    ("hyper", &["bridge-http/gateway/", "server/gateway/"]),
     ("tokio", &["server/storage/src/log/", "server/storage/src/journal/", "server/storage/src/metadata/"]),
 ];
 

@@ -25,10 +25,10 @@ use tidemark_client::wire::{
     retries::{CompareStampsRequest, DescribeRetentionRequest, SkipSequenceRequest},
     route::{AlterRouteRequest, DescribeRoutesRequest},
     share::TopicPartitions,
-    store_upkeep::{NoteDamageRequest, SurveyStoreRequest},
     tiering::{AlterStoreRequest, DescribeStoreRequest, ExportSlicesRequest, RestoreSlicesRequest},
     undo::{DescribeSetAsideRequest, PurgeTopicRequest, ReadSetAsideRequest, RestoreTopicRequest},
 };
+use tidemark_messages::store_upkeep::{NoteDamageRequest, SurveyStoreRequest};
 use uuid::Uuid;
 
 use super::api_cases::{case::*, scenario};

@@ -20,6 +20,7 @@ mod losses;
 mod mirrors;
 mod mqtt;
 mod offsets;
+mod own_requests;
 mod progress;
 mod quorum;
 mod quotas;

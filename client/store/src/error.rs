@@ -37,6 +37,7 @@ impl StoreError {
     /// Whether the object exists, but cannot be read until somebody restores it from an archive.
     ///
     /// The kind is then [`ErrorKind::Refused`], so that no caller takes the object's name for free.
+    #[doc(hidden)]
     pub fn is_archived(&self) -> bool {
         self.kind == ErrorKind::Refused && self.message.contains(ARCHIVED)
     }

@@ -29,7 +29,8 @@ pub mod lifetime;
 pub mod mirror;
 pub mod mqtt;
 pub mod newest;
-mod own_message;
+#[doc(hidden)]
+pub mod own_message;
 pub mod own_topics;
 pub mod progress;
 pub mod queue;
@@ -46,8 +47,6 @@ pub mod slice;
 #[doc(hidden)]
 pub mod slice_footer;
 mod splice;
-#[doc(hidden)]
-pub mod store_upkeep;
 pub mod stored_queue;
 pub mod streams;
 pub mod tiering;
@@ -60,3 +59,8 @@ pub use call::{AnswerError, Call, decode_answer, encode_request};
 pub use fields::TOPIC_NAME_LEN_MAX;
 pub use secret::Secret;
 pub use splice::splice;
+
+/// What a broker says about a token that may be right. Commands give other advice for it than for a wrong one.
+#[doc(hidden)]
+pub const KEYS_UNAVAILABLE: &str =
+    "cannot be checked, because the broker cannot load the keys of the identity provider";

@@ -300,7 +300,7 @@ fn take_varint<B: ByteBuf>(bytes: &mut B) -> Result<u32> {
 }
 
 /// Skips the tagged fields. No message defines one yet, and those of later versions are ignored.
-pub(super) fn skip_tags<B: ByteBuf>(bytes: &mut B) -> Result<()> {
+pub fn skip_tags<B: ByteBuf>(bytes: &mut B) -> Result<()> {
     for _ in 0..take_varint(bytes)? {
         let _tag = take_varint(bytes)?;
         let size = take_varint(bytes)?;
@@ -311,7 +311,9 @@ pub(super) fn skip_tags<B: ByteBuf>(bytes: &mut B) -> Result<()> {
 
 /// Declares a struct with its fields on the wire. `[since N]` after a type names the first version with that field, and
 /// `[until N]` the last.
-macro_rules! fields {
+#[doc(hidden)]
+#[macro_export]
+macro_rules! own_fields {
     ($($(#[$about:meta])* $name:ident { $($(#[$what:meta])* $field:ident: $type:ty $([$(since $since:literal)? $(until $until:literal)?])?,)* })*) => {
         $($(#[$about])*
         #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -356,7 +358,9 @@ macro_rules! fields {
 
 /// Pairs two structs as request and response. The arguments are key, name, request and response. `from` and `up to`
 /// name the first and the last version if they are not 0.
-macro_rules! exchanges {
+#[doc(hidden)]
+#[macro_export]
+macro_rules! own_exchanges {
     ($($key:literal $name:literal $(from $first:literal)? $(up to $last:literal)?: $request:ident => $response:ident $(, $throttle:ident)?;)*) => {
         $(impl kafka_protocol::protocol::Message for $request {
             const VERSIONS: kafka_protocol::protocol::VersionRange =
@@ -409,4 +413,5 @@ macro_rules! exchanges {
     };
 }
 
-pub(super) use {exchanges, fields};
+pub use own_exchanges as exchanges;
+pub use own_fields as fields;

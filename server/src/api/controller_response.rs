@@ -10,6 +10,7 @@ use kafka_protocol::{
         UnregisterBrokerResponse, UpdateFeaturesResponse,
     },
 };
+use tidemark_messages::store_upkeep::NoteDamageResponse;
 use tidemark_wire::{
     backup::{AlterRestoreResponse, ExportMetadataResponse},
     continuation::ContinueCopyResponse,
@@ -17,7 +18,6 @@ use tidemark_wire::{
     health::AlterLossesResponse,
     mirror::{AlterMirrorsResponse, ReportMirroredResponse},
     route::AlterRouteResponse,
-    store_upkeep::NoteDamageResponse,
     tiering::AlterStoreResponse,
     undo::{PurgeTopicResponse, RestoreTopicResponse},
 };

@@ -26,6 +26,7 @@ use kafka_protocol::{
     },
     protocol::{Decodable, Message, Request, StrBytes},
 };
+use tidemark_messages::store_upkeep::{NoteDamageRequest, SurveyStoreRequest};
 use tidemark_wire::{
     append::{ConditionalAppendRequest, DescribeReadinessRequest, DescribeSequenceRequest, IdempotentAppendRequest},
     backup::{AlterRestoreRequest, ExportMetadataRequest, PauseCommitsRequest, RestoreAppendRequest},
@@ -52,7 +53,6 @@ use tidemark_wire::{
     route::{AlterRouteRequest, DescribeRoutesRequest},
     shape::{self, Shape},
     share::{DescribeShareGroupOffsetsRequest, ShareAcknowledgeRequest, ShareFetchRequest},
-    store_upkeep::{NoteDamageRequest, SurveyStoreRequest},
     streams::{StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest},
     tiering::{AlterStoreRequest, DescribeStoreRequest, ExportSlicesRequest, RestoreSlicesRequest},
     undo::{DescribeSetAsideRequest, PurgeTopicRequest, ReadSetAsideRequest, RestoreTopicRequest},

@@ -178,12 +178,19 @@ impl ConfigEntry<'static> {
 mod tests {
     use super::*;
 
+    const LIBS: [&str; 3] = [
+        include_str!("../lib.rs"),
+        include_str!("../../storage/src/lib.rs"),
+        include_str!("../../coordinators/src/lib.rs"),
+    ];
+    const HIDDEN: [&str; 3] = ["fixtures", "queue", "set_aside"];
+
     #[test]
     fn every_module_has_a_logger() {
-        for line in include_str!("../lib.rs").lines() {
+        for line in LIBS.iter().flat_map(|lib| lib.lines()) {
             let Some(module) = line.strip_prefix("pub mod ").and_then(|rest| rest.strip_suffix(';')) else { continue };
             let name = format!("tidemark_server::{module}");
-            assert!(NAMES.contains(&name.as_str()), "add {name}");
+            assert!(NAMES.contains(&name.as_str()) || HIDDEN.contains(&module), "add {name}");
         }
     }
 

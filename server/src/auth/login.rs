@@ -48,8 +48,7 @@ pub enum LoginError {
 
 impl LoginError {
     /// The token may be right, but the broker lacks the keys to tell.
-    pub const KEYS_UNAVAILABLE: Self =
-        Self::Token("cannot be checked, because the broker cannot load the keys of the identity provider");
+    pub const KEYS_UNAVAILABLE: Self = Self::Token(tidemark_wire::KEYS_UNAVAILABLE);
 }
 
 impl From<ScramError> for LoginError {

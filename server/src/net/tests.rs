@@ -29,7 +29,7 @@ use super::{
 use crate::{
     api::{
         ApiConfig, Dispatcher, Part, Reply, ReplyHeader,
-        fixtures::{broker, frame},
+        tests::{broker, frame},
     },
     metadata::ListenerEndpoint,
     metrics::Registry,

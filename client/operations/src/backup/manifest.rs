@@ -182,6 +182,7 @@ impl Manifest {
     }
 
     /// Returns whether the brokers could read all records for this backup. [`Self::warnings`] names the others.
+    #[doc(hidden)]
     pub fn is_complete(&self) -> bool {
         self.gaps().next().is_none()
     }

@@ -7,6 +7,8 @@ mod unit;
 mod written;
 
 pub(crate) use moment::exact_date;
+#[doc(hidden)]
+pub use moment::format_span;
 pub use moment::{Moment, date, format, of_record, of_search, span, write};
 pub use unit::Unit;
 pub use written::{Written, offset};

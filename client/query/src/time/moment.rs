@@ -121,6 +121,19 @@ pub fn write(out: &mut Vec<u8>, timestamp: Timestamp, digits: u8) {
     let _ = DateTimePrinter::new().precision(Some(digits)).print_timestamp(&timestamp, out);
 }
 
+/// Writes milliseconds as the options take them, such as `1h30m`.
+#[doc(hidden)]
+pub fn format_span(mut ms: i64) -> String {
+    let mut text = String::new();
+    for (unit, unit_ms) in [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)] {
+        if ms >= unit_ms {
+            text += &format!("{}{unit}", ms / unit_ms);
+            ms %= unit_ms;
+        }
+    }
+    if text.is_empty() { "0s".to_owned() } else { text }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -119,6 +119,7 @@ impl Agent {
     }
 
     /// Tells the controller about the broker's file, once the level allows it.
+    #[doc(hidden)]
     pub fn with_file(self, file: File) -> Self {
         Self { file: Some(file), ..self }
     }

@@ -76,6 +76,7 @@ pub struct Controller {
     pub(super) peers: Arc<dyn Peers>,
     pub(super) role_period: watch::Sender<RolePeriod>,
     /// Set when the controlled shutdown of this broker begins.
+    #[doc(hidden)]
     pub is_stopping: watch::Sender<bool>,
     /// The change lock, which is held from the validation of a change to its commit.
     pub(super) change_lock: Mutex<()>,
@@ -196,6 +197,7 @@ impl Controller {
     }
 
     /// Sets the clock that dates losses and breaks.
+    #[doc(hidden)]
     pub fn with_clock(self, clock: Clock) -> Self {
         Self { clock: Some(clock), ..self }
     }

@@ -26,6 +26,7 @@ pub(super) fn named<'a>(image: &'a Image, rule: &Rule) -> Vec<&'a str> {
 }
 
 /// Returns the values in force that no file sets.
+#[doc(hidden)]
 pub fn kept_defaults(image: &Image) -> impl Iterator<Item = (&String, &String)> {
     RULES
         .iter()
@@ -58,11 +59,13 @@ pub(super) fn plan_in_force(image: &Image, values: File) -> Option<MetadataRecor
 
 impl Controller {
     /// Returns the value of a rule on this broker.
+    #[doc(hidden)]
     pub fn default_of(&self, image: &Image, rule: &Rule) -> Value {
         image.default_of(rule, self.config.node_id, &self.config.broker_defaults)
     }
 
     /// Returns what this broker tells the others about its file.
+    #[doc(hidden)]
     pub fn shared_file(&self) -> File {
         shared_part(&self.config.broker_defaults.fixed)
     }
@@ -103,6 +106,7 @@ impl Controller {
     }
 
     /// Logs the defaults that do not come from this broker's file, so that nobody wonders why an edit has no effect.
+    #[doc(hidden)]
     pub fn log_inherited_defaults(&self) {
         let own = self.shared_file();
         for (key, value) in self.image().defaults().in_force.iter().filter(|(key, value)| own.get(*key) != Some(value))
@@ -116,6 +120,7 @@ impl Controller {
     }
 
     /// Returns a problem for each setting of retention, replicas or access in which the brokers differ.
+    #[doc(hidden)]
     pub fn file_problems(&self) -> Vec<BrokerProblem> {
         let image = self.image();
         let with_dynamic = |(id, file): (i32, &File)| {

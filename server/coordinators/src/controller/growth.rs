@@ -96,6 +96,7 @@ impl Controller {
     }
 
     /// Names Tidemark's own state that the loss of one disk would destroy or stop.
+    #[doc(hidden)]
     pub fn replica_problems(&self) -> Vec<BrokerProblem> {
         let (image, mut messages) = (self.image(), Vec::new());
         let lacking = self.lacking_replicas(&image);

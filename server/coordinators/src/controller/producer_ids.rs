@@ -39,6 +39,7 @@ impl Controller {
 
     /// Waits until the image has every change that was committed before the call. A new block of ids marks that place in
     /// the log, because the controllers of all releases commit one on request.
+    #[doc(hidden)]
     pub async fn await_current_image(&self) -> Result<(), ControllerError> {
         if self.role() != Role::Alone {
             let (first, _) = self.new_producer_ids().await?;

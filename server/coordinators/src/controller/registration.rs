@@ -216,6 +216,7 @@ impl Controller {
     }
 
     /// Reports a broker that has formed a cluster of its own at the address of another cluster's member.
+    #[doc(hidden)]
     pub fn membership_problem(&self) -> Option<BrokerProblem> {
         let caller = self.peers.foreign_caller().filter(|_| self.image().brokers().count() == 1)?;
         Some(BrokerProblem::new(kind::OTHER_CLUSTER, caller))

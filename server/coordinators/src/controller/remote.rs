@@ -12,6 +12,7 @@ type Configs = BTreeMap<String, String>;
 
 impl Controller {
     /// Commits the records that `plan` derives from the current image, while nothing else can change that.
+    #[doc(hidden)]
     pub async fn commit_planned(
         &self,
         plan: impl FnOnce(&Image) -> Vec<MetadataRecord>,
@@ -22,6 +23,7 @@ impl Controller {
     }
 
     /// Returns the settings that a topic with these values of its own has.
+    #[doc(hidden)]
     pub fn topic_settings(&self, image: &Image, own: &Configs) -> TopicSettings {
         image.topic_settings(own, self.config.node_id, &self.config.broker_defaults)
     }

@@ -46,6 +46,7 @@ fn held(info: &PartitionInfo, members: &[Replica], brokers: &[i32]) -> Vec<i32> 
 }
 
 /// Returns whether the leader's state differs from the metadata, and must be reported.
+#[doc(hidden)]
 pub fn needs_report(image: &Image, broker_id: i32, leadership: &Leadership) -> bool {
     !plan(image, broker_id, leadership).is_empty()
 }

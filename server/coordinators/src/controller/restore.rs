@@ -86,6 +86,7 @@ fn moment_of(record: &MetadataRecord) -> Moment {
 }
 
 impl ControllerError {
+    #[doc(hidden)]
     pub fn incomplete_restore() -> Self {
         PolicyViolation("A restore is incomplete. If it has stopped, run `tidemark backup restore` again.".into())
     }

@@ -27,6 +27,7 @@ pub(super) fn listed<'a>(settings: impl IntoIterator<Item = (&'a String, &'a Str
 
 impl Controller {
     /// Returns the metadata for a backup. That has no records of deleted topics, nor of those that are being restored.
+    #[doc(hidden)]
     pub fn image_for_backup(&self) -> Image {
         let present = self.image();
         let mut image = Image::clone(&present);

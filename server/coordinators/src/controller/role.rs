@@ -63,6 +63,7 @@ impl Controller {
 
     /// Awaits a call to the controller `called`, and gives it up once another one is elected. A machine that has lost its
     /// power closes no connection, so the call would take its whole timeout. It must be safe to repeat.
+    #[doc(hidden)]
     pub async fn unless_replaced<T>(&self, called: i32, call: impl Future<Output = T>) -> Option<T> {
         let replaced = async {
             let mut roles = self.role_period.subscribe();
@@ -94,6 +95,7 @@ impl Controller {
     ///
     /// # Errors
     /// [`ProposeError::NotController`].
+    #[doc(hidden)]
     pub async fn lead(&self) -> Result<(), ControllerError> {
         let role_period = *self.role_period.borrow();
         self.see(role_period.role, role_period.from_offset).await

@@ -48,10 +48,8 @@ fn plan_copy(topic_id: Uuid, former: &Topic) -> Vec<MetadataRecord> {
 
 impl Controller {
     /// Handles RestoreTopic.
-    pub async fn restore_topic(
-        &self,
-        request: &RestoreTopicRequest,
-    ) -> Result<RestoreTopicResponse, ControllerError> {
+    #[doc(hidden)]
+    pub async fn restore_topic(&self, request: &RestoreTopicRequest) -> Result<RestoreTopicResponse, ControllerError> {
         let _guard = self.lock_changes().await?;
         let mut image = Image::clone(&self.image());
         features::check_level(&image, &[MetadataRecord::Undo(UndoRecord::Forget(Uuid::nil()))])?;

@@ -40,11 +40,13 @@ fn hold(settings: &TopicSettings) -> (u64, u64) {
 
 impl Controller {
     /// Returns how long a deletion can be undone, or `None` if the cluster's level is too low for that.
+    #[doc(hidden)]
     pub fn undo_ms(&self, image: &Image) -> Option<i64> {
         image.undo_ms(self.config.node_id, &self.config.broker_defaults)
     }
 
     /// Returns the change whose records may still be restorable. They are set aside for one period, and stay for another.
+    #[doc(hidden)]
     pub fn recent_shortening(&self, image: &Image, topic: &Topic) -> Option<Shortening> {
         let since_ms = self.wall_ms().saturating_sub(self.undo_ms(image)?.saturating_mul(2));
         topic.undo.shortening.filter(|last| last.at_ms > since_ms)
@@ -125,6 +127,7 @@ impl Controller {
     }
 
     /// Forgets the deleted topics whose time is over. `now_ms` is `None` while the clock cannot be trusted.
+    #[doc(hidden)]
     pub async fn forget_deleted_topics(&self, now_ms: Option<i64>) -> Result<(), ControllerError> {
         let plan = |image: &Image| -> Vec<_> {
             let due_ms = now_ms.zip(self.undo_ms(image)).map(|(now_ms, undo_ms)| now_ms.saturating_sub(undo_ms));
@@ -143,6 +146,7 @@ impl Controller {
 
     /// Deletes for good what was set aside of the deleted topics with a name, or of the existing one and of those from which
     /// it was restored. Returns the number of topics that had anything.
+    #[doc(hidden)]
     pub async fn purge_topic(&self, name: &str, is_deleted: bool) -> Result<usize, ControllerError> {
         let _guard = self.lock_changes().await?;
         let image = self.image();

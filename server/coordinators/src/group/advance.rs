@@ -13,6 +13,7 @@ impl GroupCoordinator {
     /// Commits the offsets that are higher than the group's. Its members have lower positions in memory, so they are
     /// removed in the same step, and fetch the offsets when they join again. Returns their number. They stay if
     /// `members_wait` says that they could not fetch these offsets yet.
+    #[doc(hidden)]
     pub async fn advance_offsets(
         &self,
         id: &str,

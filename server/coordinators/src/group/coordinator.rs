@@ -244,6 +244,7 @@ impl GroupCoordinator {
 
     /// Returns a [`Self::fetch_offsets`] for these groups that fails where another broker may have taken over. A consumer
     /// would otherwise repeat records whose offsets it has committed there.
+    #[doc(hidden)]
     pub async fn confirm(
         &self,
         group_ids: &[&str],

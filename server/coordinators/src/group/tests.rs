@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::*;
 use crate::{
+    fixtures::partitions_config,
     metadata::{Image, MetadataRecord, first_replicas},
     os::{
         clock::Clock,
@@ -20,7 +21,6 @@ use crate::{
     },
     partition::{AppendOptions, Partitions},
     raft::{ReplicaKind, Storage, StorageConfig},
-    fixtures::partitions_config,
 };
 
 mod large_groups;

@@ -20,10 +20,8 @@ const GENERATION_WAIT: Duration = Duration::from_secs(15);
 
 impl Tiering {
     /// Marks the earlier generations, and returns the records that complete the adoption as a function of the image.
-    pub async fn plan_adoption(
-        &self,
-        is_checked: bool,
-    ) -> Result<impl FnOnce(&Image) -> Vec<MetadataRecord> + use<>> {
+    #[doc(hidden)]
+    pub async fn plan_adoption(&self, is_checked: bool) -> Result<impl FnOnce(&Image) -> Vec<MetadataRecord> + use<>> {
         let deadline = Instant::now() + GENERATION_WAIT;
         let known = loop {
             match self.confirm().await {

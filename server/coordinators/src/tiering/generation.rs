@@ -178,6 +178,7 @@ impl Tiering {
     }
 
     /// Checks that this broker's store is the one in which a generation has its slices.
+    #[doc(hidden)]
     pub async fn find_generation(&self, generation: u64) -> Result {
         if !self.found_generations.lock().contains(&generation) {
             self.read_marker(generation).await?;
@@ -203,6 +204,7 @@ impl Tiering {
     }
 
     /// Returns the record with which the controller follows a broker's request.
+    #[doc(hidden)]
     pub fn plan_request(known: &Generations, request: &AlterStoreRequest) -> Option<MetadataRecord> {
         if known.current == 0
             || known.current != request.generation as u64

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use futures_util::future::BoxFuture;
-use tidemark_wire::store_upkeep::{NoteDamageRequest, PointDifference};
+use tidemark_messages::store_upkeep::{NoteDamageRequest, PointDifference};
 
 use super::tiering::{Result, Tiering, TieringError};
 

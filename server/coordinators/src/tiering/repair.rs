@@ -6,11 +6,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures_util::future::join_all;
+use tidemark_messages::store_upkeep::{NoteDamageRequest, SurveyStoreResponse};
 use tidemark_store::{ErrorKind, StoreError};
-use tidemark_wire::{
-    slice::Slice,
-    store_upkeep::{NoteDamageRequest, SurveyStoreResponse},
-};
+use tidemark_wire::slice::Slice;
 use tokio::time::sleep;
 
 use super::tiering::{Result, Tiering, TieringError};
@@ -145,6 +143,7 @@ impl Tiering {
     }
 
     /// Handles SurveyStore for `tidemark store repair`.
+    #[doc(hidden)]
     pub async fn repair_all(&self) -> Result<SurveyStoreResponse> {
         let mut counts = SurveyStoreResponse::default();
         for partition in self.partitions.tiered() {

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use tidemark_wire::store_upkeep::UnknownRecords;
+use tidemark_messages::store_upkeep::UnknownRecords;
 use tokio::{
     sync::Notify,
     time::{Instant, sleep},

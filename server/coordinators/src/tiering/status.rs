@@ -6,9 +6,9 @@ use std::{
     time::Duration,
 };
 
+use tidemark_messages::store_upkeep::UnknownRecords;
 use tidemark_wire::{
     amount::rough_span,
-    store_upkeep::UnknownRecords,
     tiering::{DescribeStoreResponse, TieredTopic},
 };
 use tokio::time::{Instant, sleep};
@@ -148,6 +148,7 @@ impl Tiering {
     }
 
     /// Returns what does not work, in sentences.
+    #[doc(hidden)]
     pub fn problems(&self) -> Vec<String> {
         let (image, mut failures) = (self.controller.image(), self.status.lock().failures.clone());
         // An outage fails every activity, and one cause is enough.
@@ -210,6 +211,7 @@ impl Tiering {
         problems.take(PARTITIONS_SHOWN_MAX).collect()
     }
 
+    #[doc(hidden)]
     pub fn describe(&self) -> DescribeStoreResponse {
         let (image, mut topics) = (self.controller.image(), BTreeMap::<&str, TieredTopic>::new());
         for ((topic_id, _), led) in &*self.led.lock() {
@@ -234,6 +236,7 @@ impl Tiering {
     }
 
     /// Updates the metrics.
+    #[doc(hidden)]
     pub fn sample(&self, registry: &Registry) {
         let (waiting, overdue) = self.waiting();
         let stored: u64 = self.led.lock().values().map(|led| stored_bytes(&led.partition)).sum();

@@ -23,8 +23,11 @@ use crate::{
 };
 
 // These settings can change while the broker runs.
+#[doc(hidden)]
 pub const TOPIC_PATTERNS: &str = "tidemark.remote.topics";
+#[doc(hidden)]
 pub const UPLOAD_RATE: &str = "remote.log.manager.copy.max.bytes.per.second";
+#[doc(hidden)]
 pub const DOWNLOAD_RATE: &str = "remote.log.manager.fetch.max.bytes.per.second";
 
 /// The settings of a broker's store.
@@ -52,6 +55,7 @@ pub struct TieringConfig {
 
 /// Why a piece of work has not been done. It is tried again in every case.
 #[derive(Debug, Clone, thiserror::Error)]
+#[doc(hidden)]
 pub enum TieringError {
     /// This concerns all partitions.
     #[error(transparent)]
@@ -92,6 +96,7 @@ impl From<ControllerError> for TieringError {
 pub(super) type Result<T = (), E = TieringError> = std::result::Result<T, E>;
 
 /// What tiering needs from the rest of the broker.
+#[doc(hidden)]
 pub struct Parts {
     pub disk: SharedDisk,
     pub storage: Arc<Storage>,
@@ -130,6 +135,7 @@ pub struct Tiering {
 
 impl Tiering {
     /// Lets the partitions read from the store. The call blocks on the disk, but sends no request.
+    #[doc(hidden)]
     pub fn new(config: &TieringConfig, parts: Parts) -> std::result::Result<Arc<Self>, StoreError> {
         let Parts { disk, storage, partitions, controller, clock, random } = parts;
         let store = config.opened.clone().map_or_else(|| tidemark_store::open(&config.store), Ok)?;
@@ -166,6 +172,7 @@ impl Tiering {
     }
 
     /// Never returns.
+    #[doc(hidden)]
     pub async fn run(self: Arc<Self>) {
         tokio::join!(
             self.run_partitions(),

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
+use tidemark_messages::store_upkeep::{PointDifference, SurveyStoreResponse, UnknownRecords};
 use tidemark_wire::{
     amount::{Amount, rough_span},
     slice::{POINTS_FOLDER, generation_folder, partition_folder, points_folder},
-    store_upkeep::{PointDifference, SurveyStoreResponse, UnknownRecords},
 };
 use uuid::Uuid;
 
@@ -24,6 +24,7 @@ const PARTITIONS_AT_ONCE: usize = 16;
 
 impl Tiering {
     /// Handles SurveyStore.
+    #[doc(hidden)]
     pub async fn survey(&self, deletes: bool) -> Result<SurveyStoreResponse> {
         let generations = Vec::from_iter(self.controller.image().remote().generations.all());
         if deletes {

@@ -16,11 +16,11 @@ use uuid::Uuid;
 
 use super::*;
 use crate::{
+    fixtures::partitions_config,
     metadata::{Image, MetadataRecord, first_replicas},
     os::{clock::Clock, disk::sim::SimDisk, random::Random},
     partition::Partitions,
     raft::{ReplicaKind, Storage, StorageConfig},
-    fixtures::partitions_config,
 };
 
 mod damaged;

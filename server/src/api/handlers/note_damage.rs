@@ -1,10 +1,8 @@
 //! NoteDamage, a Tidemark request: stores that a slice is damaged, or no longer is. The controller handles it.
 
 use kafka_protocol::ResponseError;
-use tidemark_wire::{
-    shape::Shape,
-    store_upkeep::{NoteDamageRequest, NoteDamageResponse},
-};
+use tidemark_messages::store_upkeep::{NoteDamageRequest, NoteDamageResponse};
+use tidemark_wire::shape::Shape;
 
 use crate::{
     api::{context::RequestContext, reply::HandlerAction, resource::ResourceError},

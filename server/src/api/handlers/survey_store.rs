@@ -1,10 +1,8 @@
 //! SurveyStore, a Tidemark request: lists or deletes the objects that the cluster does not know, or repairs slices.
 
 use kafka_protocol::ResponseError;
-use tidemark_wire::{
-    shape::Shape,
-    store_upkeep::{DELETE, REPAIR, SurveyStoreRequest, SurveyStoreResponse},
-};
+use tidemark_messages::store_upkeep::{DELETE, REPAIR, SurveyStoreRequest, SurveyStoreResponse};
+use tidemark_wire::shape::Shape;
 
 use crate::{
     api::{

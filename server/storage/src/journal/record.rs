@@ -409,6 +409,7 @@ const FLAG_TORN: u8 = 2;
 const FLAG_TORN_ONE: u8 = 4;
 
 /// A record's payload and header, without the fields that the writer fills in.
+#[doc(hidden)]
 pub struct Parts<'a> {
     pub header: Header,
     pub small: Vec<u8>,

@@ -6,11 +6,11 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::{
+    fixtures::fresh,
     os::disk::{
         Disk, OpenMode, SharedDisk,
         sim::{Fault, SimDisk},
     },
-    fixtures::fresh,
 };
 
 mod failing_disk;

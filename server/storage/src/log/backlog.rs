@@ -20,6 +20,7 @@ impl Log {
     }
 
     /// Returns the size of the segments from `offset` on. A segment that cannot be read counts as a whole.
+    #[doc(hidden)]
     pub fn bytes_from(&self, offset: i64) -> u64 {
         if offset >= self.next_offset {
             return 0;

@@ -90,10 +90,12 @@ impl ManifestChange {
 /// A command continues slices that this manifest has never had.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the manifest lacks slices that the leader has")]
+#[doc(hidden)]
 pub struct LacksSlices;
 
 /// What a replica knows about the slices of its partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Manifest {
     /// They ascend and never overlap. Offsets between two of them lie below the log start offset.
     pub slices: Vec<Slice>,

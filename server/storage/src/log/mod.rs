@@ -33,6 +33,7 @@ mod error;
 mod frame;
 mod header_check;
 mod index;
+#[doc(hidden)]
 pub mod keys;
 mod leader_epoch;
 #[allow(clippy::module_inception, reason = "the module is named after its main type")]

@@ -30,6 +30,7 @@ pub struct ReadSlices {
 
 impl ReadSlices {
     /// Copies the ranges into memory.
+    #[doc(hidden)]
     pub fn to_vec(&self) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::with_capacity(self.bytes);
         for slice in &self.slices {

@@ -53,6 +53,7 @@ impl LocalRetention {
 
 /// The next version of the file.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct ManifestUpdate {
     history: Arc<()>,
     pub freed_end: i64,
@@ -67,6 +68,7 @@ pub(super) fn adds_slices(header: &BatchHeader, frame: &[u8]) -> bool {
 
 impl Log {
     /// Returns the committed slices.
+    #[doc(hidden)]
     pub fn manifest(&self) -> &Manifest {
         self.tiered.as_ref().map_or(&EMPTY, |tiered| &tiered.manifest)
     }
@@ -87,6 +89,7 @@ impl Log {
     }
 
     /// The first offset that no slice has.
+    #[doc(hidden)]
     pub fn upload_offset(&self) -> i64 {
         self.durable_log_start().max(self.manifest().end)
     }
@@ -249,6 +252,7 @@ impl Log {
     }
 
     /// Returns the base offset of the first segment, if the offsets before it are in no slice that the log knows of.
+    #[doc(hidden)]
     pub fn unlisted_end(&self) -> Option<i64> {
         self.segments.front().map(|first| first.base_offset).filter(|first| *first > self.local_start_offset())
     }

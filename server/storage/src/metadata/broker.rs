@@ -80,6 +80,7 @@ pub struct Broker {
 
 impl Broker {
     /// Whether the process stands in for one of Kafka's controllers.
+    #[doc(hidden)]
     pub fn is_only_controller(&self) -> bool {
         matches!(&self.listeners[..], [only] if only.name == CONTROLLER_ONLY)
     }

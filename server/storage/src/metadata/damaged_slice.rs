@@ -14,13 +14,19 @@ const PER_TOPIC_MAX: usize = 100;
 /// A slice that is missing or damaged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DamagedSlice {
+    #[doc(hidden)]
     pub topic_id: Uuid,
+    #[doc(hidden)]
     pub partition: i32,
+    #[doc(hidden)]
     pub slice: Slice,
     /// Where in the object a read has failed.
+    #[doc(hidden)]
     pub position: u64,
+    #[doc(hidden)]
     pub cause: String,
     /// Another object with the last records of the slice, as far as a disk still had them.
+    #[doc(hidden)]
     pub substitute: Option<Slice>,
 }
 
@@ -29,10 +35,12 @@ pub struct DamagedSlice {
 pub struct DamagedSlices(BTreeMap<(i32, i64), DamagedSlice>);
 
 impl DamagedSlices {
+    #[doc(hidden)]
     pub fn of(&self, partition: i32, slice: &Slice) -> Option<&DamagedSlice> {
         self.0.get(&(partition, slice.end)).filter(|damaged| damaged.slice == *slice)
     }
 
+    #[doc(hidden)]
     pub fn all(&self) -> impl Iterator<Item = &DamagedSlice> {
         self.0.values()
     }
@@ -49,11 +57,13 @@ impl DamagedSlices {
 
 impl DamagedSlice {
     /// Returns the offset after the records that no object serves.
+    #[doc(hidden)]
     pub fn lost_end(&self) -> i64 {
         self.substitute.map_or(self.slice.end, |substitute| substitute.start)
     }
 
     /// Returns the record that a broker's report calls for. A substitute yields only to one that has as much.
+    #[doc(hidden)]
     pub fn into_record(self, image: &Image, has_ended: bool) -> Option<MetadataRecord> {
         let all = &image.topic_by_id(self.topic_id)?.damaged_slices;
         let is_news = match all.of(self.partition, &self.slice) {
@@ -68,6 +78,7 @@ impl DamagedSlice {
             .filter(|record| is_news && image.allows_record(record))
     }
 
+    #[doc(hidden)]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = FieldWriter::default();
         out.uuid(&self.topic_id);
@@ -81,6 +92,7 @@ impl DamagedSlice {
         out.finish()
     }
 
+    #[doc(hidden)]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut body = FieldReader::new(bytes);
         let damaged = Self {

@@ -24,6 +24,7 @@ pub enum DefaultsRecord {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Defaults {
     /// The shared part of each registered broker's file, once the broker has sent it.
     pub files: BTreeMap<i32, File>,
@@ -45,6 +46,7 @@ impl Defaults {
     }
 }
 
+#[doc(hidden)]
 pub fn write_file(out: &mut FieldWriter, file: &File) {
     out.list(&Vec::from_iter(file), |out, (key, value)| {
         out.text(key);
@@ -52,6 +54,7 @@ pub fn write_file(out: &mut FieldWriter, file: &File) {
     });
 }
 
+#[doc(hidden)]
 pub fn read_file(body: &mut FieldReader) -> Option<File> {
     body.list(4, |body| Some((body.text()?, body.text()?))).map(File::from_iter)
 }
@@ -82,16 +85,19 @@ impl DefaultsRecord {
 
 impl Image {
     /// Whether the cluster's level allows it to store its defaults.
+    #[doc(hidden)]
     pub fn stores_defaults(&self) -> bool {
         self.allows_record(&MetadataRecord::Defaults(DefaultsRecord::InForce(File::new())))
     }
 
     /// Returns the number that the files have put in force.
+    #[doc(hidden)]
     pub fn number_in_force(&self, rule: &Rule) -> Option<i64> {
         self.defaults().in_force.get(rule.key)?.parse().ok()
     }
 
     /// Returns what takes the place of a broker's own file.
+    #[doc(hidden)]
     pub fn static_default(&self, rule: &Rule, broker_id: i32, own: &BrokerDefaults) -> Option<String> {
         let Defaults { files, in_force } = self.defaults();
         let stored = in_force.get(rule.key).map(String::as_str);
@@ -116,6 +122,7 @@ impl Image {
     }
 
     /// Returns the value of a rule on a broker.
+    #[doc(hidden)]
     pub fn default_of(&self, rule: &Rule, broker_id: i32, own: &BrokerDefaults) -> Value {
         let is_dynamic = || super::broker_config::broker_setting(rule.key).is_some_and(|setting| setting.is_dynamic);
         if let Some(text) = self.broker_config(broker_id, rule.key).filter(|_| is_dynamic()) {
@@ -128,6 +135,7 @@ impl Image {
     }
 
     /// Returns the settings that a topic with these values of its own has on a broker.
+    #[doc(hidden)]
     pub fn topic_settings(&self, configs: &File, broker_id: i32, own: &BrokerDefaults) -> TopicSettings {
         let mut inherited = self.broker_configs(-1).cloned().unwrap_or_default();
         inherited.extend(self.broker_configs(broker_id).cloned().unwrap_or_default());

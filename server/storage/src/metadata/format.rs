@@ -116,6 +116,7 @@ impl Format {
 
     /// Fails unless the table lists exactly the numbers that this program reads.
     #[cfg(any(test, feature = "test-hooks"))]
+    #[doc(hidden)]
     pub fn assert_lists(self, is_read: impl Fn(u8) -> bool) {
         for number in 0..=u8::MAX {
             let level = self.first_level(number);

@@ -277,17 +277,20 @@ impl Image {
         &self.remote
     }
 
+    #[doc(hidden)]
     pub fn defaults(&self) -> &Defaults {
         &self.defaults
     }
 
     /// Whether the brokers have the same defaults in another image.
+    #[doc(hidden)]
     pub fn has_defaults_of(&self, other: &Self) -> bool {
         self.defaults == other.defaults
             && self.broker_configs == other.broker_configs
             && self.brokers.len() == other.brokers.len()
     }
 
+    #[doc(hidden)]
     pub fn undo(&self) -> &Undo {
         &self.undo
     }
@@ -384,16 +387,19 @@ impl Image {
     }
 
     /// Whether any partition should have other replicas than it has.
+    #[doc(hidden)]
     pub fn has_targets(&self) -> bool {
         self.topics.counts.with_target > 0
     }
 
     /// The number of replicas that a broker has or should have.
+    #[doc(hidden)]
     pub fn replicas_on(&self, broker_id: i32) -> usize {
         self.topics.counts.replicas.get(&broker_id).copied().unwrap_or(0)
     }
 
     /// The number of Raft groups in which a broker should have a member.
+    #[doc(hidden)]
     pub fn members_on(&self, broker_id: i32) -> usize {
         self.topics.counts.members.get(&broker_id).copied().unwrap_or(0)
     }
@@ -419,6 +425,7 @@ impl Image {
     }
 
     /// The same, without the copy that the first call after a change makes.
+    #[doc(hidden)]
     pub fn quota_entries(&self) -> &Map<QuotaEntity, BTreeMap<String, QuotaValue>> {
         self.client_quotas.entries()
     }
@@ -445,6 +452,7 @@ impl Image {
     }
 
     /// The same, without the copy that the first call after a change makes.
+    #[doc(hidden)]
     pub fn user_entries(&self) -> &Map<String, BTreeMap<Mechanism, Credential>> {
         self.security.users.entries()
     }

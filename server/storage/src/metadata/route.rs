@@ -40,6 +40,7 @@ pub struct Route {
 
 impl Route {
     /// Returns the topic with the schemas, without the context that may follow its name.
+    #[doc(hidden)]
     pub fn topic_with_schemas(&self) -> Option<&str> {
         self.schemas_topic.as_ref()?.split(':').next()
     }

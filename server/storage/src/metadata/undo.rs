@@ -10,6 +10,7 @@ use super::{FieldReader, FieldWriter, Image, MetadataRecord, Topic, TopicSetting
 
 /// The limits at which a topic's records expire. -1 sets no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Retention {
     pub ms: i64,
     pub bytes: i64,
@@ -32,6 +33,7 @@ impl Retention {
 
 /// The last time that a topic's retention became shorter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Shortening {
     pub former: Retention,
     pub at_ms: i64,
@@ -47,15 +49,20 @@ pub struct Shortening {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TopicUndo {
     /// The number of times that somebody has deleted for good what was set aside.
+    #[doc(hidden)]
     pub purges: u32,
+    #[doc(hidden)]
     pub shortening: Option<Shortening>,
+    #[doc(hidden)]
     pub origin: Option<Origin>,
     /// Nothing expires by age before this time, so that an operator can look at restored records.
+    #[doc(hidden)]
     pub kept_until_ms: i64,
 }
 
 /// A topic as it was when it was deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct DeletedTopic {
     pub topic: Arc<Topic>,
     pub at_ms: i64,
@@ -63,6 +70,7 @@ pub struct DeletedTopic {
 
 /// The part of an image that is kept beside its topics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Undo {
     pub deleted: Map<Uuid, DeletedTopic>,
     /// The topics that a restore is filling.
@@ -198,6 +206,7 @@ impl TopicUndo {
     }
 
     /// Whether a restore is filling the topic, which is closed to clients meanwhile.
+    #[doc(hidden)]
     pub fn is_loading(&self) -> bool {
         self.origin.as_ref().is_some_and(Origin::is_loading)
     }
@@ -205,12 +214,14 @@ impl TopicUndo {
 
 impl Image {
     /// Returns how long a deletion can be undone, or `None` if the cluster's level is too low for that.
+    #[doc(hidden)]
     pub fn undo_ms(&self, broker_id: i32, own: &BrokerDefaults) -> Option<i64> {
         let is_allowed = self.allows_record(&MetadataRecord::Undo(UndoRecord::Forget(Uuid::nil())));
         self.default_of(&UNDO_MS, broker_id, own).text.parse().ok().filter(|_| is_allowed)
     }
 
     /// Finds a topic that exists or can be restored.
+    #[doc(hidden)]
     pub fn restorable(&self, id: Uuid) -> Option<&Arc<Topic>> {
         self.topic_by_id(id).or_else(|| Some(&self.undo().deleted.get(&id)?.topic))
     }

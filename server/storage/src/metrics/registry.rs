@@ -89,11 +89,13 @@ impl Registry {
     }
 
     /// Registers a histogram that was made before the registry was known.
+    #[doc(hidden)]
     pub fn adopt(&self, name: &'static str, help: &'static str, histogram: Histogram) {
         self.add(name, help, &[], Metric::Histogram(histogram));
     }
 
     /// Returns the lowest value among the gauges with this name.
+    #[doc(hidden)]
     pub fn lowest(&self, name: &str) -> Option<i64> {
         let value = |metric: &Metric| if let Metric::Gauge(gauge) = metric { Some(gauge.get()) } else { None };
         self.0.lock().get(name)?.series.values().filter_map(value).min()

@@ -10,6 +10,7 @@ thread_local! {
 
 /// Runs blocking work after another thread has taken over the worker's other tasks. The calling task waits, so this is
 /// for changes of the metadata and the like. Frequent work belongs in a pool of jobs.
+#[doc(hidden)]
 pub fn off_runtime<T>(work: impl FnOnce() -> T) -> T {
     struct Restore(bool);
     impl Drop for Restore {

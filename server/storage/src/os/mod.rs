@@ -5,11 +5,13 @@
 pub mod blocking;
 pub mod boot;
 pub mod budget;
+#[doc(hidden)]
 pub mod cached;
 pub mod checksum;
 pub mod clock;
 pub mod descriptors;
 pub mod disk;
+#[doc(hidden)]
 pub mod jobs;
 pub mod mapped;
 pub mod memory;
@@ -19,6 +21,7 @@ pub mod planted;
 pub mod platform;
 pub mod random;
 #[cfg(feature = "test-hooks")]
+#[doc(hidden)]
 pub mod test_hooks;
 pub mod thread;
 pub(crate) mod zeros;

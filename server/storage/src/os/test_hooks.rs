@@ -32,6 +32,7 @@ pub(super) fn clock_jump_ms() -> i64 {
 }
 
 /// The highest level that the broker claims to support, if the environment limits it.
+#[doc(hidden)]
 pub fn level_max() -> Option<i16> {
     std::env::var("TIDEMARK_TEST_LEVEL").ok()?.parse().ok()
 }

@@ -14,6 +14,7 @@ const WINDOW_BYTES: usize = 4 << 10;
 
 /// A batch and its place.
 #[derive(Debug, Clone)]
+#[doc(hidden)]
 pub struct StoredBatch {
     pub header: BatchHeader,
     pub slice: RecordSlice,
@@ -32,6 +33,7 @@ impl RecordSlice {
     }
 
     /// Reads the bytes. A task calls this inside `when_cached`.
+    #[doc(hidden)]
     pub fn read(&self) -> Result<Bytes, FetchError> {
         let read: io::Result<Bytes> = FetchedRecords { bytes: self.len(), slices: vec![self.clone()] }.read_all();
         read.map_err(|error| failed(&error))
@@ -40,6 +42,7 @@ impl RecordSlice {
 
 impl FetchedRecords {
     /// Adds a slice, and joins it with the last one if it follows that in the same file.
+    #[doc(hidden)]
     pub fn push(&mut self, slice: RecordSlice) {
         self.bytes += slice.len();
         if let (
@@ -63,11 +66,8 @@ fn failed(error: &dyn std::fmt::Display) -> FetchError {
 impl Partition {
     /// Lists the first batches that have these offsets, or the next one after a gap. A task calls this inside
     /// `when_cached`.
-    pub fn list_batches(
-        &self,
-        offsets: Range<i64>,
-        read_committed: bool,
-    ) -> Result<Vec<StoredBatch>, FetchError> {
+    #[doc(hidden)]
+    pub fn list_batches(&self, offsets: Range<i64>, read_committed: bool) -> Result<Vec<StoredBatch>, FetchError> {
         let fetched =
             self.fetch(&FetchParams { read_committed, ..FetchParams::whole_batch(offsets.start, LISTED_BYTES_MAX) })?;
         let (mut batches, mut next_offset) = (Vec::new(), offsets.start);

@@ -21,6 +21,7 @@ const KEPT_BYTES_MAX: usize = 1 << 20;
 const WINDOW_BYTES: usize = STEP_BYTES / 128;
 
 /// The search of one request, in any number of partitions.
+#[doc(hidden)]
 pub struct KeySearch<'a> {
     wanted: &'a WantedKeys,
     read_committed: bool,

@@ -73,6 +73,7 @@ impl Partition {
     }
 
     /// With `only_fences`, the table need not know more than the last records, which loads much faster.
+    #[doc(hidden)]
     pub async fn deduplicator_for(self: Arc<Self>, only_fences: bool) -> Result<Deduplicator, AppendError> {
         let is_loaded = |state: &State, epoch| state.epoch == Some(epoch) && (only_fences || !state.is_partial);
         let slot = Arc::clone(self.dedup.0.get_or_init(Arc::default));

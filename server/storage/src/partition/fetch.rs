@@ -35,6 +35,7 @@ pub struct FetchParams {
 
 impl FetchParams {
     /// Returns the parameters of a read from the leader that includes open transactions and at least one whole batch.
+    #[doc(hidden)]
     pub fn whole_batch(offset: i64, max_bytes: usize) -> Self {
         Self {
             offset,
@@ -125,6 +126,7 @@ pub struct FetchResult {
     /// The batches, which may be empty.
     pub records: FetchedRecords,
     /// For an offset below the local start: whether the store has delivered it.
+    #[doc(hidden)]
     pub cold: Option<Result<(), Unavailable>>,
 }
 
@@ -214,18 +216,15 @@ impl Partition {
     }
 
     /// Like [`Self::damaged_until`], without waiting for the disk on the caller's thread.
+    #[doc(hidden)]
     pub async fn end_of_damage(&self, offset: i64) -> Option<i64> {
         when_cached(|| self.damaged_until(offset)).await
     }
 
     /// Reads committed batches into memory, without waiting for the disk on the caller's thread. The first batch is whole.
     /// `leader_epoch` is compared as in [`FetchParams`].
-    pub async fn read_batches(
-        &self,
-        offset: i64,
-        max_bytes: usize,
-        leader_epoch: i32,
-    ) -> Result<Bytes, FetchError> {
+    #[doc(hidden)]
+    pub async fn read_batches(&self, offset: i64, max_bytes: usize, leader_epoch: i32) -> Result<Bytes, FetchError> {
         let params = FetchParams { current_leader_epoch: leader_epoch, ..FetchParams::whole_batch(offset, max_bytes) };
         self.read(&params).await
     }
@@ -247,6 +246,7 @@ impl Partition {
     }
 
     /// Like [`Self::fetch`], but the result has no records while they are being downloaded.
+    #[doc(hidden)]
     pub fn fetch_available(&self, params: &FetchParams) -> Result<FetchResult, FetchError> {
         let role = self.role();
         if !role.leads() && !params.follower_may_serve {

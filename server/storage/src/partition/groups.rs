@@ -14,6 +14,7 @@ const RETRY_EVERY: Duration = Duration::from_secs(5);
 
 impl Partitions {
     /// Lets idle Raft groups rest, once the cluster's level allows that.
+    #[doc(hidden)]
     pub fn adopt_level(&self, level: i16) {
         if let Some(groups) =
             self.groups.get().filter(|_| Format::RaftRequest.newest_at(level) >= RaftGroups::HEARTBEAT)
@@ -23,6 +24,7 @@ impl Partitions {
     }
 
     /// The number of Raft members whose state is in memory, because they were used recently.
+    #[doc(hidden)]
     pub fn loaded_members(&self) -> usize {
         self.groups.get().map_or(0, RaftGroups::loaded_count)
     }
@@ -152,11 +154,13 @@ impl Partition {
 
 impl Partitions {
     /// Returns the Raft groups of a broker that is part of a cluster.
+    #[doc(hidden)]
     pub fn raft_groups(&self) -> Option<&RaftGroups> {
         self.groups.get()
     }
 
     /// Returns the number that distinguishes this start of the broker from its others.
+    #[doc(hidden)]
     pub fn boot_epoch(&self) -> i32 {
         self.storage.boot_epoch()
     }

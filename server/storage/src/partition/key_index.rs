@@ -97,6 +97,7 @@ impl Partition {
     }
 
     /// Indexes the records from an offset on as they arrive, while this broker leads the partition.
+    #[doc(hidden)]
     pub fn index_keys_ahead(self: &Arc<Self>, mut offset: i64) {
         if self.indexing_ahead.0.lock().replace(Instant::now() + AHEAD_FOR).is_some() {
             return;

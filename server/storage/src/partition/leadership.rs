@@ -51,6 +51,7 @@ impl RoleChanges {
 impl Partitions {
     /// Like [`Self::leaderships`], for the partitions in `also` and those whose role or metadata has changed since the
     /// last call.
+    #[doc(hidden)]
     pub fn changed_leaderships(&self, also: impl Iterator<Item = ReplicaKey>) -> Vec<Leadership> {
         let mut keys = std::mem::take(&mut *self.roles.keys.lock());
         keys.extend(also);

@@ -53,17 +53,20 @@ impl Partition {
 
     /// Returns the offset that a copy is known to reach. Groups and queues that have moved here from another machine can
     /// have positions up to it before the records arrive.
+    #[doc(hidden)]
     pub fn announced_end(&self) -> i64 {
         let settings = self.settings.load();
         settings.announced_ends.iter().find(|(index, _)| *index == self.partition_index()).map_or(0, |(_, end)| *end)
     }
 
     /// Begins or ends the time in which groups and queues get nothing, because this may be an older image of an edge.
+    #[doc(hidden)]
     pub fn set_awaits_takeover(&self, awaits: bool) {
         self.awaits_takeover.store(awaits, Ordering::Release);
     }
 
     /// Whether groups and queues must wait.
+    #[doc(hidden)]
     pub fn awaits_takeover(&self) -> bool {
         self.awaits_takeover.load(Ordering::Acquire)
     }

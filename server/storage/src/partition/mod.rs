@@ -17,6 +17,7 @@
 
 mod append;
 mod batches;
+#[doc(hidden)]
 pub mod by_keys;
 mod clock_history;
 mod cold;

@@ -79,6 +79,7 @@ pub struct Partition {
     pub(super) cache: Arc<OnceLock<Arc<SliceCache>>>,
     pub(super) manifest_turn: tokio::sync::Mutex<()>,
     /// Held while a slice is checked and repaired, so that it gets only one substitute.
+    #[doc(hidden)]
     pub repair_turn: tokio::sync::Mutex<()>,
     pub(super) indexing_ahead: super::key_index::IndexingAhead,
     pub(super) reassignment: ReassignmentTarget,
@@ -166,6 +167,7 @@ impl Partition {
     }
 
     /// Like [`Self::append`]. A caller that has already parsed the header of `batch` passes it in `header`.
+    #[doc(hidden)]
     pub fn append_parsed(
         &self,
         batch: &Bytes,
@@ -277,6 +279,7 @@ impl Partition {
     }
 
     /// Returns whether this broker leads the partition, and no other can. It may have to ask a majority.
+    #[doc(hidden)]
     pub async fn confirm_leadership(&self) -> bool {
         self.replica.confirm_leadership().await
     }
@@ -292,11 +295,13 @@ impl Partition {
     }
 
     /// Like [`Self::has_capacity`], for a request of this size.
+    #[doc(hidden)]
     pub fn has_capacity_for(&self, bytes: usize) -> bool {
         self.replica.has_capacity() && self.replica.is_ready_for(bytes) && !self.replica.is_backlogged()
     }
 
     /// Like [`Self::wait_for_capacity`], for a request of this size.
+    #[doc(hidden)]
     pub async fn wait_for_capacity_for(&self, bytes: usize) {
         self.replica.wait_for_capacity().await;
         self.replica.wait_until(|| self.replica.is_ready_for(bytes) && !self.replica.is_backlogged()).await;
@@ -338,6 +343,7 @@ impl Partition {
     }
 
     /// Returns the key of the replica in storage.
+    #[doc(hidden)]
     pub fn key(&self) -> ReplicaKey {
         (self.topic_id, self.index)
     }

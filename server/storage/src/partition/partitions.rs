@@ -133,8 +133,10 @@ pub struct Partitions {
     pub(super) expired_arrivals: Arc<ExpiredArrivals>,
     pub(super) intake: Arc<Intake>,
     pub(super) cache: Arc<OnceLock<Arc<SliceCache>>>,
+    #[doc(hidden)]
     pub set_aside: Arc<SetAside>,
     /// Notified after each round of retention.
+    #[doc(hidden)]
     pub retention_applied: Notify,
 }
 
@@ -544,6 +546,7 @@ impl Partitions {
     }
 
     /// Like [`Self::log_dir`], with the sizes of only these partitions.
+    #[doc(hidden)]
     pub fn log_dir_with(&self, partitions: &[Arc<Partition>]) -> LogDir {
         let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
         let (total_bytes, usable_bytes) = self.storage.space().map_or((-1, -1), |(total, free)| {

@@ -26,6 +26,7 @@ impl Partitions {
     }
 
     /// Returns the free bytes of the disk that clients cannot use.
+    #[doc(hidden)]
     pub fn reserve_bytes(&self) -> u64 {
         self.storage.reserve_bytes()
     }

@@ -52,6 +52,7 @@ impl Partition {
     }
 
     /// Adds consecutive slices of a recovery point. A batch without records moves the end of the log behind them.
+    #[doc(hidden)]
     pub async fn restore_slices(self: &Arc<Self>, mut slices: Vec<Slice>) -> Result<(), AppendError> {
         let (epoch, log_end) = (self.leader_epoch(), self.committed_log_end().await?);
         let tiered_end = || self.replica.with_log(|log| log.manifest().end);

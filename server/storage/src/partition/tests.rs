@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 use super::*;
 use crate::{
+    fixtures::partitions_config,
     metadata::{self, Image, MetadataRecord, first_replicas, topic_config::BrokerDefaults},
     os::{
         clock::Clock,
@@ -24,7 +25,6 @@ use crate::{
         Lane, NodeId, RaftGroupTiming, RaftGroups, RaftTransport, RaftTransportError, ReplicaKind, Role, Storage,
         StorageConfig,
     },
-    fixtures::partitions_config,
 };
 
 mod by_keys;

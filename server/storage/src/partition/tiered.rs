@@ -49,20 +49,24 @@ impl TierSettings {
 }
 
 impl Partition {
+    #[doc(hidden)]
     pub fn tier_settings(&self) -> Option<TierSettings> {
         self.settings.load().tier
     }
 
     /// Whether a default of the brokers asks for compaction, which a tiered topic does not get.
+    #[doc(hidden)]
     pub fn misses_compaction(&self) -> bool {
         self.settings.load().compacted && self.tier_settings().is_some()
     }
 
+    #[doc(hidden)]
     pub fn replica(&self) -> &Arc<Replica> {
         &self.replica
     }
 
     /// Reads and checks the first batches of these offsets, whose transactions have ended. Returns `None` if there are none.
+    #[doc(hidden)]
     pub async fn read_slice(
         &self,
         Range { start, end }: Range<i64>,
@@ -93,11 +97,8 @@ impl Partition {
     }
 
     /// Commits a change of the manifest in a leader epoch. After an error, it may still be committed.
-    pub async fn change_manifest(
-        self: &Arc<Self>,
-        change: ManifestChange,
-        epoch: i32,
-    ) -> Result<(), AppendError> {
+    #[doc(hidden)]
+    pub async fn change_manifest(self: &Arc<Self>, change: ManifestChange, epoch: i32) -> Result<(), AppendError> {
         let partition = self.clone();
         // The task goes on without its caller, because a solo replica must apply what it has appended.
         let changed = tasks::spawn(TaskKind::Tiering, async move {
@@ -109,6 +110,7 @@ impl Partition {
     }
 
     /// Returns what must stay on the disk after its upload, which is nothing if the disk `lacks_space`.
+    #[doc(hidden)]
     pub fn local_retention(&self, lacks_space: bool) -> LocalRetention {
         match self.tier_settings() {
             Some(_) if lacks_space => LocalRetention { bytes: 0, ..LocalRetention::ALL },
@@ -122,6 +124,7 @@ impl Partition {
     }
 
     /// Returns the first committed slices that end above an offset and above the log start offset.
+    #[doc(hidden)]
     pub fn slices_above(&self, offset: i64, count: usize) -> Result<Vec<Slice>, AppendError> {
         let above =
             |log: &Log| log.manifest().above(offset.max(log.log_start_offset())).iter().take(count).copied().collect();
@@ -131,11 +134,13 @@ impl Partition {
 
 impl Partitions {
     /// Lets the partitions read from a store.
+    #[doc(hidden)]
     pub fn read_slices_from(&self, cache: Arc<SliceCache>) {
         let _first_wins = self.cache.set(cache);
     }
 
     /// Returns the partitions that are tiered, or have been, in a fixed order.
+    #[doc(hidden)]
     pub fn tiered(&self) -> Vec<Arc<Partition>> {
         let mut all = self.all();
         all.retain(|one| one.tier_settings().is_some() || one.replica.with_log(Log::has_manifest).unwrap_or(false));
@@ -154,6 +159,7 @@ impl Partitions {
     }
 
     /// Writes manifests, and deletes the segments that they give up.
+    #[doc(hidden)]
     pub async fn apply_manifest_updates(&self, updates: Vec<(Arc<Replica>, ManifestUpdate)>) {
         self.storage.write_manifests(updates).await;
         self.tiered().iter().for_each(|partition| partition.replica.delete_freed_segments());

@@ -66,12 +66,14 @@ impl Partitions {
     }
 
     /// Whether a replica of a topic is open, or is waiting for its deletion.
+    #[doc(hidden)]
     pub fn has_replica_of(&self, topic_id: Uuid) -> bool {
         let is_open = self.topics.read().contains_key(&topic_id);
         is_open || self.to_delete.lock().iter().any(|one| one.topic_id() == topic_id)
     }
 
     /// Adds what this broker has of each topic, and returns the space that a restore of them can use.
+    #[doc(hidden)]
     pub async fn describe_set_aside(&self, topics: &mut [UndoTopic]) -> u64 {
         let free_bytes = self.set_aside.describe(topics).await;
         for topic in topics {
@@ -82,14 +84,13 @@ impl Partitions {
         free_bytes
     }
 
-    pub async fn read_set_aside(
-        &self,
-        request: &ReadSetAsideRequest,
-    ) -> Result<ReadSetAsideResponse, Unreadable> {
+    #[doc(hidden)]
+    pub async fn read_set_aside(&self, request: &ReadSetAsideRequest) -> Result<ReadSetAsideResponse, Unreadable> {
         self.set_aside.read(request, self.cache.get()).await
     }
 
     /// Removes what has been set aside for long enough, or has no room.
+    #[doc(hidden)]
     pub async fn trim_set_aside(self: &Arc<Self>) -> std::io::Result<()> {
         let due_ms = self.expiry_ms().map(|now_ms| now_ms.saturating_sub(self.undo_ms()));
         let own = self.clone();

@@ -66,6 +66,7 @@ impl Replica {
     }
 
     /// Takes slices from the store in place of a solo replica's lost manifest.
+    #[doc(hidden)]
     pub async fn replace_manifest(self: &Arc<Self>, slices: Vec<Slice>) -> Result<(), ReplicaError> {
         let replica = Arc::clone(self);
         let replace =
@@ -74,6 +75,7 @@ impl Replica {
     }
 
     /// Returns the next version of the manifest's file, if it differs. A log that cannot be read keeps its segments.
+    #[doc(hidden)]
     pub async fn plan_manifest_update(&self, limits: LocalRetention, now_ms: i64) -> Option<ManifestUpdate> {
         let plan = || {
             let held = self.read();

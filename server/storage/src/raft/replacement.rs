@@ -29,10 +29,12 @@ impl Replica {
     }
 
     /// Returns the offset above which a snapshot waits for the check of the slices.
+    #[doc(hidden)]
     pub fn unchecked_start(&self) -> Option<i64> {
         self.replacement.lock().filter(|one| one.deadline > Instant::now()).map(|one| one.checked_end)
     }
 
+    #[doc(hidden)]
     pub fn note_checked(&self, end: i64) {
         if let Some(waiting) = &mut *self.replacement.lock() {
             *waiting = Replacement { checked_end: end, deadline: Instant::now() + WAIT };

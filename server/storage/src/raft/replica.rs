@@ -326,6 +326,7 @@ impl Replica {
     }
 
     /// Like [`Self::with_log`], for a closure that reads files. It runs again after a job has loaded what it missed.
+    #[doc(hidden)]
     pub async fn read_log<T>(&self, read: impl Fn(&Log) -> T) -> Result<T, ReplicaError> {
         when_cached(|| self.with_log(&read)).await
     }

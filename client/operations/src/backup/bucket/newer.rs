@@ -5,10 +5,9 @@ use std::ops::Range;
 use tidemark_client::{
     Client,
     admin::OffsetSpec,
-    wire::{
-        amount::Amount, own_topics::is_state, slice::Slice, store_upkeep::PointDifference, tiering::ExportSlicesRequest,
-    },
+    wire::{amount::Amount, own_topics::is_state, slice::Slice, tiering::ExportSlicesRequest},
 };
+use tidemark_messages::store_upkeep::PointDifference;
 use tidemark_record::batch::BatchHeader;
 use tidemark_store::{ErrorKind, SharedStore, Store};
 

@@ -13,6 +13,7 @@ use crate::group::{error::GroupError, message::GroupState, record::GroupMetadata
 
 /// A pending write.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct PendingStore {
     id: StoreId,
     what: StorePurpose,

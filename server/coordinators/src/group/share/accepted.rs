@@ -119,6 +119,7 @@ impl GroupShard {
 
 impl GroupCoordinator {
     /// Writes a leader's offsets into a transaction.
+    #[doc(hidden)]
     pub async fn write_accepted(
         &self,
         request: &UpdateQueueTransactionRequest,
@@ -139,6 +140,7 @@ impl GroupCoordinator {
     }
 
     /// Waits a while for a transaction's marker, and returns whether it has committed with a leader's offsets.
+    #[doc(hidden)]
     pub async fn await_accepted(&self, request: &UpdateQueueTransactionRequest) -> Result<bool, GroupError> {
         let (group_id, (waiting, ended)) = (&request.transaction.group_id, oneshot::channel());
         let stage = |waiting: Option<_>| -> Result<Option<Stage>, GroupError> {

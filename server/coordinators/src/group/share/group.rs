@@ -13,10 +13,12 @@ use super::{
 use crate::group::{GroupError, ListedGroup, consumer::Topics};
 
 /// A topic id and a partition.
+#[doc(hidden)]
 pub type PartitionId = (Uuid, i32);
 
 /// What a coordinator can tell about a partition's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[doc(hidden)]
 pub struct StoredStart {
     pub id: PartitionId,
     pub start_offset: i64,

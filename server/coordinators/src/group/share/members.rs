@@ -11,6 +11,7 @@ const TOPICS_MAX: usize = 3000;
 
 /// A ShareGroupHeartbeat request. `None` means that a field has not changed.
 #[derive(Debug, Clone, Default)]
+#[doc(hidden)]
 pub struct ShareHeartbeat {
     pub member_id: String,
     pub member_epoch: i32,
@@ -26,6 +27,7 @@ pub(crate) type Assignment = Vec<(Uuid, Vec<i32>)>;
 
 /// A member of a share group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct ShareMember {
     pub id: String,
     pub epoch: i32,

@@ -138,6 +138,7 @@ impl GroupCoordinator {
     }
 
     /// Handles ShareGroupHeartbeat. Returns the member's epoch, and its assignment unless it knows that already.
+    #[doc(hidden)]
     pub async fn share_heartbeat(
         &self,
         id: &str,
@@ -152,6 +153,7 @@ impl GroupCoordinator {
     }
 
     /// Handles a leader's request, and returns the state that it loads.
+    #[doc(hidden)]
     pub async fn update_queue_state(&self, request: &UpdateQueueStateRequest) -> Result<QueueState, GroupError> {
         let mut loaded = QueueState::default();
         let step: Step<'_> = &mut |group, at| {
@@ -165,6 +167,7 @@ impl GroupCoordinator {
     }
 
     /// Sets start offsets of a group without members, and creates the group if it is missing.
+    #[doc(hidden)]
     pub async fn reset_share_offsets(&self, id: &str, offsets: &[(PartitionId, i64)]) -> Result<(), GroupError> {
         let step: Step<'_> = &mut |group, at| {
             group.check_delete()?;
@@ -181,6 +184,7 @@ impl GroupCoordinator {
     }
 
     /// Makes a group without members forget these topics, and returns the partitions that had a state.
+    #[doc(hidden)]
     pub async fn delete_share_offsets(&self, id: &str, names: &[&str]) -> Result<Vec<PartitionId>, GroupError> {
         let mut deleted = Vec::new();
         let step: Step<'_> = &mut |group, at| {
@@ -196,16 +200,19 @@ impl GroupCoordinator {
     }
 
     /// Returns a share group's state, epoch and members.
+    #[doc(hidden)]
     pub fn describe_share_group(&self, id: &str) -> Result<(&'static str, i32, Vec<ShareMember>), GroupError> {
         self.read_share(id, |group| (group.state(), group.epoch, group.members.clone()))
     }
 
     /// Returns a share group's start offsets, sorted by partition.
+    #[doc(hidden)]
     pub fn share_starts(&self, id: &str) -> Result<Vec<StoredStart>, GroupError> {
         self.read_share(id, Group::starts)
     }
 
     /// Returns the start offsets of all share groups that this broker coordinates. It waits while there is none.
+    #[doc(hidden)]
     pub async fn all_share_starts(&self) -> Vec<(Arc<str>, Vec<StoredStart>)> {
         let mut all = Vec::new();
         for shard in self.shards.all() {
@@ -218,6 +225,7 @@ impl GroupCoordinator {
     }
 
     /// Returns the settings in force for a share group, whichever broker coordinates it.
+    #[doc(hidden)]
     pub fn share_settings(&self, id: &str) -> Arc<ShareSettings> {
         self.context.share_settings(id)
     }

@@ -46,6 +46,7 @@ pub struct ShareNumbers {
 }
 
 impl ShareNumbers {
+    #[doc(hidden)]
     pub const NAMES: [&str; 5] = [
         "session.timeout.ms",
         "heartbeat.interval.ms",
@@ -54,9 +55,8 @@ impl ShareNumbers {
         "partition.max.record.locks",
     ];
 
-    pub fn of_values(
-        [session_timeout_ms, heartbeat_interval_ms, lock_ms, attempts_max, locks_max]: [i32; 5],
-    ) -> Self {
+    #[doc(hidden)]
+    pub fn of_values([session_timeout_ms, heartbeat_interval_ms, lock_ms, attempts_max, locks_max]: [i32; 5]) -> Self {
         Self { session_timeout_ms, heartbeat_interval_ms, lock_ms, attempts_max, locks_max }
     }
 
@@ -80,6 +80,7 @@ impl Default for ShareGroupConfig {
 
 /// The settings in force for one group.
 #[derive(Debug, Clone)]
+#[doc(hidden)]
 pub struct ShareSettings {
     pub numbers: ShareNumbers,
     /// `share.auto.offset.reset`, if the group has set it.

@@ -27,6 +27,7 @@ impl GroupCoordinator {
     }
 
     /// Returns the states, sorted by partition.
+    #[doc(hidden)]
     pub async fn export_queue(&self, id: &str) -> Result<Vec<(PartitionId, StoredQueue)>, GroupError> {
         self.confirm_shard(id).await?;
         self.read_share(id, |group| {
@@ -39,6 +40,7 @@ impl GroupCoordinator {
     }
 
     /// Replaces the state of a partition in a group without members, or advances it in any group.
+    #[doc(hidden)]
     pub async fn import_queue(
         &self,
         id: &str,

@@ -4,6 +4,7 @@ use crate::group::GroupError;
 
 /// The text goes into the application's log.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[doc(hidden)]
 pub enum StreamsError {
     #[error(transparent)]
     Group(#[from] GroupError),

@@ -38,6 +38,7 @@ impl Step<'_> {
 
 /// What only the current coordinator knows about a member.
 #[derive(Debug, Default)]
+#[doc(hidden)]
 pub struct Session {
     pub ends_ms: u64,
     /// The member is removed if it still has revoked tasks at this time.

@@ -20,6 +20,7 @@ const RECOVERY_LAG: i64 = 10_000;
 
 /// A heartbeat whose fields fit its epoch.
 #[derive(Debug, Clone, Default)]
+#[doc(hidden)]
 pub struct StreamsHeartbeat {
     pub request: Request,
     pub client_id: String,

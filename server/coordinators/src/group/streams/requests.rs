@@ -19,6 +19,7 @@ use crate::group::{
 
 impl GroupCoordinator {
     /// Returns the response, and the internal topics that the caller is to create.
+    #[doc(hidden)]
     pub async fn streams_heartbeat(
         &self,
         heartbeat: StreamsHeartbeat,
@@ -37,6 +38,7 @@ impl GroupCoordinator {
     }
 
     /// Fails with [`GroupError::GroupIdNotFound`] for a group of another type, too.
+    #[doc(hidden)]
     pub fn describe_streams_group(&self, id: &str) -> Result<DescribedGroup, GroupError> {
         self.shards.of(id)?.with(|active, _| match active.groups.get(id).map(|entry| &entry.group) {
             Some(GroupKind::Streams(group)) => Ok(group.described()),

@@ -10,6 +10,7 @@ const CODEC_BITS: i16 = 7;
 
 /// Returns the complete batches at the start of a read from `from`, up to the first whose offsets are impossible or
 /// reach beyond `end`.
+#[doc(hidden)]
 pub fn whole_batches(mut bytes: &[u8], from: i64, end: i64) -> impl Iterator<Item = (BatchHeader, &[u8])> {
     let mut reached = 0;
     std::iter::from_fn(move || {
@@ -28,6 +29,7 @@ pub(super) fn is_abort(header: &BatchHeader, bytes: &[u8]) -> bool {
 }
 
 /// The batches of a response so far.
+#[doc(hidden)]
 pub struct Thinned {
     out: Vec<u8>,
     bytes_max: usize,

@@ -14,6 +14,7 @@ const PREFIX_KEY: &str = "errors.deadletterqueue.topic.name.prefix";
 
 /// A value of `share.auto.offset.reset`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum ShareStart {
     Earliest,
     Latest,
@@ -50,6 +51,7 @@ fn duration_ms(text: &str) -> Option<i64> {
 }
 
 /// Checks one value of a group. Keys without a rule here pass.
+#[doc(hidden)]
 pub fn check_share_value(key: &str, value: &str, broker: &BrokerDefaults) -> Result<(), String> {
     let (value, prefix) = (value.trim(), broker.fixed.get(PREFIX_KEY).map_or("dlq.", |prefix| prefix.trim()));
     let why = match key {
@@ -71,6 +73,7 @@ pub fn check_share_value(key: &str, value: &str, broker: &BrokerDefaults) -> Res
 }
 
 /// Refuses a group's settings if their topic for dead letters exists and would not keep them.
+#[doc(hidden)]
 pub fn check_dead_letters(
     own: &BTreeMap<String, String>,
     image: &Image,
@@ -81,11 +84,8 @@ pub fn check_dead_letters(
 }
 
 /// Returns the settings of a topic that takes dead letters now, or the reason why it does not.
-pub fn dead_letter_settings(
-    topic: &Topic,
-    image: &Image,
-    broker: &BrokerDefaults,
-) -> Result<TopicSettings, String> {
+#[doc(hidden)]
+pub fn dead_letter_settings(topic: &Topic, image: &Image, broker: &BrokerDefaults) -> Result<TopicSettings, String> {
     if !topic.configs.get(TAKES_DEAD_LETTERS).is_some_and(|on| on.trim().eq_ignore_ascii_case("true")) {
         let name = &topic.name;
         return Err(format!(

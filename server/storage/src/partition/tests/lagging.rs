@@ -14,8 +14,8 @@ use super::{
     *,
 };
 use crate::{
-    metadata::TopicSettings,
     fixtures::{partitions_config, until},
+    metadata::TopicSettings,
 };
 
 struct Member {

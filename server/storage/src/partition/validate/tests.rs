@@ -7,9 +7,9 @@ use tidemark_record::{BatchBuilder, record};
 
 use super::*;
 use crate::{
+    fixtures::edited,
     metadata::{TopicSettings, topic_config::BrokerDefaults},
     partition::AckLevel,
-    fixtures::edited,
 };
 
 const NOW_MS: i64 = 1_700_000_000_000;

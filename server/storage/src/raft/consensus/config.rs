@@ -67,6 +67,7 @@ pub struct RaftGroupTiming {
 
 impl RaftGroupTiming {
     /// Derives all timeouts from the length of the lease.
+    #[doc(hidden)]
     pub fn with_lease_ms(lease_ms: u64) -> Self {
         Self { heartbeat_ms: lease_ms / 2, election_ms_min: lease_ms * 3 / 4, election_ms_max: lease_ms }
     }

@@ -34,6 +34,7 @@ impl Doubt {
 }
 
 /// Partitions, each with the brokers of its absent voters.
+#[doc(hidden)]
 pub type AbsentVoters = BTreeMap<ReplicaKey, BTreeSet<i32>>;
 
 /// The members of one broker whose doubts only an absent voter can remove.
@@ -48,21 +49,25 @@ pub(super) struct Waits {
 
 impl RaftGroups {
     /// Releases members that have waited for this long.
+    #[doc(hidden)]
     pub fn release_after(&self, timeout: Duration) {
         self.waits().timeout.get_or_init(|| timeout);
     }
 
     /// Returns the members that wait for absent voters.
+    #[doc(hidden)]
     pub fn waiting(&self) -> AbsentVoters {
         self.waits().waiting.lock().clone()
     }
 
     /// Returns the members that have continued without them.
+    #[doc(hidden)]
     pub fn released(&self) -> AbsentVoters {
         self.waits().released.lock().clone()
     }
 
     /// Lets a member continue as if it had lost nothing. Returns whether it was waiting.
+    #[doc(hidden)]
     pub fn release(&self, key: ReplicaKey) -> bool {
         let absent = self.waits().waiting.lock().remove(&key);
         let Some((absent, (group, replica))) = absent.zip(self.group(&key)) else { return false };

@@ -158,6 +158,7 @@ impl RaftGroups {
     }
 
     /// Like [`Self::new`], with the settings that apply after [`Self::enable_sessions`].
+    #[doc(hidden)]
     pub fn with_sessions(
         transport: Arc<dyn RaftTransport>,
         timing: RaftGroupTiming,

@@ -56,6 +56,7 @@ const TRIM_PAUSES_MAX: u32 = 30;
 
 /// How the Raft groups of a broker rest.
 #[derive(Debug, Clone)]
+#[doc(hidden)]
 pub struct SessionConfig {
     /// The group that keeps openraft's own timers, because the sessions must not depend on the metadata.
     pub ticking: Option<ReplicaKey>,

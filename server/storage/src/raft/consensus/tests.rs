@@ -5,6 +5,7 @@ use std::{path::Path, sync::Arc};
 use uuid::Uuid;
 
 use crate::{
+    fixtures::fresh,
     journal::JournalConfig,
     log::LogConfig,
     os::{
@@ -12,7 +13,6 @@ use crate::{
         random::Random,
     },
     raft::{NodeId, Replica, ReplicaKey, ReplicaKind, Storage, StorageConfig},
-    fixtures::fresh,
 };
 
 mod backpressure;

@@ -114,6 +114,7 @@ impl BypassState {
 
 impl Storage {
     /// Lets appends of at least this size bypass the journal, as soon as the directory's level allows that.
+    #[doc(hidden)]
     pub fn bypass_journal_from(&self, bytes: usize) {
         self.bypass_bytes.store(bytes, Ordering::Relaxed);
         self.adopt_level();

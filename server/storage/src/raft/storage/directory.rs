@@ -320,11 +320,13 @@ impl Storage {
     }
 
     /// The free bytes that clients cannot use.
+    #[doc(hidden)]
     pub fn reserve_bytes(&self) -> u64 {
         self.shared.free_space.reserve_bytes
     }
 
     /// The number of this start.
+    #[doc(hidden)]
     pub fn boot_epoch(&self) -> i32 {
         self.boot_epoch
     }
@@ -377,6 +379,7 @@ impl Storage {
     }
 
     /// Returns a text that changes when the directory is copied, and when its cluster recovers from a lost majority.
+    #[doc(hidden)]
     pub fn identity(&self) -> String {
         format!("{} {}", boot::identity(&self.shared.disk, self.dir()), self.properties().recovery)
     }

@@ -13,6 +13,7 @@ use tidemark_record::{BatchBuilder, BatchHeader, batch};
 use uuid::Uuid;
 
 use crate::{
+    fixtures::fresh,
     journal::JournalConfig,
     log::{LogConfig, ProducerConditions, ReadError},
     os::{
@@ -23,7 +24,6 @@ use crate::{
         random::{Random, seeds},
     },
     raft::*,
-    fixtures::fresh,
 };
 
 mod bypass;

@@ -95,7 +95,8 @@ async fn a_purge_reads_no_header_on_its_task_after_the_sync() {
     let storage = open_storage(Arc::new(GatedDisk { disk: disk.clone(), gate: gate.clone() }), 1);
     let replica = make(&storage, ReplicaKind::Voter { node: node(1), voters: &[node(1), node(2)] });
     let first = replica.with_log(Log::next_index).unwrap();
-    let entries = (0..200).map(|round| backpressure::batch_entry(first + round as u64, crate::fixtures::bytes_of(round)));
+    let entries =
+        (0..200).map(|round| backpressure::batch_entry(first + round as u64, crate::fixtures::bytes_of(round)));
     replica.append_entries(entries, Box::new(|_| ())).unwrap();
     replica.purge_frames(&log_id(1, first + 199)).await.unwrap();
     let (end, size) = replica.with_log(|log| (log.log_end_offset(), log.size_bytes())).unwrap();

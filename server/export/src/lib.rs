@@ -1,0 +1,22 @@
+//! Reads topics as records, summaries and tables, and exports them incrementally. A command or a broker runs this, and
+//! the crate is not offered to other programs.
+//!
+//! `reading` reads one range. `directory` exports in rounds, on the state that `files` describes. `local` keeps that
+//! state in a directory, and `stored` in a store. `draft` writes a file so that it appears complete or not at all.
+#![allow(clippy::disallowed_methods, reason = "these are the user's files, not a broker's data")]
+
+#[doc(hidden)]
+pub mod directory;
+#[doc(hidden)]
+pub mod draft;
+#[doc(hidden)]
+pub mod files;
+#[doc(hidden)]
+pub mod local;
+#[doc(hidden)]
+pub mod reading;
+#[doc(hidden)]
+pub mod stored;
+
+use tidemark_failure as failure;
+use tidemark_query::{position, time};
