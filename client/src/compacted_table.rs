@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::{TryFutureExt, future::BoxFuture};
 use tokio::{
     sync::{Mutex, watch},
     time::{Instant, sleep},
@@ -101,18 +101,22 @@ impl CompactedTable {
 
     /// Keeps the rows current, and never returns.
     pub async fn follow(&self) {
-        let limits = FetchLimits { bytes_max: 1, wait_max: FOLLOW_WAIT, ..FetchLimits::default() };
         loop {
-            let step = async {
-                self.catch_up().await?;
-                let offset = self.position.lock().await.next_offset;
-                self.client.fetch_once(&self.topic, self.partition, offset, &limits).await
-            };
-            if let Err(error) = step.await {
+            if let Err(error) = self.catch_up().and_then(|()| self.await_change()).await {
                 tracing::debug!(topic = self.topic, %error, "the table cannot be read at the moment");
                 sleep(self.client.cluster().retry().pause_max).await;
             }
         }
+    }
+
+    /// Waits a while for a record that the rows lack.
+    #[doc(hidden)]
+    pub fn await_change(&self) -> BoxFuture<'_, Result<(), ReadError>> {
+        Box::pin(async {
+            let limits = FetchLimits { bytes_max: 1, wait_max: FOLLOW_WAIT, ..FetchLimits::default() };
+            let offset = self.position.lock().await.next_offset;
+            self.client.fetch_once(&self.topic, self.partition, offset, &limits).await.map(drop)
+        })
     }
 
     /// Commits the changes that `decide` derives from the current rows, as one batch. If another writer is faster,

@@ -33,9 +33,9 @@ impl RetryConfig {
     /// Returns the backoff after `failures` consecutive failures, at least 1. Jitter keeps clients from retrying
     /// together.
     pub(crate) fn pause(&self, failures: u32, random: &Random) -> Duration {
-        let doubled = self.pause_min.saturating_mul(1_u32.checked_shl(failures.saturating_sub(1)).unwrap_or(u32::MAX));
+        let doubled = tidemark_system::Backoff::new(self.pause_min, self.pause_max).after(failures);
         let spread = random.below(401);
-        doubled.min(self.pause_max).mul_f64(0.8 + spread as f64 / 1000.0)
+        doubled.mul_f64(0.8 + spread as f64 / 1000.0)
     }
 }
 

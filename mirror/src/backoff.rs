@@ -3,16 +3,14 @@
 use std::time::Duration;
 
 use tidemark_client::Environment;
+use tidemark_system::Backoff;
 
-/// The initial and the maximum backoff.
-const PAUSE_MS: (u64, u64) = (250, 30_000);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(30));
 
 /// Returns the backoff after one or more consecutive failures. It doubles each time and is randomly shortened by up to
 /// half, so that many edges do not reconnect to their core at the same moment.
 pub fn pause(failures: u32, environment: &Environment) -> Duration {
-    let doubled = PAUSE_MS.0.saturating_mul(1_u64.checked_shl(failures.saturating_sub(1)).unwrap_or(u64::MAX));
-    let longest = doubled.min(PAUSE_MS.1);
-    Duration::from_millis(longest / 2 + environment.random().below(longest / 2 + 1))
+    BACKOFF.spread(failures, environment.random())
 }
 
 #[cfg(test)]

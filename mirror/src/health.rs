@@ -24,6 +24,7 @@ pub struct Findings {
     pub losses: Vec<Loss>,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl HealthSource for Findings {
     fn problems(&self) -> Vec<BrokerProblem> {
         self.problems.iter().map(|problem| BrokerProblem::new(kind::MIRROR, problem)).collect()
@@ -51,6 +52,7 @@ impl HealthSlots {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl HealthSource for HealthSlots {
     fn problems(&self) -> Vec<BrokerProblem> {
         self.0.lock().iter().filter_map(Weak::upgrade).flat_map(|slot| slot.lock().problems()).collect()

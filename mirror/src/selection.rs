@@ -45,6 +45,7 @@ struct PrefixRule {
     prefix: String,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl TopicRule for PrefixRule {
     fn contains(&self, topic: &str) -> bool {
         !is_reserved(topic) && self.pattern.is_match(topic)
@@ -52,6 +53,18 @@ impl TopicRule for PrefixRule {
 
     fn copy_of(&self, topic: &str) -> String {
         format!("{}{topic}", self.prefix)
+    }
+
+    fn has_priority(&self, _topic: &str) -> bool {
+        false
+    }
+
+    fn is_withheld(&self, _topic: &str) -> bool {
+        false
+    }
+
+    fn bytes_left(&self) -> Option<u64> {
+        None
     }
 }
 

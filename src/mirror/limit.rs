@@ -6,7 +6,7 @@ use clap::Args;
 use serde_json::json;
 use tidemark_mirror::{Limit, set_limit, status};
 
-use tidemark_assembly::mirror_options::bytes_per_second;
+use tidemark_assembly::byte_rate::bytes_per_second;
 
 use super::options::Target;
 use crate::{failure::Failure, output};

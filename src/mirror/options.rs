@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use clap::Args;
-use tidemark_assembly::mirror_options::bytes_per_second;
+use tidemark_assembly::byte_rate::bytes_per_second;
 use tidemark_client::{Client, ClientConfig};
 use tidemark_link::{KAFKA, Operator, check_service};
 use tidemark_mirror::{Bandwidth, Metrics};

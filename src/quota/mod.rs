@@ -4,4 +4,5 @@ mod command;
 mod rate;
 
 pub(crate) use command::QuotaCommand;
-pub(crate) use rate::{parse_bytes, parse_size};
+pub(crate) use rate::parse_bytes;
+pub(crate) use tidemark_assembly::byte_rate::size as parse_size;

@@ -11,7 +11,7 @@ use tidemark_system::Mutex;
 use tidemark_tls::Jwt;
 use tokio::time::Instant;
 
-use crate::{Caller, Credential, Identity, LoginFailure, Logins};
+use crate::{Caller, Credential, Identity, LoginFailure, Logins, Unverified};
 
 /// The cluster checks a credential again after this time, so a changed password or a deleted user stops working.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -90,6 +90,7 @@ impl PassthroughLogins {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Logins for PassthroughLogins {
     fn checks_credentials(&self) -> bool {
         true
@@ -117,6 +118,10 @@ impl Logins for PassthroughLogins {
             verified?;
             Ok(Some(Caller { identity, session_key, client_config: Box::new(|| config) }))
         })
+    }
+
+    fn unverified(&self) -> Option<&Unverified> {
+        None
     }
 }
 

@@ -58,6 +58,14 @@ pub(super) struct AbortedTransaction {
     pub(super) first_offset: i64,
 }
 
+/// A batch that cannot be decoded.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Damage {
+    pub offsets: Range<i64>,
+    pub error: ReadError,
+}
+
 impl Fetched {
     /// Returns the producer id and the first offset of each aborted transaction that reaches into a fetch with
     /// `read_committed`.
@@ -86,6 +94,18 @@ impl Fetched {
     ///
     /// A corrupt batch yields an error and ends the iteration.
     pub fn records(&self) -> impl Iterator<Item = Result<Record, ReadError>> + '_ {
+        let mut records = self.records_past_damage();
+        let mut has_failed = false;
+        std::iter::from_fn(move || {
+            let next = if has_failed { None } else { records.next() }?;
+            has_failed = next.is_err();
+            Some(next.map_err(|damage| damage.error))
+        })
+    }
+
+    /// Like [`Self::records`], but goes on with the next batch after one that cannot be decoded.
+    #[doc(hidden)]
+    pub fn records_past_damage(&self) -> impl Iterator<Item = Result<Record, Damage>> + '_ {
         let (mut batches, mut current) = (self.batches.as_slice(), None);
         std::iter::from_fn(move || {
             while let [batch, rest @ ..] = batches {
@@ -94,8 +114,9 @@ impl Fetched {
                     Ok(Some(record)) => return Some(Ok(record)),
                     Ok(None) => (batches, current) = (rest, None),
                     Err(cause) => {
-                        batches = &[];
-                        return Some(Err(self.damaged(batch.header.base_offset, cause)));
+                        (batches, current) = (rest, None);
+                        let offsets = batch.header.base_offset..batch.header.next_offset();
+                        return Some(Err(Damage { error: self.damaged(offsets.start, cause), offsets }));
                     }
                 }
             }

@@ -8,7 +8,7 @@ use std::{
 use bytes::Bytes;
 use tidemark_system::{Environment, Mutex};
 
-use crate::{ErrorKind, Listing, Object, Reply, Store, StoreError};
+use crate::{ErrorKind, Listing, Object, Page, Reply, Store, StoreError};
 
 /// Objects in memory.
 #[derive(Debug, Default)]
@@ -30,6 +30,7 @@ impl MemoryStore {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Store for MemoryStore {
     fn url(&self) -> String {
         "memory:/".to_owned()
@@ -83,5 +84,9 @@ impl Store for MemoryStore {
             self.objects.lock().remove(name);
             Ok(())
         })
+    }
+
+    fn list_page<'a>(&'a self, folder: &'a str, _token: Option<String>) -> Reply<'a, Page> {
+        Box::pin(async move { Ok(Page { listing: self.list(folder).await?, next: None }) })
     }
 }

@@ -3,13 +3,12 @@
 use std::{ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tidemark_system::{Mutex, Random};
+use tidemark_system::{Backoff, Mutex, Random};
 use tokio::time::{Instant, sleep};
 
 use crate::{ErrorKind, Listing, Page, Reply, SharedStore, Store, StoreError, error::BUSY, store::list_all_pages};
 
-const FIRST_PAUSE_MS: u64 = 500;
-const PAUSE_MS_MAX: u64 = 30_000;
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// How long each request is repeated.
@@ -55,7 +54,7 @@ impl Patient {
     fn outlast<'a, T: Send + 'a>(&'a self, request: impl Fn() -> Reply<'a, T> + Send + 'a) -> Reply<'a, T> {
         Box::pin(async move {
             let mut first_failure = None;
-            let mut pause_ms = FIRST_PAUSE_MS;
+            let mut failures = 0;
             loop {
                 let error = match request().await {
                     Err(error) if error.kind == ErrorKind::Unavailable => error,
@@ -69,8 +68,8 @@ impl Patient {
                 if left.is_zero() {
                     return Err(error);
                 }
-                sleep(Duration::from_millis(Random::os().between(pause_ms / 2, pause_ms)).min(left)).await;
-                pause_ms = (pause_ms * 2).min(PAUSE_MS_MAX);
+                failures += 1;
+                sleep(BACKOFF.spread(failures, &Random::os()).min(left)).await;
             }
         })
     }
@@ -103,6 +102,7 @@ impl Patient {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Store for Patient {
     fn url(&self) -> String {
         self.store.url()

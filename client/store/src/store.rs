@@ -111,6 +111,7 @@ impl Folder {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Store for Folder {
     fn url(&self) -> String {
         format!("{}/{}", self.store.url(), self.folder)

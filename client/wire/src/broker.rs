@@ -112,6 +112,8 @@ pub mod kind {
     pub const OTHER_CLUSTER: &str = "other-cluster";
     /// Uploads wait, old records cannot be read, or the store needs an operator.
     pub const STORE: &str = "store";
+    /// Other background work keeps failing.
+    pub const JOB: &str = "job";
 
     /// Whether problems of a kind concern the cluster, so that several brokers may report the same one.
     pub fn is_of_cluster(kind: &str) -> bool {

@@ -8,6 +8,7 @@ use tidemark_client::{
     ClientConfig, Stream,
     wire::{Secret, edge::ServiceRights, health::Loss},
 };
+use tidemark_jobs::Runner;
 use tidemark_mirror::CommandLedger;
 use tokio::sync::watch;
 
@@ -121,6 +122,12 @@ pub trait Host: Send + Sync {
 
     /// Writes a refused edge to the audit log.
     fn audit_refusal(&self, address: IpAddr, reason: &str);
+
+    /// Returns the runner of background work. Nobody reads the reports of the default one.
+    #[doc(hidden)]
+    fn jobs(&self) -> Runner {
+        Runner::default()
+    }
 
     /// Returns what `cluster status --check` finds in this cluster, without the link's own problems and without losses.
     fn check(&self) -> BoxFuture<'_, Vec<String>> {

@@ -64,6 +64,7 @@ impl Below for Core {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl HealthSource for Link {
     fn problems(&self) -> Vec<BrokerProblem> {
         let uplink = self.edge.uplink().filter(|_| self.edge.other_holder().is_none());

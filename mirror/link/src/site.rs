@@ -2,19 +2,17 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use tidemark_client::{
-    Client, KafkaError,
+    Client, CompactedTable, KafkaError,
     admin::NewTopic,
     wire::{
         edge::{AlterNamespaceRequest, PREPARE},
         own_topics::{OwnTopic, REPLICAS},
     },
 };
-use tokio::{
-    sync::watch,
-    task::JoinHandle,
-    time::{sleep, timeout},
-};
+use tidemark_jobs::{Audience, Job, Next, While};
+use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
 use crate::{
     config::{KAFKA, LinkConfig, Target, check_service},
@@ -48,6 +46,17 @@ pub(crate) struct Site {
 impl Site {
     pub fn now_ms(&self) -> i64 {
         self.client.environment().now_ms()
+    }
+
+    pub fn job<'a>(&self, name: &'static str, consequence: impl Into<String>) -> Job<'a> {
+        self.host.jobs().job(name, consequence)
+    }
+
+    /// Keeps a table current while its topic exists. It never returns.
+    pub fn follow<'a>(&'a self, table: &'a CompactedTable, topic: &'a str) -> BoxFuture<'a, ()> {
+        let job = self.job("link-table", format!("the state in topic {topic} cannot be read"));
+        job.owned_by(While::new(self.host.changes(), || self.host.topic(topic).is_some()))
+            .follow(|| table.catch_up(), || table.await_change())
     }
 
     pub fn sealer(&self) -> Result<Sealer> {
@@ -152,21 +161,15 @@ impl Readiness {
         Self(watch::Sender::new(Err(temporary("the link is starting"))))
     }
 
-    /// Repeats the preparation of a role until it succeeds. An error that lasts is logged once.
-    pub async fn reach<F: Future<Output = Result<()>>>(&self, prepare: impl Fn() -> F) {
-        let mut logged = None;
-        for attempt in 0_u64.. {
+    /// Repeats the preparation of a role until it succeeds.
+    pub async fn reach<F: Future<Output = Result<()>> + Send>(&self, site: &Site, prepare: impl Fn() -> F + Sync) {
+        let step = || async {
             let outcome = prepare().await;
             self.0.send_modify(|state| state.clone_from(&outcome));
-            let Err(error) = outcome else { return };
-            // A new cluster needs a moment until all its brokers have registered.
-            if (error.kind == ErrorKind::Refused || attempt > 10)
-                && logged.replace(error.clone()).as_ref() != Some(&error)
-            {
-                tracing::error!("the edge link cannot start yet, and keeps trying: {error}");
-            }
-            sleep(PREPARATION_PAUSE).await;
-        }
+            outcome.map(|()| Next::Never)
+        };
+        let job = site.job("link-start", "the edge link cannot start yet").telling(Audience::Log);
+        job.retrying(PREPARATION_PAUSE, PREPARATION_PAUSE).run(step).await;
     }
 
     pub fn now(&self) -> Result<()> {

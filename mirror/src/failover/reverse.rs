@@ -46,6 +46,7 @@ impl Reversal {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl TopicRule for Reversal {
     fn contains(&self, topic: &str) -> bool {
         topic == self.promoted
@@ -53,6 +54,18 @@ impl TopicRule for Reversal {
 
     fn copy_of(&self, _topic: &str) -> String {
         self.original.clone()
+    }
+
+    fn has_priority(&self, _topic: &str) -> bool {
+        false
+    }
+
+    fn is_withheld(&self, _topic: &str) -> bool {
+        false
+    }
+
+    fn bytes_left(&self) -> Option<u64> {
+        None
     }
 }
 

@@ -46,6 +46,7 @@ struct Share {
     is_relay: bool,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl TopicRule for Share {
     fn contains(&self, topic: &str) -> bool {
         self.routing.borrow().relayed.contains(topic) == self.is_relay && self.selection.contains(topic)
@@ -53,6 +54,18 @@ impl TopicRule for Share {
 
     fn copy_of(&self, topic: &str) -> String {
         self.selection.copy_of(topic)
+    }
+
+    fn has_priority(&self, topic: &str) -> bool {
+        self.selection.has_priority(topic)
+    }
+
+    fn is_withheld(&self, topic: &str) -> bool {
+        self.selection.is_withheld(topic)
+    }
+
+    fn bytes_left(&self) -> Option<u64> {
+        self.selection.bytes_left()
     }
 }
 

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// How long a shutdown waits for open transactions to commit.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a session of this length, the pauses between attempts start from the shortest again.
 const HEALTHY_AFTER: Duration = Duration::from_secs(30);
 

@@ -60,6 +60,7 @@ impl Policy {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl TopicRule for Policy {
     fn contains(&self, topic: &str) -> bool {
         let is_selected = self.include.matches(topic) && !self.exclude.matches(topic);
@@ -70,5 +71,17 @@ impl TopicRule for Policy {
 
     fn copy_of(&self, topic: &str) -> String {
         if self.keeps_name(topic) { topic.to_owned() } else { format!("{}{}{topic}", self.source, self.separator) }
+    }
+
+    fn has_priority(&self, _topic: &str) -> bool {
+        false
+    }
+
+    fn is_withheld(&self, _topic: &str) -> bool {
+        false
+    }
+
+    fn bytes_left(&self) -> Option<u64> {
+        None
     }
 }

@@ -5,4 +5,4 @@ mod checkpoint;
 mod computed;
 mod runner;
 
-pub use runner::{RouteConfig, RouteProgress, RouteStatus, run_route};
+pub use runner::{RouteConfig, RouteProgress, RouteStatus, run_route, run_route_as_job};

@@ -7,16 +7,14 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{BatchProducer, Client, ClientConfig, ProducerConfig};
+use tidemark_jobs::{Audience, Next, Turn};
 use tidemark_system::Mutex;
-use tokio::{
-    sync::watch,
-    time::{Instant, timeout},
-};
+use tokio::time::{Instant, timeout};
 
 use super::computed::Computed;
 use crate::{
-    Selection, TopicRule, backoff,
-    flow::run::until_shutdown,
+    Selection, TopicRule,
+    flow::run::SHUTDOWN_TIMEOUT,
     relay::{
         clients::{Clients, connect},
         config::{Endpoint, FlowConfig},
@@ -33,8 +31,8 @@ use crate::{
 
 /// The size of a fetch. It is small, because a route shares its memory with a broker.
 pub(super) const FETCH_BYTES: i32 = 1 << 20;
-/// The pauses after failures stop growing at this number of them, which is 4 s.
-const FAILURES_MAX: u32 = 5;
+/// After a run that has lasted this long, the pauses between failures begin again with the shortest.
+const STABLE_AFTER: Duration = Duration::from_secs(30);
 /// How long the abort of an open transaction may take. Otherwise its timeout ends it.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -62,6 +60,7 @@ pub struct RouteConfig {
 #[derive(Debug)]
 struct Topics(String, String);
 
+#[deny(clippy::missing_trait_methods)]
 impl TopicRule for Topics {
     fn contains(&self, topic: &str) -> bool {
         topic == self.0
@@ -69,6 +68,18 @@ impl TopicRule for Topics {
 
     fn copy_of(&self, _: &str) -> String {
         self.1.clone()
+    }
+
+    fn has_priority(&self, _topic: &str) -> bool {
+        false
+    }
+
+    fn is_withheld(&self, _topic: &str) -> bool {
+        false
+    }
+
+    fn bytes_left(&self) -> Option<u64> {
+        None
     }
 }
 
@@ -123,12 +134,29 @@ pub fn run_route(
     progress: RouteProgress,
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, ()> {
-    let (sender, stop) = watch::channel(false);
+    let jobs = tidemark_jobs::Runner::new(route.writer.environment().random().clone());
+    run_route_as_job(&jobs, route, progress, shutdown)
+}
+
+/// Like [`run_route`], as a job of a broker.
+#[doc(hidden)]
+pub fn run_route_as_job(
+    jobs: &tidemark_jobs::Runner,
+    route: RouteConfig,
+    progress: RouteProgress,
+    shutdown: BoxFuture<'static, ()>,
+) -> BoxFuture<'static, ()> {
+    let jobs = jobs.clone();
     Box::pin(async move {
-        let mut runner = Runner { flow: flow_of(&route), route, progress, stop };
-        let mut producer = None;
-        drop(until_shutdown(runner.run(&mut producer).boxed(), shutdown, sender).await);
-        if let Some(mut producer) = producer {
+        let flow = flow_of(&route);
+        let runner = Runner { memory: Arc::new(Memory::new(&flow)), flow, route, progress, producer: None.into() };
+        let job = jobs.job("route", format!("the route {} has failed", runner.route.name)).telling(Audience::Log);
+        job.until(shutdown)
+            .retrying(Duration::from_millis(200), Duration::from_secs(3))
+            .finishing_within(SHUTDOWN_TIMEOUT)
+            .run_with(|| (), |(), turn| runner.step(turn).boxed())
+            .await;
+        if let Some(mut producer) = runner.producer.into_inner() {
             // The open transaction would hold back the readers of the target.
             drop(timeout(ABORT_TIMEOUT, producer.abort()).await);
         }
@@ -158,47 +186,40 @@ struct Runner {
     route: RouteConfig,
     flow: FlowConfig,
     progress: RouteProgress,
-    stop: Stop,
+    memory: Arc<Memory>,
+    /// It stays set if a transaction may be open.
+    producer: tokio::sync::Mutex<Option<BatchProducer>>,
 }
 
 impl Runner {
-    /// `producer` stays set if a transaction may be open.
-    async fn run(&mut self, producer: &mut Option<BatchProducer>) -> Result<(), FlowError> {
-        let (memory, mut failures, mut logged) = (Arc::new(Memory::new(&self.flow)), 0, String::new());
-        loop {
-            let begun = Instant::now();
-            let opened = tokio::select! {
-                opened = self.open(&memory, producer) => opened,
-                () = stopped(&self.stop) => return Ok(()),
-            };
-            let copied = async {
-                let (session, producer) = match opened? {
-                    (Opened::Copying(session), producer) => (session, producer),
-                    (Opened::Computing(mut route), producer) => {
-                        return route.run(producer, &self.progress, &self.stop).await;
-                    }
-                };
+    async fn step(&self, turn: &mut Turn<'_>) -> Result<Next, FlowError> {
+        let begun = Instant::now();
+        let result = self.copy(&turn.ending()).await;
+        if begun.elapsed() > STABLE_AFTER {
+            turn.note_progress();
+        }
+        result.map(|()| Next::Never).inspect_err(|error| self.progress.0.lock().1.problem = Some(error.to_string()))
+    }
+
+    /// Returns without an error only when the route must stop.
+    async fn copy(&self, stop: &Stop) -> Result<(), FlowError> {
+        let mut slot = self.producer.lock().await;
+        let opened = tokio::select! {
+            opened = self.open(&self.memory, &mut slot) => opened?,
+            () = stopped(stop) => return Ok(()),
+        };
+        match opened {
+            (Opened::Computing(mut route), producer) => route.run(producer, &self.progress, stop).await?,
+            (Opened::Copying(session), producer) => {
                 *self.progress.0.lock() = (session.table.clone(), RouteStatus::default());
                 tokio::select! {
-                    result = writer::run(&session, producer, &self.stop) => result.map_err(FlowError::from),
+                    result = writer::run(&session, producer, stop) => result?,
                     never = fetcher::run(&session) => match never {},
                 }
-            };
-            let Err(error) = copied.await else {
-                *producer = None;
-                return Ok(());
-            };
-            failures = if begun.elapsed() > Duration::from_secs(30) { 1 } else { FAILURES_MAX.min(failures + 1) };
-            self.progress.0.lock().1.problem = Some(error.to_string());
-            // The first failure is usual when the route has moved or was removed.
-            if failures > 1 && std::mem::replace(&mut logged, error.to_string()) != logged {
-                tracing::warn!(route = self.route.name, %error, "the route has failed; retrying");
-            }
-            drop(timeout(backoff::pause(failures, self.route.writer.environment()), stopped(&self.stop)).await);
-            if *self.stop.borrow() {
-                return Ok(());
             }
         }
+        *slot = None;
+        Ok(())
     }
 
     /// Becomes the only writer of the route. The positions are read after that, so they are final.

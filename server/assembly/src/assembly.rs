@@ -111,7 +111,6 @@ pub async fn assemble(
     let this = ThisBroker::new(&node, &config, clients.clone(), machine.clock.clone(), link.running.clone());
     let devices = (DeviceService::new(Arc::new(this), of_devices), node.device_requests());
     let probe = Arc::new(Probe::new(node.local_state(), clients.clone(), config.metrics_names_max));
-    probe.state.add_health_source(Arc::downgrade(&devices.0) as _);
     let gateway = GatewayPorts { node: &node, config: &config, clients: &clients, stopped: &stopped };
     let router = start_router(devices.0.broker().clone(), &gateway);
     let parts = (Arc::downgrade(&devices.0), Arc::downgrade(&router));

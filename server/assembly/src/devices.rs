@@ -61,6 +61,7 @@ pub(super) fn tls(port: &OptionalPort) -> Option<Arc<dyn Tls>> {
 
 struct DeviceTls(TlsAcceptor);
 
+#[deny(clippy::missing_trait_methods)]
 impl Tls for DeviceTls {
     fn accept(&self, stream: TcpStream, address: IpAddr) -> BoxFuture<'_, io::Result<AcceptedConnection>> {
         Box::pin(async move { Ok(self.accept_with_logins(stream, address).await?.0) })

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use tidemark_client::ClientError;
 use tidemark_client::wire::{
     broker::BrokerProblem,
     copy_history::{STATE_TOPIC, own_state_topics, state_partition},
@@ -9,6 +10,7 @@ use tidemark_client::wire::{
     health::{HealthSource, Loss},
     own_topics::{RELAY_STATE, is_state},
 };
+use tidemark_jobs::Audience;
 use tidemark_mirror::Findings;
 use tidemark_server::{metadata::Image, node::LocalState};
 use tidemark_system::Mutex;
@@ -42,6 +44,7 @@ struct Reading {
 #[derive(Default)]
 struct Readings(Mutex<BTreeMap<Place, Reading>>);
 
+#[deny(clippy::missing_trait_methods)]
 impl HealthSource for Readings {
     fn problems(&self) -> Vec<BrokerProblem> {
         self.0.lock().values().flat_map(|reading| reading.findings.problems()).collect()
@@ -70,6 +73,7 @@ impl GatewayLosses {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl HealthSource for GatewayLosses {
     fn problems(&self) -> Vec<BrokerProblem> {
         Vec::new()
@@ -104,17 +108,19 @@ pub(super) async fn run(probe: Arc<Probe>, has_mirror: bool, mut stopped: watch:
 }
 
 async fn record_losses(probe: &Probe) {
-    loop {
-        sleep(2 * INTERVAL).await;
+    let step = || async {
         let (mut losses, image) = (probe.state.unrecorded_losses(), probe.state.image());
         losses.retain(|loss| image.records_losses() && image.losses().has_room_for(loss));
         if !losses.is_empty()
             && let Some(admin) = probe.admin().await
-            && let Err(error) = admin.record_losses(&losses).await
         {
-            tracing::debug!(%error, "the losses cannot be recorded at the moment");
+            admin.record_losses(&losses).await?;
         }
-    }
+        Ok::<_, ClientError>(())
+    };
+    // The check shows these losses meanwhile.
+    let job = probe.state.jobs().job("losses", "the losses cannot be recorded").telling(Audience::Log);
+    job.every(2 * INTERVAL).run(step).await;
 }
 
 /// Returns the partitions with the state of mirrors that a broker leads.

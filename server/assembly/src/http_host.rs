@@ -64,6 +64,7 @@ struct BrokerTls {
     logins: Option<BrokerLogins>,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Tls for BrokerTls {
     fn accept(&self, stream: TcpStream, address: IpAddr) -> BoxFuture<'_, io::Result<AcceptedConnection>> {
         Box::pin(async move { Ok(self.accept_with_logins(stream, address).await?.0) })
@@ -123,6 +124,7 @@ impl BrokerLogins {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Logins for BrokerLogins {
     fn checks_credentials(&self) -> bool {
         self.checks_credentials
@@ -148,6 +150,10 @@ impl Logins for BrokerLogins {
             }))
         })
     }
+
+    fn unverified(&self) -> Option<&tidemark_server_gateway::Unverified> {
+        None
+    }
 }
 
 struct BrokerPeers {
@@ -156,6 +162,7 @@ struct BrokerPeers {
     incoming: Mutex<mpsc::Receiver<BridgeStream>>,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Peers for BrokerPeers {
     fn node_id(&self) -> i32 {
         self.node_id

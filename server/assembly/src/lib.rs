@@ -13,6 +13,8 @@ mod assembly;
 pub mod bound;
 mod bridge;
 #[doc(hidden)]
+pub mod byte_rate;
+#[doc(hidden)]
 pub mod client_file;
 mod connector;
 #[doc(hidden)]

@@ -111,6 +111,7 @@ impl CommandLedger for Commands {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Host for LinkHost {
     fn client_config(&self) -> ClientConfig {
         self.clients.config(CLIENT_ID, Principal::broker(), Ipv4Addr::LOCALHOST.into())
@@ -206,6 +207,10 @@ impl Host for LinkHost {
             event,
             &subject,
         );
+    }
+
+    fn jobs(&self) -> tidemark_jobs::Runner {
+        self.probe.state.jobs()
     }
 
     fn check(&self) -> BoxFuture<'_, Vec<String>> {

@@ -92,6 +92,7 @@ fn parts(permission: Permission<'_>) -> (Operation, ResourceType, &str) {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl LocalBroker for ThisBroker {
     fn client_config(&self, actor: Option<&Actor>) -> ClientConfig {
         match actor {
@@ -208,6 +209,10 @@ impl LocalBroker for ThisBroker {
 
     fn add_health_source(&self, source: Weak<dyn HealthSource>) {
         self.losses.state.add_health_source(source);
+    }
+
+    fn jobs(&self) -> tidemark_jobs::Runner {
+        self.losses.state.jobs()
     }
 
     fn is_registered(&self, id: i32) -> bool {

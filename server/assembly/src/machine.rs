@@ -64,6 +64,7 @@ pub trait Network: Dialer {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Network for TcpDialer {
     fn reserve_ipv6_only(&self, address: SocketAddr) -> io::Result<Listener> {
         Listener::reserve_for(address, true)
@@ -79,6 +80,10 @@ impl Network for TcpDialer {
 
     fn dial_for_link(&self, host: String, port: u16) -> BoxFuture<'static, io::Result<Wire>> {
         Box::pin(async move { Stream::connect(&host, port).await.map(socket::wire) })
+    }
+
+    fn open_store(&self, config: &StoreConfig) -> Result<SharedStore, StoreError> {
+        tidemark_store::open(config)
     }
 }
 
@@ -112,6 +117,7 @@ impl Dialer for NotedPorts {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Network for NotedPorts {
     fn reserve_ipv6_only(&self, _: SocketAddr) -> io::Result<Listener> {
         Ok(tidemark_server::os::network::in_process().0)
@@ -131,5 +137,13 @@ impl Network for NotedPorts {
 
     fn connector(&self) -> Connector {
         Connector::default()
+    }
+
+    fn open_store(&self, config: &StoreConfig) -> Result<SharedStore, StoreError> {
+        tidemark_store::open(config)
+    }
+
+    fn dial_for_link(&self, host: String, port: u16) -> BoxFuture<'static, io::Result<Wire>> {
+        self.dial(host, port).map_ok(|wire| Box::new(wire) as Wire).boxed()
     }
 }

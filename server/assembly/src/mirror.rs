@@ -18,9 +18,10 @@ use tokio::sync::watch;
 use super::{Machine, connector::LocalClients};
 use crate::{
     address,
+    byte_rate::bytes_per_second,
     client_file::ClientFile,
     failure::Failure,
-    mirror_options::{bytes_per_second, check_own_state, copy_filter, selection},
+    mirror_options::{check_own_state, copy_filter, selection},
 };
 
 const CLIENT_ID: &str = "tidemark-mirror";

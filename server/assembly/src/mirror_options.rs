@@ -46,37 +46,3 @@ pub fn copy_filter(query: Query, schemas: Option<SchemaLocation>, mode: Mode) ->
         _ => Ok(Some(CopyFilter { query: Arc::new(query), schemas })),
     }
 }
-
-/// Parses a rate such as `500kB`, `2MiB/s` or `10Mbit`. A plain number is in bytes.
-pub fn bytes_per_second(text: &str) -> Result<u64, String> {
-    let lower = text.trim().to_ascii_lowercase();
-    let rate = lower.strip_suffix("/s").unwrap_or(&lower);
-    let (number, unit) = rate.split_at(rate.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rate.len()));
-    let unit = unit.trim();
-    let (prefix, bytes) = match unit.strip_suffix("bit") {
-        Some(prefix) => (prefix, 0.125),
-        None => (unit.strip_suffix('b').unwrap_or(unit), 1.0),
-    };
-    let factors =
-        [("", 1.0), ("k", 1e3), ("m", 1e6), ("g", 1e9), ("ki", 1024.0), ("mi", 1_048_576.0), ("gi", 1_073_741_824.0)];
-    match (number.parse::<f64>(), factors.iter().find(|(name, _)| *name == prefix)) {
-        (Ok(number), Some((_, factor))) if number * factor * bytes >= 1.0 => Ok((number * factor * bytes) as u64),
-        _ => Err(format!("{text:?} is not a rate of at least one byte per second, such as 500kB, 2MiB or 10Mbit")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rates_are_parsed_with_their_units() {
-        for (text, rate) in [("7", 7), ("500kB", 500_000), ("2 MiB/s", 2 << 20), ("10Mbit", 1_250_000), ("1.5k", 1500)]
-        {
-            assert_eq!(bytes_per_second(text), Ok(rate), "{text}");
-        }
-        for text in ["", "0", "-1", "fast", "1bit", "1..2", "5 µB"] {
-            assert!(bytes_per_second(text).is_err(), "{text}");
-        }
-    }
-}

@@ -3,7 +3,7 @@
 use std::{net::Ipv4Addr, sync::Arc};
 
 use futures_util::{FutureExt, future::join_all};
-use tidemark_mirror::{CopyFilter, RouteConfig, RouteProgress, run_route};
+use tidemark_mirror::{CopyFilter, RouteConfig, RouteProgress, run_route_as_job};
 use tidemark_query::{Clauses, Query, SchemaLocation};
 use tidemark_server::{
     api::{RouteReport, RouteReporter},
@@ -59,7 +59,7 @@ fn start(routes: &LocalRoutes, clients: &LocalClients, due: DueRoute) -> Running
     tracing::info!(route = due.name, "the route starts on this broker");
     let ((stop, stopped), progress) = (oneshot::channel(), RouteProgress::default());
     let (task, failure) = match config(clients, &due) {
-        Ok(config) => (run_route(config, progress.clone(), stopped.map(drop).boxed()), None),
+        Ok(config) => (run_route_as_job(&routes.jobs(), config, progress.clone(), stopped.map(drop).boxed()), None),
         Err(cause) => (stopped.map(drop).boxed(), Some(cause)),
     };
     let task = tasks::spawn(TaskKind::Route, task);

@@ -2,13 +2,12 @@
 
 use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
+use futures_util::FutureExt;
 use tidemark_client::{Client, ClientConfig};
+use tidemark_jobs::{Audience, Next};
 use tidemark_operations::backup::{Manifest, RecoveryPoints, records_only_in};
 use tidemark_server::{auth::Principal, config::Config, tiering::Tiering};
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use tokio::{sync::watch, time::Instant};
 
 use super::{Machine, Settings, connector::LocalClients, probe::Probe};
 use crate::failure::Failure;
@@ -47,7 +46,8 @@ pub(super) async fn run(
     let client = client_config(clients);
     let host = Arc::new(super::tiering_host::Host { probe: probe.clone(), client, store: tiering.store().clone() });
     tiering.set_host(Arc::downgrade(&host) as _);
-    let work = Box::pin(async { tokio::join!(send_requests(&tiering, &probe), write_points(&tiering, clients)) });
+    let work =
+        Box::pin(async { tokio::join!(send_requests(&tiering, &probe), write_points(&tiering, &probe, clients)) });
     tokio::select! {
         _ = work => {}
         _ = stopped.wait_for(|stopped| *stopped) => {}
@@ -79,7 +79,7 @@ async fn is_ahead(tiering: &Tiering, clients: &LocalClients, generation: u64) ->
         .is_ok_and(|all| all.iter().any(|one| one.lacking.records > 0))
 }
 
-async fn write_points(tiering: &Tiering, clients: &LocalClients) {
+async fn write_points(tiering: &Tiering, probe: &Probe, clients: &LocalClients) {
     let Some(wanted) = tiering.config().recovery_interval else { return };
     // The slices of a point must outlive it. After a deletion of records, the last point with them is superseded within one
     // interval, stays for `keep`, and is deleted within another interval. All that must fit into the delay.
@@ -91,33 +91,48 @@ async fn write_points(tiering: &Tiering, clients: &LocalClients) {
             "recovery points come more often than tidemark.remote.recovery.ms says, because their slices would not outlive them; raise tidemark.remote.delete.delay.ms"
         );
     }
-    let (mut writer, mut due, mut logged) = (None::<(u64, RecoveryPoints)>, Instant::now(), Vec::new());
-    loop {
-        sleep(due.saturating_duration_since(Instant::now()).max(tiering.tick())).await;
+    let retry = interval.min(tiering.tick() * RETRY_TICKS);
+    let job = probe.state.jobs().job("store-points", "no recovery point can be written").telling(Audience::Nobody);
+    let begin = || Points { tiering, clients, interval, keep, writer: None, logged: Vec::new() };
+    job.pausing(tiering.tick()).retrying(retry, retry).run_with(begin, |points, _| points.write().boxed()).await;
+}
+
+struct Points<'a> {
+    tiering: &'a Tiering,
+    clients: &'a LocalClients,
+    interval: Duration,
+    keep: Duration,
+    /// With its generation.
+    writer: Option<(u64, RecoveryPoints)>,
+    logged: Vec<String>,
+}
+
+impl Points<'_> {
+    async fn write(&mut self) -> Result<Next, String> {
+        let Self { tiering, clients, interval, keep, writer, logged } = self;
         let Some((generation, is_owner)) = tiering.recovery_generation().await else {
-            writer = None;
-            continue;
+            *writer = None;
+            return Ok(Next::Now);
         };
         writer.take_if(|(known, _)| *known != generation);
         if writer.is_none() && is_ahead(tiering, clients, generation).await {
             tiering.leave_newer_generation(generation);
-            continue;
+            return Ok(Next::Now);
         }
         let (_, points) =
             writer.get_or_insert_with(|| (generation, RecoveryPoints::new(tiering.store().clone(), generation)));
         let (began, began_ms) = (Instant::now(), clients.environment.now_ms());
         let written = match Client::connect(client_config(clients)).await {
-            Ok(client) => points.write(&client, keep, is_owner).await.map_err(|error| error.to_string()),
+            Ok(client) => points.write(&client, *keep, is_owner).await.map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         };
-        due = began + if written.is_ok() { interval } else { interval.min(tiering.tick() * RETRY_TICKS) };
-        if let Ok(created) = &written {
-            for note in created.notes.iter().filter(|note| !logged.contains(*note)) {
-                tracing::warn!("in the recovery point, {}", note.trim_start_matches("warning: "));
-            }
-            logged.clone_from(&created.notes);
+        let created = written.inspect_err(|cause| tiering.note_recovery_point(Err(cause.clone())))?;
+        for note in created.notes.iter().filter(|note| !logged.contains(*note)) {
+            tracing::warn!("in the recovery point, {}", note.trim_start_matches("warning: "));
         }
-        tiering.note_recovery_point(written.and_then(|created| require_complete(&created.manifest)).map(|()| began_ms));
+        logged.clone_from(&created.notes);
+        tiering.note_recovery_point(require_complete(&created.manifest).map(|()| began_ms));
+        Ok(Next::Within(interval.saturating_sub(began.elapsed())))
     }
 }
 

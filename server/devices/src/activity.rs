@@ -9,8 +9,11 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use serde_json::Value;
+use tidemark_client::wire::broker::kind;
 use tidemark_client::wire::own_topics::DEVICE_ACTIVITY;
+use tidemark_jobs::{Audience, Next};
 use tidemark_server_gateway::{StateTable, rows_under};
 use tidemark_system::Mutex;
 use tokio::{
@@ -226,18 +229,19 @@ impl Activity {
         for tenant in self.registry.tenants().iter().filter(|tenant| !tenant.spec()["resource-limits"].is_null()) {
             let _ = self.with_usage(tenant, &|_, _| Ok(()));
         }
-        let (mut usages_at, mut cleaned_at) = (Instant::now(), Instant::now());
-        loop {
-            if self.contacts.lock().is_empty() && self.usages.lock().is_empty() {
-                self.has_news.notified().await;
-            }
-            sleep(TICK).await;
-            let [with_usages, cleans] = [(&mut usages_at, USAGE_EVERY), (&mut cleaned_at, CLEAN_EVERY)]
-                .map(|(at, interval)| (at.elapsed() >= interval).then(|| *at = Instant::now()).is_some());
-            if let Err(error) = self.store(Some(Instant::now()), with_usages, cleans).await {
-                tracing::warn!(%error, "the last contacts of devices cannot be stored at the moment");
-            }
+        let job = self.registry.cluster.job("devices-activity", "the last contacts of devices cannot be stored");
+        let job = job.woken_by(&self.has_news).telling(Audience::Check(kind::DEVICES));
+        job.run_with(|| [Instant::now(); 2], |last, _| self.store_news(last).boxed()).await;
+    }
+
+    async fn store_news(&self, [usages_at, cleaned_at]: &mut [Instant; 2]) -> Result<Next> {
+        if self.contacts.lock().is_empty() && self.usages.lock().is_empty() {
+            return Ok(Next::Woken);
         }
+        sleep(TICK).await;
+        let [with_usages, cleans] = [(usages_at, USAGE_EVERY), (cleaned_at, CLEAN_EVERY)]
+            .map(|(at, interval)| (at.elapsed() >= interval).then(|| *at = Instant::now()).is_some());
+        self.store(Some(Instant::now()), with_usages, cleans).await.map(|()| Next::Now)
     }
 
     /// Stores the contacts that are due by a time, or all. `cleans` removes the rows of deleted devices and tenants.

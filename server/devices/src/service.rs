@@ -5,17 +5,18 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::BoxFuture;
+use futures_util::{TryFutureExt, future::BoxFuture};
 use tidemark_client::wire::{
     broker::{BrokerProblem, kind},
     devices::{CORE_REGISTRY_TOPIC, ManageDevicesRequest, ManageDevicesResponse, REGISTRY_TOPIC},
-    health::HealthSource,
+    health::{HealthSource, Loss},
     stored_queue::StoredQueue,
 };
+use tidemark_jobs::{Audience, Next, While};
 use tidemark_server_gateway::{Actor, LocalBroker, LocalCluster};
 use tokio::{
     sync::{OnceCell, watch},
-    time::{sleep, timeout},
+    time::timeout,
 };
 use uuid::Uuid;
 
@@ -28,7 +29,6 @@ use crate::{
     registry::{Registry, WRONG_LOGIN},
 };
 
-const RETRY_AFTER: Duration = Duration::from_secs(1);
 const START_WITHIN: Duration = Duration::from_secs(20);
 const STOP_WITHIN: Duration = Duration::from_secs(2);
 
@@ -42,13 +42,15 @@ pub struct DeviceService {
     devices: OnceLock<Result<Arc<Devices>>>,
 }
 
+/// The broker's runner of jobs reports the problems of the devices.
+#[deny(clippy::missing_trait_methods)]
 impl HealthSource for DeviceService {
     fn problems(&self) -> Vec<BrokerProblem> {
-        let running = self.devices.get().into_iter().flatten();
-        running
-            .flat_map(|devices| devices.router.problems())
-            .map(|problem| BrokerProblem::new(kind::DEVICES, problem))
-            .collect()
+        Vec::new()
+    }
+
+    fn losses(&self) -> Vec<Loss> {
+        Vec::new()
     }
 }
 
@@ -155,14 +157,10 @@ impl DeviceService {
 
     /// Starts the tasks as soon as the cluster has a registry, because commands and edges need them without any caller.
     pub fn start_when_needed(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            let mut changes = self.broker.changes();
-            while !(self.has_registry() && self.broker.is_upgraded()) && changes.changed().await.is_ok() {}
-            while let Err(error) = self.start().await {
-                tracing::warn!(%error, "devices cannot be served yet");
-                sleep(RETRY_AFTER).await;
-            }
-        })
+        let job = self.broker.jobs().job("devices-start", "devices cannot be served yet");
+        job.owned_by(While::new(self.broker.changes(), || self.has_registry() && self.broker.is_upgraded()))
+            .telling(Audience::Check(kind::DEVICES))
+            .run(|| self.start().map_ok(|_| Next::Never))
     }
 
     /// Stores the last contacts and the usages, and ends the tasks.

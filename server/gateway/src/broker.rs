@@ -14,6 +14,7 @@ use tidemark_client::{
         health::{HealthSource, Loss},
     },
 };
+use tidemark_jobs::Runner;
 use tokio::{sync::watch, task::JoinHandle};
 use uuid::Uuid;
 
@@ -158,6 +159,12 @@ pub trait LocalBroker: Send + Sync {
 
     /// Reports the problems of a part until it is dropped.
     fn add_health_source(&self, _source: Weak<dyn HealthSource>) {}
+
+    /// Returns the runner of background work. Nobody reads the reports of the default one.
+    #[doc(hidden)]
+    fn jobs(&self) -> Runner {
+        Runner::default()
+    }
 
     /// Whether a broker belongs to the cluster, even if it is down.
     fn is_registered(&self, broker: i32) -> bool {

@@ -19,6 +19,7 @@ use tidemark_client::{
         own_topics::{CLAIMS, OwnTopic, REPLICAS},
     },
 };
+use tidemark_jobs::Job;
 use tidemark_record::dedup::{Gaps, Verdict};
 use tidemark_system::Mutex;
 use tokio::{
@@ -120,6 +121,12 @@ impl LocalCluster {
         let mut stopped = self.stopped.clone();
         let stopped = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
         self.broker.spawn(true, futures_util::future::select(stopped.boxed(), task).map(drop).boxed())
+    }
+
+    /// Declares a job of this broker.
+    #[doc(hidden)]
+    pub fn job<'a>(&self, name: &'static str, consequence: impl Into<String>) -> Job<'a> {
+        self.broker.jobs().job(name, consequence)
     }
 
     /// Like [`Self::append`], for a record that the broker writes in its own name.

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use tidemark_client::{
-    BatchEvent, BatchReader, FetchLimits, Isolation, MissCause, Position, ReadError, Record,
+    BatchEvent, BatchReader, FetchLimits, Isolation, MissCause, Position, ReadError,
     wire::{health::Loss, wanted_keys::WantedKeys},
 };
 use tokio::{task::coop::consume_budget, time::sleep};
@@ -100,29 +100,23 @@ impl Follower {
                         .get(batches.partition_point(|batch| batch.header.next_offset() <= offset))
                         .map(|batch| &batch.header)
                 };
-                for record in fetched.records() {
-                    let offset = match record {
-                        Ok(Record { offset, .. }) | Err(ReadError::Damaged { offset, .. }) => offset,
-                        Err(_) => break,
+                for record in fetched.records_past_damage() {
+                    let record = match record {
+                        Ok(record) => record,
+                        Err(damage) => {
+                            (protocol.missed)(damage.offsets.end - damage.offsets.start);
+                            protocol.warn(format_args!("{name} subscribers skip a batch: {}", damage.error));
+                            continue;
+                        }
                     };
+                    let offset = record.offset;
                     let leader_epoch =
                         header_at(offset).map(|header| header.partition_leader_epoch).filter(|epoch| *epoch >= 0);
-                    match record.map(|record| GuardedRecord::new(event.topic(), event.partition(), record)) {
-                        Ok(record) if sink(partition, Position { offset, leader_epoch, ..end }, Some(&record)) => {
-                            consume_budget().await
-                        }
-                        Ok(_) => return,
-                        Err(error) => {
-                            end = header_at(offset).map_or(end, |header| Position {
-                                offset: header.next_offset(),
-                                leader_epoch,
-                                ..end
-                            });
-                            reader.seek(event.topic(), event.partition(), end);
-                            (protocol.missed)(end.offset - offset);
-                            protocol.warn(format_args!("{name} subscribers skip a batch: {error}"));
-                        }
+                    let record = GuardedRecord::new(event.topic(), event.partition(), record);
+                    if !sink(partition, Position { offset, leader_epoch, ..end }, Some(&record)) {
+                        return;
                     }
+                    consume_budget().await;
                 }
             }
             BatchEvent::Missed(missed) if missed.cause != MissCause::Recreated && !missed.precedes_first_record() => {

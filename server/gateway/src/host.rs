@@ -93,6 +93,7 @@ pub struct Unverified {
     pub server_name: Option<String>,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Logins for Unverified {
     fn checks_credentials(&self) -> bool {
         true

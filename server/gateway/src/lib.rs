@@ -12,6 +12,7 @@
 //! | the records of a topic | [`Follower`] |
 //! | the records of a queue | [`Worker`] |
 //! | its own state, and one owner for a thing in the cluster | [`StateTable`], and [`StateTable::claim`] |
+//! | background work | `LocalCluster::job`, and `feed` for one that follows topics |
 //! | unit tests | the module `fake`, behind the feature of that name |
 
 mod access;
@@ -21,6 +22,8 @@ mod buffered;
 mod cluster;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
+#[doc(hidden)]
+pub mod feed;
 mod follower;
 mod guarded;
 mod host;

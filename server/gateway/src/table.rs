@@ -12,6 +12,7 @@ use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{
     ClientError, CompactedTable, ProduceError, ProducerRecord, ReadError, RowChanges, RowObserver, Rows, StampedRecord,
 };
+use tidemark_jobs::While;
 use tidemark_record::dedup::{Sequence, Stamp, Verdict};
 
 use super::{LocalCluster, Metric, PendingWrite};
@@ -21,7 +22,7 @@ const ROW_BYTES: usize = 100;
 
 /// State that every broker holds in memory.
 pub struct StateTable {
-    cluster: Arc<LocalCluster>,
+    pub(crate) cluster: Arc<LocalCluster>,
     topic: &'static str,
     table: Arc<CompactedTable>,
     bytes: Arc<AtomicI64>,
@@ -31,6 +32,12 @@ pub struct StateTable {
 pub fn rows_under<'a>(rows: &'a Rows, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a bytes::Bytes)> {
     let later = rows.range::<str, _>((std::ops::Bound::Included(prefix), std::ops::Bound::Unbounded));
     later.map_while(move |(key, row)| Some((key.strip_prefix(prefix)?, row)))
+}
+
+async fn follow(cluster: Arc<LocalCluster>, topic: &'static str, table: Arc<CompactedTable>) {
+    let job = cluster.job("table", format!("the state in topic {topic} cannot be read"));
+    let job = job.owned_by(While::new(cluster.broker.changes(), || cluster.broker.topic(topic).is_some()));
+    job.follow(|| table.catch_up(), || table.await_change()).await;
 }
 
 impl StateTable {
@@ -46,11 +53,7 @@ impl StateTable {
             observer(key, old, new);
         });
         let table = Arc::new(CompactedTable::new(cluster.client.clone(), topic, 0).observed(observer));
-        let (waiting, followed) = (cluster.clone(), table.clone());
-        cluster.spawn(Box::pin(async move {
-            waiting.until_exists(topic).await;
-            followed.follow().await;
-        }));
+        cluster.spawn(follow(cluster.clone(), topic, table.clone()).boxed());
         Self { cluster, topic, table, bytes }
     }
 
@@ -69,6 +72,12 @@ impl StateTable {
     /// Whether this broker leads the topic.
     pub fn is_led_here(&self) -> bool {
         self.cluster.broker.topic(self.topic).is_some_and(|topic| topic.is_led_here)
+    }
+
+    /// Makes the leader of the topic the owner of a job.
+    #[doc(hidden)]
+    pub fn leader(&self) -> While<'_> {
+        While::new(self.cluster.broker.changes(), || self.is_led_here())
     }
 
     /// Queues a row without a condition. `None` deletes it.

@@ -8,6 +8,7 @@ use std::{
 
 use futures_util::{FutureExt, future::join_all};
 use tidemark_client::KafkaError;
+use tidemark_jobs::Next;
 use tidemark_server_gateway::Actor;
 use tidemark_system::Mutex;
 use tokio::time::{Instant, sleep};
@@ -182,29 +183,28 @@ impl Broker {
     }
 
     async fn close_due_sessions(self: Arc<Self>) {
-        let (cluster, mut metadata) = (&self.services.cluster, self.services.cluster.broker.changes());
-        let mut checked_at = None;
-        loop {
-            // After a failure, the next connection tries again.
-            let _ = self.sessions.record_rules().await;
-            let offset = *metadata.borrow_and_update();
-            let (due, next_ms) = self.sessions.due(cluster.now_ms(), checked_at.replace(offset) != Some(offset));
-            for keys in due.chunks(CLOSED_AT_ONCE) {
-                let closing: Vec<_> = keys.iter().map(|key| self.close_due(key.clone(), None).boxed()).collect();
-                if let Some(refusal) = join_all(closing).await.into_iter().find_map(Result::err) {
-                    self.services.warn(format_args!("a will or the end of an MQTT session is delayed: {refusal}"));
-                }
-            }
-            sleep(SEARCH_PAUSE).await;
-            let wait_ms =
-                if due.is_empty() { next_ms.saturating_sub(cluster.now_ms()).clamp(0, WAIT_MAX_MS) } else { 0 };
-            tokio::select! {
-                biased;
-                () = self.sessions.changed() => {}
-                Ok(()) = metadata.changed() => {}
-                () = sleep(Duration::from_millis(wait_ms as u64)) => {}
-            }
+        let metadata = self.services.cluster.broker.changes();
+        let job = self.services.job("mqtt-sessions", "a will or the end of an MQTT session is delayed");
+        let job = job.woken_by(self.sessions.changed()).woken_by(metadata.clone());
+        job.pausing(SEARCH_PAUSE)
+            .retrying(SEARCH_PAUSE, SEARCH_PAUSE)
+            .run_with(|| None, |checked_at, _| self.close_all_due(checked_at, *metadata.borrow()).boxed())
+            .await;
+    }
+
+    /// `checked_at` is the offset of the metadata at the last search.
+    async fn close_all_due(&self, checked_at: &mut Option<i64>, offset: i64) -> Result<Next> {
+        // After a failure, the next connection tries again.
+        let _ = self.sessions.record_rules().await;
+        let cluster = &self.services.cluster;
+        let (due, next_ms) = self.sessions.due(cluster.now_ms(), checked_at.replace(offset) != Some(offset));
+        let mut result = Ok(());
+        for keys in due.chunks(CLOSED_AT_ONCE) {
+            let closing: Vec<_> = keys.iter().map(|key| self.close_due(key.clone(), None).boxed()).collect();
+            result = join_all(closing).await.into_iter().fold(result, Result::and);
         }
+        let wait_ms = if due.is_empty() { next_ms.saturating_sub(cluster.now_ms()).clamp(0, WAIT_MAX_MS) } else { 0 };
+        result.map(|()| Next::Within(Duration::from_millis(wait_ms as u64)))
     }
 
     async fn close_due(&self, key: Arc<str>, failed: Option<i32>) -> Result {

@@ -50,13 +50,18 @@ impl FileLogins {
     }
 
     async fn follow_files(self: Arc<Self>) {
-        loop {
-            sleep(LOOK_INTERVAL).await;
+        let step = || async {
             self.reload(&self.acls).await;
             if self.reload(&self.passwords).await {
                 self.broker.clients.all().iter().for_each(Presence::check_password);
             }
-        }
+        };
+        self.broker
+            .services
+            .job("mqtt-files", "changed files of Mosquitto are not read")
+            .every(LOOK_INTERVAL)
+            .run(step)
+            .await;
     }
 
     /// Returns whether any file has changed.

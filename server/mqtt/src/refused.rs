@@ -11,7 +11,7 @@ use std::{
 
 use tidemark_client::wire::{
     broker::{BrokerProblem, kind},
-    health::HealthSource,
+    health::{HealthSource, Loss},
 };
 use tidemark_system::Mutex;
 use tokio::time::Instant;
@@ -125,6 +125,7 @@ impl Refused {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl HealthSource for RefusedClients {
     fn problems(&self) -> Vec<BrokerProblem> {
         let all = self.all.lock();
@@ -135,5 +136,9 @@ impl HealthSource for RefusedClients {
             messages.push(format!("refused messages hold up {more} more MQTT clients; the broker's log names them"));
         }
         messages.into_iter().map(|message| BrokerProblem::new(kind::MQTT, message)).collect()
+    }
+
+    fn losses(&self) -> Vec<Loss> {
+        Vec::new()
     }
 }

@@ -6,7 +6,8 @@ use std::{
     time::Duration,
 };
 
-use tidemark_client::wire::health::Loss;
+use tidemark_client::wire::{broker::kind, health::Loss};
+use tidemark_jobs::{Audience, Job};
 use tidemark_server_gateway::{LocalCluster, MemoryBudget, Metric, Protocol};
 
 use crate::{
@@ -90,6 +91,10 @@ impl Services {
             refused_clients,
             large_packets,
         }
+    }
+
+    pub fn job<'a>(&self, name: &'static str, consequence: impl Into<String>) -> Job<'a> {
+        self.cluster.job(name, consequence).telling(Audience::Check(kind::MQTT))
     }
 
     pub fn rules(&self) -> Arc<Rules> {

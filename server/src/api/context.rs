@@ -49,6 +49,9 @@ pub struct BrokerServices {
     pub routes: super::RunningRoutes,
     /// The work on the store, if the broker has one.
     pub tiering: Option<Arc<crate::tiering::Tiering>>,
+    /// The runner of background work.
+    #[doc(hidden)]
+    pub jobs: tidemark_jobs::Runner,
     /// The other parts that report their health.
     pub health: super::HealthSources,
     /// Takes the streams of OpenStream, once this broker is a core or an edge.

@@ -37,8 +37,8 @@ impl HealthSources {
 impl BrokerServices {
     fn ask_sources<T>(&self, ask: fn(&dyn HealthSource) -> Vec<T>) -> Vec<T> {
         let added: Vec<Arc<_>> = self.health.0.lock().iter().filter_map(Weak::upgrade).collect();
-        let own: [&dyn HealthSource; 3] =
-            [&super::recovery::RecoveryHealth(self), &super::routes::RouteHealth(self), &*self.queues];
+        let own: [&dyn HealthSource; 4] =
+            [&super::recovery::RecoveryHealth(self), &super::routes::RouteHealth(self), &*self.queues, &self.jobs];
         own.into_iter().chain(added.iter().map(|source| &**source as _)).flat_map(ask).collect()
     }
 

@@ -34,6 +34,7 @@ impl RecoveryHealth<'_> {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl HealthSource for RecoveryHealth<'_> {
     fn problems(&self) -> Vec<BrokerProblem> {
         Vec::from_iter(self.describe(RaftGroups::waiting).map(|(_, names, brokers)| {

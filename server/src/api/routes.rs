@@ -55,6 +55,7 @@ pub(super) fn permissions_of(route: &Route) -> impl Iterator<Item = (Operation, 
 /// The routes as a source of problems and losses.
 pub(super) struct RouteHealth<'a>(pub &'a BrokerServices);
 
+#[deny(clippy::missing_trait_methods)]
 impl HealthSource for RouteHealth<'_> {
     fn problems(&self) -> Vec<BrokerProblem> {
         let image = self.0.controller.image();

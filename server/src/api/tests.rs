@@ -128,6 +128,7 @@ fn broker_over(
         crate::queue::Queues::new(partitions.clone(), groups.clone(), clock.clone(), random.clone(), &Registry::new());
     let fetch_sessions = FetchSessions::new(random);
     BrokerServices {
+        jobs: Default::default(),
         health: Default::default(),
         tiering: None,
         node_id,

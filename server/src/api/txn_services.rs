@@ -42,6 +42,7 @@ impl BrokerTxnServices {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl TxnServices for BrokerTxnServices {
     fn new_producer_id(&self) -> BoxFuture<'_, Result<i64, TxnError>> {
         async move {

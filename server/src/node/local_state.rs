@@ -44,6 +44,12 @@ impl LocalState {
         self.0.controller.image_handle().follow()
     }
 
+    /// Returns the runner of background work.
+    #[doc(hidden)]
+    pub fn jobs(&self) -> tidemark_jobs::Runner {
+        self.0.jobs.clone()
+    }
+
     /// Lets a part of the process report its health through this broker, until the part is dropped.
     pub fn add_health_source(&self, source: Weak<dyn HealthSource>) {
         self.0.health.add(source);

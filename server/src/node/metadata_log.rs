@@ -32,6 +32,7 @@ pub(super) struct PartitionLog {
     pub node_id: i32,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl MetadataLog for PartitionLog {
     fn propose(&self, records: &[MetadataRecord]) -> ProposeFuture<'_> {
         let now_ms = self.clock.wall_ms();

@@ -84,6 +84,12 @@ impl Node {
 /// Samples the process, and the whole cluster as this broker's metadata shows it.
 fn sample(broker: &BrokerServices, registry: &Registry) {
     broker.queues.sample();
+    for (name, totals) in broker.jobs.totals() {
+        let labels = &[("name", name)];
+        registry.gauge("tidemark_jobs_running", "background jobs that this broker owns", labels).set(totals.running);
+        registry.counter("tidemark_job_steps_total", "steps of background jobs", labels).raise_to(totals.steps);
+        registry.counter("tidemark_job_failures_total", "steps that have failed", labels).raise_to(totals.failures);
+    }
     broker.tiering.iter().for_each(|tiering| tiering.sample(registry));
     let (controller, image) = (&broker.controller, broker.controller.image());
     let [mut offline, mut lacking, mut unwritable, mut moving, mut led] = [0; 5];

@@ -2,6 +2,7 @@
 
 use std::{future::Future, sync::Arc};
 
+use tidemark_jobs::Runner;
 use tidemark_wire::broker::kind;
 use tokio::sync::{mpsc, watch};
 
@@ -127,9 +128,16 @@ impl Node {
         let modules = (&partitions, &controller, &follower);
         register(cluster.as_ref(), config, &storage, modules, &advertised, (&random, stop.subscribe())).await?;
 
+        let jobs = Runner::new(random.clone());
         let broker = Arc::new(BrokerServices {
             health: Default::default(),
-            tiering: start_tiering(config, (disk, &storage, &partitions, &controller), (&clock, &random), &stop)?,
+            tiering: start_tiering(
+                config,
+                (disk, &storage, &partitions, &controller),
+                (&clock, &random, &jobs),
+                &stop,
+            )?,
+            jobs,
             node_id,
             partitions: partitions.clone(),
             controller,
@@ -156,7 +164,7 @@ impl Node {
         until_stopped(
             TaskKind::Retention,
             stop.subscribe(),
-            super::undo::run(partitions.clone(), broker.controller.clone()),
+            super::undo::run(broker.jobs.clone(), partitions.clone(), broker.controller.clone()),
         );
         until_stopped(TaskKind::Compaction, stop.subscribe(), partitions.clone().run_compaction());
         starting.set(0);
@@ -326,14 +334,14 @@ async fn register(
 fn start_tiering(
     config: &Config,
     (disk, storage, partitions, controller): (SharedDisk, &Arc<Storage>, &Arc<Partitions>, &Arc<Controller>),
-    (clock, random): (&Clock, &Random),
+    (clock, random, jobs): (&Clock, &Random, &Runner),
     stop: &watch::Sender<bool>,
 ) -> Result<Option<Arc<Tiering>>, StartError> {
     let Some(config) = &config.remote else { return Ok(None) };
     let (storage, partitions, controller) = (storage.clone(), partitions.clone(), controller.clone());
     let parts = tiering::Parts { disk, storage, partitions, controller, clock: clock.clone(), random: random.clone() };
     let tiering = off_runtime(|| Tiering::new(config, parts))?;
-    until_stopped(TaskKind::Tiering, stop.subscribe(), tiering.clone().run());
+    until_stopped(TaskKind::Tiering, stop.subscribe(), tiering.clone().run(jobs.clone()));
     Ok(Some(tiering))
 }
 

@@ -32,6 +32,11 @@ impl LocalRoutes {
         Self { applied: broker.controller.image_handle().follow(), broker }
     }
 
+    #[doc(hidden)]
+    pub fn jobs(&self) -> tidemark_jobs::Runner {
+        self.broker.jobs.clone()
+    }
+
     /// Returns the routes that must run here now.
     pub fn due(&mut self) -> Vec<DueRoute> {
         self.applied.mark_unchanged();

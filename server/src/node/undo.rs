@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::time::{sleep, timeout};
+use tidemark_jobs::{Audience, Next, Runner, While};
 
 use crate::{controller::Controller, partition::Partitions};
 
@@ -13,31 +13,19 @@ const PAUSE: Duration = Duration::from_millis(100);
 const FAILURE_PAUSE: Duration = Duration::from_secs(10);
 
 /// Never returns.
-pub(super) async fn run(partitions: Arc<Partitions>, controller: Arc<Controller>) {
+pub(super) async fn run(jobs: Runner, partitions: Arc<Partitions>, controller: Arc<Controller>) {
     let set_aside = &partitions.set_aside;
-    let trim = async {
-        loop {
-            while set_aside.is_empty() {
-                set_aside.changed.notified().await;
-            }
-            if let Err(error) = partitions.trim_set_aside().await {
-                tracing::error!(%error, "records that were set aside cannot be removed; the broker will try again");
-                sleep(FAILURE_PAUSE).await;
-            }
-            sleep(PAUSE).await;
-            _ = timeout(INTERVAL, set_aside.changed.notified()).await;
+    let trim = || async {
+        if set_aside.is_empty() {
+            return Ok(Next::Woken);
         }
+        partitions.trim_set_aside().await.map(|()| Next::Within(INTERVAL))
     };
-    let forget = async {
-        let mut changes = controller.image_handle().follow();
-        loop {
-            while controller.image().undo().deleted.is_empty() {
-                _ = changes.changed().await;
-            }
-            // A failure is tried again after the pause.
-            _ = controller.forget_deleted_topics(partitions.expiry_ms()).await;
-            sleep(INTERVAL).await;
-        }
-    };
-    tokio::join!(trim, forget);
+    let trimming = jobs.job("undo-records", "records that were set aside cannot be removed");
+    let trimming = trimming.woken_by(&set_aside.changed).pausing(PAUSE).retrying(FAILURE_PAUSE, FAILURE_PAUSE);
+    let has_deleted = While::new(controller.image_handle().follow(), || !controller.image().undo().deleted.is_empty());
+    // It fails only without a controller, which the check reports.
+    let forgetting = jobs.job("undo-topics", "deleted topics are not forgotten").telling(Audience::Nobody);
+    let forgetting = forgetting.owned_by(has_deleted).every(INTERVAL);
+    tokio::join!(trimming.run(trim), forgetting.run(|| controller.forget_deleted_topics(partitions.expiry_ms())));
 }

@@ -134,6 +134,7 @@ async fn list(client: SharedClient, path: Path, page_token: Option<String>) -> o
     Ok(Page { listing: Listing { objects: objects.collect(), folders }.sorted(), next })
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Store for CloudStore {
     fn url(&self) -> String {
         self.url.clone()

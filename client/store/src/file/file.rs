@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use super::tree::{IfTaken, Tree};
 use crate::{
-    ErrorKind, Listing, Reply, Store, StoreError,
+    ErrorKind, Listing, Page, Reply, Store, StoreError,
     error::Action,
     limits::check_name,
     progress::{Progress, STALL_MAX},
@@ -83,6 +83,7 @@ fn explain(error: io::Error) -> StoreError {
     })
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Store for FileStore {
     fn url(&self) -> String {
         self.url.clone()
@@ -106,5 +107,9 @@ impl Store for FileStore {
 
     fn delete<'a>(&'a self, name: &'a str) -> Reply<'a, ()> {
         self.request(Action::Delete, name, |tree, name, _| tree.delete(name))
+    }
+
+    fn list_page<'a>(&'a self, folder: &'a str, _token: Option<String>) -> Reply<'a, Page> {
+        Box::pin(async move { Ok(Page { listing: self.list(folder).await?, next: None }) })
     }
 }

@@ -7,10 +7,7 @@ use tidemark_client::{
     wire::{edge::CORE_TOPIC, own_topics::EDGES},
 };
 use tidemark_system::Mutex;
-use tokio::{
-    sync::Notify,
-    time::{sleep, timeout},
-};
+use tokio::{sync::Notify, time::timeout};
 
 use super::{
     presence::Presence,
@@ -78,7 +75,7 @@ impl Core {
     /// Serves until the broker stops.
     pub async fn run(self: &Arc<Self>, edges: Incoming) {
         let work = async {
-            self.readiness.reach(|| self.prepare()).await;
+            self.readiness.reach(&self.site, || self.prepare()).await;
             tracing::info!(addresses = self.site.config.advertised.join(","), "the broker accepts edges");
             let repair = async {
                 // A core without edges allows the deletion of its topic, and a restore replaces it.
@@ -90,27 +87,21 @@ impl Core {
                 while tokio::select! { seen = changes.changed() => seen.is_ok(), seen = registry.changed() => seen.is_ok() }
                 {
                     if self.site.host.topic(CORE_TOPIC).is_none() || !is_listed() {
-                        self.readiness.reach(|| self.prepare()).await;
+                        self.readiness.reach(&self.site, || self.prepare()).await;
                     }
                 }
             };
-            let keys = async {
-                loop {
-                    sleep(KEY_CHECK_INTERVAL).await;
-                    if let Err(error) = self.renew_key(false).await {
-                        tracing::warn!(%error, "the age of the core's key cannot be checked");
-                    }
-                }
-            };
+            let keys =
+                self.site.job("link-keys", "the age of the core's key cannot be checked").every(KEY_CHECK_INTERVAL);
             tokio::join!(
-                self.registry.follow(),
-                self.presences.follow(),
+                self.site.follow(&self.registry, CORE_TOPIC),
+                self.site.follow(&self.presences, CORE_TOPIC),
                 self.keep_storing(),
                 self.watch_changes(),
                 self.spread_changes(),
                 self.accept(edges),
                 repair,
-                keys
+                keys.run(|| self.renew_key(false))
             );
         };
         self.site.until_stopped(work).await;

@@ -3,8 +3,10 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use tidemark_client::Rows;
-use tokio::time::{Instant, sleep};
+use tidemark_jobs::Next;
+use tokio::time::Instant;
 
 use super::{
     Core,
@@ -146,51 +148,52 @@ impl Core {
 
     /// Never returns. Every broker of the core does this, and a restart begins the waiting time again.
     pub(super) async fn spread_changes(&self) {
-        let (mut changes, mut working) =
-            (self.registry.subscribe(), BTreeMap::<String, (StoredDocument, Instant)>::new());
-        loop {
-            let documents = self.documents(&changes.borrow_and_update());
-            let limited: Vec<_> = documents
-                .0
-                .iter()
-                .filter(|(name, one)| one.first_sites.is_some() && !name.starts_with(FROM_ABOVE))
-                .collect();
-            working.retain(|name, (known, _)| documents.0.get(name) == Some(known));
-            for &(name, document) in &limited {
-                let works = |site: &String| {
-                    let own = self.sites(site.split('/').next()).remove(site);
-                    own.is_some_and(|own| {
-                        own.is_online
-                            && own.is_managed
-                            && document.changes(site, &own.labels)
-                            && matches!(own.state, SettingsState::Applied | SettingsState::None)
-                    })
+        let job = self.site.job("link-rollout", "a change of the settings does not get past its first sites");
+        job.woken_by(self.registry.subscribe())
+            .run_with(BTreeMap::new, |working, _| self.spread(working).boxed())
+            .await;
+    }
+
+    /// `working` has the documents with which the first sites work, and since when.
+    async fn spread(&self, working: &mut BTreeMap<String, (StoredDocument, Instant)>) -> Result<Next> {
+        let documents = self.documents(&self.registry.rows());
+        let limited: Vec<_> = documents
+            .0
+            .iter()
+            .filter(|(name, one)| one.first_sites.is_some() && !name.starts_with(FROM_ABOVE))
+            .collect();
+        working.retain(|name, (known, _)| documents.0.get(name) == Some(known));
+        for &(name, document) in &limited {
+            let works = |site: &String| {
+                let own = self.sites(site.split('/').next()).remove(site);
+                own.is_some_and(|own| {
+                    own.is_online
+                        && own.is_managed
+                        && document.changes(site, &own.labels)
+                        && matches!(own.state, SettingsState::Applied | SettingsState::None)
+                })
+            };
+            if !document.first_sites.iter().flatten().all(works) {
+                working.remove(name);
+            } else if working
+                .entry(name.clone())
+                .or_insert_with(|| (document.clone(), Instant::now()))
+                .1
+                .elapsed()
+                .as_millis()
+                >= document.wait_ms.into()
+            {
+                let row = rows::put(
+                    format!("{DOCUMENT}{name}"),
+                    &StoredDocument { first_sites: None, wait_ms: 0, ..document.clone() },
+                );
+                let mut decide = |rows: &Rows| {
+                    Vec::from_iter((self.documents(rows).0.get(name) == Some(document)).then(|| row.clone()))
                 };
-                if !document.first_sites.iter().flatten().all(works) {
-                    working.remove(name);
-                } else if working
-                    .entry(name.clone())
-                    .or_insert_with(|| (document.clone(), Instant::now()))
-                    .1
-                    .elapsed()
-                    .as_millis()
-                    >= document.wait_ms.into()
-                {
-                    let row = rows::put(
-                        format!("{DOCUMENT}{name}"),
-                        &StoredDocument { first_sites: None, wait_ms: 0, ..document.clone() },
-                    );
-                    let mut decide = |rows: &Rows| {
-                        Vec::from_iter((self.documents(rows).0.get(name) == Some(document)).then(|| row.clone()))
-                    };
-                    if self.registry.update(&mut decide).await.is_ok() {
-                        tracing::info!(document = name, "the first sites work with the change, so it goes to all");
-                    }
-                }
-            }
-            if !limited.is_empty() || changes.changed().await.is_err() {
-                sleep(CHECK_INTERVAL).await;
+                self.registry.update(&mut decide).await?;
+                tracing::info!(document = name, "the first sites work with the change, so it goes to all");
             }
         }
+        Ok(if limited.is_empty() { Next::Woken } else { Next::Within(CHECK_INTERVAL) })
     }
 }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidemark_client::Rows;
-use tokio::time::sleep;
 
 use super::{
     Core,
@@ -71,14 +70,8 @@ impl Core {
     }
 
     pub(super) async fn keep_storing(&self) {
-        loop {
-            self.has_unstored.notified().await;
-            if let Err(error) = self.store_presences().await {
-                tracing::debug!(%error, "the state of the edges cannot be stored at the moment");
-                self.has_unstored.notify_one();
-            }
-            sleep(STORE_PAUSE).await;
-        }
+        let job = self.site.job("link-presences", "the state of the edges cannot be stored");
+        job.woken_by(&self.has_unstored).pausing(STORE_PAUSE).run(|| self.store_presences()).await;
     }
 
     pub(super) async fn store_presences(&self) -> Result<()> {

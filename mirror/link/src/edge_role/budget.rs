@@ -11,17 +11,18 @@ use std::{
     time::Duration,
 };
 
+use futures_util::FutureExt;
 use jiff::{Timestamp, tz::Offset};
 use serde::{Deserialize, Serialize};
 use tidemark_client::wire::edge::BUDGETS;
 use tidemark_system::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
-    time::{Instant, sleep},
+    time::Instant,
 };
 
 use super::Edge;
-use crate::{host::Wire, rows};
+use crate::{error::Result, host::Wire, rows};
 
 const ROW: &str = "usage";
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -91,36 +92,44 @@ impl Edge {
         })
     }
 
-    pub(super) async fn store_usage(&self) {
-        let has_counted = self.meter.usage.lock().is_some();
-        if let Some(row) = has_counted.then(|| rows::put(ROW, &self.usage()))
-            && let Err(error) = self.table.update(&mut |_| vec![row.clone()]).await
-        {
-            tracing::debug!(%error, "the bytes of the link cannot be stored");
+    pub(super) async fn store_usage(&self) -> Result<()> {
+        if self.meter.usage.lock().is_none() {
+            return Ok(());
         }
+        let row = rows::put(ROW, &self.usage());
+        Ok(self.table.update(&mut |_| vec![row.clone()]).await?)
     }
 
     /// Stores the count, and wakes the mirrors when a budget is used up or has room again. It never returns.
     pub(super) async fn keep_budget(&self) {
-        let (mut stored, mut problem) = ((0, Instant::now()), None);
-        loop {
-            sleep(INTERVAL).await;
-            let (step, used) =
-                (self.budgets().into_iter().flatten().min().map(|budget| budget / 100), self.bytes_used()[1]);
-            let has_changed = std::mem::replace(&mut problem, self.budget_problem()) != problem;
-            if has_changed {
-                problem.iter().for_each(|problem| tracing::warn!("the link: {problem}"));
-                self.mirrors.lock().iter().for_each(|mirrors| mirrors.wake_for_own_topics(true));
-            }
-            if has_changed
-                || stored.1.elapsed() > STORE_INTERVAL
-                || step.is_some_and(|step| used.abs_diff(stored.0) > step.max(10_000))
-            {
-                self.store_usage().await;
-                stored = (used, Instant::now());
-            }
-        }
+        let job = self.site.job("link-budget", "the bytes of the link cannot be stored").every(INTERVAL);
+        let begin = || Stored { bytes: 0, at: Instant::now(), problem: None };
+        job.run_with(begin, |stored, turn| self.watch_budget(stored, turn.is_failing()).boxed()).await;
     }
+
+    async fn watch_budget(&self, stored: &mut Stored, has_failed: bool) -> Result<()> {
+        let step = self.budgets().into_iter().flatten().min().map(|budget| budget / 100);
+        let used = self.bytes_used()[1];
+        let has_changed = std::mem::replace(&mut stored.problem, self.budget_problem()) != stored.problem;
+        if has_changed {
+            stored.problem.iter().for_each(|problem| tracing::warn!("the link: {problem}"));
+            self.mirrors.lock().iter().for_each(|mirrors| mirrors.wake_for_own_topics(true));
+        }
+        let has_grown = step.is_some_and(|step| used.abs_diff(stored.bytes) > step.max(10_000));
+        if has_changed || has_failed || has_grown || stored.at.elapsed() > STORE_INTERVAL {
+            self.store_usage().await?;
+            stored.bytes = used;
+            stored.at = Instant::now();
+        }
+        Ok(())
+    }
+}
+
+/// The count of the month when it was last stored.
+struct Stored {
+    bytes: u64,
+    at: Instant,
+    problem: Option<String>,
 }
 
 struct Counted(Wire, Arc<AtomicU64>);

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use futures_util::FutureExt;
 use tidemark_client::{
     CompactedTable,
     wire::{edge::EDGE_TOPIC, own_topics::LINK},
 };
+use tidemark_jobs::{Owner, While};
 use tidemark_mirror::Metrics;
 use tidemark_system::Mutex;
 
@@ -80,18 +82,17 @@ impl Edge {
         self.holder().map(|(id, _)| id).filter(|id| *id != self.site.config.broker_id)
     }
 
-    async fn await_metadata(&self, holds: &(dyn Fn() -> bool + Sync)) {
-        let mut changes = self.site.host.changes();
-        while !holds() && changes.changed().await.is_ok() {}
-    }
-
     /// Serves until the broker stops.
     pub async fn run(self: &Arc<Self>, of_own_edges: &(dyn Fn() -> Vec<String> + Sync)) {
         let mut work = Box::pin(async {
-            self.await_metadata(&|| self.is_edge()).await;
+            While::new(self.site.host.changes(), || self.is_edge()).take().await;
             tokio::join!(self.release_work_when_informed(), async {
-                self.readiness.reach(|| self.prepare()).await;
-                tokio::join!(self.table.follow(), self.follow_ancestors(), self.hold_while_leading(of_own_edges));
+                self.readiness.reach(&self.site, || self.prepare()).await;
+                tokio::join!(
+                    self.site.follow(&self.table, EDGE_TOPIC),
+                    self.follow_ancestors(),
+                    self.hold_while_leading(of_own_edges)
+                );
             });
         });
         self.site.until_stopped(&mut work).await;
@@ -125,21 +126,24 @@ impl Edge {
 
     async fn hold_while_leading(self: &Arc<Self>, of_own_edges: &(dyn Fn() -> Vec<String> + Sync)) {
         let leads = || self.holder().is_some() && self.other_holder().is_none();
-        let follows = || !leads();
-        loop {
-            self.await_metadata(&leads).await;
-            tokio::select! {
-                () = Box::pin(self.keep_connected()) => {}
-                () = self.keep_checking(of_own_edges) => {}
-                () = Box::pin(self.keep_applying()) => {}
-                () = Box::pin(self.keep_budget()) => {}
-                () = self.await_metadata(&follows) => tracing::info!("this broker no longer holds the link to the core"),
-            }
+        let let_go = || {
+            tracing::info!("this broker no longer holds the link to the core");
             *self.mirrors.lock() = None;
             self.meter.forget();
             self.forget_settings();
             self.disconnect();
-        }
+            async {}.boxed()
+        };
+        let hold = || async {
+            tokio::join!(
+                self.keep_connected().boxed(),
+                self.keep_checking(of_own_edges),
+                self.keep_applying(),
+                self.keep_budget()
+            );
+        };
+        let job = self.site.job("link", "no broker holds the link to the core");
+        job.owned_by(While::new(self.site.host.changes(), leads)).finally(let_go).run(hold).await;
     }
 
     pub(super) fn disconnect(&self) {

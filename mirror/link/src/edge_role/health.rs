@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use tidemark_client::wire::health::Loss;
+use tidemark_jobs::{Audience, Next};
 use tokio::time::{Instant, sleep};
 
 use super::Edge;
@@ -41,35 +43,38 @@ pub(super) struct SiteHealth {
 impl Edge {
     /// Repeats the site's check while this broker holds the link. `of_own_edges` are the problems of a regional site's edges.
     pub(super) async fn keep_checking(&self, of_own_edges: &(dyn Fn() -> Vec<String> + Sync)) {
-        loop {
+        let step = || async {
             let began = Instant::now();
             let found = [self.site.host.check().await, of_own_edges()].concat();
             let pause = if found.is_empty() { began.elapsed() * TIME_SHARE } else { Duration::ZERO };
             self.site_health.lock().problems = found;
-            sleep(pause.clamp(CHECK_INTERVAL, PAUSE_MAX)).await;
-        }
+            Next::Within(pause.clamp(CHECK_INTERVAL, PAUSE_MAX))
+        };
+        self.site.job("link-check", "the site is not checked").run(step).await;
     }
 
     /// Sends the losses whenever they change on either side, and acknowledges those here that the core has acknowledged.
     pub(super) async fn keep_sending_losses(&self) {
-        let mut sent = None;
-        loop {
-            sleep(LOSSES_INTERVAL).await;
-            let (mut losses, fingerprint) = (self.site.host.open_losses(), self.site_health.lock().core_losses);
-            losses.sort_by_key(|loss| loss.at_ms);
-            let later = losses.split_off(losses.len().min(SENT_MAX));
-            let state = Some((losses.clone(), fingerprint));
-            if sent != state && fingerprint.is_some() {
-                match self.send_losses(&losses).await {
-                    Ok(()) => sent.clone_from(&state),
-                    Err(error) => tracing::debug!(%error, "the losses cannot be sent to the core at the moment"),
-                }
-            }
-            self.site_health.lock().unrecorded = if sent == state { later } else { [losses, later].concat() };
-            if sent != state {
-                sleep(CHECK_INTERVAL).await;
-            }
+        // The core's first notice says whether it records losses.
+        sleep(LOSSES_INTERVAL).await;
+        // After a failure they travel as problems.
+        let job = self.site.job("link-losses", "the losses cannot be sent to the core").telling(Audience::Nobody);
+        let job = job.every(LOSSES_INTERVAL).retrying(CHECK_INTERVAL, CHECK_INTERVAL);
+        job.run_with(|| None, |sent, _| self.send_changed_losses(sent).boxed()).await;
+    }
+
+    /// `sent` has the losses and the core's fingerprint at the last exchange.
+    async fn send_changed_losses(&self, sent: &mut Option<(Vec<Loss>, Option<u64>)>) -> Result<()> {
+        let (mut losses, fingerprint) = (self.site.host.open_losses(), self.site_health.lock().core_losses);
+        losses.sort_by_key(|loss| loss.at_ms);
+        let later = losses.split_off(losses.len().min(SENT_MAX));
+        let state = Some((losses.clone(), fingerprint));
+        let mut result = Ok(());
+        if *sent != state && fingerprint.is_some() {
+            result = self.send_losses(&losses).await.map(|()| sent.clone_from(&state));
         }
+        self.site_health.lock().unrecorded = if *sent == state { later } else { [losses, later].concat() };
+        result
     }
 
     async fn send_losses(&self, losses: &[Loss]) -> Result<()> {

@@ -2,20 +2,18 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::wire::edge::GOES_UP;
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
-};
+use tidemark_jobs::{Audience, Next};
+use tokio::{sync::watch, time::timeout};
 
 use super::Edge;
 use crate::{
-    error::{Result, within},
+    error::{Result, temporary, within},
     message::{Request, SitesBelow, encode, receive},
     packed::packed,
     rows,
-    settings::{Applied, Documents, Notebook, Outcome, PACKAGE_BYTES_MAX, Package, SiteSettings, digest_of},
+    settings::{Applied, Applier, Documents, Notebook, Outcome, PACKAGE_BYTES_MAX, Package, SiteSettings, digest_of},
     site::STEP_MAX,
 };
 
@@ -107,51 +105,52 @@ impl Edge {
             }
             return std::future::pending().await;
         };
-        while self.table.catch_up().await.is_err() {
-            sleep(PAUSES[0]).await;
+        // The failures reach the core and the check as a part of the outcome.
+        let job =
+            self.site.job("managed-settings", "the settings from the core are not applied").telling(Audience::Nobody);
+        let job = job.woken_by(self.managed.fetched.subscribe()).woken_by(self.site.host.changes());
+        job.pausing(PAUSES[0])
+            .every(PAUSES[1])
+            .retrying(PAUSES[0], PAUSES[1])
+            .run_with(|| None, |last, _| self.apply(&*applier, last).boxed())
+            .await;
+    }
+
+    /// `last` is `None` before the first round on this broker.
+    async fn apply(&self, applier: &dyn Applier, last: &mut Option<Outcome>) -> Result<Next> {
+        if last.is_none() {
+            self.table.catch_up().await?;
         }
-        let (mut fetched, mut metadata) = (self.managed.fetched.subscribe(), self.site.host.changes());
-        let mut last = Outcome::default();
-        loop {
-            fetched.mark_unchanged();
-            metadata.mark_unchanged();
-            if let Some(package) = self.package() {
-                let mut applied = match self.store_package(&package).await {
-                    Ok(()) => applier.apply(&self.site.client, &package.1.settings, self).await,
-                    Err(error) => Applied {
-                        failures: vec![format!("the settings cannot be stored: {error}")],
-                        ..Applied::default()
-                    },
-                };
-                let digest = digest_of(&package.1.settings);
-                if digest != last.digest {
-                    last.applied = Applied::default();
-                }
-                let Applied { failures, notes, .. } = &mut last.applied;
-                for news in applied
-                    .failures
-                    .iter()
-                    .chain(&applied.notes)
-                    .filter(|text| !failures.contains(text) && !notes.contains(text))
-                {
-                    tracing::warn!("the settings from the core: {news}");
-                }
-                // A note stays until the next change, because a value is put back only once.
-                notes.retain(|note| !applied.notes.contains(note));
-                applied.notes.append(notes);
-                last = Outcome { digest, applied };
-                self.managed.outcome.send_replace(Some(last.clone().bounded()));
+        let last = last.get_or_insert_default();
+        let Some(package) = self.package() else { return Ok(Next::Woken) };
+        let mut applied = match self.store_package(&package).await {
+            Ok(()) => applier.apply(&self.site.client, &package.1.settings, self).await,
+            Err(error) => {
+                Applied { failures: vec![format!("the settings cannot be stored: {error}")], ..Applied::default() }
             }
-            let later = async {
-                sleep(PAUSES[0]).await;
-                drop(
-                    timeout(if last.applied.is_pending { Duration::ZERO } else { PAUSES[1] }, metadata.changed()).await,
-                );
-            };
-            tokio::select! {
-                () = later => {}
-                _ = fetched.changed() => {}
-            }
+        };
+        let digest = digest_of(&package.1.settings);
+        if digest != last.digest {
+            last.applied = Applied::default();
+        }
+        let Applied { failures, notes, .. } = &mut last.applied;
+        for news in applied
+            .failures
+            .iter()
+            .chain(&applied.notes)
+            .filter(|text| !failures.contains(text) && !notes.contains(text))
+        {
+            tracing::warn!("the settings from the core: {news}");
+        }
+        // A note stays until the next change, because a value is put back only once.
+        notes.retain(|note| !applied.notes.contains(note));
+        applied.notes.append(notes);
+        *last = Outcome { digest, applied };
+        self.managed.outcome.send_replace(Some(last.clone().bounded()));
+        match last.applied.failures.first() {
+            _ if last.applied.is_pending => Ok(Next::Now),
+            Some(failure) => Err(temporary(failure)),
+            None => Ok(Next::Woken),
         }
     }
 
@@ -171,25 +170,21 @@ impl Edge {
         let Some(below) = self.below.as_ref().filter(|_| self.site.host.applier().is_some()) else {
             return std::future::pending().await;
         };
-        let mut sent = Vec::new();
-        loop {
-            sleep(SITES_INTERVAL).await;
-            let Some(sites) = self.package().and_then(|_| below.sites()) else { continue };
-            let known = std::mem::take(&mut sent);
-            for range in in_ranges(sites) {
-                let result = if known.contains(&range) {
-                    Ok(())
-                } else {
-                    self.open(&Request::Sites(range.clone())).await.map(drop)
-                };
-                if let Err(error) = result {
-                    tracing::warn!(%error, "the state of this site's edges cannot be sent to the core");
-                    sleep(STEP_MAX).await;
-                    break;
-                }
-                sent.push(range);
+        let job = self.site.job("link-sites", "the state of this site's edges cannot be sent to the core");
+        let job = job.every(SITES_INTERVAL).retrying(SITES_INTERVAL, STEP_MAX);
+        job.run_with(Vec::new, |sent, _| self.send_sites(&**below, sent).boxed()).await;
+    }
+
+    async fn send_sites(&self, below: &dyn Below, sent: &mut Vec<SitesBelow>) -> Result<()> {
+        let Some(sites) = self.package().and_then(|_| below.sites()) else { return Ok(()) };
+        let known = std::mem::take(sent);
+        for range in in_ranges(sites) {
+            if !known.contains(&range) {
+                self.open(&Request::Sites(range.clone())).await?;
             }
+            sent.push(range);
         }
+        Ok(())
     }
 }
 

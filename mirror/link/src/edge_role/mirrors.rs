@@ -67,6 +67,7 @@ impl Edge {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl TopicRule for Direction {
     fn contains(&self, topic: &str) -> bool {
         if self.is_down {

@@ -53,6 +53,7 @@ impl Receivers {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Consumers for Receivers {
     type Member = Member;
     type Message = (Restored, i16);

@@ -14,7 +14,6 @@ use tidemark_system::Mutex;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     task::JoinHandle,
-    time::sleep,
 };
 
 use super::{feeds::Feeds, producers::Producers, queues::Workers, subscriptions::Subscriptions};
@@ -150,13 +149,12 @@ impl Services {
 
     /// Does the work that belongs to no connection.
     pub async fn keep_up(self: Arc<Self>) {
-        let mut changes = self.cluster.broker.changes();
-        let recheck = async {
-            while changes.changed().await.is_ok() {
-                self.tell_all(RECHECK);
-                sleep(RECHECK_PAUSE).await;
-            }
-        };
+        let job =
+            self.cluster.job("amqp-permissions", "changed permissions do not reach the connections of AMQP and STOMP");
+        let recheck = job
+            .woken_by(self.cluster.broker.changes())
+            .pausing(RECHECK_PAUSE)
+            .run(|| async { _ = self.tell_all(RECHECK) });
         tokio::join!(biased; recheck, self.producers.abort_former(&self.cluster), self.delete_abandoned_subscriptions());
     }
 }

@@ -3,12 +3,15 @@
 //! The row is written before the group is created, and deleted after it. The group's name follows from the row, so two
 //! brokers that create the same subscription agree.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
+use bytes::Bytes;
+use futures_util::FutureExt;
 use serde::{Deserialize, Serialize};
 use tidemark_client::{KafkaError, admin::OffsetSpec, queue::Queue, wire::own_topics::SUBSCRIPTIONS};
+use tidemark_jobs::Next;
 use tidemark_server_gateway::{Permission, StateTable, digest, rows_under};
-use tokio::{sync::Mutex, time::sleep};
+use tokio::{sync::Mutex, time::Instant};
 
 use super::{Client, Services};
 use crate::{
@@ -171,23 +174,33 @@ impl Services {
     }
 
     /// Deletes the subscriptions that should have ended with their last link. This never returns.
-    pub(super) async fn delete_abandoned_subscriptions(self: &Arc<Self>) {
+    pub(super) async fn delete_abandoned_subscriptions(&self) {
         self.cluster.until_exists(SUBSCRIPTIONS.name).await;
-        let (table, mut earlier) = (&self.subscriptions().table, std::collections::BTreeMap::new());
-        loop {
-            sleep(SWEEP_EVERY).await;
-            let rows = Vec::from_iter(
-                rows_under(&table.rows(), PREFIXES.1).map(|(rest, row)| ([PREFIXES.1, rest].concat(), row.clone())),
-            );
-            let unused = rows.into_iter().filter(|(key, _)| !self.router.may_be_held(key)).collect();
-            for (key, row) in std::mem::replace(&mut earlier, unused) {
-                if let Ok(Row { group, .. }) = serde_json::from_slice(&row)
-                    && earlier.get(&key) == Some(&row)
-                {
-                    // The next round tries again.
-                    let _ = Box::pin(self.delete_if_unused(&key, &group)).await;
-                }
+        let job = self.cluster.job("amqp-sweep", "abandoned subscriptions of AMQP and STOMP are not deleted");
+        let job = job.woken_by(self.subscriptions().table.subscribe()).pausing(SWEEP_EVERY);
+        job.run_with(BTreeMap::new, |unused, _| self.sweep(unused).boxed()).await;
+    }
+
+    /// `unused` has the rows that the last sweep has found unused, each with the time since when it is.
+    async fn sweep(&self, unused: &mut BTreeMap<(String, Bytes), Instant>) -> Result<Next> {
+        let rows = Vec::from_iter(
+            rows_under(&self.subscriptions().table.rows(), PREFIXES.1)
+                .map(|(rest, row)| ([PREFIXES.1, rest].concat(), row.clone())),
+        );
+        let earlier = std::mem::take(unused);
+        let mut result = Ok(if rows.is_empty() { Next::Woken } else { Next::Now });
+        for entry in rows {
+            if self.router.may_be_held(&entry.0) {
+                continue;
             }
+            let since = earlier.get(&entry).copied().unwrap_or_else(Instant::now);
+            if since.elapsed() >= SWEEP_EVERY
+                && let Ok(Row { group, .. }) = serde_json::from_slice(&entry.1)
+            {
+                result = self.delete_if_unused(&entry.0, &group).await.and(result);
+            }
+            unused.insert(entry, since);
         }
+        result
     }
 }

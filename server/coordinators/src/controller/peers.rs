@@ -34,8 +34,17 @@ pub trait Peers: Send + Sync {
 /// The peers of a single broker. Every call fails.
 pub(super) struct NoPeers;
 
+#[deny(clippy::missing_trait_methods)]
 impl Peers for NoPeers {
     fn call(&self, _: i32, _: MessageKind, _: Vec<u8>) -> PeerCallFuture {
         Box::pin(async { Err("this broker is not in a cluster".to_owned()) })
+    }
+
+    fn level_max(&self) -> i16 {
+        i16::MAX
+    }
+
+    fn foreign_caller(&self) -> Option<String> {
+        None
     }
 }

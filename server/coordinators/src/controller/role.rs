@@ -2,6 +2,7 @@
 
 use std::{sync::atomic::Ordering, time::Duration};
 
+use tidemark_jobs::While;
 use tokio::sync::MutexGuard;
 
 use super::{controller::Controller, error::ControllerError, log::ProposeError};
@@ -51,6 +52,11 @@ impl Controller {
     pub async fn role_changed(&self, known: Role) {
         // This cannot fail, because the controller owns the sender.
         let _ = self.role_period.subscribe().wait_for(|role_period| role_period.role != known).await;
+    }
+
+    /// Makes the active controller the owner of a job.
+    pub(crate) fn while_active(&self) -> While<'_> {
+        While::new(self.role_period.subscribe(), || self.active_controller() == Some(self.config.node_id))
     }
 
     /// Returns the id of the active controller, if it is known.

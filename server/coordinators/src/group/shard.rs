@@ -300,6 +300,7 @@ impl GroupShard {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl StateMachine for GroupShard {
     const NAME: &'static str = "groups";
     type Config = GroupContext;

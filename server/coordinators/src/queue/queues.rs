@@ -153,6 +153,7 @@ impl Queues {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl HealthSource for Queues {
     fn problems(&self) -> Vec<BrokerProblem> {
         let stuck = self.statuses().filter_map(|(queue, status)| {

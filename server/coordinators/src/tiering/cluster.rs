@@ -2,15 +2,18 @@
 
 use std::sync::Arc;
 
+use tidemark_jobs::Next;
 use tidemark_wire::{
     own_topics::is_state,
     slice::{generation_folder, points_folder},
     topic_pattern,
 };
-use tokio::time::sleep;
 
 use super::{TOPIC_PATTERNS, Tiering, generation::marker, status::Activity, tiering::Result};
-use crate::metadata::{Format, Generations, Image, MetadataRecord, RemoteRecord, Topic};
+use crate::{
+    controller::ControllerError,
+    metadata::{Format, Generations, Image, MetadataRecord, RemoteRecord, Topic},
+};
 
 const ENABLE: &str = "remote.storage.enable";
 /// The most records in one change of the metadata.
@@ -18,29 +21,19 @@ const RECORDS_MAX: usize = 1000;
 
 impl Tiering {
     /// The settings of topics do not wait for the store.
-    pub(super) async fn run_cluster(&self) {
-        let is_due = || self.is_controller() && self.controller.image().allows(Format::Tiering, 0);
-        let of_topics = async {
-            let mut changes = self.controller.image_handle().follow();
-            loop {
-                if is_due() && !self.plan_topics(&self.controller.image()).is_empty() {
-                    // A failure is tried again after the pause.
-                    let _ = self.controller.commit_planned(|image| self.plan_topics(image)).await;
-                } else if is_due() {
-                    let _ = changes.changed().await;
-                }
-                sleep(self.tick()).await;
-            }
-        };
-        let of_store = async {
-            let mut cleared = Vec::new();
-            loop {
-                let done = if is_due() { self.keep_store(&mut cleared).await } else { Ok(()) };
-                self.note(Activity::Cluster, &done);
-                sleep(self.tick() * if done.is_ok() { 1 } else { 5 }).await;
-            }
-        };
-        tokio::join!(of_topics, of_store);
+    pub(super) async fn tier_topics(&self) -> Result<Next, ControllerError> {
+        let image = self.controller.image();
+        if !image.allows(Format::Tiering, 0) || self.plan_topics(&image).is_empty() {
+            return Ok(Next::Woken);
+        }
+        self.controller.commit_planned(|image| self.plan_topics(image)).await.map(|_| Next::Now)
+    }
+
+    pub(super) async fn keep_cluster(&self, cleared: &mut Vec<u64>) -> Result {
+        let is_allowed = self.controller.image().allows(Format::Tiering, 0);
+        let done = if is_allowed { self.keep_store(cleared).await } else { Ok(()) };
+        self.note(Activity::Cluster, &done);
+        done
     }
 
     /// A pattern becomes a setting of each topic, so that changing the pattern never turns tiering off.

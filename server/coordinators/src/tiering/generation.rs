@@ -12,7 +12,7 @@ use tidemark_wire::{
     slice::generation_folder,
     tiering::{AlterStoreRequest, LEAVE, REGISTER},
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{
     Tiering,
@@ -61,18 +61,16 @@ impl Tiering {
         CHECK_INTERVAL.min(self.config.delete_delay / (INTERVALS_BEFORE_DELETION + 1))
     }
 
-    /// Repeats the check while there is no other work.
-    pub(super) async fn watch_generation(&self) {
-        let mut confirmed = None::<(u64, Instant)>;
-        loop {
-            let current = self.controller.image().remote().generations.current;
-            let is_fresh =
-                confirmed.is_some_and(|(known, at)| known == current && at.elapsed() < self.check_interval());
-            if !is_fresh || self.is_failing(Activity::Check) {
-                confirmed = self.confirm_all().await.ok().map(|generations| (generations.current, Instant::now()));
-            }
-            sleep(self.tick() * if self.is_failing(Activity::Check) { 5 } else { 1 }).await;
+    /// Repeats the check while there is no other work. `confirmed` is the generation of the last check, and its time.
+    pub(super) async fn watch_generation(&self, confirmed: &mut Option<(u64, Instant)>) -> Result {
+        let current = self.controller.image().remote().generations.current;
+        let is_fresh = confirmed.is_some_and(|(known, at)| known == current && at.elapsed() < self.check_interval());
+        if is_fresh && !self.is_failing(Activity::Check) {
+            return Ok(());
         }
+        let checked = self.confirm_all().await;
+        *confirmed = checked.as_ref().ok().map(|generations| (generations.current, Instant::now()));
+        if self.is_failing(Activity::Check) { checked.map(drop) } else { Ok(()) }
     }
 
     /// Returns the generations if this broker may write to the current one.

@@ -18,29 +18,26 @@ const PARTITIONS_AT_ONCE: usize = 8;
 
 impl Tiering {
     /// Runs after each round of retention, and in every tick while the disk lacks space.
-    pub(super) async fn apply_local_retention(&self) {
-        loop {
-            self.partitions.retention_applied.notified().await;
-            let lacks_space = self.status.lock().lacks_space && self.cache.lacks_space();
-            let mut updates = Vec::new();
-            let mut outcome = Ok(());
-            for some in self.partitions.tiered().chunks(PARTITIONS_AT_ONCE) {
-                let planned =
-                    join_all(Vec::from_iter(some.iter().map(|partition| self.plan_freeing(partition, lacks_space))))
-                        .await;
-                for (partition, update) in some.iter().zip(planned) {
-                    match update {
-                        Ok(update) => updates.extend(update.map(|update| (partition.replica().clone(), update))),
-                        Err(error) => outcome = Err(error),
-                    }
-                }
-                if matches!(outcome, Err(TieringError::Store(_))) {
-                    break;
+    pub(super) async fn apply_local_retention(&self) -> Result {
+        let lacks_space = self.status.lock().lacks_space && self.cache.lacks_space();
+        let mut updates = Vec::new();
+        let mut outcome = Ok(());
+        for some in self.partitions.tiered().chunks(PARTITIONS_AT_ONCE) {
+            let planned =
+                join_all(Vec::from_iter(some.iter().map(|partition| self.plan_freeing(partition, lacks_space)))).await;
+            for (partition, update) in some.iter().zip(planned) {
+                match update {
+                    Ok(update) => updates.extend(update.map(|update| (partition.replica().clone(), update))),
+                    Err(error) => outcome = Err(error),
                 }
             }
-            self.note(Activity::LocalRetention, &outcome);
-            self.partitions.apply_manifest_updates(updates).await;
+            if matches!(outcome, Err(TieringError::Store(_))) {
+                break;
+            }
         }
+        self.note(Activity::LocalRetention, &outcome);
+        self.partitions.apply_manifest_updates(updates).await;
+        outcome
     }
 
     async fn plan_freeing(&self, partition: &Arc<Partition>, lacks_space: bool) -> Result<Option<ManifestUpdate>> {

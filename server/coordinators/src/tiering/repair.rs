@@ -9,7 +9,6 @@ use futures_util::future::join_all;
 use tidemark_messages::store_upkeep::{NoteDamageRequest, SurveyStoreResponse};
 use tidemark_store::{ErrorKind, StoreError};
 use tidemark_wire::slice::Slice;
-use tokio::time::sleep;
 
 use super::tiering::{Result, Tiering, TieringError};
 use crate::{
@@ -171,11 +170,8 @@ impl Tiering {
                 replica.note_checked(slice.end);
             }
         };
-        loop {
-            sleep(self.tick()).await;
-            let waiting = self.partitions.tiered().into_iter().filter(|one| one.replica().unchecked_start().is_some());
-            join_all(Vec::from_iter(waiting.map(prepare))).await;
-        }
+        let waiting = self.partitions.tiered().into_iter().filter(|one| one.replica().unchecked_start().is_some());
+        join_all(Vec::from_iter(waiting.map(prepare))).await;
     }
 
     /// Returns the damage that the metadata has or this broker has found, in the partitions here, by the object's name.
@@ -194,24 +190,21 @@ impl Tiering {
     }
 
     /// Looks at each damaged slice again and again, until it is intact or no longer needed.
-    pub(super) async fn watch_damage(&self) {
-        let mut ages = BTreeMap::<Arc<str>, u64>::new();
-        loop {
-            sleep(self.tick()).await;
-            self.forget_settled_findings();
-            let known = self.known_damage();
-            ages.retain(|name, _| known.contains_key(name));
-            for (name, (partition, damaged)) in known {
-                let age = ages.entry(name).or_default();
-                *age += 1;
-                let is_cheap = damaged.position >= damaged.slice.bytes.into() && damaged.substitute.is_none();
-                let is_due =
-                    age.is_power_of_two() || age.is_multiple_of(if is_cheap { FOOTER_TICKS } else { CHUNK_TICKS });
-                if is_due && let Err(error) = self.look_again(&partition, damaged).await {
-                    tracing::debug!(%error, "a damaged slice cannot be repaired at the moment");
-                }
+    pub(super) async fn watch_damage(&self, ages: &mut BTreeMap<Arc<str>, u64>) -> Result {
+        let mut result = Ok(());
+        self.forget_settled_findings();
+        let known = self.known_damage();
+        ages.retain(|name, _| known.contains_key(name));
+        for (name, (partition, damaged)) in known {
+            let age = ages.entry(name).or_default();
+            *age += 1;
+            let is_cheap = damaged.position >= damaged.slice.bytes.into() && damaged.substitute.is_none();
+            let is_due = age.is_power_of_two() || age.is_multiple_of(if is_cheap { FOOTER_TICKS } else { CHUNK_TICKS });
+            if is_due {
+                result = result.and(self.look_again(&partition, damaged).await);
             }
         }
+        result
     }
 
     /// Makes room for further findings.

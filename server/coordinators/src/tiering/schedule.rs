@@ -4,10 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tidemark_messages::store_upkeep::UnknownRecords;
-use tokio::{
-    sync::Notify,
-    time::{Instant, sleep},
-};
+use tokio::{sync::Notify, time::Instant};
 
 use super::{
     DOWNLOAD_RATE, Tiering, UPLOAD_RATE,
@@ -64,37 +61,27 @@ pub(super) struct Led {
 }
 
 impl Tiering {
-    pub(super) async fn run_partitions(&self) {
-        let planned = Notify::new();
-        let plan = async {
-            loop {
-                self.plan_all().await;
-                planned.notify_one();
-                sleep(self.tick()).await;
+    /// Does what was planned. It never returns.
+    pub(super) async fn work_on_partitions(&self, planned: &Notify) {
+        let mut running = FuturesUnordered::new();
+        loop {
+            // While the store fails, one request in each tick finds out whether it is back.
+            let is_failing = || self.is_failing(Activity::Upload) || self.is_failing(Activity::Check);
+            let count = (WORK_AT_ONCE - running.len()).min(if is_failing() { 1 } else { WORK_AT_ONCE });
+            for (partition, kind, work) in std::iter::from_fn(|| self.take_next()).take(count) {
+                running.push(self.take_turn(partition, kind, work));
             }
-        };
-        let work = async {
-            let mut running = FuturesUnordered::new();
             loop {
-                // While the store fails, one request in each tick finds out whether it is back.
-                let is_failing = || self.is_failing(Activity::Upload) || self.is_failing(Activity::Check);
-                let count = (WORK_AT_ONCE - running.len()).min(if is_failing() { 1 } else { WORK_AT_ONCE });
-                for (partition, kind, work) in std::iter::from_fn(|| self.take_next()).take(count) {
-                    running.push(self.take_turn(partition, kind, work));
-                }
-                loop {
-                    tokio::select! {
-                        biased;
-                        Some(()) = running.next() => if !is_failing() { break },
-                        () = planned.notified() => break,
-                    }
+                tokio::select! {
+                    biased;
+                    Some(()) = running.next() => if !is_failing() { break },
+                    () = planned.notified() => break,
                 }
             }
-        };
-        tokio::join!(plan, work);
+        }
     }
 
-    async fn plan_all(&self) {
+    pub(super) async fn plan_all(&self) {
         let image = self.controller.image();
         let rate = |key| image.broker_config(self.controller.node_id(), key).and_then(|text| text.trim().parse().ok());
         self.upload_rate.set(rate(UPLOAD_RATE).unwrap_or(self.config.upload_rate));

@@ -11,7 +11,7 @@ use tidemark_wire::{
     amount::rough_span,
     tiering::{DescribeStoreResponse, TieredTopic},
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{
     Tiering,
@@ -94,24 +94,21 @@ fn stored_bytes(partition: &Partition) -> u64 {
 impl Tiering {
     /// Measures how fast the disk fills up, and gives up what is also in the store before it is full.
     pub(super) async fn watch_disk(&self) {
-        loop {
-            let (dir, lacks_space) = (self.partitions.log_dir(), self.cache.lacks_space());
-            {
-                let mut status = self.status.lock();
-                if status.sizes.len() == SAMPLES_MAX {
-                    status.sizes.pop_front();
-                }
-                status.sizes.push_back((Instant::now(), dir.partitions.iter().map(|one| one.size_bytes).sum()));
-                let usable = u64::try_from(dir.usable_bytes).ok();
-                status.free_bytes =
-                    usable.map(|bytes| (bytes + self.cache.bytes()).saturating_sub(self.storage.reserve_bytes()));
-                status.lacks_space = lacks_space;
+        let (dir, lacks_space) = (self.partitions.log_dir(), self.cache.lacks_space());
+        {
+            let mut status = self.status.lock();
+            if status.sizes.len() == SAMPLES_MAX {
+                status.sizes.pop_front();
             }
-            self.cache.trim(lacks_space).await;
-            if lacks_space && self.cache.lacks_space() {
-                self.partitions.retention_applied.notify_one();
-            }
-            sleep(self.tick()).await;
+            status.sizes.push_back((Instant::now(), dir.partitions.iter().map(|one| one.size_bytes).sum()));
+            let usable = u64::try_from(dir.usable_bytes).ok();
+            status.free_bytes =
+                usable.map(|bytes| (bytes + self.cache.bytes()).saturating_sub(self.storage.reserve_bytes()));
+            status.lacks_space = lacks_space;
+        }
+        self.cache.trim(lacks_space).await;
+        if lacks_space && self.cache.lacks_space() {
+            self.partitions.retention_applied.notify_one();
         }
     }
 

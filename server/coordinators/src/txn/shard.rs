@@ -291,6 +291,7 @@ pub(super) fn weight(id: &str, transaction: &Transaction) -> usize {
     ENTRY + id.len() + topics.map(|(topic, of_topic)| TOPIC + topic.len() + PARTITION * of_topic.len()).sum::<usize>()
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl StateMachine for TxnShard {
     const NAME: &'static str = "transactions";
     type Config = Shared;
@@ -348,4 +349,6 @@ impl StateMachine for TxnShard {
             self.expire(at, expiry_ms);
         }
     }
+
+    fn refused(&mut self, _: Self::WriteContent, _: Self::Error, _: OperationContext<'_>) {}
 }

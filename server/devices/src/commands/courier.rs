@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
+use tidemark_client::wire::broker::kind;
 use tidemark_client::{Record, wire::edge::DOWN_PREFIX};
 use tokio::{
     sync::{Notify, oneshot},
@@ -162,7 +163,11 @@ impl Courier {
                 // The winner's step arrives soon.
                 Ok(false) => drop(timeout(RETRY_AFTER, self.wake.notified()).await),
                 Err(error) => {
-                    router.note_failure("commands cannot be handled", &error);
+                    router.cluster.broker.jobs().note_failure(
+                        kind::DEVICES,
+                        "commands cannot be handled",
+                        error.to_string(),
+                    );
                     sleep(10 * RETRY_AFTER).await;
                 }
             }

@@ -1,13 +1,10 @@
 //! Reads all partitions of all command topics. Clients hash keys differently, so a device's commands can be in any.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc};
 
-use tidemark_client::{
-    BatchEvent, BatchReader, FetchLimits, Isolation, MissCause, Missed, Position, ReadError, admin::OffsetSpec,
-    wire::health::Loss,
-};
-use tidemark_server_gateway::TopicView;
-use tokio::{sync::Notify, time::sleep};
+use tidemark_client::{BatchEvent, Fetched, MissCause, Missed, admin::OffsetSpec};
+use tidemark_jobs::{Next, Turn};
+use tidemark_server_gateway::{TopicView, feed::Feed};
 
 use super::{
     Router, header,
@@ -15,12 +12,11 @@ use super::{
 };
 use crate::{
     config::{COMMAND, REMOTE_COMMAND},
-    registry::Registry,
+    error::{Cause, Result},
 };
 
 /// A topic is not read further while its commands without a lifetime take this much memory.
 const TOPIC_BYTES_MAX: usize = 8 << 20;
-const PAUSE: Duration = Duration::from_millis(500);
 
 /// The stored offset and latest timestamp of each partition from which no record has been read yet.
 type Unchecked = HashMap<String, (i64, i64)>;
@@ -40,67 +36,66 @@ impl Source {
     }
 }
 
-impl Router {
-    /// Returns a reader for commands or their responses.
-    pub(super) fn reader(&self) -> BatchReader {
-        let limits = FetchLimits {
-            bytes_max: 128 << 10,
-            wait_max: Duration::from_secs(20),
-            isolation: Isolation::ReadCommitted,
-            inflated_bytes_max: 4 << 20,
-            ..FetchLimits::default()
-        };
-        BatchReader::new(self.cluster.client.clone(), limits).interrupting_waits()
+/// The state of the job that reads the commands.
+pub(super) struct Intake<'a> {
+    router: &'a Arc<Router>,
+    feed: Feed,
+    sources: Vec<Source>,
+    /// The partitions of the topics that take too much memory.
+    paused: Vec<(String, i32)>,
+    unchecked: Unchecked,
+    has_begun: bool,
+}
+
+impl<'a> Intake<'a> {
+    pub fn new(router: &'a Arc<Router>) -> Self {
+        let feed = Feed::new(router.cluster.clone(), "commands");
+        Self { router, feed, sources: Vec::new(), paused: Vec::new(), unchecked: HashMap::new(), has_begun: false }
     }
 
-    pub(super) async fn take_in(self: Arc<Self>) {
-        let (mut reader, mut metadata) = (self.reader(), self.cluster.broker.changes());
-        let (tenants, mut sources, mut is_stale) = (Arc::new(Notify::new()), Vec::new(), true);
-        let _listening = self.registry.changes.listen(Registry::ANY_TENANT.to_owned(), &tenants);
-        let (mut paused, mut unchecked) = (Vec::<(String, i32)>::new(), HashMap::new());
+    pub async fn step(&mut self, turn: &mut Turn<'_>) -> Result<Next> {
+        let Self { router, feed, sources, paused, unchecked, has_begun } = self;
         let is_full = |topic: &str, share| {
-            self.pending.lock().bytes.get(topic).is_some_and(|bytes| *bytes >= TOPIC_BYTES_MAX / share)
+            router.pending.lock().bytes.get(topic).is_some_and(|bytes| *bytes >= TOPIC_BYTES_MAX / share)
         };
-        while self.cluster.broker.is_clock_behind() && self.note_ends().await.is_none() {
-            sleep(PAUSE).await;
+        if !*has_begun && router.cluster.broker.is_clock_behind() {
+            Cause::Unavailable.unless(router.note_ends().await.is_some(), "the ends of their topics are unknown")?;
         }
-        loop {
-            if std::mem::take(&mut is_stale)
-                && let Some(current) = Some(self.sources()).filter(|current| *current != sources)
-            {
-                while self.claims.refresh().await.is_err() {
-                    sleep(PAUSE).await;
+        *has_begun = true;
+        if turn.take_news()
+            && let Some(current) = Some(router.command_sources()).filter(|current| current != sources)
+        {
+            router.claims.refresh().await?;
+            *sources = current;
+            router.seek(feed, sources, unchecked);
+        }
+        let event = tokio::select! {
+            biased;
+            () = turn.woken() => return Ok(Next::Now),
+            () = router.has_room.notified(), if !paused.is_empty() => {
+                for (topic, partition) in paused.extract_if(.., |(topic, _)| !is_full(topic, 2)) {
+                    feed.reader.set_paused(&topic, partition, false);
                 }
-                sources = current;
-                self.seek(&mut reader, &sources, &mut unchecked);
+                return Ok(Next::Now);
             }
-            tokio::select! {
-                biased;
-                () = tenants.notified() => is_stale = true,
-                Ok(()) = metadata.changed() => is_stale = true,
-                () = self.has_room.notified(), if !paused.is_empty() => {
-                    for (topic, partition) in paused.extract_if(.., |(topic, _)| !is_full(topic, 2)) {
-                        reader.set_paused(&topic, partition, false);
-                    }
-                }
-                event = reader.next() => {
-                    let Some(source) = sources.iter().find(|source| source.topic == event.topic()) else { continue };
-                    if self.goes_back(&mut reader, source, &event, &mut unchecked).await {
-                        continue;
-                    }
-                    if !self.take(&mut reader, source, &event) {
-                        sleep(PAUSE).await;
-                    } else if is_full(&source.topic, 1) {
-                        reader.set_paused(&source.topic, event.partition(), true);
-                        paused.push((source.topic.clone(), event.partition()));
-                    }
-                }
+            event = feed.next() => event?,
+        };
+        if let Some(source) = sources.iter().find(|source| source.topic == event.topic())
+            && !router.goes_back(feed, source, &event, unchecked).await?
+        {
+            router.take(feed, source, &event);
+            if is_full(&source.topic, 1) {
+                feed.reader.set_paused(&source.topic, event.partition(), true);
+                paused.push((source.topic.clone(), event.partition()));
             }
         }
+        Ok(Next::Now)
     }
+}
 
+impl Router {
     async fn note_ends(&self) -> Option<()> {
-        for source in self.sources().iter().filter(|source| !source.is_from_core).collect::<Vec<_>>() {
+        for source in self.command_sources().iter().filter(|source| !source.is_from_core).collect::<Vec<_>>() {
             let all: Vec<_> =
                 (0..source.view.partitions).map(|index| (&*source.topic, index, OffsetSpec::Latest)).collect();
             for (_, index, end) in self.cluster.client.admin().list_offsets(&all).await {
@@ -110,7 +105,7 @@ impl Router {
         Some(())
     }
 
-    fn sources(&self) -> Vec<Source> {
+    fn command_sources(&self) -> Vec<Source> {
         let (topics, mut sources) = (&self.config.topics, Vec::<Source>::new());
         for tenant in self.registry.tenants() {
             for (kind, is_from_core) in [(COMMAND, false), (REMOTE_COMMAND, true)] {
@@ -129,45 +124,40 @@ impl Router {
     /// When the first records arrive, this looks for newer commands before that position. Returns whether it moved the reader.
     async fn goes_back(
         &self,
-        reader: &mut BatchReader,
+        feed: &mut Feed,
         source: &Source,
         event: &BatchEvent,
         unchecked: &mut Unchecked,
-    ) -> bool {
-        let (BatchEvent::Batches(fetched), index) = (event, event.partition()) else { return false };
+    ) -> Result<bool> {
+        let (BatchEvent::Batches(fetched), index) = (event, event.partition()) else { return Ok(false) };
         let (Some(first), Some(&(start, latest_ms))) =
             (fetched.batches().first(), unchecked.get(&source.partition(index)))
         else {
-            return false;
+            return Ok(false);
         };
         let start = start.min(first.header.base_offset);
         let newer = [(&*source.topic, index, OffsetSpec::Timestamp(latest_ms.saturating_add(1)))];
-        let offset = match self.cluster.client.admin().list_offsets(&newer).await.pop() {
-            Some((.., Ok(found))) => {
-                unchecked.remove(&source.partition(index));
-                let Some(offset) = found.offset.filter(|offset| *offset < start) else { return false };
-                offset
-            }
-            _ => {
-                sleep(PAUSE).await;
-                start
-            }
+        let Some((.., Ok(found))) = self.cluster.client.admin().list_offsets(&newer).await.pop() else {
+            feed.seek(&source.topic, source.view.id, index, start);
+            return Err(Cause::Unavailable.because(format!("the leader of {}-{index} does not respond", source.topic)));
         };
-        reader.seek(&source.topic, index, Position { topic_id: Some(source.view.id), offset, leader_epoch: None });
-        true
+        unchecked.remove(&source.partition(index));
+        let Some(offset) = found.offset.filter(|offset| *offset < start) else { return Ok(false) };
+        feed.seek(&source.topic, source.view.id, index, offset);
+        Ok(true)
     }
 
-    fn seek(&self, reader: &mut BatchReader, sources: &[Source], unchecked: &mut Unchecked) {
-        reader.cancel();
-        reader.retain(|topic, index| {
+    fn seek(&self, feed: &mut Feed, sources: &[Source], unchecked: &mut Unchecked) {
+        feed.reader.cancel();
+        feed.reader.retain(|topic, index| {
             sources.iter().any(|source| source.topic == topic && index < source.view.partitions)
         });
         for source in sources {
             for index in 0..source.view.partitions {
                 // The reader's own position has a leader epoch, which shows a log that has begun again.
                 let is_read =
-                    reader.position(&source.topic, index).is_some_and(|own| own.topic_id == Some(source.view.id));
-                reader.set_paused(&source.topic, index, false);
+                    feed.reader.position(&source.topic, index).is_some_and(|own| own.topic_id == Some(source.view.id));
+                feed.reader.set_paused(&source.topic, index, false);
                 if is_read && self.pending.lock().partitions.contains_key(&source.partition(index)) {
                     continue;
                 }
@@ -180,106 +170,65 @@ impl Router {
                     unchecked.insert(source.partition(index), (start.next_offset, stored.latest_ms));
                 }
                 let offset = self.pending.lock().partitions.entry(source.partition(index)).or_insert(start).next_offset;
-                reader.seek(
-                    &source.topic,
-                    index,
-                    Position { topic_id: Some(source.view.id), offset, leader_epoch: None },
-                );
+                feed.seek(&source.topic, source.view.id, index, offset);
             }
         }
     }
 
     /// Reports the commands that have left the log before they were settled.
-    fn report_deleted(&self, partition: &str, Missed { topic, offsets, .. }: &Missed) {
+    fn report_deleted(&self, feed: &Feed, partition: &str, missed @ Missed { offsets, .. }: &Missed) {
         let stored = Progress::stored(&self.claims.rows(), partition);
         let records = stored.open.range(offsets.clone()).count() as i64
             + (offsets.end - offsets.start.max(stored.next_offset)).max(0);
         if records > 0 {
-            let message =
-                format!("up to {records} commands were deleted from {topic} before they were delivered or refused");
-            tracing::warn!("{message}");
-            self.cluster.broker.report_loss(Loss {
-                version: offsets.end,
-                ..Loss::counted(format!("commands/{partition}"), records, message)
-            });
+            feed.report_deleted((&missed.topic, missed.partition), records, offsets.end);
         }
     }
 
-    /// Returns false if the partition cannot be read at the moment.
-    fn take(self: &Arc<Self>, reader: &mut BatchReader, source: &Source, event: &BatchEvent) -> bool {
-        let position = reader
-            .position(&source.topic, event.partition())
-            .filter(|position| position.topic_id == Some(source.view.id));
-        let (Some(mut position), partition, mut latest_ms) = (position, source.partition(event.partition()), 0) else {
-            return false;
-        };
+    fn take(self: &Arc<Self>, feed: &Feed, source: &Source, event: &BatchEvent) {
+        let position = feed.reader.position(&source.topic, event.partition());
+        // A topic that was created again is read when this broker's metadata has it.
+        let Some(position) = position.filter(|position| position.topic_id == Some(source.view.id)) else { return };
+        let partition = source.partition(event.partition());
+        let mut latest_ms = 0;
         match event {
-            BatchEvent::Batches(fetched) => {
-                let restored_end = self.cluster.broker.restored_end(&source.topic, event.partition());
-                for record in fetched.records() {
-                    match record {
-                        Ok(record) => {
-                            let id = CommandId {
-                                partition: partition.clone(),
-                                offset: record.offset,
-                                timestamp_ms: record.timestamp_ms,
-                            };
-                            latest_ms = latest_ms.max(record.timestamp_ms);
-                            let is_settled = id.is_settled(&self.claims.rows());
-                            if id.reuses_offset(&self.claims.rows()) {
-                                self.pending.lock().reused_ms.insert(partition.clone(), id.timestamp_ms);
-                            }
-                            match source
-                                .tenant
-                                .as_deref()
-                                .or(header(&record, "tenant_id"))
-                                .and_then(|id| self.registry.tenant(id))
-                            {
-                                _ if is_settled => {}
-                                Some(tenant) => {
-                                    self.dispatch(source, tenant, id, &record, record.offset < restored_end)
-                                }
-                                None => {
-                                    (self.refused)(1);
-                                    tracing::info!(
-                                        topic = source.topic,
-                                        offset = id.offset,
-                                        "a command is skipped, because its header tenant_id names no tenant"
-                                    );
-                                }
-                            }
-                        }
-                        Err(error) => {
-                            tracing::warn!(%error, "the commands of a batch are skipped");
-                            let is_damaged =
-                                |base| matches!(error, ReadError::Damaged { offset, .. } if offset == base);
-                            if let Some(batch) =
-                                fetched.batches().iter().find(|batch| is_damaged(batch.header.base_offset))
-                            {
-                                position =
-                                    Position { offset: batch.header.next_offset(), leader_epoch: None, ..position };
-                                reader.seek(&source.topic, event.partition(), position);
-                            }
-                        }
-                    }
-                }
-            }
-            BatchEvent::Missed(missed) if missed.cause == MissCause::Deleted => self.report_deleted(&partition, missed),
-            // The log has begun again. Their timestamps tell new commands from settled ones.
-            BatchEvent::Failed { error: ReadError::OffsetOutOfRange { earliest, .. }, .. } => {
-                position = Position { offset: *earliest, leader_epoch: None, ..position };
-                reader.seek(&source.topic, event.partition(), position);
-            }
-            BatchEvent::Missed(missed) if missed.offsets.start > 0 => tracing::warn!("commands may be lost: {missed}"),
-            BatchEvent::Failed { error, .. } => {
-                self.note_failure("commands cannot be read", error);
-                return false;
+            BatchEvent::Batches(fetched) => latest_ms = self.take_records(feed, source, fetched),
+            BatchEvent::Missed(missed) if missed.cause == MissCause::Deleted => {
+                self.report_deleted(feed, &partition, missed)
             }
             _ => {}
         }
         if let Some(progress) = self.pending.lock().partitions.get_mut(&partition) {
             (progress.next_offset, progress.latest_ms) = (position.offset, progress.latest_ms.max(latest_ms));
         }
-        true
+    }
+
+    /// Returns the latest timestamp.
+    fn take_records(self: &Arc<Self>, feed: &Feed, source: &Source, fetched: &Fetched) -> i64 {
+        let partition = source.partition(fetched.partition);
+        let restored_end = self.cluster.broker.restored_end(&source.topic, fetched.partition);
+        let mut latest_ms = 0;
+        for record in feed.records(fetched) {
+            let id =
+                CommandId { partition: partition.clone(), offset: record.offset, timestamp_ms: record.timestamp_ms };
+            latest_ms = latest_ms.max(record.timestamp_ms);
+            let is_settled = id.is_settled(&self.claims.rows());
+            if id.reuses_offset(&self.claims.rows()) {
+                self.pending.lock().reused_ms.insert(partition.clone(), id.timestamp_ms);
+            }
+            match source.tenant.as_deref().or(header(&record, "tenant_id")).and_then(|id| self.registry.tenant(id)) {
+                _ if is_settled => {}
+                Some(tenant) => self.dispatch(source, tenant, id, &record, record.offset < restored_end),
+                None => {
+                    (self.refused)(1);
+                    tracing::info!(
+                        topic = source.topic,
+                        offset = id.offset,
+                        "a command is skipped, because its header tenant_id names no tenant"
+                    );
+                }
+            }
+        }
+        latest_ms
     }
 }

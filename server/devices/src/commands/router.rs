@@ -7,18 +7,20 @@ use std::{
 };
 
 use futures_util::FutureExt;
-use tidemark_client::{ProducerRecord, StampedRecord, partition_by_key, wire::own_topics::CLAIMS};
+use tidemark_client::{
+    ProducerRecord, StampedRecord, partition_by_key,
+    wire::{broker::kind, own_topics::CLAIMS},
+};
+use tidemark_jobs::Audience;
 use tidemark_record::dedup::Verdict;
 use tidemark_server_gateway::{LocalCluster, Metric, StateTable};
 use tidemark_system::Mutex;
-use tokio::{
-    sync::Notify,
-    time::{Instant, sleep},
-};
+use tokio::{sync::Notify, time::Instant};
 
 use super::{
     claim::stamp,
     clock::Clock,
+    intake::Intake,
     progress::{CommandId, PROGRESS, Progress},
     waits::Waits,
 };
@@ -27,13 +29,9 @@ use crate::{activity::Activity, config::DevicesConfig, error::Result, listeners:
 const TOPIC: &str = CLAIMS.name;
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 
-/// A job that keeps failing is tried again well within this time.
-const FAILURE_AGE_MAX: Duration = Duration::from_secs(30);
 const BATCH_BYTES: usize = 256 << 10;
 
 pub(crate) struct Router {
-    /// The last error of each job, and its time.
-    failures: Mutex<BTreeMap<&'static str, (String, Instant)>>,
     pub(super) cluster: Arc<LocalCluster>,
     pub(super) config: DevicesConfig,
     pub(super) registry: Arc<Registry>,
@@ -85,7 +83,6 @@ impl Router {
             refused: metric("tidemark_devices_commands_refused_total", "commands that this broker has given up"),
             clock: Clock::new(cluster.clone()),
             waits: Arc::default(),
-            failures: Mutex::default(),
             pending: Mutex::default(),
             has_room: Notify::new(),
             cluster,
@@ -94,9 +91,7 @@ impl Router {
             activity,
             steps,
         });
-        router.cluster.spawn(router.clone().take_in().boxed());
-        router.cluster.spawn(router.clone().keep_progress().boxed());
-        router.cluster.spawn(router.clone().copy_responses().boxed());
+        router.cluster.spawn(router.clone().run_jobs().boxed());
         router
     }
 
@@ -132,33 +127,23 @@ impl Router {
         Ok(())
     }
 
-    /// Logs an error, and reports it as a problem for a while.
-    pub(super) fn note_failure(&self, job: &'static str, error: &dyn std::fmt::Display) {
-        let earlier = self.failures.lock().insert(job, (error.to_string(), Instant::now()));
-        if earlier.is_none_or(|(known, at)| known != error.to_string() || at.elapsed() > FAILURE_AGE_MAX) {
-            tracing::warn!(%error, "{job} at the moment");
-        }
-    }
-
-    pub fn problems(&self) -> Vec<String> {
-        let failures = self.failures.lock();
-        failures
-            .iter()
-            .filter(|(_, (_, at))| at.elapsed() < FAILURE_AGE_MAX)
-            .map(|(job, (error, _))| format!("{job}: {error}"))
-            .collect()
-    }
-
-    async fn keep_progress(self: Arc<Self>) {
-        self.cluster.until_exists(TOPIC).await;
-        loop {
-            sleep(PROGRESS_EVERY).await;
-            if self.claims.is_led_here()
-                && let Err(error) = self.store_progress().await
-            {
-                tracing::warn!(%error, "the claims of finished commands cannot be removed at the moment");
-            }
-        }
+    async fn run_jobs(self: Arc<Self>) {
+        let tenants = [(); 2].map(|()| Arc::new(Notify::new()));
+        let _listening =
+            tenants.each_ref().map(|wake| self.registry.changes.listen(Registry::ANY_TENANT.to_owned(), wake));
+        let reading = |name, consequence: &str, tenants| {
+            let job = self.cluster.job(name, consequence).telling(Audience::CheckOfAnyStep(kind::DEVICES));
+            job.woken_by(self.cluster.broker.changes()).woken_by(tenants)
+        };
+        let commands = reading("devices-commands", "commands cannot be read", &*tenants[0]);
+        let responses = reading("devices-responses", "the responses from an edge cannot be copied", &*tenants[1]);
+        let progress = self.cluster.job("devices-progress", "the claims of finished commands cannot be removed");
+        let progress = progress.owned_by(self.claims.leader()).telling(Audience::Check(kind::DEVICES));
+        tokio::join!(
+            commands.run_with(|| Intake::new(&self), |intake, turn| intake.step(turn).boxed()),
+            self.claims.follow_topics(responses.owned_by(self.registry.own.leader()), &*self),
+            progress.every(PROGRESS_EVERY).run(|| self.store_progress()),
+        );
     }
 
     async fn store_progress(&self) -> Result {

@@ -31,7 +31,7 @@ const VERSION: u8 = 0;
 
 pub(crate) struct Registry {
     pub cluster: Arc<LocalCluster>,
-    pub(super) own: StateTable,
+    pub own: StateTable,
     pub(super) of_core: StateTable,
     /// By `TENANT/UID/DEVICE/`. A change of the tenant wakes the listeners of all its devices.
     pub changes: Arc<Listeners>,

@@ -4,13 +4,15 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use tidemark_client::{
     CompactedTable, RowChanges, Rows,
     admin::{ConfigChange, ConfigOp, ConfigResource},
-    wire::{Secret, devices::CORE_REGISTRY_TOPIC, edge::DOWN_PREFIX, own_topics::LASTING_TOMBSTONES},
+    wire::{Secret, broker::kind, devices::CORE_REGISTRY_TOPIC, edge::DOWN_PREFIX, own_topics::LASTING_TOMBSTONES},
 };
+use tidemark_jobs::{Audience, Job};
 use tidemark_server_gateway::rows_under;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{AUTH_ID, CREDENTIALS, DEVICE, Registry, SEALED_KEY, TENANT, Tenant, View, encode};
@@ -23,7 +25,6 @@ use crate::{
 const PAUSE: Duration = Duration::from_millis(200);
 /// A former leader may write an old copy once more, so the copies are also compared without a change.
 const INTERVAL: Duration = Duration::from_secs(60);
-const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// The rows in one batch.
 const ROWS_MAX: usize = 200;
 /// The row in which an edge keeps the secret that opens the core's sealed keys.
@@ -38,26 +39,28 @@ struct EdgeCopy {
 
 impl Registry {
     pub async fn keep_up(self: Arc<Self>, topics: TopicTemplate) {
-        let (mut own, mut of_core, mut metadata) =
-            (self.own.subscribe(), self.of_core.subscribe(), self.cluster.broker.changes());
-        let (mut copies, mut hidden) = (BTreeMap::new(), 0);
-        loop {
-            self.report_hidden(&mut hidden);
-            let done =
-                self.lead(&mut copies).await.and(self.create_topics(&topics).await).and(self.keep_core_secret().await);
-            let done = done.inspect_err(|error| tracing::warn!(%error, "the upkeep of the device registry is delayed"));
-            sleep(PAUSE).await;
-            tokio::select! {
-                biased;
-                _ = own.changed() => {}
-                _ = of_core.changed() => {}
-                _ = metadata.changed() => {}
-                () = sleep(if done.is_ok() { INTERVAL } else { RETRY_AFTER }) => {}
-            }
-        }
+        let copies = self.job("devices-registry", "the registry of devices is not kept up for the edges");
+        let of_core = self.job("devices-of-core", "the tenants from the core are not prepared");
+        let hidden = self.job("devices-hidden", "hidden ids are not found");
+        tokio::join!(
+            copies.owned_by(self.own.leader()).run_with(BTreeMap::new, |copies, _| self.lead(copies).boxed()),
+            of_core
+                .owned_by(self.of_core.leader())
+                .run(|| async { self.create_topics(&topics).await.and(self.keep_core_secret().await) }),
+            hidden.run_with(|| 0, |reported, _| async { self.report_hidden(reported) }.boxed()),
+        );
+    }
+
+    fn job(&self, name: &'static str, consequence: &str) -> Job<'_> {
+        let job = self.cluster.job(name, consequence).telling(Audience::Check(kind::DEVICES));
+        let job = job.woken_by(self.own.subscribe()).woken_by(self.of_core.subscribe());
+        job.woken_by(self.cluster.broker.changes()).pausing(PAUSE).every(INTERVAL).retrying(PAUSE, 25 * PAUSE)
     }
 
     fn report_hidden(&self, reported: &mut usize) {
+        if !self.own.is_led_here() {
+            self.touched.lock().clear();
+        }
         self.read(|view| {
             let mut hidden =
                 view.of_core.keys().filter(|key| !key.starts_with(CREDENTIALS) && view.own.contains_key(*key));
@@ -73,11 +76,6 @@ impl Registry {
     }
 
     async fn lead(&self, copies: &mut BTreeMap<String, EdgeCopy>) -> Result {
-        if !self.own.is_led_here() {
-            copies.clear();
-            self.touched.lock().clear();
-            return Ok(());
-        }
         self.refresh().await?;
         let touched = std::mem::take(&mut *self.touched.lock());
         let (mut result, tenants, mut by_edge) = (Ok(()), self.tenants(), BTreeMap::<_, Vec<_>>::new());
@@ -132,7 +130,7 @@ impl Registry {
     /// Creates the topics of the tenants that have come from the core.
     async fn create_topics(&self, topics: &TopicTemplate) -> Result {
         let mut result = Ok(());
-        for tenant in if self.of_core.is_led_here() { self.tenants() } else { Vec::new() } {
+        for tenant in self.tenants() {
             for (topic, settings) in topics.all_of(&tenant.id, tenant.has_plain_mqtt()) {
                 result = result.and(
                     self.cluster
@@ -151,8 +149,7 @@ impl Registry {
             !view.own.contains_key(CORE_SECRET)
                 && rows_under(view.of_core, CREDENTIALS).any(|(_, row)| has_sealed_key(row))
         };
-        if self.of_core.is_led_here()
-            && self.read(is_missing)
+        if self.read(is_missing)
             && let Some((_, secret)) = self.cluster.broker.ask_core().await
         {
             let sealed = Bytes::from(self.cluster.seal(secret.expose().as_bytes()).await?);

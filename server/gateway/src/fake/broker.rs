@@ -13,6 +13,7 @@ use tidemark_client::{
     ClientConfig, Connector, Traffic,
     wire::{Secret, health::Loss},
 };
+use tidemark_jobs::Runner;
 use tidemark_record::{BatchHeader, HEADER_LEN, Records};
 use tidemark_system::{Mutex, MutexGuard};
 use tokio::{sync::watch, task::JoinHandle};
@@ -31,6 +32,7 @@ pub struct FakeBroker {
     /// Changes with the state.
     pub(super) events: watch::Sender<()>,
     stop: watch::Sender<bool>,
+    jobs: Runner,
 }
 
 /// The settings of a [`FakeBroker`], and what has happened to it.
@@ -60,7 +62,7 @@ impl FakeBroker {
     /// Creates a broker without topics.
     pub fn new() -> Arc<Self> {
         let (state, metadata, events, stop) = Default::default();
-        Arc::new_cyclic(|own| Self { own: own.clone(), state, metadata, events, stop })
+        Arc::new_cyclic(|own| Self { own: own.clone(), state, metadata, events, stop, jobs: Runner::default() })
     }
 
     /// Connects a gateway.
@@ -178,6 +180,10 @@ impl LocalBroker for FakeBroker {
 
     fn report_loss(&self, loss: Loss) {
         self.peek().losses.push(loss);
+    }
+
+    fn jobs(&self) -> Runner {
+        self.jobs.clone()
     }
 
     fn has_acls(&self) -> bool {

@@ -2,19 +2,24 @@
 
 use tidemark_client::wire::{
     broker::{BrokerProblem, kind},
-    health::HealthSource,
+    health::{HealthSource, Loss},
 };
 use tidemark_server_gateway::{Actor, Permission};
 
 use super::Parts;
 use crate::services::Services;
 
+#[deny(clippy::missing_trait_methods)]
 impl HealthSource for Parts {
     fn problems(&self) -> Vec<BrokerProblem> {
         let all = self.file_logins.problems().chain(self.bridges.problems()).chain(self.sites.problems());
         all.chain(open_user_levels(&self.broker.services))
             .map(|message| BrokerProblem::new(kind::MQTT, message))
             .collect()
+    }
+
+    fn losses(&self) -> Vec<Loss> {
+        Vec::new()
     }
 }
 

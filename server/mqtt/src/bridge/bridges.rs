@@ -8,6 +8,7 @@ use futures_util::{
     future::{BoxFuture, Shared},
 };
 use serde_json::{Value, json};
+use tidemark_jobs::Next;
 use tidemark_server_gateway::rows_under;
 use tidemark_system::Mutex;
 use tokio::time::{sleep, timeout};
@@ -88,14 +89,13 @@ impl Bridges {
     }
 
     async fn follow(self: Arc<Self>) {
-        loop {
-            let has_invalid = self.all.lock().values().any(|bridge| bridge.running.is_err());
-            tokio::select! {
-                () = self.broker.sessions.bridges_changed() => {}
-                () = sleep(READ_AGAIN_AFTER), if has_invalid => {}
-            }
+        let job = self.broker.services.job("mqtt-bridges", "the changes of MQTT bridges are not applied");
+        let step = || async {
             self.follow_rows().await;
-        }
+            let has_invalid = self.all.lock().values().any(|bridge| bridge.running.is_err());
+            if has_invalid { Next::Within(READ_AGAIN_AFTER) } else { Next::Woken }
+        };
+        job.woken_by(self.broker.sessions.bridges_changed()).run(step).await;
     }
 
     async fn follow_rows(&self) {

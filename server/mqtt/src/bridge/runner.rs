@@ -8,12 +8,13 @@ use std::{
     time::Duration,
 };
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::wire::own_topics::MQTT_SESSIONS;
+use tidemark_jobs::{Audience, Next, Turn};
 use tidemark_system::Mutex;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, timeout},
+    time::{Instant, timeout},
 };
 
 use super::{
@@ -29,7 +30,7 @@ use crate::{
     name,
     packet::{Connect, Publish, Welcome, property},
     policy::{Policy, Renaming},
-    refusal::Result,
+    refusal::{Reason, Result},
     session::Duty,
     signal::STOPPING,
     socket::Socket,
@@ -38,6 +39,15 @@ use crate::{
 /// After a connection that has lasted this long, the pauses begin again with the shortest.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
 const FAREWELL_WITHIN: Duration = Duration::from_secs(3);
+/// How long the connection may take to store its session when the bridge ends here.
+const END_WITHIN: Duration = Duration::from_secs(60);
+
+/// What the job knows while this broker runs the bridge.
+struct Held {
+    state: Arc<Mutex<BridgeState>>,
+    is_prepared: bool,
+    logged: Option<String>,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
@@ -87,68 +97,61 @@ impl Runner {
         drop(self.end.subscribe().wait_for(Option::is_some).await);
     }
 
-    /// Awaits work that is safe to cancel, unless the bridge must end here first.
-    async fn unless_ended<T>(&self, duty: &mut Duty, work: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            biased;
-            () = duty.ended() => None,
-            () = self.is_told_to_end() => None,
-            done = work => Some(done),
-        }
-    }
-
     pub async fn run(self: Arc<Self>) {
-        let name = self.duty_name();
-        loop {
-            let mut duty = tokio::select! {
-                biased;
-                () = self.is_told_to_end() => return,
-                duty = Duty::take(&self.broker.sessions, &name) => duty,
-            };
-            let state = self.state.lock().insert(Arc::default()).clone();
-            self.keep_connected(&mut duty, &state).await;
-            if *self.end.borrow() == Some(End::Removed) {
-                self.clean_up().await;
-            }
-            (*self.state.lock(), *self.dialing_as.lock()) = (None, None);
-            duty.give_up().await;
-        }
+        let (name, [shortest, longest]) = (self.duty_name(), self.config.pauses);
+        let end_here = || {
+            Box::pin(async {
+                if *self.end.borrow() == Some(End::Removed) {
+                    self.clean_up().await;
+                }
+                (*self.state.lock(), *self.dialing_as.lock()) = (None, None);
+            }) as _
+        };
+        let begin =
+            || Held { state: self.state.lock().insert(Arc::default()).clone(), is_prepared: false, logged: None };
+        let job = self.broker.services.job("mqtt-bridge", "an MQTT bridge is not connected").telling(Audience::Nobody);
+        job.owned_by(Duty::new(&self.broker.sessions, &name))
+            .until(self.is_told_to_end().boxed())
+            .retrying(shortest, longest)
+            .finishing_within(END_WITHIN)
+            .finally(end_here)
+            .run_with(begin, |held, turn| self.connect_once(held, turn).boxed())
+            .await;
     }
 
-    async fn keep_connected(&self, duty: &mut Duty, state: &Arc<Mutex<BridgeState>>) -> Option<()> {
-        let (services, [shortest, longest]) = (&self.broker.services, self.config.pauses);
-        while let Err(refusal) = self.prepare(state).await {
+    async fn connect_once(&self, Held { state, is_prepared, logged }: &mut Held, turn: &mut Turn<'_>) -> Result<Next> {
+        let services = &self.broker.services;
+        if !*is_prepared && let Err(refusal) = self.prepare(state).await {
             state.lock().problem = Some(format!("its session cannot be stored: {}", refusal.text));
-            self.unless_ended(duty, sleep(shortest)).await?;
+            return Ok(Next::Within(self.config.pauses[0]));
         }
+        *is_prepared = true;
         self.has_prepared.store(true, Ordering::Relaxed);
-        let (mut pause, mut logged) = (shortest, None);
-        loop {
-            *self.dialing_as.lock() = Some(self.client_id());
-            let dialed = self.unless_ended(duty, dial(services, &self.config, self.connect())).await?;
-            *self.dialing_as.lock() = None;
-            let began = Instant::now();
-            match dialed {
-                Ok(accepted) => self.serve(accepted, duty, state).await,
-                Err(cause) => state.lock().problem = Some(cause),
-            }
-            self.notify_locally("0").await;
-            if began.elapsed() >= STABLE_AFTER {
-                (pause, logged) = (shortest, None);
-            }
-            let problem = self.unless_ended(duty, async { state.lock().problem.clone() }).await?;
-            if std::mem::replace(&mut logged, problem.clone()) != problem {
-                services.warn(format_args!(
-                    "the MQTT bridge {} is not connected, and keeps trying: {}",
-                    self.config.name,
-                    problem.unwrap_or_default()
-                ));
-            }
-            // The sites of a fleet lose the same broker at the same time.
-            let jitter = pause * (services.cluster.client.environment().random().u64() % 256) as u32 / 1024;
-            self.unless_ended(duty, sleep(pause + jitter)).await?;
-            pause = longest.min(pause * 2);
+        *self.dialing_as.lock() = Some(self.client_id());
+        let dialed = tokio::select! {
+            biased;
+            () = turn.ended() => return Ok(Next::Woken),
+            dialed = dial(services, &self.config, self.connect()) => dialed,
+        };
+        *self.dialing_as.lock() = None;
+        let began = Instant::now();
+        match dialed {
+            Ok(accepted) => self.serve(accepted, turn.ended(), state).await,
+            Err(cause) => state.lock().problem = Some(cause),
         }
+        self.notify_locally("0").await;
+        if *turn.ending().borrow() {
+            return Ok(Next::Woken);
+        } else if began.elapsed() >= STABLE_AFTER {
+            turn.note_progress();
+            *logged = None;
+        }
+        let problem = state.lock().problem.clone().unwrap_or_default();
+        if logged.replace(problem.clone()).as_ref() != Some(&problem) {
+            let name = &self.config.name;
+            services.warn(format_args!("the MQTT bridge {name} is not connected, and keeps trying: {problem}"));
+        }
+        Err(Reason::Unavailable.with(problem))
     }
 
     /// Stores the subscriptions before the first connection, so that messages wait from now on.
@@ -196,7 +199,7 @@ impl Runner {
     async fn serve(
         &self,
         Accepted { mut socket, welcome, address, echoes }: Accepted,
-        duty: &mut Duty,
+        ended: BoxFuture<'static, ()>,
         state: &Arc<Mutex<BridgeState>>,
     ) {
         let dialed = Dialed::new(self.config.clone(), state.clone(), &welcome, echoes);
@@ -219,12 +222,13 @@ impl Runner {
                     }
                     connection.run().await
                 });
-                let result = match self.unless_ended(duty, &mut running).await {
-                    Some(result) => result,
-                    None => {
+                let result = tokio::select! {
+                    biased;
+                    () = ended => {
                         signal.raise(STOPPING);
                         running.as_mut().await
                     }
+                    result = &mut running => result,
                 };
                 drop(running);
                 connection.close(result).await;

@@ -45,6 +45,7 @@ struct Share {
     owners: Vec<Option<String>>,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Consumers for Share {
     type Member = Member;
     type Message = Entry;
@@ -71,6 +72,10 @@ impl Consumers for Share {
         let delivery = Delivery { entry: Arc::new(entry), terms, place: None, lease: Some(lease) };
         member.subscriber.outbox.lock().leased.push_back(delivery);
         member.subscriber.signal.raise(WORK);
+    }
+
+    fn wants(&self, _record: &GuardedRecord<'_>, _attempt: Attempt) -> bool {
+        true
     }
 }
 

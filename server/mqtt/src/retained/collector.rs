@@ -11,6 +11,7 @@ use futures_util::{
     future::{BoxFuture, Shared, join_all},
 };
 use tidemark_client::{Isolation, ReadError, RowChanges, Rows, admin::OffsetSpec};
+use tidemark_jobs::Next;
 use tokio::{
     sync::{mpsc, oneshot},
     time::{sleep, timeout},
@@ -179,17 +180,8 @@ impl Retained {
                 break;
             }
             (window.offsets.end, end) = (fetched.next_offset, end.min(fetched.high_watermark));
-            for record in fetched.records() {
-                let record = match record {
-                    Ok(record) => record,
-                    // A Kafka producer's batch that nobody can decode is skipped.
-                    Err(ReadError::Damaged { offset, .. }) => {
-                        let mut ends = fetched.batches().iter().map(|batch| batch.header.next_offset());
-                        window.offsets.end = ends.find(|end| *end > offset).unwrap_or(fetched.next_offset);
-                        break;
-                    }
-                    Err(error) => return Err(error.into()),
-                };
+            // A Kafka producer's batch that nobody can decode has no retained message.
+            for record in fetched.records_past_damage().flatten() {
                 let Some((scope, name)) = marker.check(&record) else { continue };
                 let row = encode(&Message::of_record(name, &record));
                 bytes += name.len() + row.as_ref().map_or(0, |row| row.len());
@@ -239,11 +231,20 @@ impl Retained {
 
     /// Closes the windows that are no longer used. That also completes the work of a broker that has failed.
     pub(super) async fn close_idle_windows(self: Arc<Self>) {
-        let mut changes = self.table.subscribe();
-        while changes.wait_for(|rows| !Window::all(rows).is_empty()).await.is_ok() {
+        let step = || async {
+            if Window::all(&self.table.rows()).is_empty() {
+                return Ok(Next::Woken);
+            }
             sleep(CLOSE_INTERVAL).await;
             let open = Window::all(&self.table.rows());
-            join_all(open.iter().map(|window| self.meet(&window.topic, window.partition, Need::Closed))).await;
-        }
+            let met =
+                join_all(open.iter().map(|window| self.meet(&window.topic, window.partition, Need::Closed))).await;
+            met.into_iter().collect::<Result>().map(|()| Next::Now)
+        };
+        self.services
+            .job("mqtt-retained", "retained messages are not stored")
+            .woken_by(self.table.subscribe())
+            .run(step)
+            .await;
     }
 }

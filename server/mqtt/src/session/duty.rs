@@ -7,6 +7,8 @@ use std::{
     time::Duration,
 };
 
+use futures_util::{FutureExt, future::BoxFuture};
+use tidemark_jobs::{Owner, Wake};
 use tokio::time::sleep;
 
 use super::{Claim, SessionStore};
@@ -14,48 +16,77 @@ use super::{Claim, SessionStore};
 const PRINCIPAL: &str = "Duty:";
 const PAUSE: Duration = Duration::from_secs(1);
 
-pub(crate) struct Duty {
-    claim: Claim,
-    has_ended: bool,
+pub(crate) struct Duty<'a> {
+    store: &'a Arc<SessionStore>,
+    name: &'a str,
+    claim: Option<Claim>,
+    is_lost: bool,
 }
 
-impl Duty {
+impl<'a> Duty<'a> {
+    pub fn new(store: &'a Arc<SessionStore>, name: &'a str) -> Self {
+        Self { store, name, claim: None, is_lost: false }
+    }
+
     pub fn is_elsewhere(store: &SessionStore, name: &str) -> bool {
         store.is_elsewhere(PRINCIPAL, name)
     }
 
-    /// Waits until no other running broker has the duty, and takes it.
-    pub async fn take(store: &Arc<SessionStore>, name: &str) -> Self {
-        let services = &store.services;
+    fn is_free(&self) -> bool {
+        let (services, broker) = (&self.store.services, &self.store.services.cluster.broker);
+        let is_ready = broker.is_upgraded() && !broker.is_restoring() && !services.is_stopping.load(Ordering::Relaxed);
+        is_ready && !Self::is_elsewhere(self.store, self.name)
+    }
+
+    async fn acquire(&mut self) {
+        let store = self.store;
+        let mut metadata = store.services.cluster.broker.changes();
+        let mut rows = store.table.subscribe();
         loop {
-            let is_free = || !Self::is_elsewhere(store, name) && !services.is_stopping.load(Ordering::Relaxed);
-            let is_ready = services.cluster.broker.is_upgraded() && !services.cluster.broker.is_restoring();
-            if is_ready && is_free() && store.table.refresh().await.is_ok() && is_free() {
-                let _opening = services.opening.read().await;
-                let mut claim = store.enter(PRINCIPAL, name).await;
+            while !self.is_free() {
+                futures_util::future::select(metadata.wait(), rows.wait()).await;
+                // The rows change with every session.
+                sleep(PAUSE / 4).await;
+            }
+            if store.table.refresh().await.is_ok() && self.is_free() {
+                let _opening = store.services.opening.read().await;
+                let mut claim = store.enter(PRINCIPAL, self.name).await;
                 if claim.acquire().await.is_ok() {
-                    return Self { claim, has_ended: false };
+                    return self.claim = Some(claim);
                 }
             }
             sleep(PAUSE).await;
         }
     }
+}
+
+impl Owner for Duty<'_> {
+    /// Waits until no other running broker has the duty, and takes it.
+    fn take(&mut self) -> BoxFuture<'_, ()> {
+        self.acquire().boxed()
+    }
 
     /// Resolves when another broker has taken the duty, or when this one stops or changes its rules.
-    pub async fn ended(&mut self) {
-        poll_fn(|context| {
-            self.has_ended |= self.claim.poll_signal(context).and_then(Claim::check_flags).is_err();
-            if self.has_ended { Poll::Ready(()) } else { Poll::Pending }
-        })
-        .await;
+    fn lost(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(poll_fn(|context| {
+            self.is_lost |= self
+                .claim
+                .as_mut()
+                .is_none_or(|claim| claim.poll_signal(context).and_then(Claim::check_flags).is_err());
+            if self.is_lost { Poll::Ready(()) } else { Poll::Pending }
+        }))
     }
 
     /// Also leaves a broker that has asked for the duty the time to take it.
-    pub async fn give_up(self) {
-        // After a failure, the row is removed like that of any session without a connection.
-        let _ = self.claim.release(None).await;
-        if self.has_ended {
-            sleep(PAUSE).await;
-        }
+    fn give_up(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if let Some(claim) = self.claim.take() {
+                // After a failure, the row is removed like that of any session without a connection.
+                let _ = claim.release(None).await;
+            }
+            if std::mem::take(&mut self.is_lost) {
+                sleep(PAUSE).await;
+            }
+        })
     }
 }

@@ -10,7 +10,7 @@ use tidemark_client::{
     admin::OffsetSpec,
     wire::{
         broker::{BrokerProblem, kind},
-        health::HealthSource,
+        health::{HealthSource, Loss},
     },
 };
 use tidemark_record::{FieldReader, fields::FieldWriter};
@@ -170,6 +170,7 @@ impl SessionStore {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl HealthSource for SessionStore {
     fn problems(&self) -> Vec<BrokerProblem> {
         let (rows, own) = (self.table.rows(), write_rules(&self.services.rules()).finish());
@@ -178,5 +179,9 @@ impl HealthSource for SessionStore {
             let message = format!("broker {id} has other rules for MQTT, so subscribers miss messages; start all brokers with the same --mqtt-map");
             BrokerProblem::new(kind::MQTT, message)
         }))
+    }
+
+    fn losses(&self) -> Vec<Loss> {
+        Vec::new()
     }
 }

@@ -206,9 +206,9 @@ impl SessionStore {
         }
     }
 
-    /// Resolves when the result of [`Self::due`] may have changed.
-    pub async fn changed(&self) {
-        self.local.owners_changed.notified().await;
+    /// Is notified when the result of [`Self::due`] may have changed.
+    pub fn changed(&self) -> &Notify {
+        &self.local.owners_changed
     }
 
     /// Whether any broker has a connection with this session.
@@ -234,9 +234,9 @@ impl SessionStore {
         }
     }
 
-    /// Resolves when a row below [`BRIDGE_ROWS`] has changed.
-    pub async fn bridges_changed(&self) {
-        self.local.bridges_changed.notified().await;
+    /// Is notified when a row below [`BRIDGE_ROWS`] has changed.
+    pub fn bridges_changed(&self) -> &Notify {
+        &self.local.bridges_changed
     }
 
     /// Ends a connection to this broker that has the session, and waits for it.

@@ -9,7 +9,9 @@ use std::{
     time::Duration,
 };
 
+use futures_util::{FutureExt, TryFutureExt};
 use tidemark_client::{Consumer, ConsumerConfig, ConsumerEvent, Fetched, Isolation, OffsetReset, Record};
+use tidemark_jobs::{Job, Next, Turn};
 use tidemark_server_gateway::digest;
 use tokio::{sync::watch, time::sleep};
 
@@ -21,7 +23,7 @@ use crate::{
     publisher::{Publisher, Write},
     refusal::{Reason, Refusal, Result},
     retained::PROOF_HEADER,
-    session::Duty,
+    services::PATIENCE,
 };
 
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,6 +31,8 @@ const POLL_WAIT: Duration = Duration::from_secs(3600);
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 /// When the duty ends, the messages that are being published get this time.
 const FINISH_WITHIN: Duration = Duration::from_secs(2);
+/// The commit of the positions gets the rest of this time.
+pub(super) const END_WITHIN: Duration = FINISH_WITHIN.saturating_add(PATIENCE);
 /// The messages that are queued before their commits are awaited, and the fetches that they come from.
 const ROUND_BYTES: usize = 1 << 20;
 const ROUND_FETCHES: usize = 256;
@@ -76,18 +80,15 @@ impl<'a> Relay<'a> {
         self.identity.services.report_lost(if self.is_in_core { "sites" } else { "from-core" }, message);
     }
 
-    /// Runs until the duty ends.
-    pub async fn run(&self, mut topics: watch::Receiver<BTreeSet<String>>, duty: &mut Duty) {
-        loop {
-            let failure = self.consume(&mut topics, duty).await.err();
-            let pause = failure.as_ref().map_or(Duration::ZERO, |_| FAILURE_PAUSE);
-            self.report(failure);
-            tokio::select! {
-                biased;
-                () = duty.ended() => return self.report(None),
-                () = sleep(pause) => {}
-            }
-        }
+    pub fn job(&self) -> Job<'_> {
+        let name = if self.is_in_core { "mqtt-from-edges" } else { "mqtt-from-core" };
+        let job = self.identity.services.job(name, format!("the MQTT messages from {} wait", self.origin()));
+        job.finishing_within(END_WITHIN).finally(|| async { self.report(None) }.boxed())
+    }
+
+    pub async fn run<'j>(&'j self, job: Job<'j>, topics: watch::Receiver<BTreeSet<String>>) {
+        job.run_with(move || topics.clone(), |topics, turn| self.consume(topics, turn).map_ok(|()| Next::Now).boxed())
+            .await;
     }
 
     fn partitions(&self, topics: &BTreeSet<String>) -> Vec<(String, i32)> {
@@ -100,7 +101,7 @@ impl<'a> Relay<'a> {
     }
 
     /// Returns when the partitions change or the duty ends.
-    async fn consume(&self, topics: &mut watch::Receiver<BTreeSet<String>>, duty: &mut Duty) -> Result {
+    async fn consume(&self, topics: &mut watch::Receiver<BTreeSet<String>>, turn: &mut Turn<'_>) -> Result {
         let cluster = &self.identity.services.cluster;
         let (mut metadata, partitions) = (cluster.broker.changes(), self.partitions(&topics.borrow_and_update()));
         let mut changed = Box::pin(async {
@@ -119,24 +120,26 @@ impl<'a> Relay<'a> {
         loop {
             let event = tokio::select! {
                 biased;
-                () = duty.ended() => return Ok(consumer.close().await?),
+                () = turn.ended() => return Ok(consumer.close().await?),
                 () = &mut changed => return Ok(consumer.close().await?),
                 event = consumer.poll_event(POLL_WAIT) => event.map_err(unavailable)?,
-                () = sleep(3 * FAILURE_PAUSE), if self.sites.has_problem(self.group) => None,
+                () = sleep(3 * FAILURE_PAUSE), if turn.is_failing() => None,
             };
             match event {
                 Some(ConsumerEvent::Records(first)) => tokio::select! {
                     biased;
                     passed = self.pass_on(&mut consumer, first) => passed?,
-                    () = async { duty.ended().await; sleep(FINISH_WITHIN).await } => return Ok(()),
+                    () = turn.ended().then(|()| sleep(FINISH_WITHIN)) => return Ok(()),
                 },
                 Some(ConsumerEvent::Missed(missed)) if !missed.precedes_first_record() => {
                     self.report_lost(&missed);
                     self.sites.incomplete.lock().extend(self.is_in_core.then_some(missed.topic));
+                    self.sites.has_incomplete.notify_one();
                 }
                 _ => {}
             }
             self.report(None);
+            turn.note_progress();
         }
     }
 
@@ -158,9 +161,9 @@ impl<'a> Relay<'a> {
         }
         let (mut items, mut bytes) = (Vec::new(), 0);
         for fetched in [first].iter().chain(&all) {
-            for record in fetched.records() {
+            for record in fetched.records_past_damage() {
                 let item = record
-                    .map_err(|error| self.report_lost(&error))
+                    .map_err(|damage| self.report_lost(&damage.error))
                     .ok()
                     .and_then(|record| self.item(fetched, &record));
                 let size = item.as_ref().map_or(0, |(message, _)| message.size());

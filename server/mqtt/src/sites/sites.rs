@@ -6,14 +6,15 @@ use std::{
 };
 
 use futures_util::FutureExt;
+use tidemark_jobs::Turn;
 use tidemark_system::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::{
-    relay::Relay,
-    survey::{Survey, topics_by_site},
+    relay::{END_WITHIN, Relay},
+    survey::{OFFLINE_PAUSE, Survey, topics_by_site},
 };
-use crate::{broker::Broker, message::DOWN_TOPIC, session::Duty};
+use crate::{broker::Broker, message::DOWN_TOPIC, refusal::Result, session::Duty};
 
 pub(crate) struct Sites {
     pub(super) broker: Arc<Broker>,
@@ -21,11 +22,17 @@ pub(crate) struct Sites {
     problems: Mutex<BTreeMap<String, String>>,
     /// The copies in which the relay has missed records, so that their retained messages must be fetched again.
     pub(super) incomplete: Mutex<BTreeSet<String>>,
+    pub(super) has_incomplete: Notify,
 }
 
 impl Sites {
     pub fn start(broker: Arc<Broker>) -> Arc<Self> {
-        let sites = Arc::new(Self { broker, problems: Mutex::default(), incomplete: Mutex::default() });
+        let sites = Arc::new(Self {
+            broker,
+            problems: Mutex::default(),
+            incomplete: Mutex::default(),
+            has_incomplete: Notify::new(),
+        });
         let services = &sites.broker.services;
         if services.options.shows_sites {
             services.cluster.spawn(sites.clone().relay_from_edges().boxed());
@@ -62,16 +69,26 @@ impl Sites {
         while topics_by_site(local).is_empty() && metadata.changed().await.is_ok() {
             has_history = local.is_restoring();
         }
-        loop {
-            let mut duty = Duty::take(&self.broker.sessions, "sites").await;
-            let (relay, (sender, topics)) = (Relay::new(&self, true), watch::channel(BTreeSet::new()));
-            tokio::select! {
-                () = relay.run(topics, &mut duty) => {}
-                () = Survey { sites: &self, relay: &relay, topics: sender, has_history }.run() => {}
-            }
-            self.problems.lock().clear();
-            duty.give_up().await;
+        let job = self.broker.services.job("mqtt-sites", "the MQTT topics of the edges are not shown yet");
+        job.owned_by(Duty::new(&self.broker.sessions, "sites"))
+            .retrying(OFFLINE_PAUSE, OFFLINE_PAUSE)
+            .finishing_within(END_WITHIN)
+            .finally(|| async { self.problems.lock().clear() }.boxed())
+            .run_with(|| (), |(), turn| self.survey_and_relay(has_history, turn).boxed())
+            .await;
+    }
+
+    async fn survey_and_relay(&self, has_history: bool, turn: &mut Turn<'_>) -> Result {
+        let relay = Relay::new(self, true);
+        let survey = Survey { sites: self, relay: &relay, topics: watch::Sender::default(), has_history };
+        survey.begin().await?;
+        turn.note_progress();
+        let job = relay.job().until(turn.ended());
+        tokio::select! {
+            () = relay.run(job, survey.topics.subscribe()) => {}
+            () = survey.run() => {}
         }
+        Ok(())
     }
 
     async fn relay_from_core(self: Arc<Self>) {
@@ -79,10 +96,7 @@ impl Sites {
         let mut metadata = local.changes();
         while !local.comes_from_core(DOWN_TOPIC) && metadata.changed().await.is_ok() {}
         let topics = watch::Sender::new(BTreeSet::from([DOWN_TOPIC.to_owned()]));
-        loop {
-            let mut duty = Duty::take(&self.broker.sessions, "core").boxed().await;
-            Relay::new(&self, false).run(topics.subscribe(), &mut duty).boxed().await;
-            duty.give_up().await;
-        }
+        let relay = Relay::new(&self, false);
+        relay.run(relay.job().owned_by(Duty::new(&self.broker.sessions, "core")), topics.subscribe()).await;
     }
 }

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
+use futures_util::{FutureExt, StreamExt, future::select, stream::FuturesUnordered};
 use serde_json::{Value, json};
 use tidemark_client::{
     Admin,
@@ -19,10 +19,11 @@ use tidemark_client::{
         own_topics::is_state,
     },
 };
+use tidemark_jobs::Wake;
 use tidemark_server_gateway::{LocalBroker, Reached, rows_under};
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep_until},
 };
 use uuid::Uuid;
 
@@ -34,10 +35,11 @@ use crate::{
     session::SITE_ROWS,
 };
 
+/// Changes that follow each other share a look.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 /// An edge is asked when its topics change, and after this time, because its rules may have changed.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(3600);
-const OFFLINE_PAUSE: Duration = Duration::from_secs(3);
+pub(super) const OFFLINE_PAUSE: Duration = Duration::from_secs(3);
 const PROBLEM_PAUSE: Duration = Duration::from_secs(60);
 const VISITS_MAX: usize = 32;
 
@@ -66,37 +68,40 @@ pub(super) fn topics_by_site(local: &dyn LocalBroker) -> BTreeMap<String, Vec<Uu
 
 impl Survey<'_> {
     /// Never returns.
-    pub async fn run(self) {
-        while let Err(refusal) = self.begin().await {
-            self.sites.report("", Some(format!("the MQTT topics of the edges are not shown yet: {}", refusal.text)));
-            sleep(OFFLINE_PAUSE).await;
-        }
-        self.sites.report("", None);
+    pub async fn run(&self) {
         let local = &*self.relay.identity.services.cluster.broker;
         let (mut metadata, mut visits) = (local.changes(), FuturesUnordered::new());
         // Each site has the topics with which it was asked, and its next time unless it is being asked.
         let (mut asked, mut current) = (BTreeMap::<String, (Vec<Uuid>, Option<Instant>)>::new(), topics_by_site(local));
-        let mut look_at = Instant::now();
+        let mut look_at = None;
         loop {
+            let now = Instant::now();
             for (site, ids) in &current {
-                let is_due = asked.get(site).is_none_or(|(then, at)| at.is_some_and(|at| then != ids || at <= look_at));
+                let is_due = asked.get(site).is_none_or(|(then, at)| at.is_some_and(|at| then != ids || at <= now));
                 if is_due && visits.len() < VISITS_MAX {
                     asked.insert(site.clone(), (ids.clone(), None));
                     visits.push(self.visit(site.clone()).boxed());
                 }
             }
+            let later = asked.values().filter_map(|(_, at)| *at).filter(|at| *at > now).min();
+            let changed = async {
+                select(metadata.wait(), (&self.sites.has_incomplete).wait()).await;
+            };
             tokio::select! {
                 Some((site, pause)) = visits.next() => asked.entry(site).or_default().1 = Some(Instant::now() + pause),
-                () = sleep_until(look_at) => {
-                    look_at = Instant::now() + LOOK_INTERVAL;
-                    if metadata.borrow_and_update().has_changed() {
-                        current = topics_by_site(local);
-                        asked.keys().filter(|site| !current.contains_key(*site)).for_each(|site| self.sites.report(site, None));
-                    }
-                    for copy in self.sites.incomplete.lock().iter() {
-                        copy.split_once('.').and_then(|(site, _)| asked.get_mut(site)).into_iter().for_each(|(ids, _)| ids.clear());
-                    }
+                () = sleep_until(later.unwrap_or(now + ASK_AGAIN_AFTER).max(now + LOOK_INTERVAL)) => {}
+                () = changed, if look_at.is_none() => look_at = Some(Instant::now() + LOOK_INTERVAL),
+                () = sleep_until(look_at.unwrap_or(now)), if look_at.is_some() => {
+                    look_at = None;
+                    current = topics_by_site(local);
+                    asked.keys().filter(|site| !current.contains_key(*site)).for_each(|site| self.sites.report(site, None));
                 }
+            }
+            for copy in self.sites.incomplete.lock().iter() {
+                copy.split_once('.')
+                    .and_then(|(site, _)| asked.get_mut(site))
+                    .into_iter()
+                    .for_each(|(ids, _)| ids.clear());
             }
         }
     }
@@ -125,7 +130,7 @@ impl Survey<'_> {
     }
 
     /// The messages that the core had before the setting are history, which subscribers must not take for news.
-    async fn begin(&self) -> Result {
+    pub async fn begin(&self) -> Result {
         let (cluster, table) = (&self.relay.identity.services.cluster, &self.sites.broker.sessions.table);
         table.create().await?;
         table.refresh().await?;

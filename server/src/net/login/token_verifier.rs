@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
+use tidemark_system::Backoff;
 use tokio::{
     sync::watch,
     time::{Instant, timeout},
@@ -65,18 +66,15 @@ impl TokenVerifier {
 
     /// Fetches the keys now and then periodically. Never returns.
     pub async fn refresh_periodically(self: Arc<Self>) {
-        let mut backoff = self.config.retry_backoff;
+        let backoff = Backoff::new(self.config.retry_backoff, self.config.retry_backoff_max);
+        let mut failures = 0;
         loop {
             let has_failed = !self.refresh().await;
             self.fetches.send_modify(|fetches| {
                 (fetches.finished, fetches.is_idle, fetches.has_failed) = (fetches.finished + 1, true, has_failed)
             });
-            let pause = if has_failed { backoff } else { self.config.refresh_interval };
-            backoff = if has_failed {
-                backoff.saturating_mul(2).min(self.config.retry_backoff_max)
-            } else {
-                self.config.retry_backoff
-            };
+            failures = if has_failed { failures + 1 } else { 0 };
+            let pause = if has_failed { backoff.after(failures) } else { self.config.refresh_interval };
             let _ = timeout(pause, self.fetches.subscribe().wait_for(|fetches| !fetches.is_idle)).await;
             self.fetches.send_modify(|fetches| fetches.is_idle = false);
         }

@@ -84,6 +84,7 @@ fn carrier_error(error: &CallError) -> RaftTransportError {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Peers for Links {
     fn call(&self, broker_id: i32, kind: MessageKind, message: Vec<u8>) -> PeerCallFuture {
         let kind = match kind {

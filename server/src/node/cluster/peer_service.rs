@@ -63,6 +63,7 @@ impl PeerService {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Service for PeerService {
     fn accept_tunnel(&self, stream: Stream) -> BoxFuture<'static, io::Result<()>> {
         let connector = self.tunnels.get().cloned();

@@ -56,6 +56,7 @@ impl LateRemoval {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Disk for LateRemoval {
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         self.remove(path, |disk, path| disk.remove_file(path))
@@ -131,5 +132,9 @@ impl Disk for LateRemoval {
 
     fn protect(&self, path: &Path) -> io::Result<()> {
         self.disk.protect(path)
+    }
+
+    fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.disk.hard_link(from, to)
     }
 }

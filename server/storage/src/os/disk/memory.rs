@@ -9,7 +9,7 @@ use std::{
 
 use tidemark_system::{Mutex, RwLock};
 
-use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedFile, SharedFileSystem};
+use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedDisk, SharedFile, SharedFileSystem};
 
 /// Directories are implied by the files in them.
 #[derive(Debug, Default)]
@@ -25,6 +25,7 @@ impl MemoryDisk {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Disk for MemoryDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
         let mut files = self.0.lock();
@@ -101,11 +102,40 @@ impl Disk for MemoryDisk {
     fn lock(&self, _path: &Path) -> io::Result<DiskLock> {
         Ok(Box::new(()))
     }
+
+    fn open_cached(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
+        self.open(path, mode)
+    }
+
+    fn shared(&self) -> Option<SharedDisk> {
+        None
+    }
+
+    fn hard_link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn identity(&self, _: &Path) -> Option<String> {
+        None
+    }
+
+    fn protect(&self, _: &Path) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn create_dir_like(&self, path: &Path, _model: &Path) -> io::Result<()> {
+        self.create_dir_all(path)
+    }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl FileSystem for MemoryDisk {
     fn sync(&self) -> io::Result<()> {
         Ok(())
+    }
+
+    fn holds(&self, _path: &Path) -> bool {
+        true
     }
 }
 

@@ -49,6 +49,7 @@ struct RealFileSystem(fs::File);
 const PARTS_MAX: usize = 1024;
 
 #[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
+#[deny(clippy::missing_trait_methods)]
 impl Disk for RealDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
         let mut options = fs::OpenOptions::new();
@@ -179,6 +180,7 @@ fn mode_of(path: Option<&Path>) -> u32 {
     path.and_then(|path| path.metadata().ok()).map_or(0o777, |metadata| metadata.mode() & 0o777)
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl FileSystem for RealFileSystem {
     fn sync(&self) -> io::Result<()> {
         debug_assert_may_wait();
