@@ -101,6 +101,9 @@ impl fmt::Display for Banner {
         } else {
             format!(" --bootstrap {near}")
         };
+        if cfg!(debug_assertions) {
+            writeln!(f, "this build is not optimised; `cargo run --release -- server` builds and runs the fast one")?;
+        }
         writeln!(f, "try in another terminal:")?;
         writeln!(f, "  echo hello | tidemark produce greetings{bootstrap}")?;
         writeln!(f, "  tidemark consume greetings{bootstrap} --from -1h --json")?;
@@ -147,6 +150,7 @@ mod tests {
         assert!(text.contains("\nlistening kafka=0.0.0.0:19092 http=127.0.0.1:8080\n"), "{text}");
         assert!(text.contains("--bootstrap 127.0.0.1:19092") && text.contains("7.3 ms"), "{text}");
         assert!(text.contains("console is at http://127.0.0.1:8080/\n"), "{text}");
+        assert_eq!(text.contains("cargo run --release -- server"), cfg!(debug_assertions), "{text}");
         banner.http = None;
         let text = banner.to_string();
         assert!(text.contains("\nlistening kafka=0.0.0.0:19092\n") && !text.contains("curl"), "{text}");

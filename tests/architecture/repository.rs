@@ -63,6 +63,54 @@ fn planted_bugs_are_in_builds_for_tests_only() {
 }
 
 #[test]
+fn our_implementations_cannot_omit_a_method() {
+    const GUARD: &str = "#[deny(clippy::missing_trait_methods)]";
+    let mut files = sources(Path::new(env!("CARGO_MANIFEST_DIR")));
+    files.retain(|(path, _)| !path.contains("/tests") && !tables::TEST_DOUBLES.iter().any(|own| path.starts_with(own)));
+    let declared = files.iter().flat_map(|(_, text)| text.split("\npub trait ").skip(1));
+    let has_default = |body: &&str| {
+        let mut lines = body.lines().skip(1).take_while(|line| *line != "}");
+        !body.lines().next().unwrap().ends_with("{}") && lines.any(|line| line == "    }" || line.ends_with(" {}"))
+    };
+    let mut traits: Vec<_> =
+        declared.filter(has_default).filter_map(|body| body.split([':', ' ', '<']).next()).collect();
+    traits.retain(|name| !tables::TRAITS_WITH_REAL_DEFAULTS.contains(name));
+    assert!(traits.contains(&"LocalBroker"), "{traits:?}");
+    for (path, text) in &files {
+        let lines: Vec<&str> = text.lines().collect();
+        for (place, line) in lines.iter().enumerate().filter(|(_, line)| line.starts_with("impl")) {
+            let name = line.split_once(" for ").and_then(|(head, _)| head.rsplit([' ', ':']).next());
+            let is_guarded = name.is_none_or(|name| !traits.contains(&name)) || lines[place - 1] == GUARD;
+            assert!(is_guarded, "{path}:{}: put `{GUARD}` before `{line}`", place + 1);
+        }
+    }
+}
+
+#[test]
+fn new_requests_do_not_rebuild_every_crate() {
+    let files = sources(Path::new(env!("CARGO_MANIFEST_DIR")));
+    let texts = files.iter().filter(|(path, _)| path.starts_with("client/wire/")).map(|(_, text)| text);
+    let tables = texts.flat_map(|text| text.split("\nexchanges! {").skip(1).filter_map(|rest| rest.split('}').next()));
+    let count: usize = tables.map(|table| table.matches("=>").count()).sum();
+    assert_eq!(count, tables::REQUESTS_IN_WIRE, "declare a new request in client/messages");
+}
+
+/// The README's first command builds what its second one needs.
+#[test]
+fn the_feature_dev_has_all_features_that_the_tests_turn_on() {
+    let tree = |arguments: &str| {
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.current_dir(env!("CARGO_MANIFEST_DIR")).args(["tree", "--offline", "--prefix=none", "--format={p} {f}"]);
+        let listed = cargo.args(arguments.split(' ')).output().expect("cargo runs").stdout;
+        String::from_utf8_lossy(&listed).replace(" (*)", "")
+    };
+    let (program, tests) = (tree("--features=dev --edges=no-dev"), tree("--workspace"));
+    let others: Vec<_> = program.lines().filter(|line| !tests.lines().any(|own| own == *line)).collect();
+    assert!(program.contains("tokio"), "{program}");
+    assert!(others.is_empty(), "the tests have more features of {others:#?}; add them to `dev` in Cargo.toml");
+}
+
+#[test]
 fn manifests_follow_the_allowed_package_dependencies() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     for (folder, allowed) in tables::PACKAGES {

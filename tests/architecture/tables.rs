@@ -252,6 +252,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ("client/properties", &[]),
     ("client/wire", &["tidemark-record"]),
     ("client/messages", &["tidemark-wire"]),
+    ("client/jobs", &["tidemark-system", "tidemark-wire"]),
     ("client/tls", &["tidemark-properties", "tidemark-record"]),
     ("client/web", &["tidemark-tls"]),
     ("client/store", &["tidemark-system", "tidemark-web"]),
@@ -261,11 +262,20 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ),
     (
         "server/storage",
-        &["tidemark-store", "tidemark-system", "tidemark-properties", "tidemark-record", "tidemark-wire"],
+        &[
+            "tidemark-tls",
+            "tidemark-web",
+            "tidemark-store",
+            "tidemark-system",
+            "tidemark-properties",
+            "tidemark-record",
+            "tidemark-wire",
+        ],
     ),
     (
         "server/coordinators",
         &[
+            "tidemark-jobs",
             "tidemark-storage",
             "tidemark-messages",
             "tidemark-store",
@@ -277,6 +287,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     (
         "server",
         &[
+            "tidemark-jobs",
             "tidemark-coordinators",
             "tidemark-storage",
             "tidemark-messages",
@@ -302,7 +313,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
             "tidemark-system",
         ],
     ),
-    ("server/gateway", &["tidemark-client", "tidemark-record", "tidemark-system"]),
+    ("server/gateway", &["tidemark-jobs", "tidemark-client", "tidemark-record", "tidemark-system"]),
     (
         "bridge-http/gateway",
         &["tidemark-server-gateway", "tidemark-client", "tidemark-record", "tidemark-system", "tidemark-tls"],
@@ -310,6 +321,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     (
         "server/devices",
         &[
+            "tidemark-jobs",
             "tidemark-server-gateway",
             "tidemark-query",
             "tidemark-client",
@@ -321,6 +333,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     (
         "server/mqtt",
         &[
+            "tidemark-jobs",
             "tidemark-devices",
             "tidemark-server-gateway",
             "tidemark-properties",
@@ -333,6 +346,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     (
         "server/amqp",
         &[
+            "tidemark-jobs",
             "tidemark-devices",
             "tidemark-server-gateway",
             "tidemark-query",
@@ -356,8 +370,18 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
             "tidemark-record",
         ],
     ),
-    ("mirror", &["tidemark-query", "tidemark-system", "tidemark-client", "tidemark-properties", "tidemark-record"]),
-    ("mirror/link", &["tidemark-mirror", "tidemark-system", "tidemark-client", "tidemark-record"]),
+    (
+        "mirror",
+        &[
+            "tidemark-jobs",
+            "tidemark-query",
+            "tidemark-system",
+            "tidemark-client",
+            "tidemark-properties",
+            "tidemark-record",
+        ],
+    ),
+    ("mirror/link", &["tidemark-jobs", "tidemark-mirror", "tidemark-system", "tidemark-client", "tidemark-record"]),
     (
         "server/failure",
         &[
@@ -373,6 +397,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     (
         "server/export",
         &[
+            "tidemark-operations",
             "tidemark-failure",
             "tidemark-link",
             "tidemark-storage",
@@ -433,6 +458,22 @@ pub const BANNED: &[(&str, &[&str])] = &[
     ("hyper", &["bridge-http/gateway/", "server/gateway/"]),
     ("tokio", &["server/storage/src/log/", "server/storage/src/journal/", "server/storage/src/metadata/"]),
 ];
+
+/// Our traits whose defaults are what most implementations want. All other defaults exist only for the programs that
+/// were written against a release, so our own implementations must have every method.
+pub const TRAITS_WITH_REAL_DEFAULTS: &[&str] = &["Call", "File", "SharedSort"];
+
+/// The implementations under these paths serve only tests, and may leave methods out.
+pub const TEST_DOUBLES: &[&str] = &[
+    "server/gateway/src/fake/",
+    "server/storage/src/os/disk/cut/",
+    "server/storage/src/os/disk/sim",
+    "tests/",
+    "benches/",
+];
+
+/// The requests that `client/wire` declares. Every crate depends on it, so new ones go to `client/messages`.
+pub const REQUESTS_IN_WIRE: usize = 55;
 
 /// Vague words that may not be a file name or its last part.
 pub const EMPTY_NAMES: &[&str] = &["util", "utils", "helper", "helpers", "common", "manager", "types", "misc"];

@@ -2,7 +2,8 @@
 """Compares the public Rust API with that of each release. It follows items that moved to another of our crates.
 
   api.py list DOC      prints a line for each thing that a program can rely on; a release keeps them in NAME/api.txt.xz
-  api.py check DOC     exits with 1 and prints each released line that no longer holds
+  api.py check DOC     exits with 1 and prints each released line that no longer holds, each new line that
+                       offered.txt does not cover, and each new type that could not gain a member
 
 DOC is the folder that `RUSTDOC=tests/released/rustdoc-json.sh cargo doc --workspace --no-deps --lib` fills.
 """
@@ -19,6 +20,8 @@ DEFINED = {
     (entry["kind"], *entry["path"]): (crate, number)
     for crate in CRATES.values() for number, entry in crate["paths"].items() if number in crate["index"]
 }
+# Other programs do not name these crates. What a released crate re-exports from them counts under that crate's name.
+INTERNAL = {f"tidemark_{name}" for name in "assembly authority coordinators export failure jobs messages storage".split()}
 # The compiler implements these traits, and programs on stable Rust cannot name them.
 UNSTABLE = {"Freeze", "StructuralPartialEq", "UnsafeUnpin"}
 # ARCHITECTURE.md explains why the broker's crate may differ in these lines, and why the oldest list has none of them.
@@ -103,15 +106,38 @@ def lines(crate: Any, number: str, path: str) -> Iterator[str]:
             yield from lines(crate, str(child["id"]), f"{path}::{child['name']}")
 
 
-now = {line.strip() for name, crate in CRATES.items() for line in lines(crate, str(crate["root"]), name)}
+def subject(line: str) -> str:
+    """Returns the path of the item that a line is about."""
+    return re.findall(r"tidemark\w*(?:(?:::|\.)\w+)*", line)[0]
+
+
+def unchosen(additions: list[str], known: set[str]) -> Iterator[str]:
+    """Names the additions that nobody has chosen to offer, and the new types that are not `#[non_exhaustive]`."""
+    entries = Path(__file__).with_name("offered.txt").read_text(encoding="utf-8-sig").splitlines()
+    offered = {entry for line in entries if (entry := line.partition("#")[0].strip())}
+    used = set()
+    types = {subject(line) for line in additions if line.startswith(("struct ", "enum "))} - known
+    for line in additions:
+        covering = {entry for entry in offered if re.match(rf"{re.escape(entry)}\b", subject(line))}
+        used |= covering
+        if not covering:
+            yield f"This is new; make it #[doc(hidden)], or add {subject(line)} to tests/released/offered.txt: {line}"
+        elif line.startswith("all ") and subject(line) in types:
+            yield f"The new type {subject(line)} must be #[non_exhaustive], so that it can gain members."
+    yield from (f"Remove {entry} from tests/released/offered.txt, because it is not new." for entry in sorted(offered - used))
+
+
+now = {
+    line.strip() for name, crate in CRATES.items() if name not in INTERNAL for line in lines(crate, str(crate["root"]), name)
+}
 if sys.argv[1] == "list":
     print("\n".join(sorted(now)))
 else:
     releases = sorted(Path(__file__).parent.glob("*/api.txt.xz"))
-    released = {
-        line: path.parent.name for path in releases
-        for line in lzma.decompress(path.read_bytes()).decode().splitlines() if not EXCUSED.search(line)
-    }
+    listed = {line: path.parent.name for path in releases for line in lzma.decompress(path.read_bytes()).decode().splitlines()}
+    released = {line: name for line, name in listed.items() if not EXCUSED.search(line)}
     broken = [f"This line of release {name} no longer holds: {line}" for line, name in released.items() if line not in now]
-    print(*broken, f"{len(released) - len(broken)} of {len(released)} lines of {len(releases)} releases hold.", sep="\n")
-    sys.exit(bool(broken) or not releases)
+    new = sorted(line for line in now - listed.keys() if not EXCUSED.search(line))
+    refused = list(unchosen(new, set(map(subject, listed))))
+    print(*broken, *refused, f"{len(released) - len(broken)} of {len(released)} lines of {len(releases)} releases hold.", sep="\n")
+    sys.exit(bool(broken or refused) or not releases)

@@ -214,7 +214,7 @@ async fn repeat<'a>(turn: &mut Turn<'a>, mut steps: Box<dyn Steps<'a> + '_>) {
         let step = steps.step(turn);
         #[cfg(feature = "test-hooks")]
         let step = crate::failing::unless_listed(name, step)
-            .map(|result| result.unwrap_or(Err("a test has made it fail".into())));
+            .map(|result| result.unwrap_or(Err(format!("a test has made {name} fail"))));
         let result = step.await;
         turn.record(&result);
         if result == Ok(Next::Never) {

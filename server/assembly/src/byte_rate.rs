@@ -20,8 +20,9 @@ pub fn bytes_per_second(text: &str) -> Result<u64, String> {
     let bytes = rate
         .strip_suffix("bit")
         .map_or_else(|| count(rate.strip_suffix('b').unwrap_or(rate), 1.0), |bits| count(bits, 0.125));
-    bytes
-        .ok_or_else(|| format!("{text:?} is not a rate of at least one byte per second, such as 500kB, 2MiB or 10Mbit"))
+    bytes.ok_or_else(|| {
+        format!("{text:?} is not a rate of at least one byte per second, such as 1MB/s, 500kB, 2MiB or 10Mbit")
+    })
 }
 
 pub fn size(text: &str) -> Result<i64, &'static str> {

@@ -4,9 +4,13 @@ use std::{future::poll_fn, sync::Arc, time::Duration};
 
 use tidemark_client::{
     KafkaError,
-    wire::devices::{ManageDevicesRequest, Parameter},
+    wire::{
+        devices::{ManageDevicesRequest, Parameter, REGISTRY_TOPIC},
+        health::HealthSource,
+    },
 };
-use tidemark_server_gateway::{Permission, credential, fake::FakeBroker};
+use tidemark_record::{BatchBuilder, BatchHeader, builder};
+use tidemark_server_gateway::{LocalBroker, Permission, credential, fake::FakeBroker};
 
 use crate::{error::Result, *};
 
@@ -134,4 +138,25 @@ async fn logins_follow_each_change_of_a_tenant() {
         assert_eq!(site.call("PUT", "tenants", "", body).await, 204);
         assert_eq!([Adapter::Mqtt, Adapter::Http].map(|adapter| devices.has_open_tenant(adapter)), [is_open, false]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_upkeep_and_an_unreadable_table_are_problems() {
+    let (site, ..) = Site::start().await;
+    let problems = async || {
+        tokio::time::sleep(Duration::from_secs(120)).await;
+        format!("{:?}", site.broker.jobs().problems())
+    };
+    assert_eq!(problems().await, "[]");
+    let mut batch = BatchBuilder::new();
+    batch.append_plain(0, Some(b"key"), None);
+    let sound = batch.build().unwrap();
+    let mut registry = site.broker.state().logs[REGISTRY_TOPIC].clone();
+    let base_offset = registry.last().unwrap().0.next_offset();
+    let header = BatchHeader { base_offset, ..BatchHeader::parse(&sound).unwrap() };
+    registry.push((header, builder::sealed(header, b"\xff\xff")));
+    site.broker.state().logs.insert(REGISTRY_TOPIC.to_owned(), registry);
+    let found = problems().await;
+    assert!(found.contains("the state in topic __tidemark_devices cannot be read"), "{found}");
+    assert!(found.contains("the registry of devices is not kept up"), "{found}");
 }

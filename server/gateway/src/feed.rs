@@ -75,8 +75,7 @@ impl Feed {
 
     /// Reports that so many records below an offset were deleted too early.
     pub fn report_deleted(&self, partition @ (topic, _): (&str, i32), records: i64, end: i64) {
-        let message =
-            format!("up to {records} {} were deleted from {topic} before they were delivered or refused", self.noun);
+        let message = format!("up to {records} {} were deleted from {topic} before they were handled", self.noun);
         self.report(partition, "", (records, end), message);
     }
 

@@ -118,12 +118,15 @@ impl Services {
 
     /// Reports a message that was acknowledged somewhere, and that a bridge or a link cannot pass on.
     pub fn report_lost(&self, id: &str, message: String) {
+        // An acknowledgement holds until the next minute with such a message.
+        self.report_loss(id, self.cluster.now_ms() / 60_000, message);
+    }
+
+    /// Another `version` withdraws an acknowledgement.
+    pub fn report_loss(&self, id: &str, version: i64, message: String) {
         self.totals.dropped.add(1);
         self.warn(format_args!("{message}"));
-        // An acknowledgement holds until the next minute with such a message.
-        self.cluster
-            .broker
-            .report_loss(Loss { version: self.cluster.now_ms() / 60_000, ..Loss::new(format!("mqtt-{id}"), message) });
+        self.cluster.broker.report_loss(Loss { version, ..Loss::new(format!("mqtt-{id}"), message) });
     }
 
     /// Runs work that blocks on a thread of its own.

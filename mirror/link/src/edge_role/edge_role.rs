@@ -143,7 +143,16 @@ impl Edge {
             );
         };
         let job = self.site.job("link", "no broker holds the link to the core");
-        job.owned_by(While::new(self.site.host.changes(), leads)).finally(let_go).run(hold).await;
+        job.owned_by(While::new(self.site.host.changes(), leads))
+            .finally(let_go)
+            .run_with(
+                || (),
+                |(), turn| {
+                    turn.note_progress();
+                    hold().boxed()
+                },
+            )
+            .await;
     }
 
     pub(super) fn disconnect(&self) {

@@ -204,3 +204,41 @@ impl Services {
         result
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tidemark_client::wire::health::HealthSource;
+    use tidemark_devices::{DeviceService, DevicesConfig, TopicTemplate};
+    use tidemark_server_gateway::{LocalBroker, fake::FakeBroker};
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::{links::AmqpConfig, router::Router};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_sweep_that_cannot_delete_a_group_is_a_problem() {
+        let broker = FakeBroker::new();
+        let topics = TopicTemplate::parse("hono.{kind}.{tenant}").unwrap();
+        let devices = DevicesConfig { topics, payload_bytes_max: 1, body_bytes_max: 1, ack_timeout: SWEEP_EVERY };
+        let config = AmqpConfig {
+            rules: Default::default(),
+            connections_max: 1,
+            message_bytes_max: 1,
+            silence_max: SWEEP_EVERY,
+        };
+        let router = Router::new(broker.clone(), Default::default());
+        let services =
+            Services::new(broker.cluster().await, DeviceService::new(broker.clone(), devices), router, config);
+        let table = &services.subscriptions().table;
+        table.create().await.unwrap();
+        let row = r#"{"topic":"t","selector":"","no_local":false,"is_shared":true,"group":"g"}"#;
+        table.put("v/abandoned".to_owned(), Some(row.into())).await.unwrap().await.unwrap();
+        // The fake broker has no groups.
+        tokio::select! {
+            () = services.delete_abandoned_subscriptions() => {}
+            () = sleep(5 * SWEEP_EVERY) => {}
+            () = async { while broker.jobs().problems().is_empty() { sleep(SWEEP_EVERY / 60).await } } => return,
+        }
+        panic!("the check would pass");
+    }
+}

@@ -75,9 +75,16 @@ impl<'a> Relay<'a> {
         self.sites.report(self.group, problem);
     }
 
-    fn report_lost(&self, cause: &dyn std::fmt::Display) {
+    /// Records that cannot be read are news to the operator each time.
+    fn report_lost(&self, is_unread: bool, cause: &dyn std::fmt::Display) {
         let message = format!("subscribers here have missed MQTT messages from {}: {cause}", self.origin());
-        self.identity.services.report_lost(if self.is_in_core { "sites" } else { "from-core" }, message);
+        let id = if self.is_in_core { "sites" } else { "from-core" };
+        let services = &self.identity.services;
+        if is_unread {
+            services.report_loss(id, services.cluster.now_ms(), message);
+        } else {
+            services.report_lost(id, message);
+        }
     }
 
     pub fn job(&self) -> Job<'_> {
@@ -132,7 +139,7 @@ impl<'a> Relay<'a> {
                     () = turn.ended().then(|()| sleep(FINISH_WITHIN)) => return Ok(()),
                 },
                 Some(ConsumerEvent::Missed(missed)) if !missed.precedes_first_record() => {
-                    self.report_lost(&missed);
+                    self.report_lost(true, &missed);
                     self.sites.incomplete.lock().extend(self.is_in_core.then_some(missed.topic));
                     self.sites.has_incomplete.notify_one();
                 }
@@ -163,7 +170,7 @@ impl<'a> Relay<'a> {
         for fetched in [first].iter().chain(&all) {
             for record in fetched.records_past_damage() {
                 let item = record
-                    .map_err(|damage| self.report_lost(&damage.error))
+                    .map_err(|damage| self.report_lost(true, &damage.error))
                     .ok()
                     .and_then(|record| self.item(fetched, &record));
                 let size = item.as_ref().map_or(0, |(message, _)| message.size());
@@ -220,8 +227,10 @@ impl<'a> Relay<'a> {
                     Err(refusal) if self.is_in_core && refusal.reason == Reason::NotAuthorized => {
                         (self.identity.services.metrics.discarded)(1)
                     }
-                    Err(refusal) => self
-                        .report_lost(&format_args!("one to {:.200} was refused: {refusal}", items[0].0.content.name)),
+                    Err(refusal) => self.report_lost(
+                        false,
+                        &format_args!("one to {:.200} was refused: {refusal}", items[0].0.content.name),
+                    ),
                     Ok(()) => {}
                 }
                 items = &items[1..];

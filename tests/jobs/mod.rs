@@ -1,0 +1,4 @@
+//! Every background job meets a failing step, a change of its owner, a damaged batch and a gap.
+
+mod sites;
+mod table;
