@@ -1,7 +1,5 @@
 # Common development commands. Run `just` to list them.
 
-export CARGO_INCREMENTAL := "1"
-
 _default:
     @just --list
 

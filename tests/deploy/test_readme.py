@@ -17,7 +17,7 @@ serving() { for _ in $(seq 300); do grep -qs ^listening "$1" && return; sleep 0.
 
 def typed(number, line):
     command = line.split("  #")[0].strip().removesuffix(" sleep 2")
-    command = re.sub("^cargo run --release -- (.*)", r"tidemark \1 &", command)
+    command = re.sub("^cargo run --features dev -- (.*)", r"tidemark \1 &", command)
     if command.startswith("cargo test"):
         return f"grep -qF {shlex.quote(command)} {ROOT}/.ci/run"
     if command.endswith("&"):

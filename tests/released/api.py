@@ -21,7 +21,9 @@ DEFINED = {
     for crate in CRATES.values() for number, entry in crate["paths"].items() if number in crate["index"]
 }
 # Other programs do not name these crates. What a released crate re-exports from them counts under that crate's name.
-INTERNAL = {f"tidemark_{name}" for name in "assembly authority coordinators export failure jobs messages storage".split()}
+INTERNAL = {
+    f"tidemark_{name}" for name in ["assembly", "authority", "coordinators", "export", "failure", "jobs", "messages", "storage"]
+}
 # The compiler implements these traits, and programs on stable Rust cannot name them.
 UNSTABLE = {"Freeze", "StructuralPartialEq", "UnsafeUnpin"}
 # ARCHITECTURE.md explains why the broker's crate may differ in these lines, and why the oldest list has none of them.
@@ -30,7 +32,7 @@ EXCUSED = re.compile(
     r"|^(field|fn) \S*(TlsSettings|DocumentSource|TlsContext).*(PemSource|TlsError)"
     r"|Deduplicator::append\(Self, & Bytes"
     # rustdoc also lists a conversion under its source, if that is in the same crate. Its target has the line that counts.
-    r"|^impl From<(\w+)> for \S*::\4$"
+    r"|^impl From<(?:& )?(\w+)> for \S*::\4$"
 )
 
 
@@ -108,7 +110,7 @@ def lines(crate: Any, number: str, path: str) -> Iterator[str]:
 
 def subject(line: str) -> str:
     """Returns the path of the item that a line is about."""
-    return re.findall(r"tidemark\w*(?:(?:::|\.)\w+)*", line)[0]
+    return str(re.findall(r"tidemark\w*(?:(?:::|\.)\w+)*", line)[0])
 
 
 def unchosen(additions: list[str], known: set[str]) -> Iterator[str]:
@@ -116,14 +118,17 @@ def unchosen(additions: list[str], known: set[str]) -> Iterator[str]:
     entries = Path(__file__).with_name("offered.txt").read_text(encoding="utf-8-sig").splitlines()
     offered = {entry for line in entries if (entry := line.partition("#")[0].strip())}
     used = set()
+    unlisted = set()
     types = {subject(line) for line in additions if line.startswith(("struct ", "enum "))} - known
     for line in additions:
         covering = {entry for entry in offered if re.match(rf"{re.escape(entry)}\b", subject(line))}
         used |= covering
         if not covering:
-            yield f"This is new; make it #[doc(hidden)], or add {subject(line)} to tests/released/offered.txt: {line}"
+            unlisted.add(subject(line))
         elif line.startswith("all ") and subject(line) in types:
             yield f"The new type {subject(line)} must be #[non_exhaustive], so that it can gain members."
+    for path in sorted(path for path in unlisted if re.sub(r"(::|\.)\w+$", "", path) not in unlisted - {path}):
+        yield f"{path} is new or has new members. Make that #[doc(hidden)], or add it to tests/released/offered.txt."
     yield from (f"Remove {entry} from tests/released/offered.txt, because it is not new." for entry in sorted(offered - used))
 
 

@@ -1,5 +1,6 @@
 //! Lists, describes and deletes groups through their coordinators. `group_offsets` handles committed offsets.
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, GroupId, HeartbeatRequest,
     ListGroupsRequest, ListGroupsResponse, consumer_group_describe_response as consumers,
@@ -127,30 +128,32 @@ impl Admin {
     }
 
     /// Describes a group of a type that DescribeGroups does not cover, or returns `None` if there is none.
-    async fn describe_newer(&self, group: &str) -> Option<Result<GroupDescription, ClientError>> {
-        if let Ok(described) = self.describe_consumers(group).await {
-            return Some(Ok(described));
-        }
-        let build = |_| ListGroupsRequest::default();
-        let find = |coordinator, response| {
-            let found = listed(response, coordinator)?.into_iter().find(|listed| listed.group == group);
-            found.ok_or_else(|| KafkaError::new(KafkaError::GROUP_ID_NOT_FOUND))
-        };
-        let listed = self.of_group(group, RetryPolicy::Always, build, find).await.ok()?;
-        if listed.protocol_type == share_groups::PROTOCOL_TYPE {
-            return Some(self.describe_share_group(group).await);
-        }
-        if listed.protocol_type == streams::PROTOCOL_TYPE {
-            return Some(self.describe_streams_group(group).await);
-        }
-        Some(Ok(GroupDescription {
-            group: listed.group,
-            state: listed.state.unwrap_or_default(),
-            protocol_type: listed.protocol_type,
-            protocol: String::new(),
-            coordinator: listed.coordinator,
-            members: Vec::new(),
-        }))
+    fn describe_newer<'a>(&'a self, group: &'a str) -> BoxFuture<'a, Option<Result<GroupDescription, ClientError>>> {
+        Box::pin(async move {
+            if let Ok(described) = self.describe_consumers(group).await {
+                return Some(Ok(described));
+            }
+            let build = |_| ListGroupsRequest::default();
+            let find = |coordinator, response| {
+                let found = listed(response, coordinator)?.into_iter().find(|listed| listed.group == group);
+                found.ok_or_else(|| KafkaError::new(KafkaError::GROUP_ID_NOT_FOUND))
+            };
+            let listed = self.of_group(group, RetryPolicy::Always, build, find).await.ok()?;
+            if listed.protocol_type == share_groups::PROTOCOL_TYPE {
+                return Some(self.describe_share_group(group).await);
+            }
+            if listed.protocol_type == streams::PROTOCOL_TYPE {
+                return Some(self.describe_streams_group(group).await);
+            }
+            Some(Ok(GroupDescription {
+                group: listed.group,
+                state: listed.state.unwrap_or_default(),
+                protocol_type: listed.protocol_type,
+                protocol: String::new(),
+                coordinator: listed.coordinator,
+                members: Vec::new(),
+            }))
+        })
     }
 
     /// Describes a group that uses the consumer protocol (KIP-848).

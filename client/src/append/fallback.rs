@@ -6,6 +6,7 @@
 
 use std::{collections::HashMap, ops::Range, sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use tidemark_record::{
     BatchHeader,
     dedup::{Gaps, Position, RECORDS_MAX, STAMP_HEADER, Search, Sequence, Table, Verdict, WINDOW_MS},
@@ -55,33 +56,36 @@ impl Fallback {
         Self { client, partitions: Mutex::default() }
     }
 
-    pub(super) async fn append(
-        &self,
-        topic: &str,
+    pub(super) fn append<'a>(
+        &'a self,
+        topic: &'a str,
         partition: i32,
-        records: &[StampedRecord],
+        records: &'a [StampedRecord],
         gaps: Gaps,
-    ) -> Result<Vec<Verdict>, ClientError> {
-        let state = self.state(topic, partition).await?;
-        let first_id = records.first().map(|first| first.stamp.id);
-        if records.len() == 1 && *state.writing.lock() == first_id {
-            return Ok(vec![Verdict::InProgress]);
-        }
-        let mut guard = self.lock_table(&state, topic, partition).await?;
-        let search = self.search(&guard.table, topic, partition, records).await?;
-        let (name, records) = (topic.to_owned(), records.to_vec());
-        let task = tasks::spawn(async move {
-            *state.writing.lock() = first_id;
-            let verdicts = write(&state.producer, (&mut guard.table, &search), (&name, partition), records, gaps).await;
-            *state.writing.lock() = None;
-            verdicts
-        });
-        task.await.map_err(|_| timed_out(topic))?.map_err(|error| match error {
-            ProduceError::Client(error) => error,
-            ProduceError::Refused { topic, error, .. } => {
-                ClientError::kafka(Subject::Partition(topic, partition), error)
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, ClientError>> {
+        Box::pin(async move {
+            let state = self.state(topic, partition).await?;
+            let first_id = records.first().map(|first| first.stamp.id);
+            if records.len() == 1 && *state.writing.lock() == first_id {
+                return Ok(vec![Verdict::InProgress]);
             }
-            _ => timed_out(topic),
+            let mut guard = self.lock_table(&state, topic, partition).await?;
+            let search = self.search(&guard.table, topic, partition, records).await?;
+            let (name, records) = (topic.to_owned(), records.to_vec());
+            let task = tasks::spawn(async move {
+                *state.writing.lock() = first_id;
+                let verdicts =
+                    write(&state.producer, (&mut guard.table, &search), (&name, partition), records, gaps).await;
+                *state.writing.lock() = None;
+                verdicts
+            });
+            task.await.map_err(|_| timed_out(topic))?.map_err(|error| match error {
+                ProduceError::Client(error) => error,
+                ProduceError::Refused { topic, error, .. } => {
+                    ClientError::kafka(Subject::Partition(topic, partition), error)
+                }
+                _ => timed_out(topic),
+            })
         })
     }
 

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::SaslHandshakeRequest;
 use tokio::time::timeout;
 
@@ -19,12 +20,14 @@ use crate::{
 const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Replaces a lost first connection with an error that is not retried, if the protocols differ.
-pub(crate) async fn explain(error: ClientError, config: &ClientConfig) -> ClientError {
-    let ClientError::Disconnected { address, .. } = &error else { return error };
-    match timeout(CHECK_TIMEOUT, Box::pin(find(address, config))).await {
-        Ok(Some(mismatch)) => ClientError::Invalid(format!("{address} {mismatch}")),
-        _ => error,
-    }
+pub(crate) fn explain(error: ClientError, config: &ClientConfig) -> BoxFuture<'_, ClientError> {
+    Box::pin(async move {
+        let ClientError::Disconnected { address, .. } = &error else { return error };
+        match timeout(CHECK_TIMEOUT, find(address, config)).await {
+            Ok(Some(mismatch)) => ClientError::Invalid(format!("{address} {mismatch}")),
+            _ => error,
+        }
+    })
 }
 
 async fn find(address: &str, config: &ClientConfig) -> Option<String> {

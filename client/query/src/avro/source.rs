@@ -2,6 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
+use futures_util::future::BoxFuture;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tidemark_client::{Client, HttpEndpoint, ReadError};
@@ -109,31 +110,37 @@ impl fmt::Display for Origin {
 impl Origin {
     /// Returns an object with the member `schema`, and maybe `subject`, `schemaType` and `references`. Returns several if
     /// `subject` does not tell the context of an id.
-    pub(super) async fn get(&mut self, wanted: &Wanted, subject: &str) -> Result<Vec<Value>, SchemaError> {
-        let (name, encoded) = (self.to_string(), |text| utf8_percent_encode(text, ESCAPED));
-        let endpoint = match self {
-            Self::Topic(topic) => return topic.get(wanted, subject).await,
-            Self::Registry(endpoint) => endpoint,
-        };
-        let paths = match wanted {
-            Wanted::Id(id) if i32::try_from(*id).is_err() => vec![],
-            // The subject chooses the context. Some registries find nothing if the schema has another subject.
-            Wanted::Id(id) => {
-                vec![format!("/schemas/ids/{id}?subject={}", encoded(subject)), format!("/schemas/ids/{id}")]
+    pub(super) fn get<'a>(
+        &'a mut self,
+        wanted: &'a Wanted,
+        subject: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<Value>, SchemaError>> {
+        Box::pin(async move {
+            let (name, encoded) = (self.to_string(), |text| utf8_percent_encode(text, ESCAPED));
+            let endpoint = match self {
+                Self::Topic(topic) => return topic.get(wanted, subject).await,
+                Self::Registry(endpoint) => endpoint,
+            };
+            let paths = match wanted {
+                Wanted::Id(id) if i32::try_from(*id).is_err() => vec![],
+                // The subject chooses the context. Some registries find nothing if the schema has another subject.
+                Wanted::Id(id) => {
+                    vec![format!("/schemas/ids/{id}?subject={}", encoded(subject)), format!("/schemas/ids/{id}")]
+                }
+                Wanted::Guid(_) => vec![format!("/schemas/guids/{wanted}")],
+                Wanted::Version(subject, version) => {
+                    vec![format!("/subjects/{}/versions/{version}?deleted=true", encoded(subject))]
+                }
+            };
+            let mut found = Ok(None);
+            for path in paths {
+                found = ask(endpoint, &name, &path).await?;
+                if matches!(found, Ok(Some(_))) {
+                    break;
+                }
             }
-            Wanted::Guid(_) => vec![format!("/schemas/guids/{wanted}")],
-            Wanted::Version(subject, version) => {
-                vec![format!("/subjects/{}/versions/{version}?deleted=true", encoded(subject))]
-            }
-        };
-        let mut found = Ok(None);
-        for path in paths {
-            found = ask(endpoint, &name, &path).await?;
-            if matches!(found, Ok(Some(_))) {
-                break;
-            }
-        }
-        found.map(Vec::from_iter)
+            found.map(Vec::from_iter)
+        })
     }
 }
 

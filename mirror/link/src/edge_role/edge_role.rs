@@ -7,7 +7,7 @@ use tidemark_client::{
     CompactedTable,
     wire::{edge::EDGE_TOPIC, own_topics::LINK},
 };
-use tidemark_jobs::{Owner, While};
+use tidemark_jobs::{Owner, Turn, While};
 use tidemark_mirror::Metrics;
 use tidemark_system::Mutex;
 
@@ -134,25 +134,20 @@ impl Edge {
             self.disconnect();
             async {}.boxed()
         };
-        let hold = || async {
-            tokio::join!(
-                self.keep_connected().boxed(),
-                self.keep_checking(of_own_edges),
-                self.keep_applying(),
-                self.keep_budget()
-            );
-        };
         let job = self.site.job("link", "no broker holds the link to the core");
-        job.owned_by(While::new(self.site.host.changes(), leads))
-            .finally(let_go)
-            .run_with(
-                || (),
-                |(), turn| {
-                    turn.note_progress();
-                    hold().boxed()
-                },
-            )
-            .await;
+        let job = job.owned_by(While::new(self.site.host.changes(), leads)).finally(let_go);
+        job.run_with(|| (), |(), turn| self.hold(of_own_edges, turn).boxed()).await;
+    }
+
+    /// Never returns.
+    async fn hold(self: &Arc<Self>, of_own_edges: &(dyn Fn() -> Vec<String> + Sync), turn: &mut Turn<'_>) {
+        turn.note_progress();
+        tokio::join!(
+            self.keep_connected().boxed(),
+            self.keep_checking(of_own_edges),
+            self.keep_applying(),
+            self.keep_budget()
+        );
     }
 
     pub(super) fn disconnect(&self) {

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_jobs::{Audience, Runner};
 use tidemark_store::{SharedStore, StoreConfig, StoreError};
 use tidemark_system::Mutex;
@@ -180,32 +180,37 @@ impl Tiering {
 
     /// Never returns.
     #[doc(hidden)]
-    pub async fn run(self: Arc<Self>, jobs: Runner) {
-        let tick = self.tick();
-        // `status` reports the failures of these jobs together, because an outage of the store fails them all.
-        let job =
-            |name| jobs.job(name, "the work on the store fails").telling(Audience::Nobody).retrying(5 * tick, 5 * tick);
-        let planned = Notify::new();
-        let topics = jobs.job("store-topics", "the topics of tidemark.remote.topics are not tiered");
-        let topics = topics.telling(Audience::Check(kind::STORE)).woken_by(self.controller.image_handle().follow());
-        let cluster = job("store-cluster").finally(|| async { self.note(Activity::Cluster, &Ok(())) }.boxed());
-        tokio::join!(
-            job("store-plan").every(tick).run(|| self.plan_all().map(|()| planned.notify_one())),
-            self.work_on_partitions(&planned),
-            job("store-disk").every(tick).run(|| self.watch_disk()),
-            job("store-generation").every(tick).run_with(|| None, |last, _| self.watch_generation(last).boxed()),
-            topics.owned_by(self.controller.while_active()).pausing(tick).run(|| self.tier_topics()),
-            cluster
-                .owned_by(self.controller.while_active())
-                .every(tick)
-                .run_with(Vec::new, |cleared, _| self.keep_cluster(cleared).boxed()),
-            job("store-retention").woken_by(&self.partitions.retention_applied).run(|| self.apply_local_retention()),
-            job("store-damage")
-                .every(tick)
-                .retrying(tick, tick)
-                .run_with(BTreeMap::new, |ages, _| self.watch_damage(ages).boxed()),
-            job("store-snapshots").every(tick).run(|| self.prepare_snapshots()),
-        );
+    pub fn run(self: Arc<Self>, jobs: Runner) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let tick = self.tick();
+            // `status` reports the failures of these jobs together, because an outage of the store fails them all.
+            let job = |name| {
+                jobs.job(name, "the work on the store fails").telling(Audience::Nobody).retrying(5 * tick, 5 * tick)
+            };
+            let planned = Notify::new();
+            let topics = jobs.job("store-topics", "the topics of tidemark.remote.topics are not tiered");
+            let topics = topics.telling(Audience::Check(kind::STORE)).woken_by(self.controller.image_handle().follow());
+            let cluster = job("store-cluster").finally(|| async { self.note(Activity::Cluster, &Ok(())) }.boxed());
+            tokio::join!(
+                job("store-plan").every(tick).run(|| self.plan_all().map(|()| planned.notify_one())),
+                self.work_on_partitions(&planned),
+                job("store-disk").every(tick).run(|| self.watch_disk()),
+                job("store-generation").every(tick).run_with(|| None, |last, _| self.watch_generation(last).boxed()),
+                topics.owned_by(self.controller.while_active()).pausing(tick).run(|| self.tier_topics()),
+                cluster
+                    .owned_by(self.controller.while_active())
+                    .every(tick)
+                    .run_with(Vec::new, |cleared, _| self.keep_cluster(cleared).boxed()),
+                job("store-retention")
+                    .woken_by(&self.partitions.retention_applied)
+                    .run(|| self.apply_local_retention()),
+                job("store-damage")
+                    .every(tick)
+                    .retrying(tick, tick)
+                    .run_with(BTreeMap::new, |ages, _| self.watch_damage(ages).boxed()),
+                job("store-snapshots").every(tick).run(|| self.prepare_snapshots()),
+            );
+        })
     }
 
     /// Returns the settings.

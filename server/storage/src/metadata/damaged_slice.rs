@@ -13,6 +13,7 @@ const PER_TOPIC_MAX: usize = 100;
 
 /// A slice that is missing or damaged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct DamagedSlice {
     #[doc(hidden)]
     pub topic_id: Uuid,
@@ -32,6 +33,7 @@ pub struct DamagedSlice {
 
 /// The damaged slices of one topic, by partition and end offset.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct DamagedSlices(BTreeMap<(i32, i64), DamagedSlice>);
 
 impl DamagedSlices {

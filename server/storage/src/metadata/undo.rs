@@ -47,6 +47,7 @@ pub struct Shortening {
 
 /// A topic's state for undoing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct TopicUndo {
     /// The number of times that somebody has deleted for good what was set aside.
     #[doc(hidden)]

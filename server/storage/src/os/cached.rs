@@ -1,6 +1,6 @@
 //! Reads files in a task without waiting for the disk.
 //!
-//! [`when_cached`] runs a closure in which [`open`] and [`read_exact`] use only the kernel's caches. At the first miss
+//! [`when_cached`] runs a closure in which `open` and `read_exact` use only the kernel's caches. At the first miss
 //! they fail with `WouldBlock`, and the closure's result is discarded. A job then loads what was missing, and the
 //! closure runs again. The closure may therefore take a lock, which is never held while the disk works.
 

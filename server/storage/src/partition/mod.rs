@@ -76,4 +76,5 @@ pub use waiters::{CommitError, CommitFuture, FetchWaiter};
 
 pub use crate::log::{ProducerConditions, VerifiedAt};
 
+#[doc(hidden)]
 pub use crate::raft::{AbsentVoters, RaftGroups};

@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::BoxFuture};
 use openraft::raft::VoteRequest;
 use tokio::{
     sync::oneshot,
@@ -96,26 +96,32 @@ impl RaftGroup {
     }
 
     /// Creates an instance from the log. It does nothing until [`Self::run_instance`].
-    pub(super) async fn build(self: &Arc<Self>, replica: &Arc<Replica>) -> Result<Raft, RaftGroupError> {
-        let groups = self.groups().ok_or(RaftGroupError::NotRunning)?;
-        let ticks = !self.is_watched();
-        let has_no_lease = {
-            let mut standing = self.standing.lock();
-            standing.has_ticking_config = ticks;
-            std::mem::take(&mut standing.is_electing)
-        };
-        let network = Network::of(self, &groups);
-        let (store, machine) = (LogStore(Arc::clone(replica)), MemberStateMachine(Arc::clone(replica)));
-        replica.set_loading(true, has_no_lease);
-        // The future is large, and needed only now.
-        let built = Box::pin(Raft::build(self.node, groups.config(ticks), network, store, machine)).await;
-        replica.set_loading(false, false);
-        // openraft refuses votes until the clock has moved, which takes a while where it is coarse.
-        let built_at = Instant::now();
-        if Instant::now() == built_at {
-            sleep(Duration::from_millis(1)).await;
-        }
-        built.map_err(|error| RaftGroupError::Storage(error.to_string()))
+    ///
+    /// The future is large and rarely needed. Unboxed, it would also make each calling crate compile openraft again.
+    pub(super) fn build<'a>(
+        self: &'a Arc<Self>,
+        replica: &'a Arc<Replica>,
+    ) -> BoxFuture<'a, Result<Raft, RaftGroupError>> {
+        Box::pin(async move {
+            let groups = self.groups().ok_or(RaftGroupError::NotRunning)?;
+            let ticks = !self.is_watched();
+            let has_no_lease = {
+                let mut standing = self.standing.lock();
+                standing.has_ticking_config = ticks;
+                std::mem::take(&mut standing.is_electing)
+            };
+            let network = Network::of(self, &groups);
+            let (store, machine) = (LogStore(Arc::clone(replica)), MemberStateMachine(Arc::clone(replica)));
+            replica.set_loading(true, has_no_lease);
+            let built = Raft::build(self.node, groups.config(ticks), network, store, machine).await;
+            replica.set_loading(false, false);
+            // openraft refuses votes until the clock has moved, which takes a while where it is coarse.
+            let built_at = Instant::now();
+            if Instant::now() == built_at {
+                sleep(Duration::from_millis(1)).await;
+            }
+            built.map_err(|error| RaftGroupError::Storage(error.to_string()))
+        })
     }
 
     /// Takes note that an election needs the instance. A new one would refuse votes for a whole lease, although the
@@ -203,7 +209,7 @@ impl RaftGroup {
     }
 
     /// The box keeps the compiler from following the cycle of loading, watching and unloading.
-    fn load_boxed(self: Arc<Self>) -> futures_util::future::BoxFuture<'static, ()> {
+    fn load_boxed(self: Arc<Self>) -> BoxFuture<'static, ()> {
         self.load().boxed()
     }
 
