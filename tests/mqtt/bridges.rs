@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use harness::{Broker, free_address, mqtt::*, until};
+use tidemark_client::wire::own_topics::MQTT_SESSIONS;
 
 use super::setup::{client, options, power_cut, records, retain, three};
 use crate::{
@@ -101,6 +102,17 @@ fn another_broker_of_a_cluster_continues_the_bridge() {
     send(cluster.broker(runner % 3 + 1), "2");
     reader.gets("2");
     assert!(!reader.has_input(Duration::from_millis(200)));
+}
+
+#[test]
+fn only_one_broker_of_a_cluster_starts_a_new_bridge() {
+    let (cluster, other) = (three(), remote(""));
+    for name in 0..8 {
+        cli(cluster.broker(1), &format!("mqtt bridge add b{name} {} --out a", other.port("mqtt"))).success();
+    }
+    let rows = records(cluster.broker(1), MQTT_SESSIONS.name);
+    let claims = rows.iter().filter(|row| row["key"].as_str().unwrap().starts_with("o/Duty:"));
+    assert_eq!(claims.count(), 8);
 }
 
 #[test]

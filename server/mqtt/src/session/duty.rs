@@ -51,7 +51,7 @@ impl<'a> Duty<'a> {
             if store.table.refresh().await.is_ok() && self.is_free() {
                 let _opening = store.services.opening.read().await;
                 let mut claim = store.enter(PRINCIPAL, self.name).await;
-                if claim.acquire().await.is_ok() {
+                if claim.acquire_if_free().await.is_ok() {
                     return self.claim = Some(claim);
                 }
             }

@@ -67,6 +67,13 @@ pub(crate) enum WillState {
     Due,
 }
 
+/// What a claim does about another broker that wants the same session.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Rival {
+    TakeOver,
+    Yield,
+}
+
 /// The signal of a session's newest connection, and the lock that its connections hold one after another.
 type Slot = (Arc<Signal>, Arc<sync::Mutex<()>>);
 
@@ -367,6 +374,12 @@ impl Claim {
         owner(&self.store.table.rows(), &self.key)
     }
 
+    /// Returns the owner if it is another broker that is running.
+    fn other_owner(&self) -> Option<(i64, i32)> {
+        let broker = &self.store.services.cluster.broker;
+        self.owner().filter(|(_, owner)| *owner != broker.id() && broker.is_up(*owner))
+    }
+
     fn last_epoch(&self) -> Option<i64> {
         self.owner().map(|(epoch, _)| epoch).max(self.row().as_ref().and_then(lifetime).map(|own| own.epoch))
     }
@@ -400,30 +413,42 @@ impl Claim {
 
     /// Takes the session from any other broker. A single broker writes nothing until there is something to store.
     pub async fn acquire(&mut self) -> Result {
+        self.take(Rival::TakeOver).await
+    }
+
+    /// Fails if another running broker has the session, or is the first to claim it.
+    pub async fn acquire_if_free(&mut self) -> Result {
+        self.take(Rival::Yield).await
+    }
+
+    async fn take(&mut self, rival: Rival) -> Result {
         let (store, broker) = (&self.store, &self.store.services.cluster.broker);
         store.record_rules().await?;
         store.table.refresh().await?;
         if broker.is_alone() && self.last_epoch().is_none() {
             return Ok(());
-        } else if let Some((epoch, owner)) =
-            self.owner().filter(|(_, owner)| *owner != broker.id() && broker.is_up(*owner))
-        {
+        } else if let (Rival::TakeOver, Some((epoch, owner))) = (rival, self.other_owner()) {
             Box::pin(store.request_handover(&self.key, epoch, owner)).await?;
         }
-        self.raise_epoch().await.map(drop)
+        self.raise_epoch(rival).await.map(drop)
     }
 
-    async fn raise_epoch(&mut self) -> Result<i64> {
+    async fn raise_epoch(&mut self, rival: Rival) -> Result<i64> {
         self.store.table.create().await?;
         self.store.record_rules().await?;
-        // The leader also remembers the epochs of deleted sessions, and the time is usually above them.
-        let mut epoch = self
-            .last_epoch()
-            .unwrap_or(0)
-            .max(self.store.epoch_min())
-            .saturating_add(1)
-            .max(self.store.services.cluster.now_ms());
+        let mut epoch = self.last_epoch().unwrap_or(0).max(self.store.epoch_min()).saturating_add(1);
+        // The leader also remembers the epochs of deleted sessions, and the time is usually above them. Brokers that yield
+        // must choose the same epoch, so that the leader refuses all but the first.
+        if rival == Rival::TakeOver {
+            epoch = epoch.max(self.store.services.cluster.now_ms());
+        }
         for attempt in 0..CLAIM_ATTEMPTS {
+            if rival == Rival::Yield {
+                self.store.table.refresh().await?;
+                if self.other_owner().is_some() {
+                    return Err(TAKEN_OVER_ELSEWHERE);
+                }
+            }
             match self.write_owner(epoch).await? {
                 _ if self.epoch.is_some() => {
                     return if self.is_lost() { Err(TAKEN_OVER_ELSEWHERE) } else { Ok(epoch) };
@@ -460,7 +485,7 @@ impl Claim {
     async fn write(&mut self, session: Option<&Session>, releases: bool) -> Result {
         let epoch = match (self.epoch, session) {
             (Some(epoch), _) => epoch,
-            (None, Some(_)) => self.raise_epoch().await?,
+            (None, Some(_)) => self.raise_epoch(Rival::TakeOver).await?,
             (None, None) => return Ok(()),
         };
         if self.is_lost() {
