@@ -50,6 +50,25 @@ async fn a_lasting_failure_is_a_problem_until_a_change_cures_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_step_can_choose_the_pause_after_its_failure() {
+    let runner = Runner::default();
+    let running = runner.job("j", "").run_with(
+        || (),
+        |(), turn| {
+            turn.retry_after(|failures| Duration::from_secs(10) * failures);
+            async { Err::<(), _>("no") }.boxed()
+        },
+    );
+    let test = async {
+        for (seconds, failures) in [(9.0, 1), (2.0, 2), (18.0, 2), (2.0, 3)] {
+            pass(seconds).await;
+            assert_eq!(runner.totals()["j"].failures, failures);
+        }
+    };
+    beside(running, test).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_step_that_works_hides_no_failure_of_another_partition() {
     let (runner, steps) = (Runner::default(), AtomicU32::new(0));
     let job = runner.job("j", "it waits").telling(Audience::CheckOfAnyStep("k")).every(Duration::from_secs(1));

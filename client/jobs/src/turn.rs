@@ -48,6 +48,7 @@ pub struct Turn<'a> {
     has_news: bool,
     /// The number of consecutive failures, and the time of the first.
     failures: Option<(u32, Instant)>,
+    chosen_pause: Option<Duration>,
 }
 
 impl<'a> Turn<'a> {
@@ -64,6 +65,7 @@ impl<'a> Turn<'a> {
             ending: watch::channel(false).1,
             has_news: true,
             failures: None,
+            chosen_pause: None,
         }
     }
 
@@ -98,6 +100,11 @@ impl<'a> Turn<'a> {
 
     pub fn is_failing(&self) -> bool {
         self.failures.is_some()
+    }
+
+    /// Replaces the pause after this step's failure. `pause` gets the number of consecutive failures, with this one.
+    pub fn retry_after(&mut self, pause: impl FnOnce(u32) -> Duration) {
+        self.chosen_pause = Some(pause(self.failures.map_or(1, |(count, _)| count.saturating_add(1))));
     }
 
     /// Says that the job works again, although its step goes on.
@@ -137,11 +144,12 @@ impl<'a> Turn<'a> {
     /// Waits until the next step is due. A change cuts a backoff short, because it may be the cure.
     pub(crate) async fn wait(&mut self, result: Result<Next, String>) {
         let Rules { interval, pause, backoff, .. } = self.rules;
-        let (least, most) = match result {
-            Ok(Next::Woken) => (pause, interval),
-            Ok(Next::Within(most)) => (pause, most),
-            Ok(Next::Now | Next::Never) => (pause, Duration::ZERO),
-            Err(_) => {
+        let (least, most) = match (result, self.chosen_pause.take()) {
+            (Ok(Next::Woken), _) => (pause, interval),
+            (Ok(Next::Within(most)), _) => (pause, most),
+            (Ok(Next::Now | Next::Never), _) => (pause, Duration::ZERO),
+            (Err(_), Some(most)) => (backoff.first.min(most), most),
+            (Err(_), None) => {
                 let most = backoff.after(self.failures.map_or(1, |(count, _)| count));
                 // Many brokers may have lost the same peer at the same time.
                 (backoff.first, most + most / 1024 * self.runner.random.below(256) as u32)

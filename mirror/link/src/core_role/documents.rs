@@ -150,6 +150,7 @@ impl Core {
     pub(super) async fn spread_changes(&self) {
         let job = self.site.job("link-rollout", "a change of the settings does not get past its first sites");
         job.woken_by(self.registry.subscribe())
+            .pausing(CHECK_INTERVAL)
             .run_with(BTreeMap::new, |working, _| self.spread(working).boxed())
             .await;
     }
@@ -163,6 +164,7 @@ impl Core {
             .filter(|(name, one)| one.first_sites.is_some() && !name.starts_with(FROM_ABOVE))
             .collect();
         working.retain(|name, (known, _)| documents.0.get(name) == Some(known));
+        let mut result = Ok(if limited.is_empty() { Next::Woken } else { Next::Now });
         for &(name, document) in &limited {
             let works = |site: &String| {
                 let own = self.sites(site.split('/').next()).remove(site);
@@ -190,10 +192,14 @@ impl Core {
                 let mut decide = |rows: &Rows| {
                     Vec::from_iter((self.documents(rows).0.get(name) == Some(document)).then(|| row.clone()))
                 };
-                self.registry.update(&mut decide).await?;
-                tracing::info!(document = name, "the first sites work with the change, so it goes to all");
+                match self.registry.update(&mut decide).await {
+                    Ok(()) => {
+                        tracing::info!(document = name, "the first sites work with the change, so it goes to all")
+                    }
+                    Err(error) => result = Err(error.into()),
+                }
             }
         }
-        Ok(if limited.is_empty() { Next::Woken } else { Next::Within(CHECK_INTERVAL) })
+        result
     }
 }

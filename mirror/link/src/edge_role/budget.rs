@@ -102,7 +102,7 @@ impl Edge {
 
     /// Stores the count, and wakes the mirrors when a budget is used up or has room again. It never returns.
     pub(super) async fn keep_budget(&self) {
-        let job = self.site.job("link-budget", "the bytes of the link cannot be stored").every(INTERVAL);
+        let job = self.job("link-budget", "the bytes of the link cannot be stored").every(INTERVAL);
         let begin = || Stored { bytes: 0, at: Instant::now(), problem: None };
         job.run_with(begin, |stored, turn| self.watch_budget(stored, turn.is_failing()).boxed()).await;
     }

@@ -2,10 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::{FutureExt, future::BoxFuture};
+use tidemark_jobs::{Audience, Turn, Wake};
 use tidemark_mirror::reconnect_pause;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use super::{Edge, identity::Membership};
+use super::{Edge, identity::Membership, mirrors::LINK_IS_DOWN};
 use crate::{
     error::{ErrorKind, LinkError, Result, refused, temporary, within},
     host::{Wire, host_port},
@@ -31,39 +33,69 @@ pub(super) struct Admitted {
     pub membership: Membership,
 }
 
+/// What the attempts since the last connection have shown.
+#[derive(Default)]
+struct Attempts {
+    logged: Vec<LinkError>,
+    refused_since: Option<Instant>,
+}
+
+/// Wakes the job when any broker of the site has stored a new token.
+struct NewToken<'a>(&'a Edge, Option<Membership>);
+
+impl Wake for NewToken<'_> {
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            loop {
+                self.0.await_other_token(self.1.clone()).await;
+                self.1 = self.0.identity().pending;
+                if self.1.is_some() {
+                    return;
+                }
+            }
+        })
+    }
+}
+
 impl Edge {
     /// Never returns.
     pub(super) async fn keep_connected(self: &Arc<Self>) {
-        let (mut failures, mut logged, mut refused_since) = (0_u32, Vec::new(), None);
-        loop {
-            let mut kind = ErrorKind::Temporary;
-            match self.connect(&mut logged).await {
-                Ok(admitted) => {
-                    logged.clear();
-                    refused_since = None;
-                    let begun = Instant::now();
-                    if let Err(error) = self.serve(admitted).await {
-                        tracing::warn!("the link to the core has ended, and the edge connects again: {error}");
-                        *self.error.lock() = Some(error);
-                    }
-                    self.disconnect();
-                    failures = if begun.elapsed() > STABLE_AFTER { 0 } else { failures };
+        // The link reports its own state, to the core as well.
+        let job = self.job("link", "the edge is not connected").telling(Audience::Nobody);
+        job.woken_by(NewToken(self, self.identity().pending))
+            .finally(|| async { self.let_go() }.boxed())
+            .run_with(Attempts::default, |attempts, turn| self.connect_once(attempts, turn).boxed())
+            .await;
+    }
+
+    /// Returns when the attempt has failed, or its connection has ended.
+    async fn connect_once(self: &Arc<Self>, attempts: &mut Attempts, turn: &mut Turn<'_>) -> Result<()> {
+        let error = match self.connect(&mut attempts.logged).await {
+            Ok(admitted) => {
+                *attempts = Attempts::default();
+                let begun = Instant::now();
+                if let Err(error) = self.serve(admitted).await {
+                    tracing::warn!("the link to the core has ended, and the edge connects again: {error}");
+                    *self.error.lock() = Some(error);
                 }
-                Err(error) => kind = error.kind,
+                self.disconnect();
+                if begun.elapsed() > STABLE_AFTER {
+                    turn.note_progress();
+                }
+                temporary(LINK_IS_DOWN)
             }
-            failures = failures.saturating_add(1);
-            let pause = match kind {
-                ErrorKind::Temporary => reconnect_pause(failures, self.site.client.environment()),
-                ErrorKind::Refused | ErrorKind::UnknownKey | ErrorKind::Denied | ErrorKind::NoLink => {
-                    (refused_since.get_or_insert_with(Instant::now).elapsed() / 4)
-                        .clamp(REFUSAL_PAUSES[0], REFUSAL_PAUSES[1])
-                }
-                // A clone that kept dialling would take over during the next outage of the original.
-                ErrorKind::Cloned => Duration::MAX,
-            };
-            // A new token on any broker of the site ends the pause.
-            let _ = timeout(pause, self.await_other_token(self.identity().pending)).await;
-        }
+            Err(error) => error,
+        };
+        turn.retry_after(|failures| match error.kind {
+            ErrorKind::Temporary => reconnect_pause(failures, self.site.client.environment()),
+            ErrorKind::Refused | ErrorKind::UnknownKey | ErrorKind::Denied | ErrorKind::NoLink => {
+                let refused_for = attempts.refused_since.get_or_insert_with(Instant::now).elapsed();
+                (refused_for / 4).clamp(REFUSAL_PAUSES[0], REFUSAL_PAUSES[1])
+            }
+            // A clone that kept dialling would take over during the next outage of the original.
+            ErrorKind::Cloned => Duration::MAX,
+        });
+        Err(error)
     }
 
     /// Tries a new token first, and then the current membership.

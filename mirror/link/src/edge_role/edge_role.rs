@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use futures_util::FutureExt;
 use tidemark_client::{
     CompactedTable,
     wire::{edge::EDGE_TOPIC, own_topics::LINK},
 };
-use tidemark_jobs::{Owner, Turn, While};
+use tidemark_jobs::{Job, Owner, While};
 use tidemark_mirror::Metrics;
 use tidemark_system::Mutex;
 
@@ -91,7 +90,10 @@ impl Edge {
                 tokio::join!(
                     self.site.follow(&self.table, EDGE_TOPIC),
                     self.follow_ancestors(),
-                    self.hold_while_leading(of_own_edges)
+                    self.keep_connected(),
+                    self.keep_checking(of_own_edges),
+                    self.keep_applying(),
+                    self.keep_budget()
                 );
             });
         });
@@ -124,30 +126,18 @@ impl Edge {
         }
     }
 
-    async fn hold_while_leading(self: &Arc<Self>, of_own_edges: &(dyn Fn() -> Vec<String> + Sync)) {
-        let leads = || self.holder().is_some() && self.other_holder().is_none();
-        let let_go = || {
-            tracing::info!("this broker no longer holds the link to the core");
-            *self.mirrors.lock() = None;
-            self.meter.forget();
-            self.forget_settings();
-            self.disconnect();
-            async {}.boxed()
-        };
-        let job = self.site.job("link", "no broker holds the link to the core");
-        let job = job.owned_by(While::new(self.site.host.changes(), leads)).finally(let_go);
-        job.run_with(|| (), |(), turn| self.hold(of_own_edges, turn).boxed()).await;
+    /// Declares a job of the broker that holds the link.
+    pub(super) fn job(&self, name: &'static str, consequence: &str) -> Job<'_> {
+        let holds = || self.holder().is_some() && self.other_holder().is_none();
+        self.site.job(name, consequence).owned_by(While::new(self.site.host.changes(), holds))
     }
 
-    /// Never returns.
-    async fn hold(self: &Arc<Self>, of_own_edges: &(dyn Fn() -> Vec<String> + Sync), turn: &mut Turn<'_>) {
-        turn.note_progress();
-        tokio::join!(
-            self.keep_connected().boxed(),
-            self.keep_checking(of_own_edges),
-            self.keep_applying(),
-            self.keep_budget()
-        );
+    pub(super) fn let_go(&self) {
+        tracing::info!("this broker no longer holds the link to the core");
+        *self.mirrors.lock() = None;
+        self.meter.forget();
+        self.forget_settings();
+        self.disconnect();
     }
 
     pub(super) fn disconnect(&self) {

@@ -50,7 +50,7 @@ impl Edge {
             self.site_health.lock().problems = found;
             Next::Within(pause.clamp(CHECK_INTERVAL, PAUSE_MAX))
         };
-        self.site.job("link-check", "the site is not checked").run(step).await;
+        self.job("link-check", "the site is not checked").run(step).await;
     }
 
     /// Sends the losses whenever they change on either side, and acknowledges those here that the core has acknowledged.

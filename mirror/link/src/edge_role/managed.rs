@@ -95,7 +95,7 @@ impl Edge {
         Ok(())
     }
 
-    /// Never returns.
+    /// Returns at once if the site is not managed.
     pub(super) async fn keep_applying(&self) {
         let Some(applier) = self.site.host.applier() else {
             if self.package().is_some_and(|known| !known.1.settings.is_empty()) {
@@ -103,11 +103,10 @@ impl Edge {
                     "this site has settings from its core, but runs without --managed; they stay, and no longer change"
                 );
             }
-            return std::future::pending().await;
+            return;
         };
         // The failures reach the core and the check as a part of the outcome.
-        let job =
-            self.site.job("managed-settings", "the settings from the core are not applied").telling(Audience::Nobody);
+        let job = self.job("managed-settings", "the settings from the core are not applied").telling(Audience::Nobody);
         let job = job.woken_by(self.managed.fetched.subscribe()).woken_by(self.site.host.changes());
         job.pausing(PAUSES[0])
             .every(PAUSES[1])
