@@ -42,11 +42,12 @@ pub struct DeviceService {
     devices: OnceLock<Result<Arc<Devices>>>,
 }
 
-/// The broker's runner of jobs reports the problems of the devices.
+/// This serves a [`LocalBroker`] of another program. Tidemark's own broker reads the runner of jobs itself.
 #[deny(clippy::missing_trait_methods)]
 impl HealthSource for DeviceService {
     fn problems(&self) -> Vec<BrokerProblem> {
-        Vec::new()
+        let all = self.cluster.get().into_iter().flat_map(|cluster| cluster.jobs.problems());
+        all.filter(|problem| problem.kind == kind::DEVICES).collect()
     }
 
     fn losses(&self) -> Vec<Loss> {

@@ -159,4 +159,5 @@ async fn a_failing_upkeep_and_an_unreadable_table_are_problems() {
     let found = problems().await;
     assert!(found.contains("the state in topic __tidemark_devices cannot be read"), "{found}");
     assert!(found.contains("the registry of devices is not kept up"), "{found}");
+    assert!(format!("{:?}", site.service.problems()).contains("the registry of devices is not kept up"));
 }

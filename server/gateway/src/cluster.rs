@@ -19,7 +19,7 @@ use tidemark_client::{
         own_topics::{CLAIMS, OwnTopic, REPLICAS},
     },
 };
-use tidemark_jobs::Job;
+use tidemark_jobs::{Job, Runner};
 use tidemark_record::dedup::{Gaps, Verdict};
 use tidemark_system::Mutex;
 use tokio::{
@@ -45,6 +45,9 @@ pub struct LocalCluster {
     pub broker: Arc<dyn LocalBroker>,
     /// A client for the protocol's own state. Neither ACLs nor quotas apply to it.
     pub client: Client,
+    /// The broker's runner of jobs.
+    #[doc(hidden)]
+    pub jobs: Runner,
     idempotent: IdempotentWriter,
     pub(crate) fencing: IdempotentWriter,
     patience: Duration,
@@ -100,6 +103,7 @@ impl LocalCluster {
             shares: Mutex::default(),
             creating: Default::default(),
             patience,
+            jobs: broker.jobs(),
             broker,
             client,
             stopped,
@@ -126,7 +130,7 @@ impl LocalCluster {
     /// Declares a job of this broker.
     #[doc(hidden)]
     pub fn job<'a>(&self, name: &'static str, consequence: impl Into<String>) -> Job<'a> {
-        self.broker.jobs().job(name, consequence)
+        self.jobs.job(name, consequence)
     }
 
     /// Like [`Self::append`], for a record that the broker writes in its own name.

@@ -163,11 +163,7 @@ impl Courier {
                 // The winner's step arrives soon.
                 Ok(false) => drop(timeout(RETRY_AFTER, self.wake.notified()).await),
                 Err(error) => {
-                    router.cluster.broker.jobs().note_failure(
-                        kind::DEVICES,
-                        "commands cannot be handled",
-                        error.to_string(),
-                    );
+                    router.cluster.jobs.note_failure(kind::DEVICES, "commands cannot be handled", error.to_string());
                     sleep(10 * RETRY_AFTER).await;
                 }
             }

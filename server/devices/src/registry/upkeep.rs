@@ -47,7 +47,14 @@ impl Registry {
             of_core
                 .owned_by(self.of_core.leader())
                 .run(|| async { self.create_topics(&topics).await.and(self.keep_core_secret().await) }),
-            hidden.run_with(|| 0, |reported, _| async { self.report_hidden(reported) }.boxed()),
+            hidden.run_with(
+                || 0,
+                |reported, _| {
+                    self.forget_changes_unless_leading();
+                    self.report_hidden(reported);
+                    async {}.boxed()
+                }
+            ),
         );
     }
 
@@ -57,10 +64,14 @@ impl Registry {
         job.woken_by(self.cluster.broker.changes()).pausing(PAUSE).every(INTERVAL).retrying(PAUSE, 25 * PAUSE)
     }
 
-    fn report_hidden(&self, reported: &mut usize) {
+    /// A new leader compares all copies, so it does not need them.
+    fn forget_changes_unless_leading(&self) {
         if !self.own.is_led_here() {
             self.touched.lock().clear();
         }
+    }
+
+    fn report_hidden(&self, reported: &mut usize) {
         self.read(|view| {
             let mut hidden =
                 view.of_core.keys().filter(|key| !key.starts_with(CREDENTIALS) && view.own.contains_key(*key));
