@@ -16,7 +16,7 @@ pub const PREFIXES: [(&str, f64); 9] = [
 /// Parses a rate such as `500kB`, `2MiB/s` or `10Mbit`. A plain number is in bytes.
 pub fn bytes_per_second(text: &str) -> Result<u64, String> {
     let lower = text.trim().to_ascii_lowercase();
-    let rate = lower.trim_end_matches("/s");
+    let rate = lower.trim_end_matches("/s").trim_end();
     let bytes = rate
         .strip_suffix("bit")
         .map_or_else(|| count(rate.strip_suffix('b').unwrap_or(rate), 1.0), |bits| count(bits, 0.125));
@@ -53,6 +53,7 @@ mod tests {
             ("10M", 10_000_000),
             ("2 MiB/s", 2 << 20),
             ("10Mbit", 1_250_000),
+            ("10 Mbit /s", 1_250_000),
             ("1Mbit/s", 125_000),
             ("1TB", 1_000_000_000_000),
         ] {
