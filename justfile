@@ -55,7 +55,7 @@ compat bootstrap="127.0.0.1:9092" *clients="":
 
 # Run the fuzz targets with a seed
 fuzz seconds="60" seed="1":
-    cargo test --test fuzz --profile long -- --seconds {{seconds}} --seed {{seed}}
+    cargo test --workspace --test fuzz --profile long -- --seconds {{seconds}} --seed {{seed}}
 
 # Run the benchmarks
 bench *args="":
