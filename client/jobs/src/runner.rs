@@ -75,6 +75,14 @@ impl Runner {
         self.report(&(0, consequence.to_owned()), Audience::CheckOfAnyStep(kind), cause);
     }
 
+    /// Counts a step of a job, or a piece of work that the job has started.
+    pub fn count_step(&self, name: &'static str, has_failed: bool) {
+        if let Some(totals) = self.state.lock().totals.get_mut(name) {
+            totals.steps += 1;
+            totals.failures += u64::from(has_failed);
+        }
+    }
+
     /// Logs a cause unless it is known.
     pub(crate) fn report(&self, key @ (_, consequence): &(u64, String), audience: Audience, cause: String) {
         let (kind, end) = match audience {

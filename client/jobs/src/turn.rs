@@ -127,10 +127,7 @@ impl<'a> Turn<'a> {
     }
 
     pub(crate) fn record(&mut self, result: &Result<Next, String>) {
-        if let Some(totals) = self.runner.state.lock().totals.get_mut(self.rules.name) {
-            totals.steps += 1;
-            totals.failures += u64::from(result.is_err());
-        }
+        self.runner.count_step(self.rules.name, result.is_err());
         let Err(cause) = result else { return self.note_progress() };
         tracing::debug!(job = self.rules.name, "a step has failed: {cause}");
         let (count, since) = self.failures.get_or_insert((0, Instant::now()));

@@ -45,6 +45,19 @@ fn a_folder_that_is_not_mounted_gets_no_slice() {
 }
 
 #[test]
+fn a_failed_upload_counts_as_a_failure_of_its_job() {
+    let (bucket, aside) = (Bucket::file(), tempfile::tempdir().unwrap());
+    let broker = tiered(broker(), &bucket).http().start();
+    write_cold(&broker, 0..10);
+    std::fs::rename(bucket.path().unwrap(), aside.path()).unwrap();
+    write(&broker, "cold", 10..20);
+    let series = r#"tidemark_job_failures_total{name="store-partitions"} "#;
+    until("the failure is counted", || {
+        broker.metrics().lines().any(|line| line.strip_prefix(series).is_some_and(|count| count != "0"))
+    });
+}
+
+#[test]
 #[ignore = "it needs SeaweedFS: .ci/run buckets"]
 fn a_store_that_hangs_refuses_or_cuts_its_answers_stops_only_the_uploads() {
     let try_fault = |fault| {

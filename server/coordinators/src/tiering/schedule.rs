@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
+use tidemark_jobs::Runner;
 use tidemark_messages::store_upkeep::UnknownRecords;
 use tokio::{sync::Notify, time::Instant};
 
@@ -18,6 +19,8 @@ use crate::{
     raft::Role,
 };
 
+/// The job that plans the work. Each upload and each deletion counts as one of its steps.
+pub(super) const PARTITIONS_JOB: &str = "store-partitions";
 const WORK_AT_ONCE: usize = 8;
 /// A partition pauses for twice as many ticks after each failure, up to this number.
 const PAUSE_TICKS_MAX: u32 = 32;
@@ -62,14 +65,14 @@ pub(super) struct Led {
 
 impl Tiering {
     /// Does what was planned. It never returns.
-    pub(super) async fn work_on_partitions(&self, planned: &Notify) {
+    pub(super) async fn work_on_partitions(&self, planned: &Notify, jobs: &Runner) {
         let mut running = FuturesUnordered::new();
         loop {
             // While the store fails, one request in each tick finds out whether it is back.
             let is_failing = || self.is_failing(Activity::Upload) || self.is_failing(Activity::Check);
             let count = (WORK_AT_ONCE - running.len()).min(if is_failing() { 1 } else { WORK_AT_ONCE });
             for (partition, kind, work) in std::iter::from_fn(|| self.take_next()).take(count) {
-                running.push(self.take_turn(partition, kind, work));
+                running.push(self.take_turn(partition, kind, work, jobs));
             }
             loop {
                 tokio::select! {
@@ -207,8 +210,9 @@ impl Tiering {
         Some((led.partition.clone(), kind, led.next[kind]?))
     }
 
-    async fn take_turn(&self, partition: Arc<Partition>, kind: usize, work: Work) {
+    async fn take_turn(&self, partition: Arc<Partition>, kind: usize, work: Work, jobs: &Runner) {
         let done = self.perform(&partition, work).await;
+        jobs.count_step(PARTITIONS_JOB, !matches!(done, Ok(()) | Err(TieringError::Changing)));
         let failure = if let Err(TieringError::Other(cause)) = &done { Some(cause.clone()) } else { None };
         if failure.is_none() {
             self.note([Activity::Upload, Activity::Deletion][kind], &done);

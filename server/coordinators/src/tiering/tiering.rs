@@ -17,7 +17,7 @@ use uuid::Uuid;
 use super::{
     TieringHost,
     generation::Claim,
-    schedule::Led,
+    schedule::{Led, PARTITIONS_JOB},
     status::{Activity, Status},
 };
 use crate::{
@@ -192,8 +192,8 @@ impl Tiering {
             let topics = topics.telling(Audience::Check(kind::STORE)).woken_by(self.controller.image_handle().follow());
             let cluster = job("store-cluster").finally(|| async { self.note(Activity::Cluster, &Ok(())) }.boxed());
             tokio::join!(
-                job("store-plan").every(tick).run(|| self.plan_all().map(|()| planned.notify_one())),
-                self.work_on_partitions(&planned),
+                job(PARTITIONS_JOB).every(tick).run(|| self.plan_all().map(|()| planned.notify_one())),
+                self.work_on_partitions(&planned, &jobs),
                 job("store-disk").every(tick).run(|| self.watch_disk()),
                 job("store-generation").every(tick).run_with(|| None, |last, _| self.watch_generation(last).boxed()),
                 topics.owned_by(self.controller.while_active()).pausing(tick).run(|| self.tier_topics()),
