@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use harness::{Broker, block_on, eventually, requests, topics, until, wait::TIMEOUT};
+use harness::{Broker, block_on, eventually, until, wait::TIMEOUT};
 use tidemark_client::admin::OffsetSpec;
-use tidemark_record::{Compression, HEADER_LEN};
 
-use super::sites::{Sites, count};
+use super::{
+    damage::produce_undecodable,
+    sites::{Sites, count},
+};
 use crate::{
     edge::sites::await_output,
     fleet::setup::{acknowledge, await_health, expire},
@@ -162,13 +164,10 @@ fn send(sites: &Sites, Follower { source: (site, source), send, topic, .. }: &Fo
     until(&format!("{topic} has {value}"), || end(sites.region.broker(1), topic) > Some(before));
 }
 
-/// The broker does not decompress a batch, so it accepts this one.
 fn write_undecodable(sites: &Sites, Follower { source: (site, topic), .. }: &Follower) {
-    let batch = topics::batch(Compression::Gzip, [(harness::now_ms(), "lost")]);
-    let batch = requests::changed(&batch, &[(HEADER_LEN, b"not gzip")]);
     let leader =
         if *topic == FOLLOWERS[0].topic { sites.region.broker(sites.region.leader(topic)) } else { site(sites) };
-    assert_eq!(requests::produce(&mut leader.connect(), topic, -1, batch).error_code, 0);
+    produce_undecodable(leader, topic, 1);
 }
 
 #[test]

@@ -68,8 +68,20 @@ impl GatewayLosses {
         losses
     }
 
-    pub fn add(&self, loss: Loss) {
-        self.by_id.lock().insert(loss.id.clone(), loss);
+    /// A loss replaces the one with its id, so it takes over that one's count unless somebody has acknowledged it. The
+    /// version of a counted loss is the offset behind it, and several readers may report the same one.
+    pub fn add(&self, mut loss: Loss) {
+        let (image, mut by_id) = (self.state.image(), self.by_id.lock());
+        let stored = image.losses().with_id_of(&loss);
+        let waiting = by_id.get(&loss.id).filter(|one| image.losses().stored(one).is_none());
+        if let Some(open) = waiting.or(stored).filter(|one| !one.is_acknowledged && one.records > 0) {
+            if open.version >= loss.version {
+                return;
+            }
+            loss.message += &format!("; before that, up to {} more were lost", open.records);
+            loss.records = loss.records.saturating_add(open.records);
+        }
+        by_id.insert(loss.id.clone(), loss);
     }
 }
 

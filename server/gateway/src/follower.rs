@@ -104,8 +104,16 @@ impl Follower {
                     let record = match record {
                         Ok(record) => record,
                         Err(damage) => {
-                            (protocol.missed)(damage.offsets.end - damage.offsets.start);
-                            protocol.warn(format_args!("{name} subscribers skip a batch: {}", damage.error));
+                            let (records, version) = (damage.offsets.end - damage.offsets.start, damage.offsets.end);
+                            let message = format!("{name} subscribers skip up to {records} messages: {}", damage.error);
+                            (protocol.missed)(records);
+                            protocol.warn(format_args!("{message}"));
+                            let id =
+                                format!("{}/{}/{}/damaged", name.to_lowercase(), partition.0.simple(), partition.1);
+                            protocol
+                                .cluster
+                                .broker
+                                .report_loss(Loss { version, ..Loss::counted(id, records, message) });
                             continue;
                         }
                     };
