@@ -9,7 +9,12 @@ use tidemark_wire::{
     topic_pattern,
 };
 
-use super::{TOPIC_PATTERNS, Tiering, generation::marker, status::Activity, tiering::Result};
+use super::{
+    TOPIC_PATTERNS, Tiering,
+    generation::marker,
+    status::Activity,
+    tiering::{Result, TieringError},
+};
 use crate::{
     controller::ControllerError,
     metadata::{Format, Generations, Image, MetadataRecord, RemoteRecord, Topic},
@@ -29,11 +34,14 @@ impl Tiering {
         self.controller.commit_planned(|image| self.plan_topics(image)).await.map(|_| Next::Now)
     }
 
-    pub(super) async fn keep_cluster(&self, cleared: &mut Vec<u64>) -> Result {
+    pub(super) async fn keep_cluster(&self, cleared: &mut Vec<u64>) -> Result<Next> {
         let is_allowed = self.controller.image().allows(Format::Tiering, 0);
         let done = if is_allowed { self.keep_store(cleared).await } else { Ok(()) };
         self.note(Activity::Cluster, &done);
-        done
+        match done {
+            Err(TieringError::Changing) => Ok(Next::Within(5 * self.tick())),
+            done => done.map(|()| Next::Woken),
+        }
     }
 
     /// A pattern becomes a setting of each topic, so that changing the pattern never turns tiering off.
