@@ -1,11 +1,11 @@
 //! Batches that cannot be decoded, and how their losses are counted.
 
-use harness::{Broker, requests, topics};
+use harness::{Broker, requests, topics, until};
 use tidemark_record::{Compression, HEADER_LEN};
 
 use crate::{
-    edge::sites::site,
-    fleet::setup::{acknowledge, await_output},
+    edge::sites::{core, join, site},
+    fleet::setup::{acknowledge, await_output, cli},
     mqtt::setup::client,
 };
 
@@ -16,20 +16,51 @@ pub fn produce_undecodable(leader: &Broker, topic: &str, records: usize) {
     assert_eq!(requests::produce(&mut leader.connect(), topic, -1, batch).error_code, 0);
 }
 
+fn await_counts(broker: &Broker, expected: &[i64]) {
+    until(&format!("the losses have {expected:?} records"), || {
+        let listed = cli(broker, "cluster losses --json").out;
+        let count = |line| serde_json::from_str::<serde_json::Value>(line).unwrap()["records"].as_i64().unwrap();
+        let mut counts: Vec<_> = listed.lines().map(count).collect();
+        counts.sort_unstable();
+        counts == expected
+    });
+}
+
 #[test]
-fn what_subscribers_skip_is_one_loss_that_grows_until_it_is_acknowledged() {
+fn each_batch_that_subscribers_skip_is_counted_once() {
     let broker = site("--mqtt 127.0.0.1:0").start();
     let mut readers = [(); 2].map(|()| client(&broker).subscribed("#", 1));
-    client(&broker).publish("a", "first");
-    readers.iter_mut().for_each(|reader| _ = reader.gets("first"));
-    let mut skip = |records, total: i64| {
+    let mut skip = |records| {
+        client(&broker).publish("a", "before");
         produce_undecodable(&broker, "mqtt", records);
-        client(&broker).publish("a", "next");
-        readers.iter_mut().for_each(|reader| _ = reader.gets("next"));
-        await_output(&broker, "cluster losses --json", &format!("\"records\":{total},"));
+        client(&broker).publish("a", "after");
+        for reader in &mut readers {
+            reader.gets("before");
+            reader.gets("after");
+        }
     };
-    skip(50, 50);
-    skip(1, 51);
+    skip(50);
+    skip(1);
+    await_counts(&broker, &[1, 50]);
     acknowledge(&broker);
-    skip(2, 2);
+    (0..13).for_each(|_| skip(2));
+    await_counts(&broker, &[2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 6]);
+}
+
+#[test]
+fn the_loss_of_skipped_responses_survives_a_kill() {
+    const RESPONSES: &str = "hono.command_response.acme";
+    let mut core = core("").start();
+    let edge = join(&core, "plant", "");
+    cli(&core, "tenant add acme --edge plant").success();
+    await_output(&edge, "topic list", RESPONSES);
+    for records in 1..=3 {
+        produce_undecodable(&edge, RESPONSES, records);
+        until("the batch is skipped", || core.printed().contains(&format!("up to {records} responses were skipped")));
+        // The position is stored within this time, unless it waits for the loss.
+        std::thread::sleep(std::time::Duration::from_millis(100));
+        core.kill();
+        core = core.restart();
+    }
+    await_counts(&core, &[1, 2, 3]);
 }

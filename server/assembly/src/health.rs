@@ -2,17 +2,19 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tidemark_client::ClientError;
-use tidemark_client::wire::{
-    broker::BrokerProblem,
-    copy_history::{STATE_TOPIC, own_state_topics, state_partition},
-    edge::{DOWN_PREFIX, EDGE_TOPIC},
-    health::{HealthSource, Loss},
-    own_topics::{RELAY_STATE, is_state},
+use tidemark_client::{
+    ClientError,
+    wire::{
+        broker::BrokerProblem,
+        copy_history::{STATE_TOPIC, own_state_topics, state_partition},
+        edge::{DOWN_PREFIX, EDGE_TOPIC},
+        health::{HealthSource, Loss},
+        own_topics::{RELAY_STATE, is_state},
+    },
 };
 use tidemark_jobs::Audience;
 use tidemark_mirror::Findings;
-use tidemark_server::{metadata::Image, node::LocalState};
+use tidemark_server::metadata::Image;
 use tidemark_system::Mutex;
 use tokio::{
     sync::watch,
@@ -52,49 +54,6 @@ impl HealthSource for Readings {
 
     fn losses(&self) -> Vec<Loss> {
         self.0.lock().values().flat_map(|reading| reading.findings.losses()).collect()
-    }
-}
-
-/// The losses that MQTT and the devices have met, until the metadata has them.
-pub(super) struct GatewayLosses {
-    pub state: LocalState,
-    by_id: Mutex<BTreeMap<String, Loss>>,
-}
-
-impl GatewayLosses {
-    pub fn register(state: LocalState) -> Arc<Self> {
-        let losses = Arc::new(Self { state, by_id: Mutex::default() });
-        losses.state.add_health_source(Arc::downgrade(&losses) as _);
-        losses
-    }
-
-    /// A loss replaces the one with its id, so it takes over that one's count unless somebody has acknowledged it. The
-    /// version of a counted loss is the offset behind it, and several readers may report the same one.
-    pub fn add(&self, mut loss: Loss) {
-        let (image, mut by_id) = (self.state.image(), self.by_id.lock());
-        let stored = image.losses().with_id_of(&loss);
-        let waiting = by_id.get(&loss.id).filter(|one| image.losses().stored(one).is_none());
-        if let Some(open) = waiting.or(stored).filter(|one| !one.is_acknowledged && one.records > 0) {
-            if open.version >= loss.version {
-                return;
-            }
-            loss.message += &format!("; before that, up to {} more were lost", open.records);
-            loss.records = loss.records.saturating_add(open.records);
-        }
-        by_id.insert(loss.id.clone(), loss);
-    }
-}
-
-#[deny(clippy::missing_trait_methods)]
-impl HealthSource for GatewayLosses {
-    fn problems(&self) -> Vec<BrokerProblem> {
-        Vec::new()
-    }
-
-    fn losses(&self) -> Vec<Loss> {
-        let (image, mut by_id) = (self.state.image(), self.by_id.lock());
-        by_id.retain(|_, loss| image.losses().stored(loss).is_none());
-        by_id.values().cloned().collect()
     }
 }
 

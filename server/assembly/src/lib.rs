@@ -20,6 +20,7 @@ mod connector;
 #[doc(hidden)]
 pub mod dead_letters;
 mod devices;
+mod gateway_losses;
 mod gateway_ports;
 mod health;
 #[doc(hidden)]

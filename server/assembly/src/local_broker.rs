@@ -29,7 +29,7 @@ use tidemark_server::{
 use tidemark_server_gateway::{Actor, AutoCreation, ByteStream, LocalBroker, Metric, Permission, Reached, TopicView};
 use tokio::{sync::watch, task::JoinHandle};
 
-use super::{connector::LocalClients, health::GatewayLosses, http::client_config};
+use super::{connector::LocalClients, gateway_losses::GatewayLosses, http::client_config};
 
 pub(super) struct ThisBroker {
     id: i32,
@@ -205,6 +205,10 @@ impl LocalBroker for ThisBroker {
 
     fn report_loss(&self, loss: Loss) {
         self.losses.add(loss);
+    }
+
+    fn await_recorded_losses(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.losses.await_recorded())
     }
 
     fn add_health_source(&self, source: Weak<dyn HealthSource>) {

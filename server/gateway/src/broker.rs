@@ -157,6 +157,12 @@ pub trait LocalBroker: Send + Sync {
     /// Reports a loss until an operator acknowledges it.
     fn report_loss(&self, _loss: Loss) {}
 
+    /// Resolves when the reported losses survive a crash. A reader waits for that before it stores a position behind them.
+    #[doc(hidden)]
+    fn await_recorded_losses(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
     /// Reports the problems of a part until it is dropped.
     fn add_health_source(&self, _source: Weak<dyn HealthSource>) {}
 

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    ops::Range,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
@@ -10,10 +11,11 @@ use std::{
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{
-    Client, ClientError, Delivery, IdempotentWriter, KafkaError, ProduceError, Producer, ProducerConfig,
-    ProducerRecord, RecordPosition, StampedRecord,
+    Client, ClientError, Damage, Delivery, Fetched, IdempotentWriter, KafkaError, ProduceError, Producer,
+    ProducerConfig, ProducerRecord, RecordPosition, StampedRecord,
     admin::NewTopic,
     error::Subject,
+    wire::health::Loss,
     wire::{
         edge::{AlterNamespaceRequest, PREPARE},
         own_topics::{CLAIMS, OwnTopic, REPLICAS},
@@ -131,6 +133,18 @@ impl LocalCluster {
     #[doc(hidden)]
     pub fn job<'a>(&self, name: &'static str, consequence: impl Into<String>) -> Job<'a> {
         self.jobs.job(name, consequence)
+    }
+
+    /// Reports a batch that a reader has skipped, and returns the message. `noun` says what the records are. Each batch is one
+    /// loss, however many readers meet it.
+    #[doc(hidden)]
+    pub fn report_damage(&self, noun: &str, Fetched { topic, partition, .. }: &Fetched, damage: &Damage) -> String {
+        let Range { start, end } = damage.offsets;
+        let message = format!("up to {} {noun} were skipped: {}", end - start, damage.error);
+        let topic_id = self.broker.topic(topic).map(|view| view.id).unwrap_or_default();
+        let id = format!("{noun}/{}/{partition}@{start}", topic_id.simple());
+        self.broker.report_loss(Loss { version: end, ..Loss::counted(id, end - start, message.clone()) });
+        message
     }
 
     /// Like [`Self::append`], for a record that the broker writes in its own name.

@@ -5,7 +5,15 @@
 //! PREFIX/TOPIC-ID/PARTITION   the next offset of a job, in the table that it names
 //! ```
 
-use std::{collections::BTreeMap, fmt::Display, ops::Range, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fmt::Display,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{
@@ -23,6 +31,8 @@ pub struct Feed {
     cluster: Arc<LocalCluster>,
     /// What the records are, such as "commands". It also begins the ids of their losses.
     noun: &'static str,
+    /// Whether it has reported a loss that may not be recorded yet.
+    has_lost: AtomicBool,
 }
 
 impl Feed {
@@ -34,7 +44,8 @@ impl Feed {
             inflated_bytes_max: 4 << 20,
             ..FetchLimits::default()
         };
-        Self { reader: BatchReader::new(cluster.client.clone(), limits).interrupting_waits(), cluster, noun }
+        let reader = BatchReader::new(cluster.client.clone(), limits).interrupting_waits();
+        Self { reader, cluster, noun, has_lost: AtomicBool::new(false) }
     }
 
     pub fn seek(&mut self, topic: &str, topic_id: Uuid, partition: i32, offset: i64) {
@@ -61,27 +72,20 @@ impl Feed {
 
     /// Returns the records that can be decoded, and reports the other batches.
     pub fn records<'a>(&'a self, fetched: &'a Fetched) -> impl Iterator<Item = Record> + 'a {
-        fetched.records_past_damage().filter_map(|record| {
-            let damage = match record {
-                Ok(record) => return Some(record),
-                Err(damage) => damage,
-            };
-            let Range { start, end } = damage.offsets;
-            let message = format!("up to {} {} were skipped: {}", end - start, self.noun, damage.error);
-            self.report((&fetched.topic, fetched.partition), "/damaged", (end - start, end), message);
-            None
-        })
+        let report = |damage| {
+            self.has_lost.store(true, Relaxed);
+            let message = self.cluster.report_damage(self.noun, fetched, &damage);
+            tracing::warn!("{message}");
+        };
+        fetched.records_past_damage().filter_map(move |record| record.map_err(report).ok())
     }
 
     /// Reports that so many records below an offset were deleted too early.
-    pub fn report_deleted(&self, partition @ (topic, _): (&str, i32), records: i64, end: i64) {
+    pub fn report_deleted(&self, (topic, index): (&str, i32), records: i64, end: i64) {
         let message = format!("up to {records} {} were deleted from {topic} before they were handled", self.noun);
-        self.report(partition, "", (records, end), message);
-    }
-
-    fn report(&self, (topic, index): (&str, i32), suffix: &str, (records, end): (i64, i64), message: String) {
         tracing::warn!("{message}");
-        let id = format!("{}/{}/{index}{suffix}", self.noun, self.topic_id(topic, index).simple());
+        let id = format!("{}/{}/{index}", self.noun, self.topic_id(topic, index).simple());
+        self.has_lost.store(true, Relaxed);
         self.cluster.broker.report_loss(Loss { version: end, ..Loss::counted(id, records, message) });
     }
 
@@ -185,6 +189,9 @@ impl<T: TopicJob> Following<'_, T> {
         let key = Self::key(view, fetched.partition);
         let records = self.feed.records(fetched).collect();
         self.work.handle(source, &key, records).await.map_err(|error| error.to_string())?;
+        if self.feed.has_lost.swap(false, Relaxed) {
+            self.feed.cluster.broker.await_recorded_losses().await;
+        }
         self.positions.create().await.map_err(|error| error.to_string())?;
         let row = Some(fetched.next_offset.to_be_bytes().to_vec().into());
         async { self.positions.put(key, row).await?.await }.await.map(drop).map_err(|error| error.to_string())

@@ -104,16 +104,9 @@ impl Follower {
                     let record = match record {
                         Ok(record) => record,
                         Err(damage) => {
-                            let (records, version) = (damage.offsets.end - damage.offsets.start, damage.offsets.end);
-                            let message = format!("{name} subscribers skip up to {records} messages: {}", damage.error);
-                            (protocol.missed)(records);
-                            protocol.warn(format_args!("{message}"));
-                            let id =
-                                format!("{}/{}/{}/damaged", name.to_lowercase(), partition.0.simple(), partition.1);
-                            protocol
-                                .cluster
-                                .broker
-                                .report_loss(Loss { version, ..Loss::counted(id, records, message) });
+                            (protocol.missed)(damage.offsets.end - damage.offsets.start);
+                            let noun = format!("messages for {name} subscribers");
+                            protocol.warn(format_args!("{}", protocol.cluster.report_damage(&noun, fetched, &damage)));
                             continue;
                         }
                     };

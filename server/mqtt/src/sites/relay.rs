@@ -10,7 +10,7 @@ use std::{
 };
 
 use futures_util::{FutureExt, TryFutureExt};
-use tidemark_client::{Consumer, ConsumerConfig, ConsumerEvent, Fetched, Isolation, OffsetReset, Record};
+use tidemark_client::{Consumer, ConsumerConfig, ConsumerEvent, Damage, Fetched, Isolation, OffsetReset, Record};
 use tidemark_jobs::{Job, Next, Turn};
 use tidemark_server_gateway::digest;
 use tokio::{sync::watch, time::sleep};
@@ -73,6 +73,13 @@ impl<'a> Relay<'a> {
     fn report(&self, failure: Option<Refusal>) {
         let problem = failure.map(|refusal| format!("the MQTT messages from {} wait: {}", self.origin(), refusal.text));
         self.sites.report(self.group, problem);
+    }
+
+    fn report_damage(&self, fetched: &Fetched, damage: &Damage) {
+        let services = &self.identity.services;
+        let message = services.cluster.report_damage(&format!("MQTT messages from {}", self.origin()), fetched, damage);
+        services.totals.dropped.add(1);
+        services.warn(format_args!("{message}"));
     }
 
     /// Records that cannot be read are news to the operator each time.
@@ -142,6 +149,7 @@ impl<'a> Relay<'a> {
                     self.report_lost(true, &missed);
                     self.sites.incomplete.lock().extend(self.is_in_core.then_some(missed.topic));
                     self.sites.has_incomplete.notify_one();
+                    cluster.broker.await_recorded_losses().await;
                 }
                 _ => {}
             }
@@ -166,13 +174,12 @@ impl<'a> Relay<'a> {
                 return consumer.rewind().await.map_err(unavailable);
             }
         }
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let (mut items, mut bytes, mut has_lost) = (Vec::new(), 0, false);
         for fetched in [first].iter().chain(&all) {
             for record in fetched.records_past_damage() {
-                let item = record
-                    .map_err(|damage| self.report_lost(true, &damage.error))
-                    .ok()
-                    .and_then(|record| self.item(fetched, &record));
+                has_lost |= record.is_err();
+                let record = record.map_err(|damage| self.report_damage(fetched, &damage));
+                let item = record.ok().and_then(|record| self.item(fetched, &record));
                 let size = item.as_ref().map_or(0, |(message, _)| message.size());
                 if bytes + size > ROUND_BYTES {
                     self.publish(&std::mem::take(&mut items)).await;
@@ -183,6 +190,9 @@ impl<'a> Relay<'a> {
             }
         }
         self.publish(&items).await;
+        if has_lost {
+            self.identity.services.cluster.broker.await_recorded_losses().await;
+        }
         if self.is_in_core { Ok(()) } else { Ok(consumer.commit().await?) }
     }
 

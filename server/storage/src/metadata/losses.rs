@@ -29,14 +29,8 @@ impl Losses {
 
     /// Returns the stored form of a loss, if that has the same version.
     pub fn stored(&self, loss: &Loss) -> Option<&Loss> {
-        self.with_id_of(loss).filter(|one| one.version == loss.version)
-    }
-
-    /// Returns the stored form of a loss, whatever its version.
-    #[doc(hidden)]
-    pub fn with_id_of(&self, loss: &Loss) -> Option<&Loss> {
         let of_edge = self.of_edge(loss.edge());
-        of_edge.get(place(of_edge, loss).ok()?)
+        of_edge.get(place(of_edge, loss).ok()?).filter(|one| one.version == loss.version)
     }
 
     /// Whether a loss can be stored without displacing one that nobody has acknowledged.
