@@ -7,6 +7,7 @@ use tidemark_client::{
     wire::{
         devices::{ManageDevicesRequest, Parameter, REGISTRY_TOPIC},
         health::HealthSource,
+        own_topics::CLAIMS,
     },
 };
 use tidemark_record::{BatchBuilder, BatchHeader, builder};
@@ -39,6 +40,17 @@ impl Site {
         let parameters = vec![Parameter::new("content-type", "application/json"), Parameter::new("command", "stop")];
         let request = ManageDevicesRequest { method, resource, tenant, device, parameters, body: body.into() };
         self.service.manage(FakeBroker::user("operator"), request).await.status
+    }
+
+    fn append_undecodable(&self, topic: &str) {
+        let mut batch = BatchBuilder::new();
+        batch.append_plain(0, Some(b"key"), None);
+        let sound = batch.build().unwrap();
+        let mut state = self.broker.state();
+        let log = state.logs.get_mut(topic).unwrap();
+        let base_offset = log.last().map_or(0, |(header, _)| header.next_offset());
+        let header = BatchHeader { base_offset, ..BatchHeader::parse(&sound).unwrap() };
+        log.push((header, builder::sealed(header, b"\xff\xff")));
     }
 
     async fn log_in(&self, user: &str, password: &str) -> Result<Client> {
@@ -148,16 +160,26 @@ async fn a_failing_upkeep_and_an_unreadable_table_are_problems() {
         format!("{:?}", site.broker.jobs().problems())
     };
     assert_eq!(problems().await, "[]");
-    let mut batch = BatchBuilder::new();
-    batch.append_plain(0, Some(b"key"), None);
-    let sound = batch.build().unwrap();
-    let mut registry = site.broker.state().logs[REGISTRY_TOPIC].clone();
-    let base_offset = registry.last().unwrap().0.next_offset();
-    let header = BatchHeader { base_offset, ..BatchHeader::parse(&sound).unwrap() };
-    registry.push((header, builder::sealed(header, b"\xff\xff")));
-    site.broker.state().logs.insert(REGISTRY_TOPIC.to_owned(), registry);
+    site.append_undecodable(REGISTRY_TOPIC);
     let found = problems().await;
     assert!(found.contains("the state in topic __tidemark_devices cannot be read"), "{found}");
     assert!(found.contains("the registry of devices is not kept up"), "{found}");
     assert!(format!("{:?}", site.service.problems()).contains("the registry of devices is not kept up"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_position_behind_skipped_commands_waits_for_their_loss() {
+    let (site, ..) = Site::start().await;
+    let stored_rows = async || {
+        tokio::time::sleep(Duration::from_secs(25)).await;
+        site.broker.values(CLAIMS.name).len()
+    };
+    site.broker.create(CLAIMS.name);
+    let before = stored_rows().await;
+    site.broker.state().holds_losses = true;
+    site.append_undecodable("hono.command.t");
+    assert_eq!(stored_rows().await, before);
+    assert_eq!(site.broker.state().losses.len(), 1);
+    site.broker.state().holds_losses = false;
+    assert!(stored_rows().await > before);
 }

@@ -148,6 +148,8 @@ impl Router {
 
     async fn store_progress(&self) -> Result {
         let partitions = self.pending.lock().partitions.clone();
+        // These positions may lie behind commands that were skipped.
+        self.cluster.broker.await_recorded_losses().await;
         for (partition, own) in partitions {
             let stored = Progress::stored(&self.claims.rows(), &partition);
             let reused_ms = self.pending.lock().reused_ms.get(&partition).copied();

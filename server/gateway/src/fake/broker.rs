@@ -54,6 +54,9 @@ pub struct State {
     pub metrics: BTreeMap<&'static str, i64>,
     /// The reported losses.
     pub losses: Vec<Loss>,
+    /// They are not recorded while this is set.
+    #[doc(hidden)]
+    pub holds_losses: bool,
     /// The batches of each topic. A test removes the first ones in place of retention, but never all.
     pub logs: BTreeMap<String, Vec<(BatchHeader, Bytes)>>,
 }
@@ -180,6 +183,10 @@ impl LocalBroker for FakeBroker {
 
     fn report_loss(&self, loss: Loss) {
         self.peek().losses.push(loss);
+    }
+
+    fn await_recorded_losses(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.until(|state| !state.holds_losses || state.losses.is_empty()))
     }
 
     fn jobs(&self) -> Runner {

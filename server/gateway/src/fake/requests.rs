@@ -68,7 +68,7 @@ impl FakeBroker {
         }
     }
 
-    async fn until(&self, holds: impl Fn(&State) -> bool) {
+    pub(super) async fn until(&self, holds: impl Fn(&State) -> bool) {
         drop(self.events.subscribe().wait_for(|()| holds(&self.peek())).await);
     }
 
