@@ -3,10 +3,11 @@
 use harness::{Broker, requests, topics, until};
 use tidemark_record::{Compression, HEADER_LEN};
 
+use super::sites::count;
 use crate::{
     edge::sites::{core, join, site},
     fleet::setup::{acknowledge, await_output, cli},
-    mqtt::setup::client,
+    mqtt::setup::{client, power_cut},
 };
 
 /// The broker does not decompress a batch, so it accepts this one.
@@ -63,4 +64,16 @@ fn the_loss_of_skipped_responses_survives_a_kill() {
         core = core.restart();
     }
     await_counts(&core, &[1, 2, 3]);
+}
+
+#[test]
+fn a_broker_without_any_state_records_what_its_subscribers_skip() {
+    let broker = site("--mqtt 127.0.0.1:0").http().start();
+    let mut reader = client(&broker).subscribed("#", 1);
+    client(&broker).publish("a", "before");
+    reader.gets("before");
+    assert_eq!(count(&broker.metrics(), "jobs_running", "losses"), 0);
+    produce_undecodable(&broker, "mqtt", 7);
+    until("the loss is recorded", || count(&broker.metrics(), "job_steps_total", "losses") > 0);
+    await_counts(&power_cut(broker), &[7]);
 }

@@ -108,9 +108,10 @@ pub async fn assemble(
     };
     let mqtt = mqtt.map(|mqtt| (mqtt, node.mqtt_requests()));
     let clients = LocalClients { brokers: node.local_connector(), environment: machine.environment() };
-    let this = ThisBroker::new(&node, &config, clients.clone(), machine.clock.clone(), link.running.clone());
-    let devices = (DeviceService::new(Arc::new(this), of_devices), node.device_requests());
     let probe = Arc::new(Probe::new(node.local_state(), clients.clone(), config.metrics_names_max));
+    let losses = probe.losses.clone();
+    let this = ThisBroker::new(&node, &config, clients.clone(), machine.clock.clone(), link.running.clone(), losses);
+    let devices = (DeviceService::new(Arc::new(this), of_devices), node.device_requests());
     let gateway = GatewayPorts { node: &node, config: &config, clients: &clients, stopped: &stopped };
     let router = start_router(devices.0.broker().clone(), &gateway);
     let parts = (Arc::downgrade(&devices.0), Arc::downgrade(&router));

@@ -8,7 +8,7 @@ use tidemark_client::wire::{
 };
 use tidemark_server::{metadata::Image, node::LocalState};
 use tidemark_system::Mutex;
-use tokio::time::timeout;
+use tokio::{sync::Notify, time::timeout};
 
 /// So many skipped batches of a partition can wait for an acknowledgement one by one. Further ones share a loss.
 const BATCHES_MAX: usize = 10;
@@ -17,6 +17,8 @@ const RECORD_WITHIN: Duration = Duration::from_secs(30);
 
 pub(super) struct GatewayLosses {
     pub state: LocalState,
+    /// Is notified of each new loss.
+    pub added: Notify,
     by_id: Mutex<BTreeMap<String, Loss>>,
 }
 
@@ -29,7 +31,7 @@ fn open<'a>(image: &'a Image, waiting: &'a BTreeMap<String, Loss>, prefix: &str)
 
 impl GatewayLosses {
     pub fn register(state: LocalState) -> Arc<Self> {
-        let losses = Arc::new(Self { state, by_id: Mutex::default() });
+        let losses = Arc::new(Self { state, added: Notify::new(), by_id: Mutex::default() });
         losses.state.add_health_source(Arc::downgrade(&losses) as _);
         losses
     }
@@ -37,11 +39,15 @@ impl GatewayLosses {
     /// A loss replaces the one with its id, so it takes over that one's count unless somebody has acknowledged it. The
     /// version of a counted loss is the offset behind it, and the id of a skipped batch ends with `@OFFSET`.
     pub fn add(&self, mut loss: Loss) {
-        let (image, mut by_id) = (self.state.image(), self.by_id.lock());
+        let image = self.state.image();
+        let mut by_id = self.by_id.lock();
         if image.losses().stored(&loss).is_some() {
             return;
-        } else if loss.records == 0 {
-            return drop(by_id.insert(loss.id.clone(), loss));
+        }
+        self.added.notify_one();
+        if loss.records == 0 {
+            by_id.insert(loss.id.clone(), loss);
+            return;
         }
         let prefix = loss.id.split_inclusive('@').next().unwrap_or_default();
         let open = open(&image, &by_id, prefix);
@@ -77,7 +83,8 @@ impl HealthSource for GatewayLosses {
     }
 
     fn losses(&self) -> Vec<Loss> {
-        let (image, mut by_id) = (self.state.image(), self.by_id.lock());
+        let image = self.state.image();
+        let mut by_id = self.by_id.lock();
         by_id.retain(|_, loss| image.losses().stored(loss).is_none());
         by_id.values().cloned().collect()
     }

@@ -57,8 +57,8 @@ impl HealthSource for Readings {
     }
 }
 
-/// Runs until `stopped` turns true. Everything that can lose records on a single broker has a topic for its state, so
-/// nothing runs there before there is one, unless `has_mirror`.
+/// Runs until `stopped` turns true. On a single broker without a mirror, nothing runs before a topic holds state or a
+/// subscriber has missed records, because nothing else can lose any.
 pub(super) async fn run(probe: Arc<Probe>, has_mirror: bool, mut stopped: watch::Receiver<bool>) {
     let work = async {
         let (mut changes, mut seen) = (probe.state.changes(), Arc::<Image>::default());
@@ -68,7 +68,11 @@ pub(super) async fn run(probe: Arc<Probe>, has_mirror: bool, mut stopped: watch:
                 || seen.topic_changes(&old).iter().any(|(_, new)| new.is_some_and(|topic| is_state(&topic.name)));
             has_mirror || seen.brokers().count() > 1 || has_state()
         };
-        drop(changes.wait_for(is_needed).await);
+        tokio::select! {
+            biased;
+            _ = changes.wait_for(is_needed) => {}
+            () = probe.losses.added.notified() => {}
+        }
         drop(seen);
         tokio::join!(watch_copies(&probe), record_losses(&probe));
     };

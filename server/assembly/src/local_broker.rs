@@ -52,6 +52,7 @@ impl ThisBroker {
         clients: LocalClients,
         clock: Clock,
         link: Arc<OnceLock<Arc<Link>>>,
+        losses: Arc<GatewayLosses>,
     ) -> Self {
         Self {
             id: config.storage.node_id,
@@ -62,7 +63,7 @@ impl ThisBroker {
             },
             voters: config.cluster.as_ref().map_or(0, |cluster| cluster.voters.len()),
             metadata: node.local_link(),
-            losses: GatewayLosses::register(node.local_state()),
+            losses,
             access: node.local_access(),
             registry: node.registry().clone(),
             has_acls: config.api.authorizer.is_some(),

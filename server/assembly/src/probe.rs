@@ -1,6 +1,6 @@
 //! Answers `/ready?scope=broker` and completes `/metrics`. Nothing runs between two requests.
 
-use std::{collections::BTreeSet, net::Ipv4Addr, time::Duration};
+use std::{collections::BTreeSet, net::Ipv4Addr, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
 use tidemark_bridge_http::BrokerProbe;
@@ -11,7 +11,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{connector::LocalClients, named_metrics};
+use super::{connector::LocalClients, gateway_losses::GatewayLosses, named_metrics};
 
 /// How long another broker may take.
 pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(2);
@@ -22,6 +22,7 @@ const METRICS_AGE_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Probe {
     pub state: LocalState,
+    pub losses: Arc<GatewayLosses>,
     pub names_max: usize,
     clients: LocalClients,
     client: OnceCell<Client>,
@@ -35,6 +36,7 @@ impl Probe {
     pub fn new(state: LocalState, clients: LocalClients, names_max: usize) -> Self {
         let (client, metrics) = Default::default();
         Self {
+            losses: GatewayLosses::register(state.clone()),
             state,
             names_max,
             clients,
