@@ -145,7 +145,8 @@ impl<'a> Job<'a> {
         self.run_with(
             || (),
             move |(), turn| {
-                let (current, changed) = (catch_up(), await_change());
+                let current = catch_up();
+                let changed = await_change();
                 Box::pin(async {
                     current.await?;
                     turn.note_progress();

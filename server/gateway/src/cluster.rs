@@ -15,9 +15,9 @@ use tidemark_client::{
     ProducerConfig, ProducerRecord, RecordPosition, StampedRecord,
     admin::NewTopic,
     error::Subject,
-    wire::health::Loss,
     wire::{
         edge::{AlterNamespaceRequest, PREPARE},
+        health::Loss,
         own_topics::{CLAIMS, OwnTopic, REPLICAS},
     },
 };

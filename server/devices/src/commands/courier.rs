@@ -3,8 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
-use tidemark_client::wire::broker::kind;
-use tidemark_client::{Record, wire::edge::DOWN_PREFIX};
+use tidemark_client::{
+    Record,
+    wire::{broker::kind, edge::DOWN_PREFIX},
+};
 use tokio::{
     sync::{Notify, oneshot},
     time::{Instant, sleep, timeout, timeout_at},

@@ -98,13 +98,15 @@ impl Runner {
     }
 
     pub async fn run(self: Arc<Self>) {
-        let (name, [shortest, longest]) = (self.duty_name(), self.config.pauses);
+        let name = self.duty_name();
+        let [shortest, longest] = self.config.pauses;
         let end_here = || {
             Box::pin(async {
                 if *self.end.borrow() == Some(End::Removed) {
                     self.clean_up().await;
                 }
-                (*self.state.lock(), *self.dialing_as.lock()) = (None, None);
+                *self.state.lock() = None;
+                *self.dialing_as.lock() = None;
             }) as _
         };
         let begin =

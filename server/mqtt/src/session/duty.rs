@@ -33,7 +33,8 @@ impl<'a> Duty<'a> {
     }
 
     fn is_free(&self) -> bool {
-        let (services, broker) = (&self.store.services, &self.store.services.cluster.broker);
+        let services = &self.store.services;
+        let broker = &services.cluster.broker;
         let is_ready = broker.is_upgraded() && !broker.is_restoring() && !services.is_stopping.load(Ordering::Relaxed);
         is_ready && !Self::is_elsewhere(self.store, self.name)
     }
@@ -52,7 +53,8 @@ impl<'a> Duty<'a> {
                 let _opening = store.services.opening.read().await;
                 let mut claim = store.enter(PRINCIPAL, self.name).await;
                 if claim.acquire_if_free().await.is_ok() {
-                    return self.claim = Some(claim);
+                    self.claim = Some(claim);
+                    return;
                 }
             }
             sleep(PAUSE).await;

@@ -174,7 +174,9 @@ impl<'a> Relay<'a> {
                 return consumer.rewind().await.map_err(unavailable);
             }
         }
-        let (mut items, mut bytes, mut has_lost) = (Vec::new(), 0, false);
+        let mut items = Vec::new();
+        let mut bytes = 0;
+        let mut has_lost = false;
         for fetched in [first].iter().chain(&all) {
             for record in fetched.records_past_damage() {
                 has_lost |= record.is_err();
