@@ -10,6 +10,10 @@ check:
     cargo clippy --workspace --test suites --test differential --test simulation -- -D warnings
     cargo test --workspace
 
+# Run unit tests of one crate, and compile nothing above it: `just unit mqtt name::`
+unit crate name="":
+    cargo test --lib -p features -p tidemark-{{crate}} -- {{name}}
+
 # Run one suite or test: `just test single_broker`, `just test wire::attacks`
 test name="architecture":
     cargo test --workspace --test suites -- {{name}}

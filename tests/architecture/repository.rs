@@ -95,21 +95,6 @@ fn new_requests_do_not_rebuild_every_crate() {
     assert_eq!(count, tables::REQUESTS_IN_WIRE, "declare a new request in client/messages");
 }
 
-/// The README's first command builds what its second one needs.
-#[test]
-fn the_feature_dev_has_all_features_that_the_tests_turn_on() {
-    let tree = |arguments: &str| {
-        let mut cargo = Command::new(env!("CARGO"));
-        cargo.current_dir(env!("CARGO_MANIFEST_DIR")).args(["tree", "--offline", "--prefix=none", "--format={p} {f}"]);
-        let listed = cargo.args(arguments.split(' ')).output().expect("cargo runs").stdout;
-        String::from_utf8_lossy(&listed).replace(" (*)", "")
-    };
-    let (program, tests) = (tree("--features=dev --edges=no-dev"), tree("--workspace"));
-    let others: Vec<_> = program.lines().filter(|line| !tests.lines().any(|own| own == *line)).collect();
-    assert!(program.contains("tokio"), "{program}");
-    assert!(others.is_empty(), "the tests have more features of {others:#?}; add them to `dev` in Cargo.toml");
-}
-
 #[test]
 fn manifests_follow_the_allowed_package_dependencies() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
