@@ -6,8 +6,8 @@ use tidemark_record::{Compression, HEADER_LEN};
 use super::sites::count;
 use crate::{
     edge::sites::{core, join, site},
-    fleet::setup::{acknowledge, await_output, cli},
-    mqtt::setup::{client, power_cut},
+    fleet::setup::{acknowledge, await_output, cli, expire},
+    mqtt::setup::{client, power_cut, resume},
 };
 
 /// The broker does not decompress a batch, so it accepts this one.
@@ -46,6 +46,40 @@ fn each_batch_that_subscribers_skip_is_counted_once() {
     acknowledge(&broker);
     (0..13).for_each(|_| skip(2));
     await_counts(&broker, &[2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 6]);
+}
+
+#[test]
+fn acknowledged_batches_stay_acknowledged_when_another_reader_meets_them() {
+    let broker = site("--mqtt 127.0.0.1:0").start();
+    drop(resume(&broker, "late").subscribed("#", 1));
+    let mut reader = client(&broker).subscribed("#", 1);
+    client(&broker).publish("a", "before");
+    (0..13).for_each(|_| produce_undecodable(&broker, "mqtt", 2));
+    client(&broker).publish("a", "after");
+    reader.gets("before");
+    reader.gets("after");
+    await_counts(&broker, &[2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 6]);
+    acknowledge(&broker);
+
+    let broker = broker.restart();
+    let mut late = resume(&broker, "late");
+    late.gets("before");
+    late.gets("after");
+    assert_eq!(cli(&broker, "cluster losses --json").out, "");
+}
+
+#[test]
+fn the_loss_of_a_session_is_stored_before_the_session_gets_the_next_message() {
+    let broker = site("--mqtt 127.0.0.1:0").start();
+    client(&broker).publish("a", "first");
+    drop(resume(&broker, "away").subscribed("#", 1));
+    let broker = broker.restart();
+    client(&broker).publish("a", "deleted");
+    expire(&broker, "mqtt", -1);
+    client(&broker).publish("a", "next");
+    resume(&broker, "away").gets("next");
+    let losses = cli(&power_cut(broker), "cluster losses").out;
+    assert!(losses.contains("subscribers may have missed messages"), "{losses}");
 }
 
 #[test]

@@ -6,73 +6,94 @@ use tidemark_client::wire::{
     broker::BrokerProblem,
     health::{HealthSource, Loss},
 };
-use tidemark_server::{metadata::Image, node::LocalState};
+use tidemark_server::node::LocalState;
 use tidemark_system::Mutex;
-use tokio::{sync::Notify, time::timeout};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout_at},
+};
 
 /// So many skipped batches of a partition can wait for an acknowledgement one by one. Further ones share a loss.
 const BATCHES_MAX: usize = 10;
-/// A reader does not wait longer for a controller that is out of reach. The check has its loss meanwhile.
+/// The readers do not wait longer for a controller that is out of reach. The check has their losses meanwhile.
 const RECORD_WITHIN: Duration = Duration::from_secs(30);
 
 pub(super) struct GatewayLosses {
     pub state: LocalState,
     /// Is notified of each new loss.
     pub added: Notify,
-    by_id: Mutex<BTreeMap<String, Loss>>,
+    /// The losses by their ids, each with the time from which it has waited.
+    waiting: Mutex<BTreeMap<String, (Loss, Instant)>>,
 }
 
-/// Returns the losses that nobody has acknowledged, by their ids, if those have a prefix.
-fn open<'a>(image: &'a Image, waiting: &'a BTreeMap<String, Loss>, prefix: &str) -> BTreeMap<&'a str, &'a Loss> {
-    let stored = image.losses().of_edge("").iter().filter(|one| !one.is_acknowledged);
-    let all = stored.chain(waiting.values().filter(|one| image.losses().stored(one).is_none()));
-    all.filter(|one| one.id.starts_with(prefix)).map(|one| (&*one.id, one)).collect()
+/// Returns the id under which a loss is counted, or `None` if a shared loss has it already. `known` has the losses of its
+/// partition. The id of a skipped batch ends with `@OFFSET`, and that of a shared loss with `@FIRST-OFFSET+`.
+fn counted_as(loss: &Loss, known: &BTreeMap<&str, &Loss>) -> Option<String> {
+    let offset_in = |id: &str| id.rsplit_once('@')?.1.parse::<i64>().ok();
+    let Some(offset) = offset_in(&loss.id) else { return Some(loss.id.clone()) };
+    let begins_before =
+        |one: &&&Loss| one.id.strip_suffix('+').and_then(offset_in).is_some_and(|first| first <= offset);
+    let shared = known.values().filter(begins_before).max_by_key(|one| one.version);
+    let open = known.values().filter(|one| !one.is_acknowledged).count();
+    match shared {
+        Some(shared) if shared.version >= loss.version => None,
+        _ if open < BATCHES_MAX || known.contains_key(&*loss.id) => Some(loss.id.clone()),
+        Some(shared) if !shared.is_acknowledged => Some(shared.id.clone()),
+        _ => Some(format!("{}+", loss.id)),
+    }
 }
 
 impl GatewayLosses {
     pub fn register(state: LocalState) -> Arc<Self> {
-        let losses = Arc::new(Self { state, added: Notify::new(), by_id: Mutex::default() });
+        let losses = Arc::new(Self { state, added: Notify::new(), waiting: Mutex::default() });
         losses.state.add_health_source(Arc::downgrade(&losses) as _);
         losses
     }
 
     /// A loss replaces the one with its id, so it takes over that one's count unless somebody has acknowledged it. The
-    /// version of a counted loss is the offset behind it, and the id of a skipped batch ends with `@OFFSET`.
+    /// version of a counted loss is the offset behind it.
     pub fn add(&self, mut loss: Loss) {
         let image = self.state.image();
-        let mut by_id = self.by_id.lock();
+        let mut waiting = self.waiting.lock();
+        waiting.retain(|_, (one, _)| image.losses().stored(one).is_none());
         if image.losses().stored(&loss).is_some() {
             return;
         }
-        self.added.notify_one();
-        if loss.records == 0 {
-            by_id.insert(loss.id.clone(), loss);
-            return;
-        }
-        let prefix = loss.id.split_inclusive('@').next().unwrap_or_default();
-        let open = open(&image, &by_id, prefix);
-        if prefix.ends_with('@') && open.len() >= BATCHES_MAX && !open.contains_key(&*loss.id) {
-            loss.id = format!("{prefix}more");
-        }
-        if let Some(earlier) = open.get(&*loss.id) {
-            // Another reader has been there.
-            if earlier.version >= loss.version {
-                return;
+        if loss.records > 0 {
+            let partition = loss.id.split_inclusive('@').next().unwrap_or_default();
+            let all = image.losses().of_edge("").iter().chain(waiting.values().map(|(one, _)| one));
+            let known = all.filter(|one| one.id.starts_with(partition)).map(|one| (&*one.id, one)).collect();
+            let Some(id) = counted_as(&loss, &known) else { return };
+            if let Some(earlier) = known.get(&*id).filter(|one| !one.is_acknowledged) {
+                // Another reader has been there.
+                if earlier.version >= loss.version {
+                    return;
+                }
+                loss.message += &format!("; before that, up to {} more were lost", earlier.records);
+                loss.records = loss.records.saturating_add(earlier.records);
             }
-            loss.message += &format!("; before that, up to {} more were lost", earlier.records);
-            loss.records = loss.records.saturating_add(earlier.records);
+            loss.id = id;
         }
-        by_id.insert(loss.id.clone(), loss);
+        let since = waiting.get(&loss.id).map_or_else(Instant::now, |(_, since)| *since);
+        waiting.insert(loss.id.clone(), (loss, since));
+        self.added.notify_one();
+    }
+
+    /// Returns the time from which the oldest loss has waited that the metadata can take.
+    fn waits_since(&self) -> Option<Instant> {
+        let image = self.state.image();
+        let is_due = |loss: &Loss| image.losses().stored(loss).is_none() && image.losses().has_room_for(loss);
+        let waiting = self.waiting.lock();
+        let oldest = waiting.values().filter(|(loss, _)| is_due(loss)).map(|(_, since)| *since).min();
+        oldest.filter(|_| image.records_losses())
     }
 
     /// Resolves when the metadata has all losses that it can take.
     pub async fn await_recorded(&self) {
         let mut changes = self.state.changes();
-        let is_done = |_: &i64| {
-            let image = self.state.image();
-            !image.records_losses() || !self.losses().iter().any(|loss| image.losses().has_room_for(loss))
-        };
-        drop(timeout(RECORD_WITHIN, changes.wait_for(is_done)).await);
+        if let Some(since) = self.waits_since() {
+            drop(timeout_at(since + RECORD_WITHIN, changes.wait_for(|_| self.waits_since().is_none())).await);
+        }
     }
 }
 
@@ -84,8 +105,8 @@ impl HealthSource for GatewayLosses {
 
     fn losses(&self) -> Vec<Loss> {
         let image = self.state.image();
-        let mut by_id = self.by_id.lock();
-        by_id.retain(|_, loss| image.losses().stored(loss).is_none());
-        by_id.values().cloned().collect()
+        let mut waiting = self.waiting.lock();
+        waiting.retain(|_, (loss, _)| image.losses().stored(loss).is_none());
+        waiting.values().map(|(loss, _)| loss.clone()).collect()
     }
 }

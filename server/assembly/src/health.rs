@@ -18,7 +18,7 @@ use tidemark_server::metadata::Image;
 use tidemark_system::Mutex;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 
 use super::probe::Probe;
@@ -29,6 +29,8 @@ const AGE_MAX: Duration = Duration::from_secs(30);
 /// Finding the state of mirrors, and reading it, each take at most one part in this many of the time.
 const TIME_SHARE: u32 = 50;
 const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// A broker that stops takes this long at most to record its last losses.
+const STOP_WITHIN: Duration = Duration::from_secs(1);
 
 /// A partition with the state of mirrors.
 type Place = (String, i32);
@@ -74,28 +76,32 @@ pub(super) async fn run(probe: Arc<Probe>, has_mirror: bool, mut stopped: watch:
             () = probe.losses.added.notified() => {}
         }
         drop(seen);
-        tokio::join!(watch_copies(&probe), record_losses(&probe));
+        // The check shows these losses meanwhile.
+        let job = probe.state.jobs().job("losses", "the losses cannot be recorded").telling(Audience::Log);
+        let job = job.woken_by(&probe.losses.added).every(2 * INTERVAL);
+        tokio::join!(watch_copies(&probe), job.run(|| record_losses(&probe)));
     };
     tokio::select! {
         () = work => {}
         _ = stopped.wait_for(|stopped| *stopped) => {}
     }
+    if !matches!(timeout(STOP_WITHIN, record_losses(&probe)).await, Ok(Ok(()))) {
+        for loss in probe.state.unrecorded_losses() {
+            tracing::warn!("the broker stops before the controller has recorded this loss: {}", loss.message);
+        }
+    }
 }
 
-async fn record_losses(probe: &Probe) {
-    let step = || async {
-        let (mut losses, image) = (probe.state.unrecorded_losses(), probe.state.image());
-        losses.retain(|loss| image.records_losses() && image.losses().has_room_for(loss));
-        if !losses.is_empty()
-            && let Some(admin) = probe.admin().await
-        {
-            admin.record_losses(&losses).await?;
-        }
-        Ok::<_, ClientError>(())
-    };
-    // The check shows these losses meanwhile.
-    let job = probe.state.jobs().job("losses", "the losses cannot be recorded").telling(Audience::Log);
-    job.every(2 * INTERVAL).run(step).await;
+async fn record_losses(probe: &Probe) -> Result<(), ClientError> {
+    let image = probe.state.image();
+    let mut losses = probe.state.unrecorded_losses();
+    losses.retain(|loss| image.records_losses() && image.losses().has_room_for(loss));
+    if !losses.is_empty()
+        && let Some(admin) = probe.admin().await
+    {
+        admin.record_losses(&losses).await?;
+    }
+    Ok(())
 }
 
 /// Returns the partitions with the state of mirrors that a broker leads.

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use tidemark_client::{
-    BatchEvent, BatchReader, FetchLimits, Isolation, MissCause, Position, ReadError,
+    BatchEvent, BatchReader, FetchLimits, Fetched, Isolation, MissCause, Position, ReadError,
     wire::{health::Loss, wanted_keys::WantedKeys},
 };
 use tokio::{task::coop::consume_budget, time::sleep};
@@ -87,7 +87,8 @@ impl Follower {
         }
     }
 
-    /// Passes an event to a sink, and reports what cannot be read.
+    /// Passes an event to a sink, and reports what cannot be read. The sink may store its positions, so it gets one behind a
+    /// loss only after the loss is recorded.
     pub async fn read(&mut self, Event(event): &Event, sink: &mut Sink<'_>) {
         let (reader, name) = (&mut self.reader, self.protocol.name);
         let Some(mut end) = reader.position(event.topic(), event.partition()) else { return };
@@ -100,13 +101,15 @@ impl Follower {
                         .get(batches.partition_point(|batch| batch.header.next_offset() <= offset))
                         .map(|batch| &batch.header)
                 };
+                let mut is_reported = false;
                 for record in fetched.records_past_damage() {
                     let record = match record {
                         Ok(record) => record,
                         Err(damage) => {
                             (protocol.missed)(damage.offsets.end - damage.offsets.start);
-                            let noun = format!("messages for {name} subscribers");
-                            protocol.warn(format_args!("{}", protocol.cluster.report_damage(&noun, fetched, &damage)));
+                            if !std::mem::replace(&mut is_reported, true) {
+                                record_damage(protocol, fetched).await;
+                            }
                             continue;
                         }
                     };
@@ -123,6 +126,7 @@ impl Follower {
             BatchEvent::Missed(missed) if missed.cause != MissCause::Recreated && !missed.precedes_first_record() => {
                 (protocol.missed)(missed.offsets.end - missed.offsets.start);
                 protocol.warn(format_args!("{name} subscribers may have missed messages: {missed}"));
+                protocol.cluster.broker.await_recorded_losses().await;
             }
             // The position has no leader epoch that would show where the log has begun again.
             BatchEvent::Failed { error: error @ ReadError::OffsetOutOfRange { earliest, .. }, .. } => {
@@ -140,4 +144,14 @@ impl Follower {
         }
         sink(partition, end, None);
     }
+}
+
+/// Reports all batches of a fetch that cannot be decoded, so that the subscribers wait for the metadata only once.
+async fn record_damage(protocol: &Protocol, fetched: &Fetched) {
+    let noun = format!("messages for {} subscribers", protocol.name);
+    for damage in fetched.records_past_damage().filter_map(Result::err) {
+        let message = protocol.cluster.report_damage(&noun, fetched, &damage);
+        protocol.warn(format_args!("{message}"));
+    }
+    protocol.cluster.broker.await_recorded_losses().await;
 }

@@ -114,6 +114,29 @@ async fn only_the_first_claim_is_stored() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_follower_passes_on_no_position_behind_a_loss_that_is_not_recorded() {
+    let (broker, access) = alice().await;
+    for value in ["seen", "deleted", "kept"] {
+        append(&access, "t", value).await.unwrap();
+    }
+    broker.state().logs.get_mut("t").unwrap().drain(..2);
+    let mut follower = Follower::new(protocol(&access), Duration::ZERO, None);
+    follower.seek("t", 0, Position::at(1));
+    let event = follower.next().await;
+    follower.report_deleted(&event, format_args!("alice"));
+    for (holds_losses, expected) in [(true, &[][..]), (false, &[2])] {
+        broker.state().holds_losses = holds_losses;
+        let mut offsets = Vec::new();
+        let mut sink = |_, position: Position, _: Option<&GuardedRecord<'_>>| {
+            offsets.push(position.offset);
+            true
+        };
+        let _ = tokio::time::timeout(Duration::from_secs(1), follower.read(&event, &mut sink)).await;
+        assert_eq!(offsets, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_follower_reports_deleted_records_and_shows_values_only_to_readers() {
     let (broker, access) = alice().await;
     for value in ["seen", "deleted", "kept"] {
