@@ -109,9 +109,11 @@ impl HealthSource for Runner {
     fn problems(&self) -> Vec<BrokerProblem> {
         let problems = &self.state.lock().problems;
         let shown = problems.iter().filter(|(_, problem)| !problem.kind.is_empty() && !problem.has_ended());
-        shown
-            .map(|((_, consequence), one)| BrokerProblem::new(one.kind, format!("{consequence}: {}", one.cause)))
-            .collect()
+        let describe = |consequence, Problem { kind, cause, end }: &Problem| {
+            let note = end.map(|_| format!(" (this has happened within the last {} s)", REMEMBERED_FOR.as_secs()));
+            BrokerProblem::new(kind, format!("{consequence}: {cause}{}", note.unwrap_or_default()))
+        };
+        shown.map(|((_, consequence), problem)| describe(consequence, problem)).collect()
     }
 
     fn losses(&self) -> Vec<Loss> {

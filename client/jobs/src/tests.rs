@@ -74,7 +74,7 @@ async fn a_step_that_works_hides_no_failure_of_another_partition() {
     let job = runner.job("j", "it waits").telling(Audience::CheckOfAnyStep("k")).every(Duration::from_secs(1));
     let test = async {
         pass(29.0).await;
-        assert_eq!(problems(&runner), ["k it waits: no"]);
+        assert_eq!(problems(&runner), ["k it waits: no (this has happened within the last 30 s)"]);
         pass(2.0).await;
         assert_eq!(problems(&runner), [""; 0]);
     };

@@ -113,6 +113,7 @@ impl<'a> Turn<'a> {
             let problems = &mut self.runner.state.lock().problems;
             if problems.get(&self.key).is_some_and(|problem| problem.end.is_none()) {
                 problems.remove(&self.key);
+                tracing::info!(job = self.rules.name, "this failure has ended: {}", self.key.1);
             }
         }
     }
