@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::Value;
+use tidemark_assembly::byte_rate::bytes_per_second;
 
 use super::registry::{Access, cell, id};
 use crate::{failure::Failure, output, quota::parse_size, time, user::user_name};
@@ -73,6 +74,10 @@ pub(crate) enum TenantCommand {
     },
 }
 
+fn quota(text: &str) -> Result<i64, String> {
+    bytes_per_second(text).map(|rate| rate.try_into().unwrap_or(i64::MAX))
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct Change {
     /// The tenant's id
@@ -81,8 +86,8 @@ pub(crate) struct Change {
     /// The user who manages the tenant's devices and owns its prefix; a tenant keeps its first user
     #[arg(long, value_name = "NAME", value_parser = user_name)]
     user: Option<String>,
-    /// The bytes per second on each broker, for the devices and for the user
-    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    /// The bytes per second on each broker, for the devices and for the user, such as 5MB or 10Mbit
+    #[arg(long, value_name = "RATE", value_parser = quota)]
     quota: Option<i64>,
     /// The most partitions under the tenant's prefix
     #[arg(long, value_name = "N")]

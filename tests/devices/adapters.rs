@@ -122,7 +122,7 @@ fn an_mqtt_device_chooses_what_an_error_does() {
 #[test]
 fn a_tenant_at_its_limits_stops_no_other() {
     let (mut broker, pump) = acme();
-    cli(&broker, "tenant add other --quota 1kB").success();
+    cli(&broker, "tenant add other --quota 8kbit/s").success();
     let (other, volume) =
         (Device::add(&broker, "other pump"), json!({"effective-since": "2020-01-01T00:00:00Z", "max-bytes": 250}));
     put(
