@@ -12,12 +12,14 @@ pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub fn eventually<T>(what: &str, limit: Duration, mut ask: impl FnMut() -> Option<T>) -> T {
     let began = Instant::now();
     loop {
+        let asked = Instant::now();
         if let Some(response) = ask() {
             return response;
         }
         assert!(began.elapsed() < limit, "timed out after {limit:?} while waiting for this: {what}");
         // Many conditions start a process, so a long wait must leave the cores to what it waits for.
-        std::thread::sleep((began.elapsed() / 4).clamp(Duration::from_millis(5), Duration::from_millis(150)));
+        let pause_max = (asked.elapsed() * 3).clamp(Duration::from_millis(150), Duration::from_secs(1));
+        std::thread::sleep((began.elapsed() / 4).clamp(Duration::from_millis(5), pause_max));
     }
 }
 
