@@ -15,7 +15,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stages: ["", "packages kafka_tools frameworks http_tools", "packages installed rdkafka slow_buckets", "packages limits"]
+        stages:
+          - ""
+          - packages differential security artemis mqtt_model replay buckets
+          - packages kafka_tools frameworks http_tools
+          - packages installed rdkafka slow_buckets
+          - packages limits
     # The script installs Debian's packages. The tests of full disks mount file systems, which needs the privilege.
     container:
       image: rust:1-trixie
