@@ -7,8 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tidemark_system::{Condvar, Mutex};
+
+use crate::wait::until;
 
 /// Lines kept for a failing test; older ones are dropped.
 const LINES_MAX: usize = 5_000;
@@ -77,10 +79,14 @@ impl Process {
         self.child.id()
     }
 
-    /// Sends a signal, unless the process has already exited.
+    /// Sends a signal, unless the process has already exited. After `STOP`, it waits until all threads have stopped,
+    /// because they go on until one of them gets a core and takes the signal.
     pub fn signal(&self, signal: Signal) {
-        if let Some(pid) = Pid::from_raw(self.child.id().cast_signed()) {
-            let _ = kill_process(pid, signal);
+        let Some(pid) = Pid::from_raw(self.child.id().cast_signed()) else { return };
+        let _ = kill_process(pid, signal);
+        if signal == Signal::STOP {
+            let ends = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+            until("the process stops", || !matches!(waitid(WaitId::Pid(pid), ends), Ok(None)));
         }
     }
 
