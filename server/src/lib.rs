@@ -16,5 +16,7 @@ use tidemark_coordinators::queue;
 pub use tidemark_coordinators::{controller, coordinator, group, tiering, txn};
 #[cfg(test)]
 use tidemark_storage::fixtures;
+#[doc(hidden)]
+pub use tidemark_storage::liveness;
 pub use tidemark_storage::{journal, log, metadata, metrics, os, partition, raft, tasks};
 use tidemark_storage::{remote, set_aside};

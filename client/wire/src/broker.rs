@@ -114,10 +114,25 @@ pub mod kind {
     pub const STORE: &str = "store";
     /// Other background work keeps failing.
     pub const JOB: &str = "job";
+    /// A broker has stopped, is frozen, or cannot be reached. The message begins with `broker ID `.
+    #[doc(hidden)]
+    pub const BROKER_DOWN: &str = "broker-down";
+    /// The broker leaves its work to the others.
+    #[doc(hidden)]
+    pub const IMPAIRED: &str = "impaired";
+    /// Two brokers reach each other only through a third.
+    #[doc(hidden)]
+    pub const LINK: &str = "link";
+    /// A sync takes seconds.
+    #[doc(hidden)]
+    pub const SLOW_DISK: &str = "slow-disk";
+    /// The replicas or the vote of an absent broker are being moved, or cannot be.
+    #[doc(hidden)]
+    pub const REPAIR: &str = "repair";
 
     /// Whether problems of a kind concern the cluster, so that several brokers may report the same one.
     pub fn is_of_cluster(kind: &str) -> bool {
-        [MIRROR, EDGE, LOSS, FEW_REPLICAS, crate::broker_files::KIND].contains(&kind)
+        [MIRROR, EDGE, LOSS, FEW_REPLICAS, BROKER_DOWN, LINK, REPAIR, crate::broker_files::KIND].contains(&kind)
     }
 }
 

@@ -11,4 +11,4 @@ pub mod txn;
 
 #[cfg(test)]
 use tidemark_storage::fixtures;
-use tidemark_storage::{log, metadata, metrics, os, partition, raft, remote, set_aside, tasks};
+use tidemark_storage::{liveness, log, metadata, metrics, os, partition, raft, remote, set_aside, tasks};

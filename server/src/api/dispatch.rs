@@ -536,6 +536,11 @@ impl Dispatcher {
         charged.map_err(|throttle_ms| Duration::from_millis(throttle_ms.unsigned_abs().into()))
     }
 
+    /// Returns this broker's view of itself.
+    pub(crate) fn liveness(&self) -> &crate::liveness::Liveness {
+        self.broker.controller.liveness()
+    }
+
     /// The dynamic value of a broker setting, if it has one.
     pub fn changed_setting<T: FromStr>(&self, key: &str) -> Option<T> {
         self.broker.controller.image().broker_config(self.broker.node_id, key)?.trim().parse().ok()

@@ -84,7 +84,8 @@ impl ControllerRequest {
             if let Some(reply) = last.filter(|reply| !reply.not_controller) {
                 return Ok(reply);
             }
-            if Instant::now() >= deadline {
+            // The client has a better chance at another broker.
+            if Instant::now() >= deadline || controller.liveness().own().is_out_of_service {
                 return self.handle_locally().await;
             }
             tokio::select! {

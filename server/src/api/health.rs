@@ -46,6 +46,7 @@ impl BrokerServices {
     pub fn problems(&self) -> Vec<BrokerProblem> {
         let (controller, image) = (&self.controller, self.controller.image());
         let mut problems = [
+            controller.liveness().view().problems(self.node_id),
             self.config.problems.clone(),
             controller.setting_problems(),
             controller.replica_problems(),

@@ -38,6 +38,7 @@ mod refusal;
 mod reply;
 mod resource;
 mod routes;
+mod send_away;
 mod share;
 mod throttle;
 mod topic;

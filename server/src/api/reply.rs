@@ -74,6 +74,9 @@ pub struct Reply {
     pub not_controller: bool,
     /// The milliseconds for which the connection must not be read after this response.
     pub throttle_ms: i32,
+    /// Whether the connection closes after this response, so that the client asks another broker.
+    #[doc(hidden)]
+    pub is_last: bool,
 }
 
 impl Reply {

@@ -44,8 +44,9 @@ pub(super) fn endpoint(context: &RequestContext, broker: &metadata::Broker) -> O
 }
 
 /// The controller id for responses. As in Kafka, any live broker will do because all forward, so this is the local one.
+/// An impaired broker names none, which also tells Tidemark's client that its metadata may be old.
 pub(super) fn controller_id(context: &RequestContext) -> BrokerId {
-    BrokerId(context.broker.node_id)
+    BrokerId(if context.is_impaired() { metadata::NO_BROKER } else { context.broker.node_id })
 }
 
 /// A partition's leader and replicas, as responses report them.
@@ -98,11 +99,13 @@ pub(super) fn describe(
     if info.replicas.len() == 1 && leader == Some(broker.node_id) {
         leader = leader.filter(|_| replica.is_some());
         leader_epoch = replica.map_or(leader_epoch, |replica| replica.leader_epoch());
-    } else if let Some((elected, epoch)) = replica.and_then(|replica| replica.known_leader())
+    } else if let Some((elected, epoch)) = replica.as_ref().and_then(|replica| replica.known_leader())
         && epoch > info.leader_epoch
     {
         // The new leader's report has not reached the metadata yet.
         (leader, leader_epoch) = (Some(elected).filter(available), epoch);
+    } else if leader == Some(broker.node_id) && replica.is_some_and(|replica| replica.has_stepped_down(leader_epoch)) {
+        leader = None;
     }
     let replicas = info.broker_ids();
     PartitionDescription {

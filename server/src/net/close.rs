@@ -52,6 +52,8 @@ pub(super) enum Close {
     Unreadable { file: SharedFile, position: u64, cause: io::Error },
     #[error("the broker is shutting down")]
     Shutdown,
+    #[error("the broker is impaired, so the client should use another one")]
+    Impaired,
     #[error("{0}")]
     Io(#[from] io::Error),
 }
@@ -79,6 +81,7 @@ impl Close {
             Self::Unreadable { cause, .. } if cause.kind() == io::ErrorKind::UnexpectedEof => "short_file",
             Self::Unreadable { .. } => "unreadable_file",
             Self::Shutdown => "shutdown",
+            Self::Impaired => "impaired",
             Self::Io(_) => "io",
         }
     }
@@ -89,7 +92,13 @@ impl Close {
         !is_audited
             && !matches!(
                 self,
-                Self::SessionExpired | Self::Peer | Self::Idle | Self::Shutdown | Self::Io(_) | Self::InsideFrame
+                Self::SessionExpired
+                    | Self::Peer
+                    | Self::Idle
+                    | Self::Shutdown
+                    | Self::Impaired
+                    | Self::Io(_)
+                    | Self::InsideFrame
             )
     }
 }

@@ -20,6 +20,7 @@ use super::{
 };
 use crate::{
     api::{ConnectionInfo, DispatchResult, HandlerAction, Part, Relay},
+    liveness::Impairment,
     os::{budget::Budget, network::Stream},
 };
 
@@ -43,7 +44,11 @@ pub(super) struct Connection {
     ending: Option<(Close, Instant)>,
     /// No request is read before this time, because the client exceeded a quota.
     muted_until: Option<Instant>,
+    opened: Instant,
 }
+
+/// A client that has no other broker keeps a new connection this long, so that it can do its work between two.
+const SENT_AWAY_AFTER: Duration = Duration::from_secs(1);
 
 enum Event {
     ResponseReady(Result<(), Close>),
@@ -87,12 +92,20 @@ impl Connection {
             shutdown,
             ending: None,
             muted_until: None,
+            opened: Instant::now(),
         }
     }
 
     /// Serves the connection and returns the reason why it closed.
     pub(super) async fn run(mut self) -> Close {
-        let close = self.serve().await;
+        // Requests that wait for this disk would hold their clients until these time out.
+        let disk_fails =
+            self.net.dispatcher.liveness().until_next(|view| view.own.impairment == Some(Impairment::Disk));
+        let close = tokio::select! {
+            biased;
+            close = self.serve() => close,
+            () = disk_fails => Close::Impaired,
+        };
         if let Close::Unreadable { file, position, .. } = &close {
             // Record the damage before the client retries, so that it gets a storage error and not another disconnect.
             self.net.dispatcher.cannot_read(&Part::File { file: file.clone(), position: *position, len: 1 });
@@ -254,7 +267,7 @@ impl Connection {
 
     /// Writes the ready responses at the front of the queue.
     async fn write_ready(&mut self) -> Result<(), Close> {
-        let Self { net, stream, writer, responses, reader, muted_until, .. } = self;
+        let Self { net, stream, writer, responses, reader, muted_until, ending, opened, .. } = self;
         let write_timeout = net.config.write_max;
         let mut wrote = false;
         while let Some((response, reply)) = responses.pop_ready().await? {
@@ -262,6 +275,9 @@ impl Connection {
                 continue;
             }
             mute(muted_until, reply.throttle_ms, net);
+            if reply.is_last && opened.elapsed() > SENT_AWAY_AFTER {
+                ending.get_or_insert((Close::Impaired, Instant::now() + net.config.drain_max));
+            }
             let body_len = reply.len();
             let head = response.header.frame(body_len).ok_or(Close::Handler("the response exceeds 2 GiB".into()))?;
             net.metrics.bytes_out.add((head.len() + body_len) as u64);

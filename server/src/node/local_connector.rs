@@ -102,7 +102,8 @@ impl LocalConnector {
             other.ok_or_else(|| io::Error::other(format!("no broker of this cluster has the address {address}")))?;
         let has_identity =
             self.broker.config.authorizer.is_some() || !(principal.is_broker() || principal == Principal::anonymous());
-        if other.listeners.is_empty() && !has_identity {
+        // The view knows only the way to the port for brokers.
+        if other.listeners.is_empty() && !has_identity && !self.broker.controller.liveness().view().is_active() {
             // The plaintext listener also works with an older broker that has no tunnels.
             return self.dialer.dial(other.host.clone(), other.port).await;
         }

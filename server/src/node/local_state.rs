@@ -13,6 +13,7 @@ use super::Node;
 use crate::{
     api::BrokerServices,
     group::{FetchOffsets, ListFilter},
+    liveness::Liveness,
     metadata::Image,
     partition::Partition,
 };
@@ -42,6 +43,35 @@ impl LocalState {
     /// Subscribes to the changes of the metadata.
     pub fn changes(&self) -> tokio::sync::watch::Receiver<i64> {
         self.0.controller.image_handle().follow()
+    }
+
+    /// Returns the broker's view of the others and of itself.
+    #[doc(hidden)]
+    pub fn liveness(&self) -> &Liveness {
+        self.0.controller.liveness()
+    }
+
+    /// Returns whether a broker has clients and duties. [`Self::changes`] tells when that changes. Silence does not count
+    /// before the fence, because this broker may be the one that is cut off.
+    #[doc(hidden)]
+    pub fn is_in_service(&self, id: i32) -> bool {
+        let view = self.liveness().view();
+        let is_out = if id == self.id() { view.own.is_out_of_service } else { view.peer(id).is_out_of_service() };
+        !is_out && self.image().is_available(id)
+    }
+
+    /// Returns why this broker cannot serve its clients, if it cannot.
+    #[doc(hidden)]
+    pub fn outage(&self) -> Option<String> {
+        let view = self.liveness().view();
+        let cause = view.describe_impairment().filter(|_| view.own.is_out_of_service)?;
+        Some(format!("broker {} is out of service: {cause}", self.id()))
+    }
+
+    /// Returns whether the syncs take longer than `limit`.
+    #[doc(hidden)]
+    pub fn has_slow_disk(&self, limit: std::time::Duration) -> bool {
+        self.0.partitions.describe_slow_disk(limit).is_some()
     }
 
     /// Returns the runner of background work.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::node::Node;
 use crate::{
     api::BrokerServices,
+    liveness::Route,
     metadata::{Restore, TopicSettings},
     metrics::{Gauge, Registry},
     os::{descriptors, memory},
@@ -55,7 +56,9 @@ impl Node {
             storage.journal_sync_times(),
         );
         let total = gauge("tidemark_disk_total_bytes", "size of the disk of the data directory");
+        let pending = gauge("tidemark_disk_pending_milliseconds", "time that the oldest unfinished sync has taken");
         move || {
+            pending.set(storage.disk_watch().pending().as_millis() as i64);
             failing.set(broker.upgrade().map_or(0, |broker| broker.failing_routes() as i64));
             broker.upgrade().inspect(|broker| sample(broker, &registry));
             behind.set(partitions.is_clock_behind().into());
@@ -110,7 +113,13 @@ fn sample(broker: &BrokerServices, registry: &Registry) {
         }
     }
     let is_controller = controller.active_controller() == Some(broker.node_id) && has_majority(broker);
+    let view = controller.liveness().view();
+    let silent = view.peers_that(|peer| peer.route == Route::Silent).count();
+    let detoured = view.peers_that(|peer| peer.route.detour().is_some()).count();
     for (name, help, value) in [
+        ("tidemark_brokers_silent", "other brokers that do not answer", silent),
+        ("tidemark_links_cut", "other brokers that this one reaches only through a third", detoured),
+        ("tidemark_out_of_service", "1 while the broker sends its clients away", view.own.is_out_of_service.into()),
         ("tidemark_controller_active", "1 on the controller", is_controller.into()),
         ("tidemark_brokers", "registered brokers", image.brokers().len()),
         ("tidemark_brokers_fenced", "brokers that are down", image.brokers().filter(|one| one.fenced).count()),
@@ -142,7 +151,7 @@ fn sample(broker: &BrokerServices, registry: &Registry) {
     registry.counter("tidemark_bytes_in_total", "bytes that this broker has taken in as a leader", &[]).raise_to(bytes);
 }
 
-/// A leader that has lost the other voters keeps its role, but cannot change anything.
+/// Below level 3, a leader that has lost the other voters keeps its role, but cannot change anything.
 fn has_majority(broker: &BrokerServices) -> bool {
     const SILENCE_MS_MAX: u64 = 10_000;
     let log = broker.partitions.metadata_log();

@@ -122,7 +122,7 @@ impl Node {
         let controller = Controller::new(config_of_controller, handle, random.clone(), log, Box::new(follower.clone()))
             .with_clock(clock.clone());
         let controller = Arc::new(match links.clone() {
-            Some(links) => controller.in_cluster(Box::new(links)),
+            Some(links) => controller.following(links.transport.liveness().clone()).in_cluster(Box::new(links)),
             None => controller,
         });
         let modules = (&partitions, &controller, &follower);
@@ -298,7 +298,7 @@ fn check_settings(disk: &SharedDisk, config: &Config) -> Result<(), StartError> 
 async fn register(
     cluster: Option<&Cluster>,
     config: &Config,
-    storage: &Storage,
+    storage: &Arc<Storage>,
     modules: (&Arc<Partitions>, &Arc<Controller>, &Arc<Follower>),
     advertised: &[ListenerEndpoint],
     (random, stop): (&Random, watch::Receiver<bool>),

@@ -50,14 +50,14 @@ struct Slot {
 pub(super) struct Admission {
     admissions: Arc<Admissions>,
     pub(super) caller: Caller,
-    lane: Lane,
+    pub(super) lane: Lane,
     slot: Arc<Slot>,
     pongs: watch::Sender<u64>,
 }
 
 /// The existing connections that conflict with a new one.
 enum Blocker {
-    /// Another process with the same id, on one lane or both.
+    /// Another process with the same id, on one lane or several.
     Duplicates(Vec<Arc<Slot>>),
     /// The same process, which has made a new connection.
     Former(Arc<Slot>),

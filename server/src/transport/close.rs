@@ -49,6 +49,8 @@ pub(super) enum Close {
     Replaced,
     #[error("the broker was removed or has a new address")]
     Forgotten,
+    #[error("another route leads to the broker now")]
+    Rerouted,
     #[error("this broker is shutting down")]
     Shutdown,
     #[error("{0}")]
@@ -77,6 +79,7 @@ impl Close {
             Self::Hostile(_) => "hostile",
             Self::Replaced => "replaced",
             Self::Forgotten => "forgotten",
+            Self::Rerouted => "rerouted",
             Self::Shutdown => "shutdown",
             Self::Io(_) => "io",
         }
@@ -96,6 +99,7 @@ impl Close {
                 | Self::NotAdmitted { why: AdmissionError::NoCluster, .. }
                 | Self::Replaced
                 | Self::Forgotten
+                | Self::Rerouted
                 | Self::Shutdown
                 | Self::Io(_)
         )

@@ -62,7 +62,7 @@ impl TransportConfig {
 
     pub(super) fn stall_max(&self, lane: Lane) -> Duration {
         match lane {
-            Lane::Append => self.append_stall_max,
+            Lane::Append | Lane::Ping => self.append_stall_max,
             Lane::Bulk => self.bulk_stall_max,
         }
     }

@@ -4,6 +4,7 @@
 //! "TMRK" | oldest version u8 | newest version u8 | payload length u16 | payload | checksum of all before u32
 //! hello    lane u8, from i32, to i32, incarnation 16, process 16, cluster id
 //! tunnel   0x80, from i32, cluster id
+//! detour   0x81, from i32, to i32, cluster id
 //! answer   code u8, broker id i32, incarnation 16, cluster id
 //! ```
 //! The envelope and the response must never change, so that brokers of any two versions can explain a rejection.
@@ -24,6 +25,8 @@ use crate::os::checksum;
 const MAGIC: [u8; 4] = *b"TMRK";
 /// Takes the place of the lane in the first message of a tunnel.
 const TUNNEL: u8 = 0x80;
+/// The same for a tunnel to a third broker. Only pings lead to one, and they need level 3.
+const DETOUR: u8 = 0x81;
 const PREFIX_BYTES: usize = 8;
 const PAYLOAD_BYTES_MAX: usize = 512;
 /// The versions of the protocol between brokers that this build speaks. Each level of `tidemark.version` has its own,
@@ -75,19 +78,28 @@ impl Hello {
 #[derive(Debug)]
 pub(super) struct TunnelHello {
     pub(super) from: i32,
+    /// The broker to whose port the bytes must be forwarded.
+    pub(super) onward: Option<i32>,
     pub(super) cluster_id: String,
 }
 
 impl TunnelHello {
     pub(super) fn encode(&self) -> Vec<u8> {
-        enveloped(*VERSIONS.start(), &[&[TUNNEL][..], &self.from.to_be_bytes(), self.cluster_id.as_bytes()].concat())
+        let mut payload = vec![if self.onward.is_some() { DETOUR } else { TUNNEL }];
+        payload.extend(self.from.to_be_bytes());
+        payload.extend(self.onward.into_iter().flat_map(i32::to_be_bytes));
+        payload.extend(self.cluster_id.as_bytes());
+        enveloped(*VERSIONS.start(), &payload)
     }
 
     /// Returns `None` if the message is not for a tunnel.
     pub(super) fn decode(envelope: &Envelope) -> Result<Option<Self>, Close> {
-        let Some(payload) = envelope.payload.strip_prefix(&[TUNNEL]) else { return Ok(None) };
-        let (from, cluster_id) = with_cluster_id(payload, |fields| fields.int())?;
-        Ok(Some(Self { from, cluster_id }))
+        let ((from, onward), cluster_id) = match envelope.payload.split_first() {
+            Some((&TUNNEL, payload)) => with_cluster_id(payload, |fields| Some((fields.int()?, None)))?,
+            Some((&DETOUR, payload)) => with_cluster_id(payload, |fields| Some((fields.int()?, Some(fields.int()?))))?,
+            _ => return Ok(None),
+        };
+        Ok(Some(Self { from, onward, cluster_id }))
     }
 }
 

@@ -32,15 +32,19 @@ pub enum Lane {
     Append,
     /// Calls that may take long: snapshots, catching up, forwarded requests.
     Bulk,
+    /// Pings, which wait for nothing else and never take a detour.
+    #[doc(hidden)]
+    Ping,
 }
 
 impl Lane {
-    pub(super) const ALL: [Self; 2] = [Self::Append, Self::Bulk];
+    pub(super) const ALL: [Self; 3] = [Self::Append, Self::Bulk, Self::Ping];
 
     pub(super) fn code(self) -> u8 {
         match self {
             Self::Append => 0,
             Self::Bulk => 1,
+            Self::Ping => 2,
         }
     }
 
@@ -52,6 +56,7 @@ impl Lane {
         match self {
             Self::Append => "append",
             Self::Bulk => "bulk",
+            Self::Ping => "ping",
         }
     }
 }

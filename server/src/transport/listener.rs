@@ -40,6 +40,7 @@ pub(super) struct Port {
 enum Purpose {
     Calls(Stream, Admission),
     Tunnel(Stream),
+    Detour { stream: Stream, from: i32, to: i32 },
 }
 
 /// Accepts until shutdown, then waits for the connections to end.
@@ -105,14 +106,19 @@ impl Port {
         let (stream, admitted) = match timeout(self.shared.config.handshake_max, self.handshake(stream)).await {
             Ok(Ok(Purpose::Calls(stream, admitted))) => (stream, admitted),
             Ok(Ok(Purpose::Tunnel(stream))) => return self.service.accept_tunnel(stream).await.err().map(Close::Io),
+            Ok(Ok(Purpose::Detour { stream, from, to })) => {
+                drop(permit);
+                return Box::pin(self.shared.forward(stream, from, to)).await.err();
+            }
             Ok(Err(close)) => return Some(close),
             Err(_) => return Some(Close::SlowHello),
         };
         drop(permit);
         let (open, broker_id) = (ConnectionGuard::new(&self.shared.metrics.serving), admitted.caller.broker_id);
+        let lane = admitted.lane;
         let mut serving = InboundConnection::new(self.shared.clone(), self.service.clone(), admitted, stream);
         let close = poll_fn(|cx| serving.poll(cx)).await;
-        self.shared.note_end(broker_id, &close);
+        self.shared.note_end(broker_id, lane, &close);
         drop(open);
         Some(close)
     }
@@ -134,7 +140,10 @@ impl Port {
         }
         if let Some(hello) = TunnelHello::decode(&envelope)? {
             tunnel::accept(&self.shared, &mut stream, &hello).await?;
-            return Ok(Purpose::Tunnel(stream));
+            return Ok(match hello.onward {
+                Some(to) => Purpose::Detour { stream, from: hello.from, to },
+                None => Purpose::Tunnel(stream),
+            });
         }
         let hello = Hello::decode(&envelope)?;
         self.shared.verify_certificate(&stream, hello.from)?;

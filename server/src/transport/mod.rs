@@ -7,7 +7,8 @@
 //! A frame has a size limit and checksums of its header and body. Queued frames are sent in one vectored write without
 //! copying their bodies. The port and each end of a connection have one task; calls have none. Queues are bounded in
 //! bytes and calls, and long bodies share one memory budget. If a broker does not read or respond for 3 s (30 s on the
-//! bulk lane), all calls on its connection fail.
+//! bulk lane), all calls on its connection fail. A broker that answers its pings may take 30 s for a call that waits for its
+//! disk. If a link is cut, the connections take a `route` through a third broker.
 //!
 //! There are locks for a peer's state, the inbound connections and the table of brokers. None is held across an await
 //! or together with another. `node` defines the calls and the membership.
@@ -27,6 +28,7 @@ mod metrics;
 mod outbound;
 mod peer_connection;
 mod reader;
+mod route;
 mod shared;
 mod tls;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]

@@ -38,15 +38,27 @@ const NO_CALL: u64 = u64::MAX;
 /// Connects to the peer and runs the connection until it closes.
 pub(super) async fn run(peer: Arc<PeerConnection>) {
     let mut unfinished = TaskGuard(Some(peer.clone()));
-    match open(&peer).await {
+    let (via, opened) = loop {
+        let via = peer.detour();
+        tokio::select! {
+            biased;
+            opened = open(&peer, via) => break (via, opened),
+            () = peer.until_rerouted(via) => {}
+        }
+    };
+    match opened {
         Err(error) => peer.on_connect_failed(&error),
         Ok(stream) => {
             peer.opened();
             let open = ConnectionGuard::new(&peer.shared.metrics.calling);
-            let mut calling = OutboundConnection::new(peer.clone(), stream);
-            let close = poll_fn(|cx| calling.poll(cx)).await;
+            let mut calling = OutboundConnection::new(peer.clone(), stream, via.is_none());
+            let close = tokio::select! {
+                biased;
+                close = poll_fn(|cx| calling.poll(cx)) => close,
+                () = peer.until_rerouted(via) => Close::Rerouted,
+            };
             peer.shared.metrics.closed(close.reason());
-            peer.shared.note_end(peer.to, &close);
+            peer.shared.note_end(peer.to, peer.lane, &close);
             peer.cut(&close, calling.waiting.into_iter().filter_map(|waiting| waiting.answered));
             drop(open);
         }
@@ -65,11 +77,11 @@ impl Drop for TaskGuard {
     }
 }
 
-async fn open(peer: &PeerConnection) -> Result<Box<dyn Wire>, CallError> {
+async fn open(peer: &PeerConnection, via: Option<i32>) -> Result<Box<dyn Wire>, CallError> {
     let unreachable = |why: String| CallError::Unreachable { broker_id: peer.to, why };
     let handshake_max = peer.shared.config.handshake_max;
     let opening = async {
-        let dial = peer.shared.connect(peer.to, &peer.host, peer.port);
+        let dial = peer.shared.connect(peer.to, via);
         let dialled = timeout(handshake_max, dial)
             .await
             .map_err(|_| unreachable("the connection attempt timed out".to_owned()))?;
@@ -124,6 +136,10 @@ struct OutboundConnection<S> {
     first_id: u64,
     /// The time at which the first call became the oldest.
     first_since: Instant,
+    /// When any call last got its response.
+    answered_at: Instant,
+    /// Whether no other broker forwards the bytes.
+    is_direct: bool,
 }
 
 struct PendingCall {
@@ -135,11 +151,22 @@ struct PendingCall {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
-    fn new(peer: Arc<PeerConnection>, stream: S) -> Self {
+    fn new(peer: Arc<PeerConnection>, stream: S, is_direct: bool) -> Self {
         let reader = FrameReader::new(peer.shared.budget.clone(), peer.shared.config.frame_bytes_max);
         let (writer, watchdog) = (FrameWriter::default(), Watchdog::default());
         let (waiting, first_since) = (VecDeque::new(), Instant::now());
-        Self { peer, stream, reader, writer, watchdog, waiting, first_id: 0, first_since }
+        Self {
+            peer,
+            stream,
+            reader,
+            writer,
+            watchdog,
+            waiting,
+            first_id: 0,
+            first_since,
+            answered_at: first_since,
+            is_direct,
+        }
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Close> {
@@ -178,11 +205,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
         // The caller may have stopped waiting.
         let _ = answered.send(result);
         let done = self.waiting.iter().take_while(|waiting| waiting.answered.is_none()).count();
+        self.answered_at = Instant::now();
         if done > 0 {
             self.waiting.drain(..done);
             self.first_id += done as u64;
-            self.first_since = Instant::now();
-            self.peer.record_responses(done);
+            self.first_since = self.answered_at;
+            self.peer.record_responses(done, self.is_direct.then_some(self.answered_at));
         }
         Ok(())
     }
@@ -225,6 +253,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
 
     fn watch(&mut self, cx: &mut Context<'_>) -> Result<(), Close> {
         let stall_max = self.peer.shared.config.stall_max(self.peer.lane);
+        if self.watch_within(cx, stall_max).is_ok() {
+            return Ok(());
+        }
+        let view = self.peer.shared.liveness.view();
+        // While later calls get responses, the connection works, and the oldest call waits for a disk.
+        let works = view.is_active() && self.answered_at.elapsed() < stall_max;
+        let extra =
+            if works { self.peer.shared.config.bulk_stall_max.saturating_sub(stall_max) } else { Duration::ZERO };
+        self.watch_within(cx, stall_max + extra + view.slack)
+    }
+
+    fn watch_within(&mut self, cx: &mut Context<'_>, stall_max: Duration) -> Result<(), Close> {
         let frame = self.reader.deadline(self.peer.shared.config.frame_max);
         let write = self.writer.deadline(stall_max);
         let response = self.waiting.front().and_then(|oldest| {

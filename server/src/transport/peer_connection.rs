@@ -12,7 +12,10 @@ use std::{collections::VecDeque, sync::Arc, task::Context, time::Duration};
 use bytes::Bytes;
 use futures_util::task::AtomicWaker;
 use tidemark_system::Mutex;
-use tokio::{sync::oneshot, time::Instant};
+use tokio::{
+    sync::{Semaphore, oneshot},
+    time::Instant,
+};
 
 use super::{
     close::Close,
@@ -24,6 +27,8 @@ use super::{
 
 /// The fixed cost of a call, which bounds the number of small calls in the queue.
 const CALL_BYTES: usize = 128;
+/// After a failover, all clients in this broker connect at once, and the other one admits only so many handshakes.
+const OPENINGS_MAX: usize = 16;
 
 pub(super) type ResponseSender = oneshot::Sender<Result<Bytes, CallError>>;
 
@@ -43,6 +48,8 @@ pub(super) struct PeerConnection {
     pub(super) lane: Lane,
     pub(super) host: String,
     pub(super) port: u16,
+    /// Limits the tunnels that are being opened.
+    pub(super) openings: Semaphore,
     state: Mutex<LineState>,
     /// Wakes the connection's task.
     waker: AtomicWaker,
@@ -60,6 +67,8 @@ struct LineState {
     /// Until this time, calls fail with `last`.
     retry_at: Instant,
     failed_at: Instant,
+    /// When the broker last responded without a detour.
+    answered_at: Option<Instant>,
     back_off: Duration,
     last: Option<CallError>,
     /// The kind of failure that was logged last, which is not logged again.
@@ -76,12 +85,22 @@ impl PeerConnection {
             has_task: false,
             retry_at: Instant::now(),
             failed_at: Instant::now(),
+            answered_at: None,
             back_off: shared.config.back_off_min,
             last: None,
             last_logged: None,
             ended: None,
         };
-        Self { shared, to, lane, host, port, state: Mutex::new(state), waker: AtomicWaker::new() }
+        Self {
+            shared,
+            to,
+            lane,
+            host,
+            port,
+            openings: Semaphore::new(OPENINGS_MAX),
+            state: Mutex::new(state),
+            waker: AtomicWaker::new(),
+        }
     }
 
     /// Queues a call; true if the caller must start a task that makes the connection.
@@ -145,8 +164,25 @@ impl PeerConnection {
         self.state.lock().bytes -= bytes + frames * (CALL_BYTES - HEADER_BYTES);
     }
 
-    pub(super) fn record_responses(&self, calls: usize) {
-        self.state.lock().calls -= calls;
+    pub(super) fn record_responses(&self, calls: usize, directly_at: Option<Instant>) {
+        let mut state = self.state.lock();
+        state.calls -= calls;
+        state.answered_at = state.answered_at.max(directly_at);
+    }
+
+    /// Returns when the broker last responded without a detour.
+    pub(super) fn answered_at(&self) -> Option<Instant> {
+        self.state.lock().answered_at
+    }
+
+    /// Returns the broker that must forward a new connection.
+    pub(super) fn detour(&self) -> Option<i32> {
+        self.shared.detour_to(self.to).filter(|_| self.lane != Lane::Ping)
+    }
+
+    /// Resolves when a new connection would not go through `via`.
+    pub(super) async fn until_rerouted(&self, via: Option<i32>) {
+        self.shared.liveness.until(|view| self.lane != Lane::Ping && view.peer(self.to).route.detour() != via).await;
     }
 
     /// Records a successful handshake.

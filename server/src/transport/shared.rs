@@ -16,12 +16,14 @@ use uuid::Uuid;
 use super::{
     close::Close,
     config::TransportConfig,
-    dial::{Dialer, Wire},
+    dial::Dialer,
+    error::CallError,
     hello::VERSIONS,
-    identity::Identity,
+    identity::{Identity, Lane},
     metrics::TransportMetrics,
 };
 use crate::{
+    liveness::Liveness,
     metrics::LogLimit,
     os::{budget::Budget, network::Stream, random::Random},
 };
@@ -41,6 +43,8 @@ pub(super) struct Shared {
     pub(super) log_limit: LogLimit,
     pub(super) id_taken: watch::Sender<Option<IdTaken>>,
     pub(super) losses: watch::Sender<Losses>,
+    pub(super) liveness: Liveness,
+    pub(super) addresses: Mutex<HashMap<i32, (String, u16)>>,
     /// When each broker last made a connection to this one, and the newest protocol version that it offered.
     arrivals: Mutex<HashMap<i32, (Instant, u8)>>,
     /// The oldest protocol version with which a broker may take part.
@@ -78,27 +82,17 @@ impl Shared {
             log_limit: LogLimit::default(),
             id_taken: watch::Sender::new(None),
             losses: watch::Sender::default(),
+            liveness: Liveness::default(),
+            addresses: Mutex::default(),
             arrivals: Mutex::default(),
             foreign_call: Mutex::default(),
             oldest_version: AtomicU8::new(*VERSIONS.start()),
         }
     }
 
-    /// Opens a connection to a broker, with TLS if it is enabled.
-    pub(super) async fn connect(&self, broker_id: i32, host: &str, port: u16) -> io::Result<Box<dyn Wire>> {
-        let report = |error: &io::Error| {
-            if error.kind() == io::ErrorKind::InvalidData
-                && let Some(suppressed) = self.log_limit.allow()
-            {
-                tracing::warn!(broker_id, host, port, %error, suppressed, "the TLS handshake with a broker failed");
-            }
-        };
-        if let Some(tls) = &self.config.tls
-            && let Some(stream) = tls.connect(broker_id, host, port).await.inspect_err(report)?
-        {
-            return Ok(Box::new(stream));
-        }
-        self.dialer.dial(host.to_owned(), port).await
+    /// Returns the host and the port at which a broker accepts others.
+    pub(super) fn address_of(&self, broker_id: i32) -> io::Result<(String, u16)> {
+        self.addresses.lock().get(&broker_id).cloned().ok_or_else(|| io::Error::other(CallError::NoAddress(broker_id)))
     }
 
     /// Checks the broker id in a handshake against the peer's certificate, if the connection has one.
@@ -117,9 +111,11 @@ impl Shared {
         let _ = self.joined.set(cluster_id.to_owned());
     }
 
-    /// Counts a closed connection as a loss, unless it was closed on purpose.
-    pub(super) fn note_end(&self, broker_id: i32, close: &Close) {
-        if !matches!(close, Close::Replaced | Close::Forgotten | Close::Shutdown) {
+    /// Counts a closed connection as a loss, unless it was closed on purpose. The pings of a cut link keep failing.
+    pub(super) fn note_end(&self, broker_id: i32, lane: Lane, close: &Close) {
+        if lane != Lane::Ping
+            && !matches!(close, Close::Replaced | Close::Forgotten | Close::Rerouted | Close::Shutdown)
+        {
             self.losses.send_modify(|losses| *losses.entry(broker_id).or_default() += 1);
         }
     }

@@ -5,7 +5,7 @@ use std::{fmt, io, sync::Arc};
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use uuid::Uuid;
 
-use super::close::Close;
+use super::{close::Close, dial::Wire};
 use crate::os::network::{Stream, TlsContext, starts_with_handshake};
 
 const DOMAIN: &str = ".tidemark.internal";
@@ -59,7 +59,21 @@ pub struct PeerTls {
 impl PeerTls {
     /// Connects to a broker. Returns `None` if the caller should connect without TLS instead.
     pub(super) async fn connect(&self, broker_id: i32, host: &str, port: u16) -> io::Result<Option<Stream>> {
-        match self.context.connect(host, port, &self.name_of(broker_id)).await {
+        self.unless_plaintext(self.context.connect(host, port, &self.name_of(broker_id)).await)
+    }
+
+    /// Like [`Self::connect`], over a stream that another broker forwards.
+    pub(super) async fn connect_over(
+        &self,
+        broker_id: i32,
+        stream: Box<dyn Wire>,
+    ) -> io::Result<Option<Box<dyn Wire>>> {
+        let encrypted = self.context.connect_over(stream, &self.name_of(broker_id)).await;
+        self.unless_plaintext(encrypted.map(|stream| Box::new(stream) as _))
+    }
+
+    fn unless_plaintext<S>(&self, encrypted: io::Result<S>) -> io::Result<Option<S>> {
+        match encrypted {
             // A broker without TLS closes the connection. A certificate error never leads to a plaintext connection.
             Err(error) if matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) => {
                 let problem = "it closed the connection during the TLS handshake; check its tidemark.raft.tls";

@@ -25,8 +25,12 @@ use super::{
     tunnel,
 };
 use crate::{
+    liveness::{Liveness, Silence},
     metrics::Registry,
-    os::{network::Listener, random::Random},
+    os::{
+        network::{Interruptible, Listener},
+        random::Random,
+    },
     tasks::{self, TaskKind},
 };
 
@@ -87,13 +91,14 @@ impl Transport {
     /// Sets the address of a broker. If the address has changed, pending calls to the old one fail.
     pub fn set_peer(&self, broker_id: i32, host: &str, port: u16) {
         let mut peers = self.peers.write();
-        let known = peers.lines.get(&broker_id).is_some_and(|[peer, _]| peer.host == host && peer.port == port);
+        let known = peers.lines.get(&broker_id).is_some_and(|[peer, ..]| peer.host == host && peer.port == port);
         if known || peers.closed || broker_id == self.shared.identity.broker_id {
             return;
         }
         let lines = Lane::ALL
             .map(|lane| Arc::new(PeerConnection::new(self.shared.clone(), broker_id, lane, host.to_owned(), port)));
         let former = peers.lines.insert(broker_id, lines);
+        self.shared.addresses.lock().insert(broker_id, (host.to_owned(), port));
         drop(peers);
         end(former.iter().flatten(), &CallError::NoAddress(broker_id));
     }
@@ -104,7 +109,7 @@ impl Transport {
         let mut peers = self.peers.write();
         let former: Vec<[Arc<PeerConnection>; Lane::ALL.len()]> = peers.lines.values().cloned().collect();
         for lines in peers.lines.values_mut() {
-            let [peer, _] = lines.clone();
+            let [peer, ..] = lines.clone();
             let (host, port) = (peer.host.clone(), peer.port);
             *lines = Lane::ALL
                 .map(|lane| Arc::new(PeerConnection::new(self.shared.clone(), peer.to, lane, host.clone(), port)));
@@ -167,15 +172,41 @@ impl Transport {
         }
     }
 
-    /// Opens a byte stream to a broker, where [`Service::accept_tunnel`] receives it.
+    /// Opens a byte stream to a broker, where [`Service::accept_tunnel`] receives it. The stream fails when the view gives
+    /// the broker up.
     ///
     /// # Errors
     /// The broker is unknown or unreachable, or it rejects this broker.
     pub async fn open_tunnel(&self, to: i32) -> io::Result<Box<dyn Wire>> {
-        let lines = self.peers.read().lines.get(&to).cloned();
-        let [peer, _] = lines.ok_or_else(|| io::Error::other(CallError::NoAddress(to)))?;
-        let opening = tunnel::open(&self.shared, to, &peer.host, peer.port);
-        timeout(self.shared.config.handshake_max, opening).await?.map_err(io::Error::other)
+        const GIVEN_UP: &str = "the broker does not answer, or is impaired";
+        let opening = async {
+            let peer = self.peers.read().lines.get(&to).map(|[peer, ..]| peer.clone());
+            let peer = peer.ok_or_else(|| io::Error::other(CallError::NoAddress(to)))?;
+            let _turn = peer.openings.acquire().await;
+            timeout(self.shared.config.handshake_max, tunnel::open(&self.shared, to)).await?.map_err(io::Error::other)
+        };
+        let mut given_up = Box::pin(self.shared.liveness.until_given_up(to));
+        tokio::select! {
+            biased;
+            () = &mut given_up => Err(io::Error::other(GIVEN_UP)),
+            opened = opening => Ok(Box::new(Interruptible::new(opened?, given_up, GIVEN_UP))),
+        }
+    }
+
+    /// Returns the view that the connections follow.
+    pub(crate) fn liveness(&self) -> &Liveness {
+        &self.shared.liveness
+    }
+
+    /// Returns when each broker last responded to a call without a detour.
+    pub(crate) fn last_answers(&self) -> Vec<(i32, Instant)> {
+        let last = |lines: &[Arc<PeerConnection>]| lines.iter().filter_map(|line| line.answered_at()).max();
+        self.peers.read().lines.iter().filter_map(|(id, lines)| Some((*id, last(lines)?))).collect()
+    }
+
+    /// Finds out why a broker is silent, within twice `step_max`.
+    pub(crate) async fn examine(&self, to: i32, step_max: Duration) -> Silence {
+        self.shared.examine(to, step_max).await
     }
 
     fn queue(

@@ -13,9 +13,19 @@ use super::{
 use crate::os::network::Stream;
 
 /// Opens a tunnel to broker `to`.
-pub(super) async fn open(shared: &Shared, to: i32, host: &str, port: u16) -> Result<Box<dyn Wire>, Close> {
-    let (mut stream, us) = (shared.connect(to, host, port).await?, shared.us());
-    stream.write_all(&TunnelHello { from: us.broker_id, cluster_id: us.cluster_id.clone() }.encode()).await?;
+pub(super) async fn open(shared: &Shared, to: i32) -> Result<Box<dyn Wire>, Close> {
+    greet(shared, shared.connect(to, shared.detour_to(to)).await?, to, None).await
+}
+
+/// Makes a tunnel of a new connection to broker `to`. It ends there, or at the port of the broker `onward`.
+pub(super) async fn greet(
+    shared: &Shared,
+    mut stream: Box<dyn Wire>,
+    to: i32,
+    onward: Option<i32>,
+) -> Result<Box<dyn Wire>, Close> {
+    let us = shared.us();
+    stream.write_all(&TunnelHello { from: us.broker_id, onward, cluster_id: us.cluster_id.clone() }.encode()).await?;
     stream.flush().await?;
     let envelope = Envelope::read(&mut stream).await?;
     HelloResponse::decode(&envelope)?

@@ -7,6 +7,8 @@
 #[doc(hidden)]
 pub mod fixtures;
 pub mod journal;
+#[doc(hidden)]
+pub mod liveness;
 pub mod log;
 pub mod metadata;
 pub mod metrics;

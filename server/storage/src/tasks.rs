@@ -77,6 +77,9 @@ pub enum TaskKind {
     Route,
     /// Waits for SIGTERM and Ctrl-C.
     Signals,
+    /// Pings the other brokers, or tells a supervisor that this one runs.
+    #[doc(hidden)]
+    Liveness,
 }
 
 impl TaskKind {

@@ -28,6 +28,7 @@ use super::{
     transfers::InFlight,
 };
 use crate::{
+    liveness::{Liveness, Peer},
     metadata::{Image, MetadataRecord, topic_config::BrokerDefaults},
     os::{clock::Clock, random::Random},
 };
@@ -74,6 +75,7 @@ pub struct Controller {
     pub(super) producer_ids: Mutex<ProducerIdBlock>,
     pub(super) log: Box<dyn MetadataLog>,
     pub(super) peers: Arc<dyn Peers>,
+    liveness: Liveness,
     pub(super) role_period: watch::Sender<RolePeriod>,
     /// Set when the controlled shutdown of this broker begins.
     #[doc(hidden)]
@@ -113,6 +115,7 @@ impl Controller {
             publisher: Publisher::new(image.clone(), listener),
             producer_ids: Mutex::new(ProducerIdBlock::default()),
             peers: Arc::new(NoPeers),
+            liveness: Liveness::default(),
             role_period: watch::Sender::new(RolePeriod::ALONE),
             is_stopping: watch::Sender::new(false),
             change_lock: Mutex::new(()),
@@ -134,6 +137,18 @@ impl Controller {
         self.peers = peers.into();
         self.set_role(Role::Observer { leader: None });
         self
+    }
+
+    /// Makes the controller follow this view of the brokers.
+    #[doc(hidden)]
+    pub fn following(self, liveness: Liveness) -> Self {
+        Self { liveness, ..self }
+    }
+
+    /// Returns this broker's view of the others and of itself.
+    #[doc(hidden)]
+    pub fn liveness(&self) -> &Liveness {
+        &self.liveness
     }
 
     /// Returns the latest image.
@@ -219,8 +234,12 @@ impl Controller {
         self.sessions().restart(&self.image.load(), self.now_ms());
     }
 
-    /// Returns the brokers that are shutting down.
+    /// Returns the brokers that must get no leadership, because they are shutting down or failing.
     pub(super) fn leaving(&self) -> BTreeSet<i32> {
-        self.sessions().leaving()
+        let view = self.liveness.view();
+        let mut leaving = self.sessions().leaving();
+        leaving.extend(view.peers_that(Peer::is_failing));
+        leaving.extend(view.own.impairment.map(|_| self.config.node_id));
+        leaving
     }
 }

@@ -41,6 +41,12 @@ impl ImageHandle {
         let _ = self.0.applied.subscribe().wait_for(|applied| *applied >= offset).await;
     }
 
+    /// Wakes the subscribers although the image is the same, because a broker has left or entered the service.
+    #[doc(hidden)]
+    pub fn wake_followers(&self) {
+        self.0.applied.send_modify(|_| ());
+    }
+
     /// Subscribes to the applied offset.
     pub fn follow(&self) -> watch::Receiver<i64> {
         self.0.applied.subscribe()

@@ -90,7 +90,8 @@ impl Controller {
                 let sessions = self.sessions();
                 (sessions.is_live(known, self.now_ms()), sessions.was_replaced(broker_id, incarnation))
             };
-            let is_stopping = known.fenced || self.leaving().contains(&broker_id) || is_restart(known, &client, &raft);
+            let is_stopping =
+                known.fenced || self.sessions().leaving().contains(&broker_id) || is_restart(known, &client, &raft);
             if live && (replaced || !is_stopping) {
                 tracing::warn!(
                     broker_id,
@@ -141,7 +142,8 @@ impl Controller {
         let may_stop = wants_shutdown && drain.is_empty();
         self.order(drain);
         let fenced = match next {
-            FencingChange::Unfence => {
+            // A broker that sends heartbeats but receives nothing would be fenced again at once.
+            FencingChange::Unfence if !self.liveness().peer(broker_id).is_lost => {
                 self.commit_one(MetadataRecord::UnfenceBroker { broker_id, incarnation }).await?;
                 tracing::info!(broker_id, "broker has caught up and is unfenced");
                 false
@@ -162,15 +164,33 @@ impl Controller {
         self.commit(&[record]).await
     }
 
-    /// Fences the brokers whose sessions have expired.
+    /// Returns the unfenced brokers that the view has lost, and those whose sessions have expired. A broker that
+    /// answers its pings is excused while a disk or the load explains its missing heartbeats.
+    fn gone(&self) -> Vec<(i32, Uuid)> {
+        let image = self.image.load();
+        let view = self.liveness().view();
+        let expired = self.sessions().silent(&image, self.now_ms());
+        // An operator who has chosen a timeout gets no earlier fence, unless the broker itself has given up.
+        let waits = self.config.broker_defaults.fixed.contains_key("broker.session.timeout.ms");
+        let is_gone = |broker: &&Broker| {
+            let peer = view.peer(broker.id);
+            if expired.contains(&(broker.id, broker.incarnation)) {
+                let runs = broker.id == self.config.node_id || peer.is_connected() && peer.standing.is_some();
+                return !(runs && (peer.is_impaired() || !view.slack.is_zero()));
+            }
+            peer.is_lost && (!waits || peer.is_out_of_service())
+        };
+        image.brokers().filter(|broker| !broker.fenced).filter(is_gone).map(|one| (one.id, one.incarnation)).collect()
+    }
+
+    /// Fences the brokers that are gone.
     pub(super) async fn fence_expired(&self) -> Result<(), ControllerError> {
-        let silent = |controller: &Self| controller.sessions().silent(&controller.image.load(), controller.now_ms());
-        if silent(self).is_empty() {
+        if self.gone().is_empty() {
             return Ok(());
         }
         let _guard = self.lock_changes().await?;
         // A broker may have sent a request while this call waited for the lock.
-        let silent = silent(self);
+        let silent = self.gone();
         let records: Vec<_> = silent
             .iter()
             .map(|(broker_id, incarnation)| MetadataRecord::FenceBroker {
@@ -180,7 +200,7 @@ impl Controller {
             .collect();
         self.commit(&records).await?;
         for (broker_id, _) in silent {
-            tracing::warn!(broker_id, "the broker's session has expired; it is fenced");
+            tracing::warn!(broker_id, "the broker does not answer; it is fenced");
         }
         Ok(())
     }

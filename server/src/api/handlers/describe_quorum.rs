@@ -11,16 +11,17 @@ use tidemark_wire::{
     own_topics::METADATA,
     shape::{Kind, Shape, field},
 };
+use tokio::time::Instant;
 
 use crate::{
     api::{
         context::RequestContext,
         error_code::{NONE, denial_text},
-        reply::HandlerAction,
+        reply::{HandlerAction, Reply},
         topic::text,
     },
     controller::{ControllerError, Quorum, QuorumReplica},
-    metadata::{Image, Operation},
+    metadata::{Image, NO_BROKER, Operation},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -52,8 +53,22 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeQuorumRe
     if !known {
         return HandlerAction::ready(&unknown(request), context.version);
     }
+    let context = context.clone();
+    HandlerAction::now_or_exclusive(async move {
+        let log = context.broker.partitions.metadata_log();
+        let is_controller = log.may_serve_reads(Instant::now()).await && log.role().leads();
+        let reply = Reply::encode(&describe(&context, is_controller), context.version)?;
+        Ok(Reply { not_controller: !is_controller, ..reply })
+    })
+}
+
+/// Another broker than the controller answers only if it could not forward the request, and then it names no leader.
+fn describe(context: &RequestContext, is_controller: bool) -> DescribeQuorumResponse {
     let controller = &context.broker.controller;
-    let quorum = controller.quorum();
+    let mut quorum = controller.quorum();
+    if !is_controller {
+        quorum.leader_id = NO_BROKER;
+    }
     let image = controller.image();
     let nodes = nodes(&quorum, &image);
     let described = partition(quorum, &image, context.version);
@@ -62,7 +77,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeQuorumRe
     if context.version >= 2 {
         response = response.with_nodes(nodes);
     }
-    HandlerAction::ready(&response, context.version)
+    response
 }
 
 fn partition(quorum: Quorum, image: &Image, version: i16) -> PartitionData {

@@ -69,7 +69,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: FindCoordinatorR
     if keys.iter().all(|(authorized, _)| authorized.is_err())
         || context.broker.controller.image().topic(topic).is_some()
     {
-        return HandlerAction::ready(&response(version, found(context, topic, keys)), version);
+        return context.respond_or_send_away(&response(version, found(context, topic, keys)), true);
     }
     // Kafka would respond with COORDINATOR_NOT_AVAILABLE and let the client retry. This waits briefly instead.
     let context = context.clone();

@@ -14,6 +14,7 @@ use kafka_protocol::{
     protocol::Message,
 };
 use tidemark_wire::shape::{Kind, Shape, field};
+use tokio::time::Instant;
 
 use crate::{
     api::{
@@ -100,13 +101,15 @@ async fn topics(context: &RequestContext, request: ListOffsetsRequest) -> Vec<Li
         }
         topics.push(ListOffsetsTopicResponse::default().with_name(topic.name.clone()));
     }
+    let asked = Instant::now();
     for some in wanted.chunks(LOOKUPS_AT_ONCE) {
         let (mut lookups, image) = (Vec::with_capacity(some.len()), &image);
         for &(place, requested, checked) in some {
             let name = &request.topics[place].name;
-            lookups.push(when_cached(move || {
-                checked.and_then(|()| lookup(context, image, name, requested, read_committed))
-            }));
+            lookups.push(async move {
+                checked?;
+                lookup(context, image, name, requested, read_committed, asked).await
+            });
         }
         let found = join_all(lookups).await;
         for ((place, requested, _), found) in some.iter().zip(found) {
@@ -116,16 +119,20 @@ async fn topics(context: &RequestContext, request: ListOffsetsRequest) -> Vec<Li
     topics
 }
 
-fn lookup(
+async fn lookup(
     context: &RequestContext,
     image: &Image,
     topic: &str,
     requested: &ListOffsetsPartition,
     read_committed: bool,
+    asked: Instant,
 ) -> Result<FoundOffset, ResponseError> {
     let spec = spec(requested.timestamp, context.version).ok_or(ResponseError::UnsupportedVersion)?;
     let partition = partition_of(&context.broker, image.topic(topic), requested.partition_index)?;
-    let found = partition.offset_for(spec, read_committed, requested.current_leader_epoch);
+    if !partition.may_serve_reads(asked).await {
+        return Err(ResponseError::NotLeaderOrFollower);
+    }
+    let found = when_cached(|| partition.offset_for(spec, read_committed, requested.current_leader_epoch)).await;
     found.map_err(|error| match error.response_error() {
         ResponseError::OffsetNotAvailable if context.version < NOT_AVAILABLE_SINCE => ResponseError::LeaderNotAvailable,
         error => error,

@@ -67,14 +67,19 @@ pub(in crate::api) fn handle(context: &RequestContext, request: MetadataRequest)
     // As in Kafka, a topic that this request creates appears only in the response to the client's retry.
     let mut response = response(context, &image, &request, &wanted);
     response.topics.extend(denied);
-    if missing.is_empty() {
-        return HandlerAction::ready(&response, version);
+    if missing.is_empty() || context.is_impaired() {
+        return context.respond_or_send_away(&response, response.topics.iter().any(may_be_known_elsewhere));
     }
     let context = context.clone();
     HandlerAction::decided(version, async move {
         auto_create::create(&context, &missing).await;
         response
     })
+}
+
+/// Whether a broker with newer metadata may know the topic, or other leaders for it.
+fn may_be_known_elsewhere(topic: &MetadataResponseTopic) -> bool {
+    topic.partitions.is_empty() || topic.partitions.iter().any(|partition| partition.replica_nodes.len() > 1)
 }
 
 fn wanted(request: &MetadataRequest, version: i16) -> Result<TopicSelection, ResponseError> {

@@ -6,13 +6,14 @@ use tokio::sync::watch;
 
 use super::{
     discovery::{Origin, discover_cluster, foreign_cluster, introduce},
-    failover::elect_successors,
+    failover::{elect_successors, follow_view},
     follower::Follower,
     join::{JoinClient, JoinRequest},
     links::Links,
     member::{HAND_OVER_MAX, Member},
     metadata::Metadata,
     peer_service::{Modules, PeerService},
+    pings::Pings,
     reconcile::reconcile,
 };
 use crate::{
@@ -106,29 +107,13 @@ impl Cluster {
     /// The metadata log cannot be read, or the disk failed.
     pub async fn enter(
         &self,
-        storage: &Storage,
+        storage: &Arc<Storage>,
         modules: (&Arc<Partitions>, &Arc<Controller>, &Arc<Follower>),
         registration: Registration,
         stop: watch::Receiver<bool>,
     ) -> Result<(), StartError> {
         let (partitions, controller, follower) = modules;
-        let sessions = SessionConfig {
-            ticking: Some(METADATA_LOG),
-            loaded_max: self.config.loaded_members_max,
-            random: self.random.clone(),
-        };
-        let groups = RaftGroups::with_sessions(
-            Arc::new(self.links.clone()),
-            RaftGroupTiming::with_lease_ms(self.config.lease_ms),
-            sessions,
-        )?;
-        self.config.recovery_wait.inspect(|wait| groups.release_after(*wait));
-        partitions.join_groups(groups.clone());
-        let links = self.links.clone();
-        let modules =
-            Modules { groups: groups.clone(), controller: controller.clone(), partitions: partitions.clone(), links };
-        self.peer_service.open(modules);
-        until_stopped(TaskKind::Failover, stop.clone(), elect_successors(self.links.transport.clone(), groups));
+        self.start_raft(storage, partitions, controller, &stop)?;
         partitions.start_metadata_group(self.node).await?;
         // Add the brokers that are not in the list of voters.
         for known in controller.image().brokers().filter(|known| !self.config.names(known.id)) {
@@ -175,6 +160,42 @@ impl Cluster {
         until_stopped(TaskKind::Reconcile, stop, reconcile(partitions.clone(), image));
         // A topic that is created while this broker is fenced would never prefer it as a leader.
         self.await_registration(controller, |own| !own.fenced).await;
+        Ok(())
+    }
+
+    /// Creates the set of Raft groups, and starts the tasks that find out when their leaders fail.
+    fn start_raft(
+        &self,
+        storage: &Arc<Storage>,
+        partitions: &Arc<Partitions>,
+        controller: &Arc<Controller>,
+        stop: &watch::Receiver<bool>,
+    ) -> Result<(), StartError> {
+        let Links { transport, broker_id, .. } = &self.links;
+        let sessions = SessionConfig {
+            ticking: Some(METADATA_LOG),
+            loaded_max: self.config.loaded_members_max,
+            random: self.random.clone(),
+            liveness: transport.liveness().clone(),
+        };
+        let timing = RaftGroupTiming::with_lease_ms(self.config.lease_ms);
+        let groups = RaftGroups::with_sessions(Arc::new(self.links.clone()), timing, sessions)?;
+        self.config.recovery_wait.inspect(|wait| groups.release_after(*wait));
+        partitions.join_groups(groups.clone());
+        let pings = Pings::new(*broker_id, Duration::from_millis(self.config.lease_ms), transport.clone());
+        self.peer_service.open(Modules {
+            groups: groups.clone(),
+            controller: controller.clone(),
+            partitions: partitions.clone(),
+            links: self.links.clone(),
+            pings: pings.clone(),
+        });
+        let image = controller.image_handle();
+        until_stopped(TaskKind::Liveness, stop.clone(), pings.clone().follow_voters(partitions.clone()));
+        until_stopped(TaskKind::Liveness, stop.clone(), pings.run(image.clone(), storage.clone()));
+        let following = follow_view(transport.liveness().clone(), groups.clone(), image.clone());
+        until_stopped(TaskKind::Failover, stop.clone(), following);
+        until_stopped(TaskKind::Failover, stop.clone(), elect_successors(transport.clone(), groups));
         Ok(())
     }
 

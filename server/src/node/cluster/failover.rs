@@ -1,10 +1,15 @@
-//! Starts elections at once for the Raft groups whose leader's connections have broken.
+//! Starts elections at once for the Raft groups whose leader's connections have broken, or whose leader the view has given up.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 
-use crate::{raft::RaftGroups, transport::Transport};
+use crate::{
+    controller::ImageHandle,
+    liveness::{Liveness, Peer, View},
+    raft::RaftGroups,
+    transport::Transport,
+};
 
 /// Never returns.
 pub(in crate::node) async fn elect_successors(transport: Arc<Transport>, groups: RaftGroups) {
@@ -35,6 +40,29 @@ pub(in crate::node) async fn elect_successors(transport: Arc<Transport>, groups:
                     return;
                 }
             }
+        }
+    }
+}
+
+/// Passes each change of the view on to Raft, and to those who wait for news about brokers. Never returns.
+pub(in crate::node) async fn follow_view(liveness: Liveness, groups: RaftGroups, image: ImageHandle) {
+    let mut views = liveness.follow();
+    let mut old = Arc::<View>::default();
+    let mut elections = FuturesUnordered::new();
+    let out_of_service =
+        |view: &View| (view.own.is_out_of_service, Vec::from_iter(view.peers_that(Peer::is_out_of_service)));
+    loop {
+        let new = views.borrow_and_update().clone();
+        groups.follow_view(&old, &new);
+        let failed = new.peers_that(Peer::is_failing).filter(|id| !old.peer(*id).is_failing());
+        elections.extend(failed.map(|id| groups.campaign_against(id)));
+        if out_of_service(&old) != out_of_service(&new) {
+            image.wake_followers();
+        }
+        old = new;
+        tokio::select! {
+            Some(()) = elections.next() => {}
+            _ = views.changed() => {}
         }
     }
 }

@@ -16,11 +16,13 @@ pub(in crate::node) enum Kind {
     Forward = 5,
     /// A request to join the metadata's Raft group.
     Join = 6,
+    /// A sign of life, with the sender's standing.
+    Ping = 7,
 }
 
 impl Kind {
     pub fn from_byte(byte: u8) -> Option<Self> {
-        [Self::Hello, Self::Raft, Self::Controller, Self::LeaderRequest, Self::Forward, Self::Join]
+        [Self::Hello, Self::Raft, Self::Controller, Self::LeaderRequest, Self::Forward, Self::Join, Self::Ping]
             .into_iter()
             .find(|kind| *kind as u8 == byte)
     }

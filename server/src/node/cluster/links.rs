@@ -12,6 +12,7 @@ use uuid::Uuid;
 use super::{kind::Kind, peer_service::PeerService};
 use crate::{
     controller::{MessageKind, PeerCallFuture, Peers},
+    liveness::Route,
     metadata::{Broker, Endpoint, Format},
     raft::{Lane as GroupLane, NodeId, RaftTransport, RaftTransportError},
     transport::{CallError, Caller, Lane, Service, Transport},
@@ -41,10 +42,22 @@ impl Links {
         }
     }
 
-    /// Calls a broker. A call to this broker bypasses the network.
+    /// Calls a broker, and waits until the view gives it up. A call to this broker bypasses the network.
     pub fn call(&self, to: i32, lane: Lane, kind: Kind, body: Bytes) -> BoxFuture<'static, Result<Bytes, CallError>> {
         if to != self.broker_id {
-            return self.transport.call(to, lane, kind as u8, vec![body], MESSAGE_WITHIN).boxed();
+            if self.transport.liveness().peer(to).route == Route::Silent {
+                let why = "it does not answer the pings".to_owned();
+                return std::future::ready(Err(CallError::Unreachable { broker_id: to, why })).boxed();
+            }
+            let given_up = self.transport.liveness().until_given_up(to);
+            let called = self.transport.call(to, lane, kind as u8, vec![body], MESSAGE_WITHIN);
+            return Box::pin(async move {
+                tokio::select! {
+                    biased;
+                    response = called => response,
+                    () = given_up => Err(CallError::Stalled(to)),
+                }
+            });
         }
         let Some(peer_service) = self.peer_service.upgrade() else {
             return std::future::ready(Err(CallError::Stopped)).boxed();

@@ -18,6 +18,7 @@ mod links;
 mod member;
 mod metadata;
 mod peer_service;
+mod pings;
 mod reconcile;
 mod standalone;
 

@@ -8,7 +8,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 
-use super::{discovery::hello, forward, join, kind::Kind, links::Links};
+use super::{discovery::hello, forward, join, kind::Kind, links::Links, pings::Pings};
 use crate::{
     api::BrokerServices,
     config::ClusterConfig,
@@ -28,6 +28,7 @@ pub(in crate::node) struct Modules {
     pub controller: Arc<Controller>,
     pub partitions: Arc<Partitions>,
     pub links: Links,
+    pub pings: Arc<Pings>,
 }
 
 /// Handles `Hello` from the start, and all other calls once the modules exist.
@@ -87,6 +88,7 @@ impl Service for PeerService {
         match kind {
             Kind::Hello => refused(Refusal::Response(String::new())),
             Kind::Raft => raft(modules, from, body),
+            Kind::Ping => std::future::ready(modules.pings.answer(from.broker_id, &body)).boxed(),
             Kind::Controller => {
                 let controller = modules.controller.clone();
                 // A separate task completes the request even if the caller disconnects.

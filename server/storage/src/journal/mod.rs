@@ -20,6 +20,7 @@
 //! each sync covers everything written during the previous one. The thread sleeps while nothing is written.
 
 mod checkpoint;
+mod disk_watch;
 mod emergency;
 mod error;
 mod file;
@@ -39,6 +40,8 @@ mod writer;
 mod tests;
 
 pub use checkpoint::{Checkpoint, LogEnd, MemberCheckpoint, ReplicaCheckpoint};
+#[doc(hidden)]
+pub use disk_watch::DiskWatch;
 pub use error::{JournalError, JournalFailure};
 pub(crate) use record::KIND_SYNCED;
 pub use record::{InstalledSnapshot, Lsn, OwnedRecord, Record, ReplicaId, SyncedLog, TornTail, fuzz_journal_record};

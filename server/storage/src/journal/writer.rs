@@ -3,6 +3,7 @@
 //! An append calls `write()` under one mutex before it returns, so the record survives `kill -9` from then on. The sync
 //! thread syncs everything written during its previous sync, and then runs the callbacks in stream order.
 
+mod disk_test;
 mod spare;
 
 use std::{
@@ -22,6 +23,7 @@ use tidemark_system::{Condvar, Mutex, MutexGuard};
 use self::spare::OnRoom;
 use super::{
     checkpoint::{self, Checkpoint},
+    disk_watch::DiskWatch,
     emergency,
     error::{JournalError, JournalFailure},
     file::{FILE_HEADER_LEN, FileHeader, JournalFile, at, unless_full},
@@ -101,6 +103,7 @@ struct Shared {
     synced: AtomicU64,
     syncs: AtomicU64,
     sync_times: Histogram,
+    disk_watch: DiskWatch,
     /// The bytes that can be written without creating a file.
     room: AtomicU64,
     /// Creates spare files.
@@ -188,6 +191,7 @@ impl Journal {
             synced: AtomicU64::new(start.end.0),
             syncs: AtomicU64::new(0),
             sync_times: Histogram::default(),
+            disk_watch: DiskWatch::default(),
             room: AtomicU64::new(0),
             jobs: Jobs::new("journal-file", usize::from(!start.config.inline_sync)),
             thread: Mutex::new(None),
@@ -540,10 +544,9 @@ impl Shared {
             });
             (std::mem::take(&mut state.dirty), state.end, mark)
         };
-        let synced = dirty.iter().try_for_each(|file| self.sync_times.time(|| file.sync_data()));
-        if let Err(cause) =
-            synced.and_then(|()| mark.map_or(Ok(()), |mark| mark_file.write(&self.disk, &self.dir, mark)))
-        {
+        let sync = |file: &SharedFile| self.disk_watch.watch_sync(|| self.sync_times.time(|| file.sync_data()));
+        let write_mark = |mark| self.disk_watch.watch(|| mark_file.write(&self.disk, &self.dir, mark));
+        if let Err(cause) = dirty.iter().try_for_each(sync).and_then(|()| mark.map_or(Ok(()), write_mark)) {
             return Err(self.fail(self.lock(), "sync", JournalError::Io { path: self.dir.clone(), cause }));
         }
         self.syncs.fetch_add(1, Ordering::Relaxed);

@@ -70,6 +70,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::PeerProtocol, 3..=3, 2),
     (Format::PeerProtocol, 4..=4, 3),
     (Format::PeerCall, 1..=6, 0),
+    (Format::PeerCall, 7..=7, 3),
     (Format::ControllerRequest, 1..=5, 0),
     (Format::ControllerRequest, 6..=6, 1),
     (Format::ControllerRequest, 7..=7, 3),

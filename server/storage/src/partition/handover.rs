@@ -38,11 +38,12 @@ impl Partition {
         }
     }
 
-    /// Returns the other members that are in sync, and the number of all members.
+    /// Returns the other members that are in sync and can lead, and the number of all members.
     fn others_in_sync(&self) -> (Vec<NodeId>, usize) {
         let members = self.member_progress();
         let others = members.iter().filter(|one| one.in_sync && Some(one.node) != self.replica.node());
-        (others.map(|one| one.node).collect(), members.len())
+        let can_lead = |node: &NodeId| self.groups.get().is_some_and(|groups| !groups.is_failing(node.broker()));
+        (others.map(|one| one.node).filter(can_lead).collect(), members.len())
     }
 
     fn transfer_leadership(&self, to: NodeId, cause: &'static str) {

@@ -142,6 +142,12 @@ impl Partition {
         Some(Leadership { topic_id, partition, leader_epoch, in_sync, members })
     }
 
+    /// Returns whether this replica has given up the leadership of this epoch or of a later one.
+    #[doc(hidden)]
+    pub fn has_stepped_down(&self, epoch: i32) -> bool {
+        self.replica.has_stepped_down(epoch)
+    }
+
     /// Returns the leader's broker and epoch as this replica knows them. The metadata learns of them later.
     pub fn known_leader(&self) -> Option<(i32, i32)> {
         match self.role() {

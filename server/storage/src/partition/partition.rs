@@ -284,6 +284,12 @@ impl Partition {
         self.replica.confirm_leadership().await
     }
 
+    /// Returns whether a client may take this replica's end for current. A leader in doubt waits briefly, from `asked` on.
+    #[doc(hidden)]
+    pub async fn may_serve_reads(&self, asked: Instant) -> bool {
+        self.replica.may_serve_reads(asked).await
+    }
+
     /// Returns whether an append is accepted now without waiting. If not, use [`Self::wait_for_capacity`].
     pub fn has_capacity(&self) -> bool {
         self.has_capacity_for(0)

@@ -1,5 +1,7 @@
 //! Collects what `cluster status` shows about the partitions of this broker.
 
+use std::time::Duration;
+
 use tidemark_wire::broker::{BrokerProblem, kind};
 
 use super::partitions::Partitions;
@@ -9,6 +11,10 @@ const DISK_FULL: &str =
 
 const DAMAGED: &str = "records on its disk are damaged, and it does not serve them; its log names them";
 
+/// A slower sync is a problem until the next one, or until the disk has rested for `SLOW_SYNC_SHOWN`.
+const SLOW_SYNC: Duration = Duration::from_secs(2);
+const SLOW_SYNC_SHOWN: Duration = Duration::from_secs(15);
+
 impl Partitions {
     /// Returns what an operator should know.
     pub fn problems(&self) -> Vec<BrokerProblem> {
@@ -16,6 +22,7 @@ impl Partitions {
         let problems = [
             (kind::CLOCK, now.is_behind().then(|| self.describe_wrong_clock(now))),
             (kind::DISK, self.storage.lacks_space().then(|| DISK_FULL.to_owned())),
+            (kind::SLOW_DISK, self.describe_slow_disk(SLOW_SYNC)),
             (kind::DAMAGE, (self.storage.damage_count() > 0).then(|| DAMAGED.to_owned())),
             (kind::EXPIRED_RECORDS, self.describe_expired_arrivals()),
             (kind::MISSING_PARTITIONS, self.describe_missing(None)),
@@ -23,6 +30,20 @@ impl Partitions {
         let problem =
             |(kind, message): (&str, Option<String>)| Some(BrokerProblem { kind: kind.to_owned(), message: message? });
         problems.into_iter().filter_map(problem).collect()
+    }
+
+    /// Describes a disk whose syncs take longer than `limit`.
+    #[doc(hidden)]
+    pub fn describe_slow_disk(&self, limit: Duration) -> Option<String> {
+        let disk = self.storage.disk_watch();
+        let delay = Some(disk.delay()).filter(|delay| *delay > limit && disk.rest() < SLOW_SYNC_SHOWN)?;
+        let what =
+            if disk.pending() >= delay { "has not finished a sync for" } else { "finished its last sync only after" };
+        Some(format!(
+            "the disk of {} {what} {:.1} s; look at the device and at what else uses it",
+            self.storage.dir().display(),
+            delay.as_secs_f64()
+        ))
     }
 
     /// Returns the free bytes of the disk that clients cannot use.

@@ -19,8 +19,9 @@ pub(super) fn preferred(
     if is_in_rack(broker.node_id) {
         return None;
     }
+    let is_failing = |id| broker.controller.liveness().peer(id).is_failing();
     let ids = info.replicas.iter().map(|replica| replica.broker_id);
-    let near: Vec<i32> = ids.filter(|id| is_in_rack(*id) && image.is_available(*id)).collect();
+    let near: Vec<i32> = ids.filter(|id| is_in_rack(*id) && image.is_available(*id) && !is_failing(*id)).collect();
     if near.is_empty() || fetch_offset < partition.log_start_offset() {
         return None;
     }

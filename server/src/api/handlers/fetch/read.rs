@@ -172,12 +172,16 @@ pub(super) async fn read(
 ) -> Read {
     let mut found = Read { responses: Vec::with_capacity(wanted.len()), ..Read::default() };
     let mut remaining = limits.max_bytes;
+    let asked = tokio::time::Instant::now();
     let may_index = limits.keys.is_some() && context.broker.controller.image().level() >= KEY_INDEX_LEVEL;
     let mut search = limits.keys.as_ref().map(|keys| KeySearch::new(keys, limits.read_committed, may_index));
     for (wanted, source) in wanted.iter().zip(sources) {
         let response = match source {
             Source::Unknown(error) => Ok(refused(wanted, *error, Some(Vec::new()))),
             Source::Refused(error) => Err(*error),
+            Source::Here(partition) if !partition.may_serve_reads(asked).await => {
+                Err(ResponseError::NotLeaderOrFollower)
+            }
             Source::Here(partition) => {
                 let mut read = when_cached(|| read_partition(partition, limits, wanted, remaining, found.bytes == 0))
                     .await

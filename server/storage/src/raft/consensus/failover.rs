@@ -35,9 +35,17 @@ impl RaftGroups {
     /// leaders or this broker has used up its attempts.
     pub async fn elect_successors(&self, broker: i32) {
         self.end_session(broker, None);
+        self.campaign_against(broker).await;
+    }
+
+    /// Like [`Self::elect_successors`], for the groups that have no sessions.
+    #[doc(hidden)]
+    pub async fn campaign_against(&self, broker: i32) {
         let mut candidates: Vec<Candidate> = self.candidates(broker);
         candidates.sort_by_key(|candidate| candidate.wait);
-        let mut begin = Instant::now() + self.timing().lease();
+        let heard = candidates.iter().filter_map(|candidate| candidate.group.standing.lock().heard.take()).max();
+        let now = Instant::now();
+        let mut begin = now.max(heard.unwrap_or(now) + self.timing().lease());
         for _ in 0..ROUNDS {
             if candidates.is_empty() {
                 return;

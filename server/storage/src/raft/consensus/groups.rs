@@ -64,6 +64,8 @@ pub struct RaftGroup {
     pub(super) key: ReplicaKey,
     pub(super) replica: Weak<Replica>,
     pub(super) slot: Mutex<Slot>,
+    /// Counts the state machines. One applies its last entries after its instance has shut down.
+    pub(super) machines: Arc<()>,
     /// Whether an instance has run. Only a later one may continue as the leader.
     pub(super) has_run: AtomicBool,
     pub(super) may_elect: AtomicBool,
@@ -153,7 +155,7 @@ impl RaftGroups {
         Self::with_sessions(
             transport,
             timing,
-            SessionConfig { ticking: None, loaded_max: usize::MAX, random: Random::os() },
+            SessionConfig { ticking: None, loaded_max: usize::MAX, random: Random::os(), liveness: Default::default() },
         )
     }
 
@@ -207,6 +209,7 @@ impl RaftGroups {
             key: replica_key(replica)?,
             replica: Arc::downgrade(replica),
             slot: Mutex::default(),
+            machines: Arc::default(),
             has_run: AtomicBool::new(false),
             may_elect: AtomicBool::new(is_whole),
             standing: Mutex::new(Standing::new(epoch, started)),

@@ -26,7 +26,7 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// A running openraft instance. It is not unloaded while anybody holds a handle.
+/// A running openraft instance. It is not unloaded while anybody holds a handle, unless its member steps down.
 pub(super) type Handle = Arc<Raft>;
 
 type Waiter = Box<dyn FnOnce(Result<Handle, String>) + Send>;
@@ -46,6 +46,11 @@ impl RaftGroup {
     /// Returns the instance if it is loaded.
     pub(super) fn loaded(&self) -> Option<Handle> {
         if let Slot::Loaded(raft) = &*self.slot.lock() { Some(Arc::clone(raft)) } else { None }
+    }
+
+    /// Whether the member has no instance, and none is on its way.
+    pub(super) fn is_unloaded(&self) -> bool {
+        matches!(*self.slot.lock(), Slot::Unloaded)
     }
 
     /// Returns the instance, after loading it if necessary.
@@ -111,7 +116,8 @@ impl RaftGroup {
                 std::mem::take(&mut standing.is_electing)
             };
             let network = Network::of(self, &groups);
-            let (store, machine) = (LogStore(Arc::clone(replica)), MemberStateMachine(Arc::clone(replica)));
+            let store = LogStore(Arc::clone(replica));
+            let machine = MemberStateMachine(Arc::clone(replica), Arc::clone(&self.machines));
             replica.set_loading(true, has_no_lease);
             let built = Raft::build(self.node, groups.config(ticks), network, store, machine).await;
             replica.set_loading(false, false);
@@ -175,12 +181,12 @@ impl RaftGroup {
         self.stir();
     }
 
-    /// Unloads the instance if nobody uses it and `is_idle` holds. Returns whether it did.
-    pub(super) async fn unload(self: &Arc<Self>, replica: &Replica, is_idle: impl FnOnce(&Raft) -> bool) -> bool {
+    /// Unloads the instance if `may_go` holds for it. Returns whether it did.
+    pub(super) async fn unload(self: &Arc<Self>, replica: &Replica, may_go: impl FnOnce(&Handle) -> bool) -> bool {
         let raft = {
             let mut slot = self.slot.lock();
             let Slot::Loaded(raft) = &*slot else { return false };
-            if Arc::strong_count(raft) > 1 || !is_idle(raft) {
+            if !may_go(raft) {
                 return false;
             }
             let raft = Arc::clone(raft);
@@ -191,6 +197,9 @@ impl RaftGroup {
         let _ = raft.shutdown().await;
         drop(raft);
         self.sessions.note_unloaded();
+        while Arc::strong_count(&self.machines) > 1 {
+            sleep(Duration::from_millis(1)).await;
+        }
         // The next instance assumes that the whole log is durable. If the journal has failed, the broker is stopping.
         if replica.journal_synced().await.is_err() {
             self.shut_down().await;

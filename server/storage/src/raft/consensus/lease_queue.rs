@@ -64,16 +64,16 @@ impl RaftGroup {
         }
     }
 
-    /// Waits until the leader has a lease, another member leads, or the time is up. An idle leader renews its lease here.
+    /// Waits until the leader has a lease, it no longer leads, or the time is up. An idle leader renews its lease here.
     pub(super) async fn await_lease(&self, raft: &Raft) {
         let (mut acked, deadline, mut renew_at) = (raft.data_metrics(), Instant::now() + WAIT_MAX, Instant::now());
         // A new leader has its role before openraft's metrics stop naming its predecessor.
-        let another_leads = || {
+        let is_deposed = || {
             let leader = raft.server_metrics().borrow_watched().current_leader;
-            leader.is_some_and(|leader| leader != self.node)
-                && !self.replica.upgrade().is_some_and(|replica| replica.role().leads())
+            let Some(role) = self.replica.upgrade().map(|replica| replica.role()) else { return true };
+            !role.leads() && (leader.is_some_and(|leader| leader != self.node) || self.has_left(role.epoch()))
         };
-        while !self.has_lease(raft) && !another_leads() && Instant::now() < deadline {
+        while !self.has_lease(raft) && !is_deposed() && Instant::now() < deadline {
             if renew_at <= Instant::now() && self.standing.lock().lead.as_ref().is_some_and(|lead| lead.has_majority) {
                 renew_at = Instant::now() + POLL_INTERVAL;
                 // If the Raft group has stopped, the next line notices.

@@ -105,7 +105,7 @@ impl Peer {
         }
     }
 
-    /// Sends a request immediately and waits up to `within` for the response.
+    /// Sends a request immediately and waits up to `within` for the response, or longer in a slow cluster.
     fn call(
         &self,
         action: RPCTypes,
@@ -113,9 +113,14 @@ impl Peer {
         within: Duration,
     ) -> impl Future<Output = RpcResult<Bytes>> + Send + 'static {
         let (id, target) = (self.own, self.target);
-        let response = self.transport.call(target, Lane::Append, body);
+        let mut response = self.transport.call(target, Lane::Append, body);
+        let group = self.group.clone();
         async move {
-            match tokio::time::timeout(within, response).await {
+            let mut answered = tokio::time::timeout(within, &mut response).await;
+            if let (Err(_), Some(slack)) = (&answered, group.upgrade().map(|group| group.view().slack)) {
+                answered = tokio::time::timeout(slack, response).await;
+            }
+            match answered {
                 Ok(response) => response.map_err(failed),
                 Err(_) => Err(Timeout { action, id, target, timeout: within }.into()),
             }
@@ -217,6 +222,10 @@ impl RaftNetworkV2<RaftTypes> for Peer {
         request: VoteRequest<RaftTypes>,
         option: RPCOption,
     ) -> RpcResult<VoteResponse<RaftTypes>> {
+        // openraft's own timers know nothing of the view.
+        if self.group.upgrade().is_some_and(|group| group.defers_election()) {
+            return Err(Unreachable::from_string("the election is deferred").into());
+        }
         let body = message::vote(self.head(Kind::PreVote), &request);
         let response = self.call(RPCTypes::Vote, body, option.hard_ttl()).await?;
         message::read_vote_response(&response).map_err(malformed)

@@ -96,6 +96,10 @@ impl Replica {
         let order = BatchCommand { batch, header: *header, condition, now_ms, appended: Some(to_appended), unappended };
         let (to, epoch) = (ProposalResponder { to, _admitted: Some(admitted) }, self.role().epoch());
         let sent = group.propose(RaftCommand::Batch(Box::new(order)), to, epoch);
+        if sent.is_err() && !self.role().leads() {
+            // The member has just stepped down, and has dropped its instance.
+            return Err(self.not_leader());
+        }
         if let Err(ReplicaError::Storage(reason)) = &sent
             && self.is_run_by(&group)
         {

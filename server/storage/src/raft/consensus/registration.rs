@@ -34,6 +34,10 @@ pub(super) struct Standing {
     /// The earliest time for an election, and the attempts since there was a leader.
     pub campaign_at: Instant,
     pub attempts: u32,
+    /// When the member stored its vote, if that election is still open.
+    pub voted: Option<Instant>,
+    /// The last epoch in which the member has stepped down.
+    pub left_epoch: Option<i32>,
     /// The epoch that the member knew when it last looked.
     pub epoch: i32,
     /// When the instance was last needed, and when a record was last written.
@@ -54,6 +58,10 @@ pub(super) struct Lead {
     pub links: Vec<Link>,
     /// Whether the leader has sessions with a majority.
     pub has_majority: bool,
+    /// Since when the voters without a session could elect another leader.
+    pub outnumbered_since: Option<Instant>,
+    /// No other member leads before this time.
+    pub reads_until: Option<Instant>,
     /// The leader has stopped leading, and waits for the election of its successor.
     pub is_transferring: bool,
     /// The time of the next heartbeat for the followers that are behind, and the number of those so far.
@@ -67,6 +75,10 @@ pub(super) struct Link {
     pub node: NodeId,
     /// The outgoing session in which the leader has last offered to register.
     pub session: Option<u64>,
+    /// The session in which the member has accepted that.
+    pub registered_in: Option<u64>,
+    /// The member's broker is impaired, so the leader does not stay loaded for it.
+    pub is_spared: bool,
     pub state: LinkState,
     pub matched: Option<u64>,
     pub heard: Option<Instant>,
@@ -83,6 +95,28 @@ pub(super) enum LinkState {
     Current,
 }
 
+impl Lead {
+    pub fn new(vote: Vote) -> Self {
+        Self {
+            vote,
+            links: Vec::new(),
+            has_majority: false,
+            outnumbered_since: None,
+            reads_until: None,
+            is_transferring: false,
+            repair_at: Instant::now(),
+            repairs: 0,
+        }
+    }
+}
+
+impl Link {
+    pub fn new(node: NodeId) -> Self {
+        let state = LinkState::Due;
+        Self { node, session: None, registered_in: None, is_spared: false, state, matched: None, heard: None }
+    }
+}
+
 impl Standing {
     pub fn new(epoch: i32, campaign_at: Instant) -> Self {
         let (registered, heard, attempts, written, has_ticking_config, lead, is_stopped) = Default::default();
@@ -91,6 +125,8 @@ impl Standing {
             heard,
             campaign_at,
             attempts,
+            voted: None,
+            left_epoch: None,
             epoch,
             used: Instant::now(),
             written,
@@ -152,6 +188,12 @@ impl RaftGroup {
         }
     }
 
+    /// Takes note that a vote is durable.
+    pub(super) fn note_vote(&self, vote: &Vote) {
+        let mut standing = self.standing.lock();
+        standing.voted = (!vote.committed).then(Instant::now);
+    }
+
     /// Keeps the instance loaded for a while, because more work is likely.
     pub(super) fn note_written(&self) {
         self.standing.lock().written = Some(Instant::now());
@@ -164,6 +206,7 @@ impl RaftGroup {
         let awaits =
             |link: &&mut Link| (link.node, link.session, link.state) == (offer.to, Some(session), LinkState::Offered);
         let Some(link) = lead.links.iter_mut().find(awaits) else { return };
+        link.registered_in = is_current.then_some(session);
         if is_current {
             (link.state, link.matched) = (LinkState::Current, link.matched.max(offer.committed.map(|id| id.index)));
         } else {
@@ -181,6 +224,7 @@ impl RaftGroup {
             // Without a session, the next offer finds out.
             if link.session.is_some() && link.session == self.sessions.id_with(broker) {
                 (link.state, is_news) = (LinkState::Behind, true);
+                link.registered_in = None;
             }
         }
         if is_news {
@@ -211,6 +255,7 @@ impl RaftGroup {
 
     pub(super) fn withdraw(&self, link: &mut Link) {
         link.heard = self.last_contact(link);
+        link.registered_in = None;
         if let Some(session) = link.session.take() {
             self.sessions.send(link.node.broker(), session, Change { key: self.key, offer: None });
         }
@@ -270,7 +315,7 @@ impl RaftGroup {
                 known.heartbeat.as_ref().and_then(|all| *all.get(&link.node)?).map(|at| Instant::now() - at.elapsed());
             (link.matched, link.heard) = (matched.or(link.matched), link.heard.max(heard));
             let has_all = link.state == LinkState::Current && link.matched == known.last_log_index;
-            is_complete &= has_all || self.sessions.id_with(link.node.broker()).is_none();
+            is_complete &= has_all || link.is_spared || self.sessions.id_with(link.node.broker()).is_none();
         }
         is_complete
     }

@@ -20,6 +20,8 @@ use super::{
 };
 use crate::raft::{node_id::NodeId, replica::Replica, storage::directory::ReplicaKey};
 
+const DISK_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(5);
+
 /// Why a request was not served. No vote or acknowledgement was given.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ServeError {
@@ -77,6 +79,10 @@ impl RaftGroups {
             }
             return Err(ServeError::NoSuchMember);
         };
+        // Requests that wait for a disk that hangs would fill the memory.
+        if self.sessions().config.liveness.own().is_out_of_service && self.sessions().disk_wait() > DISK_WAIT_MAX {
+            return Err(stopped("its disk hangs"));
+        }
         match head.kind {
             Kind::Append => {
                 let request = message::read_append(&mut fields)?;

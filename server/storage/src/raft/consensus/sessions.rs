@@ -29,7 +29,7 @@ use super::{
     transport::Lane,
 };
 use crate::{
-    journal::Lsn,
+    liveness::Liveness,
     os::{memory, random::Random},
     raft::{
         node_id::NodeId,
@@ -45,7 +45,7 @@ const LINGER: Duration = Duration::from_millis(10);
 /// The most groups that hold an election at once, that repair a follower, and that are loaded for a record. Thousands at once
 /// would delay the heartbeats until the sessions end, and that would cause even more work.
 const AT_ONCE: usize = 32;
-/// A broker whose journal has synced nothing for this long leaves the leadership to others.
+/// Without a view, a broker whose disk has hung for this long leaves the leadership to others.
 const DISK_STALL: Duration = Duration::from_secs(3);
 /// After this many failed attempts, the broker checks whether it still shares a group with the other one.
 const ATTEMPTS_PER_CHECK: u32 = 240;
@@ -63,6 +63,7 @@ pub struct SessionConfig {
     /// With more loaded instances than this, they are unloaded as soon as they are idle.
     pub loaded_max: usize,
     pub random: Random,
+    pub liveness: Liveness,
 }
 
 /// What the groups of a broker share.
@@ -82,8 +83,6 @@ pub(super) struct Sessions {
     /// The instances that were unloaded since memory was last returned.
     untrimmed: AtomicUsize,
     storage: OnceLock<Weak<Shared>>,
-    /// The journal's synced position while it lags, and since when it has been there.
-    stuck: Mutex<Option<(Lsn, Instant)>>,
 }
 
 /// The session with one other broker.
@@ -92,7 +91,7 @@ struct Outgoing {
     /// The id of the current or last session, and whether it lasts.
     id: u64,
     is_up: bool,
-    /// When the broker last responded in that session, and in the one before.
+    /// When the last heartbeat was sent that the broker has answered in that session, and in the one before.
     responded: [Option<(u64, Instant)>; 2],
     changes: VecDeque<Change>,
     changed: Arc<Notify>,
@@ -100,7 +99,7 @@ struct Outgoing {
 
 impl Sessions {
     pub fn new(config: SessionConfig) -> Self {
-        let (is_enabled, is_accepting, incoming, outgoing, loaded, untrimmed, storage, stuck) = Default::default();
+        let (is_enabled, is_accepting, incoming, outgoing, loaded, untrimmed, storage) = Default::default();
         let [elections, repairs, wakings] = [AT_ONCE; 3].map(Semaphore::new);
         Self {
             config,
@@ -114,7 +113,6 @@ impl Sessions {
             loaded,
             untrimmed,
             storage,
-            stuck,
         }
     }
 
@@ -123,7 +121,7 @@ impl Sessions {
         self.outgoing.lock().get(&broker).filter(|session| session.is_up).map(|session| session.id)
     }
 
-    /// Returns when a broker last responded in a session.
+    /// Returns when the last heartbeat was sent that a broker has answered in a session.
     pub fn responded(&self, broker: i32, id: u64) -> Option<Instant> {
         let responded = self.outgoing.lock().get(&broker)?.responded;
         responded.into_iter().flatten().find(|(session, _)| *session == id).map(|(_, at)| at)
@@ -168,13 +166,17 @@ impl Sessions {
         self.storage.get_or_init(|| Arc::downgrade(storage));
     }
 
-    /// Whether a sync of the journal has hung for seconds. Every heartbeat asks this.
+    /// How long the oldest running call of the disk has taken.
+    pub fn disk_wait(&self) -> Duration {
+        self.storage
+            .get()
+            .and_then(Weak::upgrade)
+            .map_or(Duration::ZERO, |storage| storage.journal.disk_watch().pending())
+    }
+
+    /// Whether the disk has hung for seconds, in a cluster whose level has no pings to compare it with others.
     pub fn is_disk_stalled(&self) -> bool {
-        let Some(storage) = self.storage.get().and_then(Weak::upgrade) else { return false };
-        let (synced, mut stuck) = (storage.journal.synced(), self.stuck.lock());
-        let lags = synced < storage.journal.written();
-        *stuck = lags.then(|| stuck.filter(|(at, _)| *at == synced).unwrap_or_else(|| (synced, Instant::now())));
-        stuck.is_some_and(|(_, since)| since.elapsed() > DISK_STALL)
+        !self.config.liveness.view().is_active() && self.disk_wait() > DISK_STALL
     }
 }
 
@@ -219,6 +221,9 @@ impl RaftGroups {
     }
 }
 
+/// A heartbeat with the time at which it was sent, and its response.
+type Exchange = (Instant, Heartbeat, HeartbeatResponse);
+
 /// Sends the heartbeats to one broker.
 struct Sender {
     groups: WeakGroups,
@@ -230,7 +235,15 @@ impl Sender {
     async fn run(self) -> Option<()> {
         for attempt in 1_u32.. {
             let interval = self.groups.upgrade()?.timing().session_interval();
-            self.run_session(interval).await;
+            let liveness = self.groups.upgrade()?.sessions().config.liveness.clone();
+            liveness.until(|view| view.peer(self.broker).is_connected()).await;
+            tokio::select! {
+                biased;
+                () = liveness.until(|view| !view.peer(self.broker).is_connected()) => {}
+                // A leader that waits for the disk cannot withdraw, so a new session ends all registrations.
+                () = liveness.until_next(|view| view.own.impairment.is_some()) => {}
+                _ = self.run_session(interval) => {}
+            }
             let groups = self.groups.upgrade()?;
             if self.with(&groups, |session| std::mem::take(&mut session.is_up)) {
                 tracing::debug!(broker = self.broker, "the session with a broker has ended");
@@ -258,11 +271,10 @@ impl Sender {
         if first.is_none() {
             sleep(interval).await;
         }
-        first?;
+        let (sent, ..) = first?;
         let groups = self.groups.upgrade()?;
         self.with(&groups, |session| {
-            (session.id, session.is_up, session.responded) =
-                (id, true, [Some((id, Instant::now())), session.responded[0]]);
+            (session.id, session.is_up, session.responded) = (id, true, [Some((id, sent)), session.responded[0]]);
             session.changes.clear();
         });
         groups.stir_groups_with(self.broker);
@@ -284,19 +296,17 @@ impl Sender {
         }
     }
 
-    fn call(
-        &self,
-        heartbeat: Heartbeat,
-    ) -> Option<impl Future<Output = Option<(Heartbeat, HeartbeatResponse)>> + use<>> {
+    fn call(&self, heartbeat: Heartbeat) -> Option<impl Future<Output = Option<Exchange>> + use<>> {
         let groups = self.groups.upgrade().filter(|groups| !groups.sessions().is_disk_stalled())?;
         let to = NodeId::new(self.broker, 0);
+        let sent = Instant::now();
         let response = groups.transport().call(to, Lane::Append, heartbeat::encode(to, &heartbeat));
-        Some(response.map(|response| Some((heartbeat, heartbeat::read_response(&response.ok()?).ok()??))))
+        Some(response.map(move |response| Some((sent, heartbeat, heartbeat::read_response(&response.ok()?).ok()??))))
     }
 
-    fn take(&self, id: u64, (heartbeat, response): (Heartbeat, HeartbeatResponse)) -> Option<()> {
+    fn take(&self, id: u64, (sent, heartbeat, response): Exchange) -> Option<()> {
         let groups = self.groups.upgrade()?;
-        self.with(&groups, |session| session.responded[0] = Some((id, Instant::now())));
+        self.with(&groups, |session| session.responded[0] = Some((id, sent)));
         for (change, is_current) in heartbeat.changes.into_iter().zip(response.is_current) {
             if let (Some((group, _)), Some(offer)) = (groups.group(&change.key), change.offer) {
                 group.note_answer(id, &offer, is_current);

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::atomic::Ordering};
 
-use tokio::time::{Duration, Instant, sleep_until};
+use tokio::time::{Duration, Instant, timeout_at};
 
 use super::{
     groups::{RaftGroups, WeakGroups},
@@ -107,18 +107,21 @@ impl RaftGroups {
     }
 }
 
-/// Ends a session once nothing has arrived for as long as a leader's lease.
+/// Ends a session once nothing has arrived for as long as a leader's lease, or longer while the view vouches for its broker.
 async fn expire(groups: WeakGroups, broker: i32, id: u64) -> Option<()> {
     let timing = groups.upgrade()?.timing();
     let mut excused_until = Instant::now();
+    let mut views = groups.upgrade()?.sessions().config.liveness.follow();
     loop {
         let heard = groups.upgrade()?.sessions().incoming.lock().get(&broker).filter(|session| session.id == id)?.heard;
-        let due = excused_until.max(heard + timing.lease());
+        let due = excused_until.max(heard + groups.upgrade()?.silence_max(broker));
         if due <= Instant::now() {
             groups.upgrade()?.end_session(broker, Some(id));
             return None;
         }
-        sleep_until(due).await;
+        if let Ok(changed) = timeout_at(due, views.changed()).await {
+            changed.ok()?;
+        }
         if due.elapsed() > timing.session_interval() / 2 {
             // This process has been held up, so heartbeats may be waiting in its sockets.
             excused_until = Instant::now() + timing.session_interval();

@@ -22,9 +22,12 @@ const APPLIED_AT_ONCE: usize = 256;
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<RaftTypes, Snapshot>;
 type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<RaftTypes>;
 
-/// The state machine of one member.
+/// The state machine of one member. It holds a clone of `RaftGroup::machines`.
 #[derive(Debug, Clone)]
-pub struct MemberStateMachine(pub(super) Arc<Replica>);
+pub struct MemberStateMachine(
+    pub(super) Arc<Replica>,
+    #[allow(dead_code, reason = "held for its drop")] pub(super) Arc<()>,
+);
 
 impl RaftStateMachine<RaftTypes> for MemberStateMachine {
     type SnapshotData = Snapshot;

@@ -181,6 +181,9 @@ impl RaftLogStorage<RaftTypes> for LogStore {
         let flushed = self.0.flush_unjournaled().await;
         let durable = flushed.and_then(|()| self.0.write_vote(vote)).inspect_err(|error| self.0.group_ends(error))?;
         durable.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
+        if let Some(group) = &*self.0.group.load() {
+            group.note_vote(vote);
+        }
         self.0.take_role_of(vote);
         Ok(())
     }
@@ -196,7 +199,9 @@ impl RaftLogStorage<RaftTypes> for LogStore {
         }
         let bytes = entries.iter().map(|entry| entry.payload.size()).sum();
         self.0.wait_until(|| self.0.is_ready_for(bytes)).await;
-        let appended = self.0.append_entries(entries, Box::new(move |result| callback.io_completed(result)));
+        let on_synced = Box::new(move |result| callback.io_completed(result));
+        // A file system that hangs also blocks writes to the page cache.
+        let appended = self.0.shared.journal.disk_watch().watch(|| self.0.append_entries(entries, on_synced));
         appended.inspect_err(|error| self.0.group_ends(error))
     }
 

@@ -23,8 +23,10 @@ use super::{
     member::RaftMember,
     registration::{Lead, Link, LinkState, Standing, is_followed},
     status::metrics,
+    step_down::{can_commit, could_elect},
 };
 use crate::{
+    liveness::Impairment,
     raft::{node_id::NodeId, replica::Replica, role::Role},
     tasks::{self, TaskKind},
 };
@@ -54,6 +56,7 @@ pub(super) struct Watch {
 enum Next {
     Campaign,
     Repair,
+    StepDown,
     WaitUntil(Instant),
     Rest,
 }
@@ -103,12 +106,17 @@ impl RaftGroup {
         let due = match self.next(&replica) {
             Next::Campaign => return Box::pin(self.campaign(&replica)).await.or(Some(Instant::now())),
             Next::Repair => return Box::pin(self.repair(&replica)).await.or(Some(Instant::now())),
+            Next::StepDown => {
+                Box::pin(self.step_down(&replica)).await;
+                return Some(Instant::now() + PAUSE_MIN);
+            }
             Next::WaitUntil(due) => Some(due),
             Next::Rest => None,
         };
         let unload_at = match self.unload_at() {
             Some(at) if at <= Instant::now() => {
-                let unloaded = Box::pin(self.unload(&replica, |raft| self.is_idle(raft))).await;
+                let is_unused = |raft: &Arc<Raft>| Arc::strong_count(raft) == 1 && self.is_idle(raft);
+                let unloaded = Box::pin(self.unload(&replica, is_unused)).await;
                 (!unloaded).then(|| Instant::now() + KEPT_AFTER_USE)
             }
             // The number of loaded instances may pass its limit in the meantime.
@@ -143,11 +151,7 @@ impl RaftGroup {
             standing.written = standing.written.max((member.epoch() > 1).then(Instant::now));
         }
         let next = match leads.filter(|vote| vote.committed && vote.leader_id.voted_for == self.node) {
-            Some(vote) => {
-                let (links, repair_at) = (Vec::new(), Instant::now());
-                let new = || Lead { vote, links, has_majority: false, is_transferring: false, repair_at, repairs: 0 };
-                self.next_as_leader(standing.lead.get_or_insert_with(new), member, members)
-            }
+            Some(vote) => self.next_as_leader(standing.lead.get_or_insert_with(|| Lead::new(vote)), member, members),
             None => self.next_as_follower(&mut standing, member),
         };
         drop((standing, held));
@@ -160,18 +164,28 @@ impl RaftGroup {
         removed.for_each(|mut link| self.withdraw(&mut link));
         for (node, _) in members.nodes().filter(|(node, _)| **node != self.node) {
             if !lead.links.iter().any(|link| link.node == *node) {
-                lead.links.push(Link { node: *node, session: None, state: LinkState::Due, matched: None, heard: None });
+                lead.links.push(Link::new(*node));
             }
         }
         lead.has_majority = self.reaches_majority(members);
+        let is_outnumbered = !lead.has_majority && could_elect(members, |node| !self.has_session_with(node));
+        lead.outnumbered_since = is_outnumbered.then(|| lead.outnumbered_since.unwrap_or_else(Instant::now));
+        if self.leaves_lead_to_others(members) {
+            return Next::StepDown;
+        }
         if !lead.has_majority || lead.is_transferring {
             // The followers that this leader still reaches may be needed to elect another.
             lead.links.iter_mut().for_each(|link| self.withdraw(link));
-            return Next::Rest;
+            lead.reads_until = None;
+            return lead.outnumbered_since.map_or(Next::Rest, |since| self.next_when_outnumbered(since));
         }
-        lead.links.iter_mut().for_each(|link| self.offer(link, lead.vote, member.applied));
-        let is_reached =
-            |link: &&Link| link.session.is_some() && link.session == self.sessions.id_with(link.node.broker());
+        for link in &mut lead.links {
+            self.offer(link, lead.vote, member.applied);
+            link.is_spared = self.can_spare(link.node, members);
+        }
+        let is_reached = |link: &&Link| {
+            !link.is_spared && link.session.is_some() && link.session == self.sessions.id_with(link.node.broker())
+        };
         let has = |state| lead.links.iter().filter(is_reached).any(|link| link.state == state);
         match (has(LinkState::Behind), has(LinkState::Offered)) {
             (true, _) if lead.repair_at <= Instant::now() => Next::Repair,
@@ -183,14 +197,28 @@ impl RaftGroup {
         }
     }
 
+    /// Sessions also end when a connection is replaced, so the leader first waits for new ones.
+    fn next_when_outnumbered(&self, since: Instant) -> Next {
+        let view = self.view();
+        let due = since + self.timing.lease() + view.slack;
+        if !view.is_active() {
+            Next::Rest
+        } else if due <= Instant::now() || view.own.impairment == Some(Impairment::CutOff) {
+            Next::StepDown
+        } else {
+            Next::WaitUntil(due)
+        }
+    }
+
     fn next_as_follower(&self, standing: &mut Standing, member: &RaftMember) -> Next {
         // A leader that has removed itself may be the only one with the entry that says so.
         let votes = member.memberships_in_force().any(|members| members.voter_ids().any(|voter| voter == self.node));
         if standing.registered.is_some() || !votes || !self.may_elect.load(Ordering::Acquire) {
             return Next::Rest;
         }
-        if !member.newest_members().is_some_and(|members| self.reaches_majority(members)) {
-            // A new session stirs the member. The leader then needs a moment to register again.
+        let may_lead = |members| self.reaches_majority(members) && !self.leaves_lead_to_others(members);
+        if !member.newest_members().is_some_and(may_lead) {
+            // A new session or view stirs the member. The leader then needs a moment to register again.
             standing.attempts = u32::MAX;
             return Next::Rest;
         }
@@ -207,8 +235,11 @@ impl RaftGroup {
 
     /// Whether this broker has sessions with a majority of each set of voters.
     fn reaches_majority(&self, members: &RaftMembership) -> bool {
-        let is_reached = |node: &&NodeId| **node == self.node || self.sessions.id_with(node.broker()).is_some();
-        members.get_joint_config().iter().all(|voters| voters.iter().filter(is_reached).count() > voters.len() / 2)
+        can_commit(members, |node| self.has_session_with(node))
+    }
+
+    fn has_session_with(&self, node: NodeId) -> bool {
+        node == self.node || self.sessions.id_with(node.broker()).is_some()
     }
 
     fn jitter(&self, max: Duration) -> Duration {
@@ -226,6 +257,9 @@ impl RaftGroup {
         let _permit = self.sessions.elections.acquire().await.ok()?;
         if !matches!(self.next(replica), Next::Campaign) {
             return None;
+        }
+        if self.defers_election() {
+            return Some(Instant::now() + self.timing.session_interval());
         }
         let pause = {
             let mut standing = self.standing.lock();

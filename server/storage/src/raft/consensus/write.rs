@@ -107,10 +107,13 @@ impl Replica {
 
     /// Sets the role that follows from a durable vote.
     pub(super) fn take_role_of(&self, vote: &Vote) {
-        let node = self.read().member.as_ref().map(|member| member.node);
-        if vote.committed && node == Some(vote.leader_id.voted_for) {
+        let held = self.read();
+        let epoch = i32::try_from(vote.leader_id.term).unwrap_or(i32::MAX);
+        let node = held.member.as_ref().map(|member| member.node);
+        if vote.committed && node == Some(vote.leader_id.voted_for) && !self.has_stepped_down(epoch) {
+            self.set_role(Role::Leader { epoch });
+            drop(held);
             self.log_step("the Raft member has become the leader");
-            self.set_role(Role::Leader { epoch: i32::try_from(vote.leader_id.term).unwrap_or(i32::MAX) });
         }
     }
 

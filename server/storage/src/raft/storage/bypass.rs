@@ -224,7 +224,7 @@ impl Replica {
         let Some((capture, captured, waiting)) = self.capture_bypassed()? else { return Ok(false) };
         #[cfg(any(test, feature = "test-hooks"))]
         let capture = self.plant_bugs(capture);
-        let synced = capture.sync();
+        let synced = self.shared.journal.disk_watch().watch(|| capture.sync());
         let mut held = self.write();
         let LockedState { state, bypass: BypassState { running: Some(bypass), .. }, .. } = &mut *held else {
             return Ok(false);

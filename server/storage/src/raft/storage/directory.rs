@@ -400,6 +400,18 @@ impl Storage {
         self.shared.journal.sync_times()
     }
 
+    /// Returns the delays of the disk.
+    #[doc(hidden)]
+    pub fn disk_watch(&self) -> &crate::journal::DiskWatch {
+        self.shared.journal.disk_watch()
+    }
+
+    /// Starts a sync that changes nothing, whose duration [`Self::disk_watch`] then shows.
+    #[doc(hidden)]
+    pub fn test_disk(&self) {
+        self.shared.journal.test_disk();
+    }
+
     /// Resolves with the reason when a write or sync has failed and the broker must stop.
     pub async fn failed(&self) -> Arc<str> {
         let mut failure = self.shared.failure.subscribe();

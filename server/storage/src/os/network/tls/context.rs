@@ -6,13 +6,16 @@ use arc_swap::ArcSwap;
 use rustls::pki_types::UnixTime;
 use tidemark_system::Mutex;
 use tidemark_tls::{Role, Snapshot, StoreError, validity_problem};
-use tokio::net::TcpStream;
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+};
 
 use super::{
     configuration::Configuration,
     revocation::RevocationWatch,
     settings::{ClientAuth, TlsSettings},
-    stream::TlsStream,
+    stream::{TlsStream, handshake},
 };
 use crate::os::{blocking::off_runtime, network::Stream};
 
@@ -150,6 +153,19 @@ impl TlsContext {
     pub async fn connect(&self, host: &str, port: u16, name: &str) -> io::Result<Stream> {
         let used = self.current.load_full();
         Ok(self.watched(Box::pin(TlsStream::connect(used.client.clone(), host, port, name)).await?, used))
+    }
+
+    /// Like [`Self::connect`], over a stream that another broker forwards. That broker notices a later revocation.
+    ///
+    /// # Errors
+    /// The handshake failed.
+    #[doc(hidden)]
+    pub async fn connect_over<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+        name: &str,
+    ) -> io::Result<impl AsyncRead + AsyncWrite + Unpin + use<S>> {
+        Box::pin(handshake(self.current.load().client.clone(), stream, name)).await
     }
 
     fn watched(&self, mut stream: Stream, checked: Arc<Configuration>) -> Stream {

@@ -39,9 +39,7 @@ impl TlsStream {
         port: u16,
         name: &str,
     ) -> io::Result<Stream> {
-        let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-        let socket = ReadAhead::new(connect_tcp(host, port).await?);
-        let stream = explained(TlsConnector::from(config).connect(name, socket)).await.map_err(explain)?;
+        let stream = handshake(config, ReadAhead::new(connect_tcp(host, port).await?), name).await?;
         Ok(Stream::Tls(Box::new(Self(stream.into()))))
     }
 
@@ -97,4 +95,14 @@ impl TlsStream {
         self.0.consume(len);
         Ok(len)
     }
+}
+
+/// Runs the client's side of a handshake.
+pub(super) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
+    config: Arc<ClientConfig>,
+    stream: S,
+    name: &str,
+) -> io::Result<tokio_rustls::client::TlsStream<S>> {
+    let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+    explained(TlsConnector::from(config).connect(name, stream)).await.map_err(explain)
 }

@@ -266,7 +266,8 @@ impl Cluster {
     pub async fn run(&mut self, broker: i32, storage: Arc<Storage>, replica: Arc<Replica>) {
         let alive = Arc::new(AtomicBool::new(true));
         let wire = Arc::new(Wire { own: broker, alive: Arc::clone(&alive), net: Arc::downgrade(&self.net) });
-        let sessions = SessionConfig { ticking: None, loaded_max: 0, random: Random::os() };
+        let sessions =
+            SessionConfig { ticking: None, loaded_max: 0, random: Random::os(), liveness: Default::default() };
         let groups = RaftGroups::with_sessions(wire, TIMING, sessions).unwrap();
         let heard =
             RecordingListener { high_watermark: watch::Sender::new(replica.high_watermark()), roles: Mutex::default() };

@@ -29,7 +29,7 @@ impl StoreBuilder<RaftTypes, LogStore, MemberStateMachine, Guard> for Builder {
         let gate = Gate::new(self.0);
         let storage = open_storage(Arc::new(GatedDisk { disk: fresh(), gate }), 0);
         let replica = make(&storage, ReplicaKind::Learner { node: NodeId::from(0) });
-        Ok((Guard(storage), LogStore(Arc::clone(&replica)), MemberStateMachine(replica)))
+        Ok((Guard(storage), LogStore(Arc::clone(&replica)), MemberStateMachine(replica, Arc::default())))
     }
 }
 

@@ -1,0 +1,28 @@
+//! Makes the Kafka clients of an impaired broker ask another one.
+//!
+//! Its metadata may be old, and a client keeps asking the broker to which it is connected. The broker cannot simply refuse
+//! all clients, because it may have partitions without another replica, and an operator needs its report.
+
+use kafka_protocol::protocol::Encodable;
+
+use super::{
+    context::RequestContext,
+    reply::{HandlerAction, Reply},
+};
+
+impl RequestContext {
+    /// Whether this broker leaves its work to the others.
+    pub(super) fn is_impaired(&self) -> bool {
+        self.broker.controller.liveness().own().impairment.is_some()
+    }
+
+    /// Responds to a search for leaders. An impaired broker then closes the connection, if others may know better.
+    pub(super) fn respond_or_send_away(&self, response: &impl Encodable, may_be_old: bool) -> HandlerAction {
+        // The clients inside the brokers notice the missing controller, and have no listener.
+        let is_last = may_be_old && self.connection.listener.is_some() && self.is_impaired();
+        match Reply::encode(response, self.version) {
+            Ok(reply) => HandlerAction::Ready(Reply { is_last, ..reply }),
+            Err(why) => HandlerAction::Close(why),
+        }
+    }
+}

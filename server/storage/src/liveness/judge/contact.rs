@@ -1,0 +1,140 @@
+//! The evidence about one other broker, and the choice of the route to it.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use tokio::time::Instant;
+
+use super::{Since, Times};
+use crate::liveness::{Peer, Report, Route, Silence};
+
+/// A link carries the traffic again once it has worked for this many leases.
+const RETURN_LEASES: u32 = 10;
+
+#[derive(Debug)]
+pub(super) struct Contact {
+    /// The last judgement.
+    pub peer: Peer,
+    /// What its port has last done with a new connection.
+    pub port: Option<Silence>,
+    /// When it last answered this broker. A new contact counts as having answered.
+    answered: Instant,
+    /// The time since then for which this process was held up.
+    excused: Duration,
+    /// When it last answered each of the brokers that were asked about it.
+    witnesses: BTreeMap<i32, Instant>,
+    pinged: Option<Instant>,
+    report: Option<(Instant, Report)>,
+    answering: Since,
+    witnessed: Since,
+    silent: Since,
+    absent: Since,
+}
+
+impl Contact {
+    pub fn new(now: Instant) -> Self {
+        Self {
+            peer: Peer::default(),
+            port: None,
+            answered: now,
+            excused: Duration::ZERO,
+            witnesses: BTreeMap::new(),
+            pinged: None,
+            report: None,
+            answering: Since::default(),
+            witnessed: Since::default(),
+            silent: Since::default(),
+            absent: Since::default(),
+        }
+    }
+
+    /// Does not count a time in which this process has sent no pings.
+    pub fn excuse(&mut self, pause: Duration, now: Instant) {
+        self.excused = (self.excused + pause).min(now - self.answered);
+        let reported = self.report.iter_mut().map(|(at, _)| at);
+        for at in self.witnesses.values_mut().chain(reported).chain(&mut self.silent.0) {
+            *at = now.min(*at + pause);
+        }
+    }
+
+    pub fn note_answer(&mut self, at: Instant) {
+        if at > self.answered {
+            self.answered = at;
+            self.excused = Duration::ZERO;
+        }
+    }
+
+    pub fn note_report(&mut self, report: Report, at: Instant) {
+        if self.report.as_ref().is_none_or(|(known, _)| *known <= at) {
+            self.report = Some((at, report));
+        }
+    }
+
+    pub fn note_ping(&mut self, report: Report, now: Instant) {
+        self.pinged = Some(now);
+        self.note_report(report, now);
+    }
+
+    pub fn note_witness(&mut self, witness: i32, report: Report, answered: Instant) {
+        self.witnesses.insert(witness, answered);
+        self.note_report(report, answered);
+    }
+
+    /// Returns its report, unless that is old.
+    pub fn report(&self) -> Option<&Report> {
+        self.report.as_ref().map(|(_, report)| report)
+    }
+
+    /// Returns its last answer and its report, if this broker could forward bytes to it.
+    pub fn direct_report(&self) -> Option<(Instant, &Report)> {
+        self.report().filter(|_| self.peer.route == Route::Direct).map(|report| (self.answered, report))
+    }
+
+    /// Whether the other brokers should be asked about it.
+    pub fn is_late(&self, now: Instant, lease: Duration) -> bool {
+        self.peer.route != Route::Direct || self.unanswered(now) > lease / 3
+    }
+
+    fn unanswered(&self, now: Instant) -> Duration {
+        (now - self.answered).saturating_sub(self.excused)
+    }
+
+    pub fn judge(&mut self, own: i32, is_unfenced: bool, times: Times) {
+        let Times { now, patience, .. } = times;
+        self.witnesses.retain(|_, answered| now - *answered <= patience);
+        let route = self.choose_route(times);
+        let is_silent = route == Route::Silent;
+        self.report.take_if(|(at, _)| now - *at > patience);
+        self.port.take_if(|_| !is_silent);
+        let is_lost = self.silent.note(is_silent, now) >= Some(patience);
+        let pings = self.pinged.is_some_and(|at| now - at <= patience);
+        let standing = self.report().map(|report| report.standing);
+        self.absent.note(!is_unfenced || standing.is_some_and(|standing| standing.is_out_of_service), now);
+        self.peer = Peer {
+            route,
+            silence: if is_lost && pings { Some(Silence::OneWay) } else { self.port },
+            is_lost,
+            misses_us: self.report().is_some_and(|report| report.silent.contains(&own)),
+            standing,
+            absent_since: self.absent.0,
+        };
+    }
+
+    fn choose_route(&mut self, Times { now, lease, patience }: Times) -> Route {
+        let unanswered = self.unanswered(now);
+        // More patience does not bring a silent broker back.
+        let answers = unanswered <= if self.peer.route == Route::Direct { patience } else { lease };
+        let is_steady = self.answering.note(answers, now) >= Some(lease * RETURN_LEASES);
+        // A broker that freezes gives each of the others its last answer at a slightly different time.
+        let later = self.witnesses.iter().filter(|(_, answered)| now - **answered + lease / 2 < unanswered);
+        let witness = later.max_by_key(|(_, answered)| **answered).map(|(id, _)| *id);
+        let was_witnessed = self.witnessed.note(witness.is_some(), now) >= Some(lease);
+        match (self.peer.route, witness) {
+            (Route::Via(other), _) if !is_steady && self.witnesses.contains_key(&other) => Route::Via(other),
+            _ if answers => Route::Direct,
+            // A broker that returns is found by one of the others first.
+            (Route::Silent, _) if !was_witnessed => Route::Silent,
+            (_, Some(other)) => Route::Via(other),
+            (_, None) => Route::Silent,
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Publishes the view, and lets the parts of a broker wait for its changes.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use super::view::{Peer, Route, Standing, View};
+
+/// A handle to the current view. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct Liveness(watch::Sender<Arc<View>>);
+
+impl Liveness {
+    /// Returns the current view.
+    pub fn view(&self) -> Arc<View> {
+        self.0.borrow().clone()
+    }
+
+    /// Returns the standing of this broker.
+    pub fn own(&self) -> Standing {
+        self.0.borrow().own
+    }
+
+    /// Returns what is known about another broker.
+    pub fn peer(&self, id: i32) -> Peer {
+        self.0.borrow().peer(id)
+    }
+
+    /// Subscribes to the view, which changes only with a fault or with the members of the cluster.
+    pub fn follow(&self) -> watch::Receiver<Arc<View>> {
+        self.0.subscribe()
+    }
+
+    /// Replaces the view.
+    pub fn publish(&self, view: View) {
+        self.0.send_replace(Arc::new(view));
+    }
+
+    /// Resolves when a condition holds, which may be at once.
+    pub fn until<F: FnMut(&View) -> bool + Send>(&self, mut holds: F) -> impl Future<Output = ()> + Send + use<F> {
+        let views = self.0.clone();
+        async move {
+            // This cannot fail, because the future owns a sender.
+            let _ = views.subscribe().wait_for(|view| holds(view)).await;
+        }
+    }
+
+    /// Resolves when a condition turns true. If it holds now, it must first become false.
+    pub fn until_next<F: Fn(&View) -> bool + Send>(&self, holds: F) -> impl Future<Output = ()> + Send + use<F> {
+        let mut held = holds(&self.0.borrow());
+        self.until(move |view| {
+            let held_before = std::mem::replace(&mut held, holds(view));
+            held && !held_before
+        })
+    }
+
+    /// Resolves when the way that now leads to a broker carries no bytes any more.
+    pub fn until_route_breaks(&self, id: i32) -> impl Future<Output = ()> + Send + use<> {
+        let taken = self.peer(id).route;
+        self.until(move |view| match (taken, view.peer(id).route) {
+            (_, Route::Silent) => true,
+            (Route::Via(other), Route::Direct) => view.peer(other).route != Route::Direct,
+            (_, route) => route != taken,
+        })
+    }
+
+    /// Resolves when a request that is sent to a broker now should be given up. Later requests may reach an impaired
+    /// broker, because it still serves the partitions that have no other replica.
+    pub fn until_given_up(&self, id: i32) -> impl Future<Output = ()> + Send + use<> {
+        let broken = self.until_route_breaks(id);
+        let impaired = self.until_next(move |view| view.peer(id).is_impaired());
+        async move {
+            tokio::select! {
+                biased;
+                () = broken => {}
+                () = impaired => {}
+            }
+        }
+    }
+}
