@@ -25,7 +25,7 @@ impl Client {
     /// # Errors
     /// Returns the last error if no broker responded within the retry timeout.
     pub async fn connect(config: ClientConfig) -> Result<Self, ClientError> {
-        let cluster = Arc::new(Cluster::new(config));
+        let cluster = Cluster::new(config);
         let mut backoff = cluster.backoff();
         loop {
             match Self::over(&cluster).await {
@@ -40,7 +40,7 @@ impl Client {
     /// # Errors
     /// No broker responded. The error is that of the broker which is most likely to respond later.
     pub async fn connect_once(config: ClientConfig) -> Result<Self, ClientError> {
-        Self::over(&Arc::new(Cluster::new(config))).await
+        Self::over(&Cluster::new(config)).await
     }
 
     async fn over(cluster: &Arc<Cluster>) -> Result<Self, ClientError> {
@@ -53,7 +53,7 @@ impl Client {
     /// Returns a client with the same settings that shares no connection with this one. It connects when it is first used.
     #[must_use]
     pub fn with_own_connections(&self) -> Self {
-        Self { cluster: Arc::new(self.cluster.without_connections()), states: Arc::default() }
+        Self { cluster: self.cluster.without_connections(), states: Arc::default() }
     }
 
     /// Calls a function before this client or a clone retries a read or an administrative request, so that a program

@@ -1,14 +1,15 @@
-//! The metadata cache: brokers, topics and leaders. `pool` holds the connections.
+//! The metadata cache: brokers, topics and leaders. `pool` holds the connections, and `choice` picks a broker.
 //!
 //! The slow paths return boxed futures. Nearly every request awaits them, and would otherwise carry the state of a
 //! handshake and a login.
 
+mod choice;
 mod metadata;
 mod pool;
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Arc, OnceLock, atomic::Ordering},
+    sync::{Arc, OnceLock, Weak, atomic::Ordering},
     time::Duration,
 };
 
@@ -40,11 +41,14 @@ pub(crate) struct Cluster {
     pub(crate) retry_observer: OnceLock<RetryObserver>,
     pool: Pool,
     known: RwLock<MetadataCache>,
+    experience: choice::Experience,
 }
 
 #[derive(Debug, Default)]
 struct MetadataCache {
     brokers: BTreeMap<i32, Broker>,
+    /// The addresses of the brokers that were listed earlier.
+    departed: BTreeMap<i32, String>,
     controller: Option<i32>,
     topics: HashMap<String, CachedTopic>,
 }
@@ -57,14 +61,21 @@ struct CachedTopic {
 }
 
 impl Cluster {
-    pub(crate) fn new(config: ClientConfig) -> Self {
-        Self { pool: Pool::new(), known: RwLock::default(), retry_observer: OnceLock::new(), config }
+    pub(crate) fn new(config: ClientConfig) -> Arc<Self> {
+        Arc::new_cyclic(|cluster: &Weak<Self>| Self {
+            pool: Pool::new((!config.connector.has_own_broker).then(|| cluster.clone() as _)),
+            known: RwLock::default(),
+            experience: choice::Experience::default(),
+            retry_observer: OnceLock::new(),
+            config,
+        })
     }
 
     /// Returns a new view with the same settings. It first tries the bootstrap brokers that have responded to this one.
-    pub(crate) fn without_connections(&self) -> Self {
+    pub(crate) fn without_connections(&self) -> Arc<Self> {
         let mut config = self.config.clone();
-        config.bootstrap.sort_by_cached_key(|address| self.pool.open_one(address).is_none());
+        let ranked = self.ranked();
+        config.bootstrap.sort_by_cached_key(|address| ranked.iter().position(|one| one == address));
         Self::new(config)
     }
 
@@ -135,8 +146,7 @@ impl Cluster {
         creation: Creation,
     ) -> BoxFuture<'a, Result<Arc<TopicMetadata>, ClientError>> {
         Box::pin(async move {
-            let connection = self.any().await?;
-            let response = metadata::fetch(&connection, Some(&[name]), creation).await?;
+            let response = self.metadata_of(&self.ranked(), Some(&[name]), creation).await?;
             let found = response.topics.into_iter().find(|(topic, _)| topic == name);
             let result = match found {
                 Some((_, Ok(topic))) => Ok(Arc::new(topic)),
@@ -147,7 +157,6 @@ impl Cluster {
                 )),
             };
             let mut known = self.known.write();
-            known.learn_brokers(response.brokers, response.controller);
             match &result {
                 Ok(topic) => {
                     let cached = CachedTopic { topic: Arc::clone(topic), fetched: Some(Instant::now()) };
@@ -164,13 +173,7 @@ impl Cluster {
         &'a self,
         topics: Option<&'a [&'a str]>,
     ) -> BoxFuture<'a, Result<metadata::ClusterMetadata, ClientError>> {
-        Box::pin(async move {
-            let connection = self.any().await?;
-            let response = metadata::fetch(&connection, topics, Creation::Never).await?;
-            let mut known = self.known.write();
-            known.learn_brokers(response.brokers.clone(), response.controller);
-            Ok(response)
-        })
+        Box::pin(async move { self.metadata_of(&self.ranked(), topics, Creation::Never).await })
     }
 
     /// The leader of a partition, by node id, and its topic.
@@ -227,33 +230,6 @@ impl Cluster {
     /// Returns a borrowed connection to the pool. A connection that is dropped instead closes.
     pub(crate) fn give_back(&self, purpose: Purpose, connection: Connection) {
         self.pool.give_back(purpose, connection);
-    }
-
-    /// Connects to any broker, trying known brokers before the bootstrap list. It prefers connections that are not
-    /// throttled.
-    pub(crate) fn any(&self) -> BoxFuture<'_, Result<Connection, ClientError>> {
-        Box::pin(async move {
-            let known: Vec<_> = {
-                let known = self.known.read();
-                known.brokers.values().map(Broker::address).collect()
-            };
-            let addresses = || known.iter().chain(&self.config.bootstrap);
-            let open = addresses().filter_map(|address| self.pool.open_one(address));
-            if let Some(open) = open.min_by_key(Connection::throttled_until) {
-                return Ok(open);
-            }
-            let mut errors = Vec::new();
-            for address in addresses() {
-                match self.pool.connection(address, &self.config).await {
-                    Ok(connection) => return Ok(connection),
-                    // All brokers have the same users, and each failed login delays the next one.
-                    Err(error) if error.is_login_failure() => return Err(error),
-                    Err(error) => errors.push(error),
-                }
-            }
-            let error = errors.into_iter().max_by_key(precedence);
-            Err(error.unwrap_or_else(|| ClientError::Invalid("no bootstrap broker is given".to_owned())))
-        })
     }
 
     /// Connects to the controller, or else to any broker, which forwards the request (KIP-590).
@@ -314,23 +290,13 @@ impl Cluster {
 }
 
 impl MetadataCache {
-    fn learn_brokers(&mut self, brokers: Vec<Broker>, controller: Option<i32>) {
+    fn learn_brokers(&mut self, brokers: &[Broker], controller: Option<i32>) {
         if !brokers.is_empty() {
-            self.brokers = brokers.into_iter().map(|broker| (broker.id, broker)).collect();
+            self.departed.extend(self.brokers.values().map(|broker| (broker.id, broker.address())));
+            self.departed.retain(|_, address| brokers.iter().all(|broker| broker.address() != *address));
+            self.brokers = brokers.iter().map(|broker| (broker.id, broker.clone())).collect();
         }
         self.controller = controller;
-    }
-}
-
-/// Ranks the errors of several brokers. The highest is reported and decides whether to retry.
-fn precedence(error: &ClientError) -> u8 {
-    match error {
-        // The broker listens, so it may respond soon.
-        ClientError::Disconnected { .. } | ClientError::Timeout { .. } => 3,
-        // A broker that is down must not hide wrong TLS or SASL settings.
-        ClientError::Invalid(_) | ClientError::Kafka { .. } => 2,
-        ClientError::Connect { .. } => 1,
-        _ => 0,
     }
 }
 

@@ -6,6 +6,7 @@
 //! handle is dropped.
 
 pub(crate) mod direct;
+pub(crate) mod lookout;
 pub(crate) mod mismatch;
 mod progress;
 pub(crate) mod raw;
@@ -17,7 +18,7 @@ use std::{
     collections::HashMap,
     io,
     marker::PhantomData,
-    sync::{Arc, OnceLock, atomic::AtomicU64},
+    sync::{Arc, OnceLock, Weak, atomic::AtomicU64},
     time::Duration,
 };
 
@@ -26,6 +27,7 @@ use kafka_protocol::{
     messages::{ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest},
     protocol::{Message, StrBytes},
 };
+use lookout::Lookout;
 use progress::{Progress, WatchedStream};
 use sasl::{Session, Transport};
 use task::{Caller, Closure, OutgoingRequest, State};
@@ -67,6 +69,7 @@ struct Shared {
     /// The first and last version that the broker supports, by API key.
     versions: HashMap<i16, (i16, i16)>,
     own_versions: OnceLock<OwnVersions>,
+    lookout: OnceLock<Weak<dyn Lookout>>,
     state: Arc<State>,
 }
 
@@ -140,6 +143,7 @@ impl Connection {
             requests,
             versions: HashMap::new(),
             own_versions: OnceLock::new(),
+            lookout: OnceLock::new(),
             state,
         };
         shared.versions = shared.negotiate().await.map_err(|error| match shared.state.closure().cloned() {
@@ -262,6 +266,16 @@ impl Connection {
         self.0.state.losses.get_or_init(|| Arc::clone(losses));
     }
 
+    /// Lets late requests ask whether their broker is gone.
+    pub(crate) fn consult(&self, lookout: &Weak<dyn Lookout>) {
+        self.0.lookout.get_or_init(|| lookout.clone());
+    }
+
+    /// Returns the time from which the broker's silence counts.
+    pub(crate) fn heard(&self) -> Instant {
+        self.0.heard()
+    }
+
     /// Accepts the empty frames with which a broker shows that a request is still arriving.
     pub(crate) fn expect_progress_notices(&self) {
         self.0.state.progress.expect_notices();
@@ -363,7 +377,7 @@ impl Shared {
             let replied = self.enqueue(frame, Reply::Frame, permit)?;
             replied.await.map_err(|_| self.lost())
         };
-        let body = self.state.progress.within(wait_max, &self.state.throttle, exchange).await;
+        let body = self.within(wait_max, std::pin::pin!(exchange)).await;
         body.unwrap_or_else(|| Err(self.late(api, wait_max)))
     }
 
@@ -386,10 +400,30 @@ impl Shared {
         replied: oneshot::Receiver<Bytes>,
         wait_max: Duration,
     ) -> Result<Bytes, ClientError> {
-        match self.state.progress.within(wait_max, &self.state.throttle, replied).await {
+        match self.within(wait_max, replied).await {
             Some(body) => body.map_err(|_| self.lost()),
             None => Err(self.late(api, wait_max)),
         }
+    }
+
+    /// Waits for `reply`, or returns `None` after `wait_max` without progress.
+    async fn within<T>(&self, wait_max: Duration, reply: impl Future<Output = T>) -> Option<T> {
+        let mut waiting = std::pin::pin!(self.state.progress.within(wait_max, &self.state.throttle, reply));
+        if let Some(lookout) = self.lookout.get() {
+            let hold = wait_max.saturating_sub(self.request_timeout);
+            tokio::select! {
+                biased;
+                reply = &mut waiting => return reply,
+                () = Box::pin(lookout::until_gone(lookout, &self.address, hold, || self.heard())) => {}
+            }
+            self.state.close(Closure::Other(lookout::FENCED.to_owned()));
+        }
+        waiting.await
+    }
+
+    fn heard(&self) -> Instant {
+        let (moved, allowance) = self.state.progress.last();
+        crate::retry::later(moved, allowance).max(self.state.throttle.last().unwrap_or(moved))
     }
 
     /// Closes the connection after a timeout. Responses arrive in order, so all later ones would be late too.

@@ -24,6 +24,7 @@ pub struct Connector {
     /// Set by [`ClientConfig::with_environment`](crate::ClientConfig::with_environment).
     pub(crate) environment: Environment,
     pub(crate) direct_writes: Option<Arc<dyn DirectWrites>>,
+    pub(crate) has_own_broker: bool,
 }
 
 impl Connector {
@@ -63,6 +64,7 @@ impl Connector {
             hidden_bytes: None,
             environment: Environment::default(),
             direct_writes: None,
+            has_own_broker: false,
         }
     }
 
@@ -70,6 +72,14 @@ impl Connector {
     #[must_use]
     pub fn with_direct_writes(self, writes: Arc<dyn DirectWrites>) -> Self {
         Self { direct_writes: Some(writes), ..self }
+    }
+
+    /// Declares that all streams pass through the bootstrap broker, which ends those to a broker that fails. The client then
+    /// takes its metadata from there alone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn through_own_broker(self) -> Self {
+        Self { has_own_broker: true, ..self }
     }
 
     /// Uses this connector for the given addresses, and plain TCP for all others.

@@ -47,7 +47,12 @@ impl Voters {
     pub(super) async fn run(mut self) -> Result<(), Failure> {
         let admin = self.target.client().await?.admin();
         if self.ids.is_empty() {
-            return show(&from_controller(admin.describe_quorum()).await?, self.json);
+            let quorum = from_controller(admin.describe_quorum()).await?;
+            show(&quorum, self.json)?;
+            return quorum.leader_id.map(drop).ok_or_else(|| {
+                Failure::new("no controller has answered, so these voters may be out of date")
+                    .next("more than half of the voters must run and reach each other; see `tidemark cluster status`")
+            });
         }
         self.ids.sort_unstable();
         self.ids.dedup();

@@ -6,16 +6,20 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, atomic::AtomicU64},
+    sync::{Arc, Weak, atomic::AtomicU64},
+    time::Duration,
 };
 
 use futures_util::future::BoxFuture;
 use tidemark_system::Mutex;
-use tokio::sync::OnceCell;
+use tokio::{sync::OnceCell, time::Instant};
 
 use crate::{
     ClientConfig, ClientError,
-    connection::{Connection, Throttle, Traffic},
+    connection::{
+        Connection, Throttle, Traffic,
+        lookout::{self, Lookout},
+    },
 };
 
 /// The number of idle connections that are kept per broker and purpose.
@@ -54,11 +58,12 @@ pub(super) struct Pool {
     pub(super) fetch_losses: Arc<AtomicU64>,
     /// The same for all other connections.
     pub(super) other_losses: Arc<AtomicU64>,
+    lookout: Option<Weak<dyn Lookout>>,
 }
 
 impl Pool {
-    pub(super) fn new() -> Self {
-        Self::default()
+    pub(super) fn new(lookout: Option<Weak<dyn Lookout>>) -> Self {
+        Self { lookout, ..Self::default() }
     }
 
     /// The shared connection; callers that find none wait for the same attempt.
@@ -116,6 +121,19 @@ impl Pool {
         &self.throttles[traffic as usize]
     }
 
+    async fn connect(&self, address: &str, config: &ClientConfig) -> Result<Connection, ClientError> {
+        let connecting = Connection::connect(address, config);
+        let Some(lookout) = &self.lookout else { return connecting.await };
+        let begun = Instant::now();
+        tokio::select! {
+            biased;
+            connected = connecting => connected.inspect(|connection| connection.consult(lookout)),
+            () = lookout::until_gone(lookout, address, Duration::ZERO, || begun) => {
+                Err(ClientError::Connect { address: address.to_owned(), cause: lookout::FENCED.to_owned() })
+            }
+        }
+    }
+
     fn open<'a>(
         &'a self,
         address: &'a str,
@@ -123,7 +141,7 @@ impl Pool {
         config: &'a ClientConfig,
     ) -> BoxFuture<'a, Result<Connection, ClientError>> {
         Box::pin(async move {
-            let connection = Connection::connect(address, config).await?;
+            let connection = self.connect(address, config).await?;
             connection.report_throttling_to(self.throttle(traffic));
             connection.report_loss_to(if traffic == Traffic::Fetch { &self.fetch_losses } else { &self.other_losses });
             Ok(connection)

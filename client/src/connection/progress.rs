@@ -139,7 +139,7 @@ impl Progress {
     }
 
     /// Returns the time of the last progress, and how long the oldest request may need to leave the link's buffers.
-    fn last(&self) -> (Instant, Duration) {
+    pub fn last(&self) -> (Instant, Duration) {
         let activity = self.0.lock();
         let oldest = activity.unanswered.front();
         let written = oldest.and_then(|request| request.written).unwrap_or(activity.written);

@@ -40,7 +40,9 @@ impl ClusterState {
             let id = one.broker.id;
             // A broker whose list of problems has not arrived may have some.
             let has_answered = one.is_reached && self.descriptions.0.contains_key(&id);
-            if one.is_fenced || !(has_answered || self.is_denied) {
+            if self.descriptions.explains_silence_of(id) {
+                continue;
+            } else if one.is_fenced || !(has_answered || self.is_denied) {
                 let state = if one.is_fenced { "is down" } else { "does not answer" };
                 add(
                     false,

@@ -91,6 +91,17 @@ impl Descriptions {
         })
     }
 
+    /// Whether another broker reports why this one does not answer.
+    pub(crate) fn explains_silence_of(&self, id: i32) -> bool {
+        let subject = format!("broker {id} ");
+        self.problems().any(|(_, one)| one.kind == kind::BROKER_DOWN && one.message.starts_with(&subject))
+    }
+
+    /// Whether a broker reports that it leaves its work to the others.
+    pub(crate) fn is_impaired(&self, id: i32) -> bool {
+        self.problems().any(|(broker, one)| broker == id && one.kind == kind::IMPAIRED)
+    }
+
     /// Returns the problems of all brokers, each with its broker's id.
     pub fn problems(&self) -> impl Iterator<Item = (i32, &BrokerProblem)> {
         let described = self.0.iter().filter_map(|(id, description)| Some((*id, description.as_ref().ok()?)));

@@ -237,7 +237,7 @@ impl ClusterState {
 
     /// Returns whether a partition is unhealthy without a known cause, which usually means that it was just created.
     fn is_settling(&self) -> bool {
-        let is_up = |id: &i32| self.broker(*id).is_some_and(BrokerState::is_up);
+        let is_up = |id: &i32| self.broker(*id).is_some_and(BrokerState::is_up) && !self.descriptions.is_impaired(*id);
         let is_late = |one: &PartitionState| one.behind().any(|lag| lag.caught_up_ms.is_some());
         let has_cause =
             |one: &PartitionState| one.moves() || !one.damaged.is_empty() || !one.offline.is_empty() || is_late(one);
