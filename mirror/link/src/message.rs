@@ -144,6 +144,8 @@ pub(crate) struct Notice {
     pub compresses: bool,
     /// Whether this broker answers all data within seconds, and another could take its place.
     pub is_replaceable: bool,
+    /// The time between the heartbeats of such a broker.
+    pub heartbeat_ms: Option<u64>,
     /// The core's documents may be older than the site's settings, so a site that has settings keeps them.
     pub is_restored: bool,
     /// Whether the core takes [`Request::Messages`].

@@ -234,8 +234,10 @@ impl Core {
     async fn send_notices(&self, session: &Session, mut writer: WriteHalf<Wire>) -> Result<Infallible> {
         let mut ping = session.ping.subscribe();
         let mut sent = Notice::default();
+        let silence_max = Duration::from_millis(session.presence.lock().hello.timeout_ms);
         loop {
-            let notice = self.notice(session)?;
+            let mut notice = self.notice(session)?;
+            notice.heartbeat_ms = notice.is_replaceable.then(|| session.mux.beat_faster(silence_max));
             if notice != sent {
                 // An edge that stopped reading would otherwise keep this task from noticing its revocation.
                 let encoded = encode(&Notice { now_ms: self.site.now_ms(), ..notice.clone() });

@@ -24,7 +24,7 @@ const HEALTH_INTERVAL: Duration = Duration::from_secs(2);
 const REPEAT_INTERVAL: Duration = Duration::from_secs(300);
 /// While no more records wait, a change of their number is reported only this often.
 const SMALL_LAG: (i64, Duration) = (10, Duration::from_secs(20));
-/// A broker of the core that leaves data unanswered for this part of the timeout, but at least this long, is given up.
+/// A broker of the core that owes an answer or a heartbeat for this part of the timeout, but at least this long, is given up.
 const UNANSWERED: (u32, Duration) = (8, Duration::from_secs(10));
 /// A smaller jump of the clock is not worth a report.
 const JUMP_MS_MIN: u64 = 2000;
@@ -104,6 +104,7 @@ impl Edge {
             self.compresses.send_replace(Some(notice.compresses && self.site.host.compresses()));
             mux.expect_answers(
                 notice.is_replaceable.then(|| (self.site.config.timeout / UNANSWERED.0).max(UNANSWERED.1)),
+                notice.heartbeat_ms,
             );
             if notice.carries_messages {
                 is_carried.notify_one();

@@ -29,6 +29,8 @@ use crate::{
 const SINGLE_SILENCE_MAX: Duration = Duration::from_secs(100);
 /// The part of the timeout after which a side that has sent nothing sends a heartbeat.
 const HEARTBEAT_SHARE: f64 = 0.45;
+/// The same for a broker of a core in which another could take its place.
+const REPLACEABLE_HEARTBEAT_SHARE: f64 = 0.12;
 /// A core sends a heartbeat this long after data that it has not answered, so that an edge soon notices a frozen one.
 const ANSWER_MS: u64 = 3000;
 const READ_BYTES: usize = 16 << 10;
@@ -122,9 +124,19 @@ impl Mux {
         self.shared().closed().await
     }
 
-    /// Gives the connection up if nothing arrives for this long after data was sent.
-    pub fn expect_answers(&self, within: Option<Duration>) {
-        self.shared().state.lock().unanswered_ms_max = within.map(|limit| limit.as_millis() as u64);
+    /// Sends heartbeats more often from now on, and returns the milliseconds between two.
+    pub fn beat_faster(&self, silence_max: Duration) -> u64 {
+        let interval = silence_max.mul_f64(REPLACEABLE_HEARTBEAT_SHARE);
+        self.shared().change(|state, _| state.heartbeat = Some(interval));
+        interval.as_millis() as u64
+    }
+
+    /// Gives the connection up if nothing arrives for this long after data was sent, or after a heartbeat was due.
+    pub fn expect_answers(&self, within: Option<Duration>, heartbeat_ms: Option<u64>) {
+        self.shared().look(|state, _| {
+            state.unanswered_ms_max = within.map(|limit| limit.as_millis() as u64);
+            state.promised_heartbeat_ms = heartbeat_ms;
+        });
         self.shared().has_news.notify_waiters();
     }
 
@@ -212,11 +224,9 @@ impl Shared {
             } else if frames.is_empty() {
                 let owed =
                     self.state.lock().owes_answer_since_ms.map(|ms| self.begun + Duration::from_millis(ms + ANSWER_MS));
-                match timeout_at(
-                    owed.into_iter().fold(written + silence_max.mul_f64(HEARTBEAT_SHARE), Instant::min),
-                    self.has_frames.notified(),
-                )
-                .await
+                let interval = self.state.lock().heartbeat.unwrap_or(silence_max.mul_f64(HEARTBEAT_SHARE));
+                match timeout_at(owed.into_iter().fold(written + interval, Instant::min), self.has_frames.notified())
+                    .await
                 {
                     Ok(()) => continue,
                     Err(_) => Frame::Arrived { at_ms: 0, bytes: 0 }.write(&mut frames),

@@ -116,6 +116,10 @@ pub(crate) struct State {
     /// When data was first sent after the last byte had arrived, and how long that may remain so.
     unanswered_since_ms: Option<u64>,
     pub(super) unanswered_ms_max: Option<u64>,
+    /// The time between this side's heartbeats, if it is not the usual one.
+    pub(super) heartbeat: Option<std::time::Duration>,
+    /// The time between the other side's heartbeats, if it has announced one.
+    pub(super) promised_heartbeat_ms: Option<u64>,
     /// When a core first received data after its last write.
     pub(super) owes_answer_since_ms: Option<u64>,
     pub(super) closure: Option<String>,
@@ -139,6 +143,8 @@ impl State {
             heard_ms: 0,
             unanswered_since_ms: None,
             unanswered_ms_max: None,
+            heartbeat: None,
+            promised_heartbeat_ms: None,
             owes_answer_since_ms: None,
             closure: None,
             is_abandoned: false,
@@ -265,10 +271,11 @@ impl State {
         out
     }
 
-    /// Returns how much longer the other side may leave data unanswered, if it has a limit.
+    /// Returns how much longer the other side may be silent, if it has a limit.
     pub(super) fn patience_ms(&self, now_ms: u64) -> Option<u64> {
         let limit = self.unanswered_ms_max?.max(4 * self.pacer.round_trip_ms);
-        Some((self.unanswered_since_ms.unwrap_or(now_ms) + limit).saturating_sub(now_ms))
+        let heartbeat_due = self.heard_ms.saturating_add(self.promised_heartbeat_ms.unwrap_or(u64::MAX));
+        Some((self.unanswered_since_ms.unwrap_or(now_ms).min(heartbeat_due) + limit).saturating_sub(now_ms))
     }
 
     /// Returns the error of a stream that can carry nothing more.
