@@ -1,4 +1,4 @@
-//! Runs before every handler that reaches the cluster: finds the caller's session, or responds with 401 or 429.
+//! Runs before every handler that reaches the cluster: finds the caller's session, or responds with 401, 429 or 503.
 
 use std::{io, time::Duration};
 
@@ -39,6 +39,11 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
     if let Some(expiry) = expiry.clone() {
         head.extensions.insert(expiry);
     }
+    // The console must open where the fault is.
+    if !path.starts_with("/v1/admin/") {
+        let mut segments = path.split('/').zip(head.uri.path().split('/'));
+        check_service(&bridge, segments.find(|(name, _)| *name == "{topic}").map(|(_, topic)| topic))?;
+    }
     let traffic = traffic(&head.method, path);
     check_quota(&bridge, traffic)?;
     let may_log_in = !head.headers.contains_key(AUTHORIZATION)
@@ -61,6 +66,12 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
         }
     }
     finish(handling.await)
+}
+
+/// Fails if the bridge's broker is out of service. The client's next connection may lead to another one.
+pub(crate) fn check_service(bridge: &Bridge, topic: Option<&str>) -> Result<(), Problem> {
+    let outage = bridge.probe.as_ref().and_then(|probe| probe.outage(topic));
+    outage.map_or(Ok(()), |cause| Err(Problem::new(Kind::BrokerUnavailable, cause).closing()))
 }
 
 fn check_quota(bridge: &Bridge, traffic: Traffic) -> Result<(), Problem> {

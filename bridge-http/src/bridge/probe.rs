@@ -9,4 +9,16 @@ pub trait BrokerProbe: Send + Sync {
 
     /// Returns the metrics for which it may have to ask other brokers.
     fn metrics(&self) -> BoxFuture<'_, String>;
+
+    /// Returns why a request, which may name a topic, must go to another broker.
+    #[doc(hidden)]
+    fn outage(&self, _topic: Option<&str>) -> Option<String> {
+        None
+    }
+
+    /// Resolves when the broker next goes out of service.
+    #[doc(hidden)]
+    fn next_outage(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
 }

@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 use super::response::{Refusal, respond, route, segments};
 use crate::{
-    bridge::{Bridge, DeviceRoutes, route::Route},
+    bridge::{Bridge, DeviceRoutes, admission::check_service, route::Route},
     http::{
         credential,
         guard::Exchange,
@@ -86,6 +86,7 @@ async fn log_in(bridge: &Bridge, routes: &DeviceRoutes, devices: &Devices, head:
 }
 
 async fn serve(bridge: Bridge, routes: DeviceRoutes, request: Request) -> Result<Response, Refusal> {
+    check_service(&bridge, None)?;
     let ((head, body), devices) = (request.into_parts(), routes.service.devices().await?);
     let (path, query) = (segments(&head.uri), Query::parse_known(head.uri.query(), &[TTD, TTL, STATUS, "wait"])?);
     let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()).map(str::trim);

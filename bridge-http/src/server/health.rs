@@ -47,7 +47,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .query(
                 "scope",
                 one_of(&["cluster", "broker"]),
-                "With broker, succeeds once this broker has caught up, whatever happens to the others.",
+                "With broker, succeeds while this broker has caught up and can serve, even if another one has failed.",
             )
             .response(200, "application/json", object(&[("ready", boolean()), ("brokers?", unsigned())])),
         Route::new(Method::GET, "/metrics", "getMetrics", metrics)
@@ -101,6 +101,7 @@ pub(crate) async fn ready(State(bridge): State<Bridge>, uri: Uri) -> Result<Json
         probe.readiness().await.map_err(|cause| Problem::new(Kind::BrokerUnavailable, cause))?;
         return Ok(Json(json!({"ready": true})));
     }
+    crate::bridge::admission::check_service(&bridge, None)?;
     match timeout(READY_IN, bridge.session.client.check_writable()).await {
         Ok(Ok(brokers)) => Ok(Json(json!({"ready": true, "brokers": brokers}))),
         // Probes repeat every few seconds, so their failures are not logged.

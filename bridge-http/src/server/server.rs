@@ -4,7 +4,7 @@
 //! uploads.
 
 use std::{
-    future::Future,
+    future::{Future, pending},
     io::{self, Write},
     net::IpAddr,
     sync::Arc,
@@ -12,7 +12,7 @@ use std::{
 };
 
 use axum::{Router, body::Body, response::IntoResponse};
-use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use tidemark_client::Client;
@@ -127,6 +127,8 @@ async fn accept_all(
     let routes = router::router(bridge.clone());
     let (mut connections, mut occupancy) = (JoinSet::new(), Occupancy::default());
     let mut session_expiry = std::pin::pin!(bridge.sessions.expire());
+    let next_outage = || bridge.probe.as_ref().map_or_else(|| pending().boxed(), |probe| probe.next_outage());
+    let mut outage = next_outage();
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -137,6 +139,12 @@ async fn accept_all(
                 continue;
             }
             () = &mut session_expiry => continue,
+            // An event stream would otherwise stay open and empty.
+            () = &mut outage => {
+                connections.abort_all();
+                outage = next_outage();
+                continue;
+            }
             Some(_) = connections.join_next() => continue,
             () = &mut shutdown => break,
         };

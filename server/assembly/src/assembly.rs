@@ -128,7 +128,8 @@ pub async fn assemble(
     for (port, listener) in device_http {
         let routes = DeviceRoutes { service: devices.0.clone(), is_exclusive: true };
         let host = Host { tls: devices::tls(&port), ..Host::default() };
-        let port = (bound::listen(&port, listener)?, Embedding { host, devices: Some(routes), probe: None });
+        let port =
+            (bound::listen(&port, listener)?, Embedding { host, devices: Some(routes), probe: Some(probe.clone()) });
         let served = http::run(Some(port), clients.clone(), bridge.clone(), metrics_page.clone(), stopped.clone());
         link = join(link, served.boxed()).map(drop).boxed();
     }

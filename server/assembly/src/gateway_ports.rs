@@ -1,8 +1,8 @@
 //! Opens a port for MQTT, AMQP or STOMP with its TLS and its logins.
 
-use std::{io, sync::Arc};
+use std::{future::ready, io, sync::Arc};
 
-use futures_util::{FutureExt, StreamExt, future::BoxFuture};
+use futures_util::{FutureExt, StreamExt, TryFutureExt, future::BoxFuture};
 use tidemark_bridge_http::{AllowedOrigin, BridgeConfig};
 use tidemark_server::{
     config::{Config, OptionalPort, PortKind},
@@ -12,7 +12,7 @@ use tidemark_server::{
 use tidemark_server_gateway::{ByteStream, Incoming, Unverified};
 use tokio::sync::watch;
 
-use super::{bound, connector::LocalClients, devices, http_host};
+use super::{bound, connector::LocalClients, devices, http_host, outage};
 use crate::{failure::Failure, socket};
 
 /// The running broker, as these ports need it.
@@ -56,6 +56,8 @@ impl GatewayPorts<'_> {
                 login_required,
             )
         };
+        let state = self.node.local_state();
+        let cluster = self.config.cluster.as_ref().map(|_| state.clone());
         let begin = move |(stream, address)| {
             // Most of its clients have no heartbeats, and a lost one would keep its messages for ever.
             if port.kind == PortKind::Stomp {
@@ -72,8 +74,12 @@ impl GatewayPorts<'_> {
                     (Some(_), _) => Err(io::ErrorKind::Unsupported.into()),
                 }
             };
-            (address, handshake.boxed())
+            let cluster = cluster.clone();
+            (
+                address,
+                handshake.map_ok(move |(stream, logins)| (outage::guard_in(cluster.as_ref(), stream), logins)).boxed(),
+            )
         };
-        Ok(socket::accepted(listener).map(begin).boxed())
+        Ok(socket::accepted(listener).filter(move |_| ready(outage::admits(&state))).map(begin).boxed())
     }
 }

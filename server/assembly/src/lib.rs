@@ -42,6 +42,7 @@ mod mqtt;
 #[doc(hidden)]
 pub mod mqtt_rules;
 mod named_metrics;
+mod outage;
 mod probe;
 mod routes;
 mod settings;

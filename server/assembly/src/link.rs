@@ -181,13 +181,14 @@ impl EmbeddedLink {
         let client = |LinkRequest { stream, request, principal, address }| {
             (Box::new(stream) as Wire, request, Caller { principal: principal.to_string(), address })
         };
+        let state = host.probe.state.clone();
+        let edges = port.map(|(port, _)| port.listen().map(socket::incoming)).transpose()?;
         let ports = LinkPorts {
-            edges: port.map(|(port, _)| port.listen().map(socket::incoming)).transpose()?,
+            edges: edges.map(|edges| crate::outage::guard_edges(state.clone(), edges)),
             imports,
             clients: poll_fn(move |cx| clients.poll_recv(cx)).map(client).boxed(),
             peers: poll_fn(move |cx| peers.poll_recv(cx)).map(|stream| Box::new(stream) as Wire).boxed(),
         };
-        let state = host.probe.state.clone();
         let link = Link::new(Arc::new(host), config, stopped.clone()).await?;
         state.add_health_source(Arc::downgrade(&link) as _);
         running.get_or_init(|| link.clone());

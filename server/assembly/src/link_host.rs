@@ -151,7 +151,7 @@ impl Host for LinkHost {
         let view = |broker: &Broker| BrokerView {
             id: broker.id,
             address: address::join(&broker.host, broker.port),
-            is_up: !broker.fenced,
+            is_up: self.probe.state.is_in_service(broker.id),
         };
         ClusterView { id: image.cluster_id().to_owned(), brokers: image.brokers().map(view).collect() }
     }

@@ -22,7 +22,7 @@ use tidemark_server::{
     config::Config,
     metadata::{CLUSTER_NAME, Format, Image, MirrorState, Operation, ResourceType, Topic, TopicMirror},
     metrics::Registry,
-    node::{LocalAccess, LocalLink, Node},
+    node::{LocalAccess, LocalLink, LocalState, Node},
     os::{clock::Clock, thread},
     tasks::{self, TaskKind},
 };
@@ -36,6 +36,7 @@ pub(super) struct ThisBroker {
     voters: usize,
     auto_creation: AutoCreation,
     metadata: LocalLink,
+    state: LocalState,
     access: LocalAccess,
     clients: LocalClients,
     registry: Registry,
@@ -63,6 +64,7 @@ impl ThisBroker {
             },
             voters: config.cluster.as_ref().map_or(0, |cluster| cluster.voters.len()),
             metadata: node.local_link(),
+            state: node.local_state(),
             losses,
             access: node.local_access(),
             registry: node.registry().clone(),
@@ -124,7 +126,7 @@ impl LocalBroker for ThisBroker {
     }
 
     fn is_up(&self, id: i32) -> bool {
-        self.metadata.image().brokers().any(|broker| broker.id == id && !broker.fenced)
+        self.state.is_in_service(id)
     }
 
     fn cluster_size(&self) -> usize {
@@ -163,7 +165,7 @@ impl LocalBroker for ThisBroker {
     }
 
     fn peers(&self) -> Vec<i32> {
-        self.metadata.image().brokers().filter(|one| one.id != self.id && !one.fenced).map(|one| one.id).collect()
+        self.metadata.image().brokers().map(|one| one.id).filter(|id| *id != self.id && self.is_up(*id)).collect()
     }
 
     fn connect_router(&self, broker: i32) -> BoxFuture<'static, Option<Box<dyn ByteStream>>> {

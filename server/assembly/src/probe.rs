@@ -17,6 +17,8 @@ use super::{connector::LocalClients, gateway_losses::GatewayLosses, named_metric
 pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// A partition that has no leader this long after the start does not keep the broker from being ready.
 const ELECTION_WITHIN: Duration = Duration::from_secs(15);
+/// A broker whose sync takes this long is not ready, even if no other broker is better off.
+const SYNC_MAX: Duration = Duration::from_secs(30);
 /// The page needs no login, so its callers share one result for this time.
 const METRICS_AGE_MAX: Duration = Duration::from_secs(1);
 
@@ -97,9 +99,27 @@ impl Probe {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl BrokerProbe for Probe {
+    fn outage(&self, topic: Option<&str>) -> Option<String> {
+        let outage = self.state.outage()?;
+        let image = self.state.image();
+        let mut partitions = topic.and_then(|name| image.topic(name)).into_iter().flat_map(|topic| &topic.partitions);
+        // No other broker could serve such a partition.
+        (!partitions.any(|info| info.broker_ids() == [self.state.id()])).then_some(outage)
+    }
+
+    fn next_outage(&self) -> BoxFuture<'static, ()> {
+        Box::pin(self.state.liveness().until_next(|view| view.own.is_out_of_service))
+    }
+
     fn readiness(&self) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
+            if let Some(outage) = self.state.outage() {
+                return Err(outage);
+            } else if self.state.has_slow_disk(SYNC_MAX) {
+                return Err(format!("the disk of this broker takes over {} s for a sync", SYNC_MAX.as_secs()));
+            }
             let (mut progress, image) = (self.caught_up.lock().await, self.state.image());
             if !image.is_available(self.state.id()) {
                 return Err("the controller has fenced this broker".to_owned());
