@@ -190,6 +190,7 @@ impl Server {
             return super::check::run(settings, self.json);
         }
         settings.loggers = Arc::new(loggers);
+        super::systemd::feed_watchdog();
         settings.when_recovered = Some(super::systemd::notify_waiting);
         let Some(assembly) = assemble(settings, Machine::real(), signals::watch()?).await? else { return Ok(()) };
         let banner = Banner::new(&assembly.config, assembly.kafka(), assembly.http(), begun.elapsed());

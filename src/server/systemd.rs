@@ -1,9 +1,29 @@
-//! Tells systemd that the service has started.
+//! Tells systemd that the service has started, and that it still runs.
 
-use std::os::unix::{
-    ffi::OsStrExt,
-    net::{SocketAddr, UnixDatagram},
+use std::{
+    os::unix::{
+        ffi::OsStrExt,
+        net::{SocketAddr, UnixDatagram},
+    },
+    time::Duration,
 };
+
+use tidemark_server::tasks::{self, TaskKind};
+
+/// Feeds the watchdog, if the unit has one. The task shares the threads that serve requests, so it stops when they do.
+///
+/// It does not follow the broker's standing. A restart cures neither a link nor a disk, and would silence their report.
+pub(super) fn feed_watchdog() {
+    let number = |name| std::env::var(name).ok()?.parse::<u64>().ok();
+    let is_meant = number("WATCHDOG_PID").is_none_or(|pid| pid == u64::from(std::process::id()));
+    let Some(limit) = number("WATCHDOG_USEC").filter(|limit| is_meant && *limit > 0) else { return };
+    tasks::spawn(TaskKind::Liveness, async move {
+        loop {
+            notify("WATCHDOG=1");
+            tokio::time::sleep(Duration::from_micros(limit) / 3).await;
+        }
+    });
+}
 
 /// A member of a cluster does not wait for the others first, because a site must also boot while they are away.
 pub(super) fn notify_waiting() {
@@ -22,6 +42,6 @@ fn notify(state: &str) {
         path => SocketAddr::from_pathname(std::ffi::OsStr::from_bytes(path)),
     };
     if let Err(error) = address.and_then(|address| UnixDatagram::unbound()?.send_to_addr(state.as_bytes(), &address)) {
-        tracing::warn!(%error, "systemd cannot be told that the broker has started");
+        tracing::warn!(%error, "systemd cannot be told that the broker runs");
     }
 }
