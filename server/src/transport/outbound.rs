@@ -253,18 +253,26 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
 
     fn watch(&mut self, cx: &mut Context<'_>) -> Result<(), Close> {
         let stall_max = self.peer.shared.config.stall_max(self.peer.lane);
-        if self.watch_within(cx, stall_max).is_ok() {
-            return Ok(());
+        let mut deadline = self.deadline(stall_max);
+        if deadline.as_ref().is_some_and(|(at, _)| *at <= Instant::now()) {
+            deadline = self.deadline(stall_max + self.allowance(stall_max));
         }
+        match deadline {
+            Some((at, close)) if self.watchdog.poll_expired(cx, Some(at)) => Err(close),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns how much longer a stalled connection is kept.
+    fn allowance(&self, stall_max: Duration) -> Duration {
         let view = self.peer.shared.liveness.view();
         // While later calls get responses, the connection works, and the oldest call waits for a disk.
         let works = view.is_active() && self.answered_at.elapsed() < stall_max;
-        let extra =
-            if works { self.peer.shared.config.bulk_stall_max.saturating_sub(stall_max) } else { Duration::ZERO };
-        self.watch_within(cx, stall_max + extra + view.slack)
+        view.slack
+            + if works { self.peer.shared.config.bulk_stall_max.saturating_sub(stall_max) } else { Duration::ZERO }
     }
 
-    fn watch_within(&mut self, cx: &mut Context<'_>, stall_max: Duration) -> Result<(), Close> {
+    fn deadline(&self, stall_max: Duration) -> Option<(Instant, Close)> {
         let frame = self.reader.deadline(self.peer.shared.config.frame_max);
         let write = self.writer.deadline(stall_max);
         let response = self.waiting.front().and_then(|oldest| {
@@ -274,13 +282,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
             Some(since + stall_max + Duration::from_millis((oldest.len / LINE_BYTES_PER_MS) as u64))
         });
         let next = [frame, write, response].into_iter().flatten().min();
-        if !self.watchdog.poll_expired(cx, next) {
-            return Ok(());
-        }
-        Err(match next {
+        let close = match next {
             next if next == write => Close::SlowReader,
             next if next == response => Close::NoResponse,
             _ => Close::SlowFrame,
-        })
+        };
+        Some((next?, close))
     }
 }

@@ -12,51 +12,58 @@ use futures_util::{
 };
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// `None` once it has resolved.
-type Interruption = Option<Shared<BoxFuture<'static, ()>>>;
+type Interruption = Shared<BoxFuture<'static, ()>>;
 
-/// Reads and writes that would wait fail instead, once a future has resolved.
+/// Reads and writes that would wait fail instead, once a future has resolved. That also closes the stream.
 #[derive(Debug)]
 pub struct Interruptible<S> {
-    stream: S,
+    stream: Option<S>,
     cause: &'static str,
-    /// Two tasks may use the two directions.
-    of_reads: Interruption,
-    of_writes: Interruption,
+    /// There is one for each direction, because two tasks may use them.
+    interruptions: [Interruption; 2],
+}
+
+#[derive(Clone, Copy)]
+enum Direction {
+    Read,
+    Write,
 }
 
 impl<S> Interruptible<S> {
     /// `cause` is the text of the error.
     pub fn new(stream: S, interruption: impl Future<Output = ()> + Send + 'static, cause: &'static str) -> Self {
-        let interruption = Some(interruption.boxed().shared());
-        Self { stream, cause, of_reads: interruption.clone(), of_writes: interruption }
+        let interruption = interruption.boxed().shared();
+        Self { stream: Some(stream), cause, interruptions: [interruption.clone(), interruption] }
     }
 }
 
-fn interrupt<T>(
-    polled: Poll<io::Result<T>>,
-    interruption: &mut Interruption,
-    cause: &'static str,
-    cx: &mut Context<'_>,
-) -> Poll<io::Result<T>> {
-    if polled.is_ready() || interruption.as_mut().is_some_and(|future| future.poll_unpin(cx).is_pending()) {
-        return polled;
+impl<S: Unpin> Interruptible<S> {
+    fn poll<T>(
+        &mut self,
+        direction: Direction,
+        cx: &mut Context<'_>,
+        call: impl FnOnce(Pin<&mut S>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if let Some(stream) = &mut self.stream {
+            let polled = call(Pin::new(stream), cx);
+            if polled.is_ready() || self.interruptions[direction as usize].poll_unpin(cx).is_pending() {
+                return polled;
+            }
+        }
+        self.stream = None;
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, self.cause)))
     }
-    *interruption = None;
-    Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, cause)))
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Interruptible<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let Self { stream, cause, of_reads, .. } = self.get_mut();
-        interrupt(Pin::new(stream).poll_read(cx, buf), of_reads, cause, cx)
+        self.get_mut().poll(Direction::Read, cx, |stream, cx| stream.poll_read(cx, buf))
     }
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Interruptible<S> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let Self { stream, cause, of_writes, .. } = self.get_mut();
-        interrupt(Pin::new(stream).poll_write(cx, bytes), of_writes, cause, cx)
+        self.get_mut().poll(Direction::Write, cx, |stream, cx| stream.poll_write(cx, bytes))
     }
 
     fn poll_write_vectored(
@@ -64,21 +71,18 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Interruptible<S> {
         cx: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let Self { stream, cause, of_writes, .. } = self.get_mut();
-        interrupt(Pin::new(stream).poll_write_vectored(cx, parts), of_writes, cause, cx)
+        self.get_mut().poll(Direction::Write, cx, |stream, cx| stream.poll_write_vectored(cx, parts))
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
+        self.stream.as_ref().is_some_and(S::is_write_vectored)
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Self { stream, cause, of_writes, .. } = self.get_mut();
-        interrupt(Pin::new(stream).poll_flush(cx), of_writes, cause, cx)
+        self.get_mut().poll(Direction::Write, cx, |stream, cx| stream.poll_flush(cx))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Self { stream, cause, of_writes, .. } = self.get_mut();
-        interrupt(Pin::new(stream).poll_shutdown(cx), of_writes, cause, cx)
+        self.get_mut().poll(Direction::Write, cx, |stream, cx| stream.poll_shutdown(cx))
     }
 }

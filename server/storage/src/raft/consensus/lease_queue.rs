@@ -32,6 +32,13 @@ type QueuedProposal = (RaftCommand, ProposalResponder<ClientWriteResult<RaftType
 #[derive(Default)]
 pub(super) struct LeaseQueue(Mutex<Vec<QueuedProposal>>);
 
+impl LeaseQueue {
+    /// Dropping a responder reports that this member does not lead.
+    pub fn fail_all(&self) {
+        self.0.lock().clear();
+    }
+}
+
 impl RaftGroup {
     /// Passes a command to openraft as soon as this leader may write, preserving the order of the calls.
     pub(super) fn propose(
@@ -88,10 +95,7 @@ impl RaftGroup {
 
 async fn hand_on(group: Arc<RaftGroup>) {
     let permit = if group.loaded().is_none() { group.sessions.wakings.acquire().await.ok() } else { None };
-    let Ok(raft) = group.raft().await else {
-        // Dropping a responder reports that this member does not lead.
-        return group.line.0.lock().clear();
-    };
+    let Ok(raft) = group.raft().await else { return group.line.fail_all() };
     if permit.is_some() {
         // A group without a quorum must not hold up the others for long.
         let _ = timeout(group.timing.session_interval(), group.await_lease(&raft)).await;

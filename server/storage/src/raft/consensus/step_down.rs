@@ -12,7 +12,7 @@ use super::{
     status::metrics,
 };
 use crate::{
-    liveness::View,
+    liveness::{Impairment, View},
     raft::{node_id::NodeId, replica::Replica, role::Role},
     tasks::{self, TaskKind},
 };
@@ -41,17 +41,17 @@ impl RaftGroups {
         let is_same = old.own == new.own && old.peers == new.peers;
         // Sessions stir the groups when a broker only comes or goes.
         if !is_same && (is_any_impaired(old) || is_any_impaired(new)) {
-            self.all_running().into_iter().for_each(|(_, (group, _))| group.stir());
+            for (_, (group, replica)) in self.all_running() {
+                group.stir();
+                if new.own.impairment == Some(Impairment::Disk) && group.is_watched() && replica.role().leads() {
+                    // The task that watches this member may be waiting for the disk.
+                    tasks::spawn(TaskKind::RaftMember, group.step_down_if_due(replica));
+                }
+            }
         }
         let ticking = self.sessions().config.ticking.and_then(|key| self.group(&key));
         if let Some((group, replica)) = ticking.filter(|(_, replica)| replica.role().leads()) {
-            tasks::spawn(TaskKind::RaftMember, async move {
-                if group.must_step_down_with_timers(&replica) {
-                    group.step_down(&replica).await;
-                    // Nothing else loads this instance. A failure ends the group.
-                    let _ = group.raft().await;
-                }
-            });
+            tasks::spawn(TaskKind::RaftMember, group.step_down_if_due(replica));
         }
     }
 
@@ -86,7 +86,17 @@ impl RaftGroup {
             && can_commit(members, |node| node == self.node || view.peer(node.broker()).is_fit())
     }
 
-    fn must_step_down_with_timers(&self, replica: &Replica) -> bool {
+    async fn step_down_if_due(self: Arc<Self>, replica: Arc<Replica>) {
+        if self.must_step_down(&replica) {
+            self.step_down(&replica).await;
+            if !self.is_watched() {
+                // Nothing else loads this instance. A failure ends the group.
+                let _ = self.raft().await;
+            }
+        }
+    }
+
+    fn must_step_down(&self, replica: &Replica) -> bool {
         let held = replica.read();
         let view = self.view();
         held.member.as_deref().and_then(RaftMember::newest_members).is_some_and(|members| {
@@ -115,6 +125,7 @@ impl RaftGroup {
     pub(super) async fn step_down(self: &Arc<Self>, replica: &Arc<Replica>) {
         let Some(term) = self.give_up_role(replica) else { return };
         replica.log_step("the Raft member has stepped down");
+        self.line.fail_all();
         // An instance that is being loaded may still continue as the leader.
         if !self.is_unloaded() && self.raft().await.is_ok() {
             self.unload(replica, |raft| metrics(raft).current_term <= term).await;
