@@ -14,6 +14,7 @@ mod losses;
 mod process;
 mod recover;
 mod remove;
+mod repair;
 mod replicate;
 mod scale;
 mod secure;

@@ -28,7 +28,10 @@ use tidemark_client::wire::{
     tiering::{AlterStoreRequest, DescribeStoreRequest, ExportSlicesRequest, RestoreSlicesRequest},
     undo::{DescribeSetAsideRequest, PurgeTopicRequest, ReadSetAsideRequest, RestoreTopicRequest},
 };
-use tidemark_messages::store_upkeep::{NoteDamageRequest, SurveyStoreRequest};
+use tidemark_messages::{
+    repair::ManageRepairRequest,
+    store_upkeep::{NoteDamageRequest, SurveyStoreRequest},
+};
 use uuid::Uuid;
 
 use super::api_cases::{case::*, scenario};
@@ -162,6 +165,8 @@ fn administrators_cases() -> [Case; 24] {
         case::<DescribeSetAsideRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<ReadSetAsideRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<RestoreTopicRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<ManageRepairRequest>(|request, _| request.action = tidemark_messages::repair::TURN_ON)
+            .needs(ALTER, CLUSTER),
         case::<NoteDamageRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<SurveyStoreRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<PurgeTopicRequest>(|request, _| request.name = "purged".into()).needs(DELETE, (2, "purged")),

@@ -4,4 +4,6 @@
 //! messages that a release has offered, and those that the storage needs.
 
 #[doc(hidden)]
+pub mod repair;
+#[doc(hidden)]
 pub mod store_upkeep;

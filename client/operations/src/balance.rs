@@ -3,7 +3,7 @@
 //! The goals have an order. For each in turn, the planner takes the best single move of each partition, the smallest
 //! partitions first, until no move brings that goal or an earlier one closer. No move harms an earlier goal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidemark_client::wire::own_topics::OwnTopic;
 
@@ -12,6 +12,10 @@ use crate::health::ClusterState;
 /// The changes of: the replicas on drained brokers, the pairs of replicas in one rack, the bytes beyond nine tenths of a
 /// disk, the unevenness of the topic, and that of all topics together. Lower is better.
 type Cost = [i64; 5];
+
+/// The repair begins no move while this many partitions or bytes are moving, so that a pause soon has an effect.
+const REPAIRS_MAX: usize = 32;
+const REPAIR_BYTES_MAX: i64 = 1 << 30;
 
 /// The replicas that a partition should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,6 +81,38 @@ impl Plan {
             one.to.retain(|id| *id != broker);
         }
         plan.sorted()
+    }
+
+    /// Returns the moves away from absent brokers that should begin now. Nobody watches them, so unlike a drain they leave
+    /// a disk's last tenth free, and reduce the replicas of no partition.
+    #[doc(hidden)]
+    pub fn next_repairs(state: &ClusterState, gone: &BTreeSet<i32>) -> Vec<Placement> {
+        let mut plan = Self::of(state, &|id| gone.contains(&id));
+        plan.hosts.values_mut().for_each(|host| host.free_bytes -= std::mem::take(&mut host.reserve_bytes));
+        let count_gone = |ids: &[i32]| ids.iter().filter(|id| gone.contains(id)).count();
+        let mut moving = Vec::new();
+        let mut waiting = BTreeMap::new();
+        for (one, placement) in state.partitions.iter().zip(std::mem::take(&mut plan.partitions)) {
+            for id in &one.adding {
+                plan.hosts.entry(*id).or_default().free_bytes -= one.bytes;
+            }
+            if one.is_stuck() || count_gone(&placement.from) * 2 >= placement.from.len() {
+                continue;
+            } else if count_gone(&one.removing) > 0 && count_gone(&one.adding) == 0 {
+                moving.push(one.bytes);
+            }
+            waiting.insert((placement.topic_number, one.partition), count_gone(&placement.to));
+            plan.partitions.push(placement);
+        }
+        plan.move_replicas(1);
+        let changed =
+            plan.partitions.into_iter().filter(|one| count_gone(&one.to) < waiting[&(one.topic_number, one.partition)]);
+        let begins = |one: &Placement| {
+            let has_turn = moving.len() < REPAIRS_MAX && moving.iter().sum::<i64>() < REPAIR_BYTES_MAX;
+            moving.push(one.bytes);
+            has_turn
+        };
+        changed.take_while(begins).collect()
     }
 
     /// Plans further replicas for the chosen topics, as far as brokers can take them. The plan has only these topics.
@@ -261,8 +297,6 @@ fn add(hosts: &mut BTreeMap<i32, Host>, id: i32, topic_number: usize, (count, by
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use tidemark_system::Random;
 
     use super::*;

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc};
 
 use futures_util::{
     FutureExt,
-    future::{BoxFuture, join, join3},
+    future::{BoxFuture, OptionFuture, join, join3},
 };
 use tidemark_bridge_http::{BridgeConfig, DeviceRoutes, Embedding, Host, MetricsPage};
 use tidemark_client::wire::mqtt::DEFAULT_TOPIC;
@@ -240,6 +240,8 @@ impl Assembly {
             self;
         let link = join(link, health::run(self.probe.clone(), mirror.is_some(), stopped.clone()));
         let link = join(link, store::run(node.tiering(), self.probe.clone(), &clients, stopped.clone()));
+        let repair = config.cluster.as_ref().map(|_| crate::repair::run(self.probe.clone(), stopped.clone()).boxed());
+        let link = join(link, OptionFuture::from(repair));
         if let Some(mirror) = mirror {
             mirror.begin(&clients, node.local_state(), stopped.clone());
         }

@@ -5,7 +5,8 @@
 //! gives it TLS and logins. `mirror` runs the mirror, and `connector` makes the clients of both. `link` runs the edge
 //! link, and `link_host` gives it the broker. `devices` and `mqtt` run on `local_broker`. `probe` says whether the
 //! broker has caught up, and `named_metrics` has the series of topics and groups. `mosquitto` adds the ports of a
-//! `mosquitto.conf`. `store` writes the recovery points, and `managed` applies the settings from a core.
+//! `mosquitto.conf`. `store` writes the recovery points, and `managed` applies the settings from a core. `outage` sends
+//! clients away from a broker that cannot serve, and `repair` plans the moves that replace an absent one.
 
 mod amqp;
 mod assembly;
@@ -44,6 +45,7 @@ pub mod mqtt_rules;
 mod named_metrics;
 mod outage;
 mod probe;
+mod repair;
 mod routes;
 mod settings;
 #[doc(hidden)]

@@ -10,7 +10,7 @@ use kafka_protocol::{
         UnregisterBrokerResponse, UpdateFeaturesResponse,
     },
 };
-use tidemark_messages::store_upkeep::NoteDamageResponse;
+use tidemark_messages::{repair::ManageRepairResponse, store_upkeep::NoteDamageResponse};
 use tidemark_wire::{
     backup::{AlterRestoreResponse, ExportMetadataResponse},
     continuation::ContinueCopyResponse,
@@ -70,6 +70,7 @@ responses! {
     AlterRouteResponse: |response, is| is(response.error_code);
     AlterLossesResponse: |response, is| is(response.error_code);
     AlterStoreResponse: |response, is| is(response.error_code);
+    ManageRepairResponse: |response, is| is(response.error_code);
     NoteDamageResponse: |response, is| is(response.error_code);
     PurgeTopicResponse: |response, is| is(response.error_code);
     RestoreTopicResponse: |response, is| is(response.error_code);

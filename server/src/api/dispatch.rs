@@ -26,7 +26,10 @@ use kafka_protocol::{
     },
     protocol::{Decodable, Message, Request, StrBytes},
 };
-use tidemark_messages::store_upkeep::{NoteDamageRequest, SurveyStoreRequest};
+use tidemark_messages::{
+    repair::ManageRepairRequest,
+    store_upkeep::{NoteDamageRequest, SurveyStoreRequest},
+};
 use tidemark_wire::{
     append::{ConditionalAppendRequest, DescribeReadinessRequest, DescribeSequenceRequest, IdempotentAppendRequest},
     backup::{AlterRestoreRequest, ExportMetadataRequest, PauseCommitsRequest, RestoreAppendRequest},
@@ -76,13 +79,13 @@ use super::{
         export_metadata, export_queue, export_slices, fetch, find_coordinator, find_lost_originals, heartbeat,
         idempotent_append, import_progress, incremental_alter_configs, init_producer_id, join_group, leave_group,
         list_config_resources, list_groups, list_offsets, list_partition_reassignments, list_transactions,
-        manage_devices, manage_mqtt, metadata, mirror_append, note_damage, offset_commit, offset_delete, offset_fetch,
-        offset_for_leader_epoch, open_stream, pause_commits, peek_records, produce, purge_topic, read_set_aside,
-        receive_records, redrive_records, release_partitions, remove_raft_voter, report_mirrored, restore_append,
-        restore_slices, restore_topic, sasl_authenticate, sasl_handshake, settle_records, share_acknowledge,
-        share_fetch, share_group_describe, share_group_heartbeat, skip_sequence, streams_group_describe,
-        streams_group_heartbeat, survey_store, sync_group, txn_offset_commit, unregister_broker, update_features,
-        update_queue_state, update_queue_transaction, write_txn_markers,
+        manage_devices, manage_mqtt, manage_repair, metadata, mirror_append, note_damage, offset_commit, offset_delete,
+        offset_fetch, offset_for_leader_epoch, open_stream, pause_commits, peek_records, produce, purge_topic,
+        read_set_aside, receive_records, redrive_records, release_partitions, remove_raft_voter, report_mirrored,
+        restore_append, restore_slices, restore_topic, sasl_authenticate, sasl_handshake, settle_records,
+        share_acknowledge, share_fetch, share_group_describe, share_group_heartbeat, skip_sequence,
+        streams_group_describe, streams_group_heartbeat, survey_store, sync_group, txn_offset_commit,
+        unregister_broker, update_features, update_queue_state, update_queue_transaction, write_txn_markers,
     },
     header::{FixedHeader, take_client_id},
     refusal::Refusal,
@@ -377,6 +380,7 @@ pub(super) static APIS: &[Api] = &[
     api!(PurgeTopic, purge_topic, PurgeTopicRequest, within | _ | WAIT_DEFAULT_MS),
     api!(NoteDamage, note_damage, NoteDamageRequest, within | _ | WAIT_DEFAULT_MS),
     api!(SurveyStore, survey_store, SurveyStoreRequest),
+    api!(ManageRepair, manage_repair, ManageRepairRequest, within | _ | WAIT_DEFAULT_MS),
 ];
 
 impl Api {

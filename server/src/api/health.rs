@@ -50,6 +50,7 @@ impl BrokerServices {
             self.config.problems.clone(),
             controller.setting_problems(),
             controller.replica_problems(),
+            controller.repair_problems(),
             controller.file_problems(),
             self.partitions.problems(),
             self.ask_sources(|source| source.problems()),

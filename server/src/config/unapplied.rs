@@ -120,6 +120,7 @@ fn is_read_later(setting: &BrokerSetting, settings: &Settings<'_>, config: &Conf
         || (has_links
             && (setting.name.starts_with("tidemark.amqp.") || setting.name == "tidemark.http.allowed.origins"))
         || setting.name == CORDONED
+        || setting.name == crate::metadata::Repair::AFTER_MS
         || setting.name.ends_with(".throttled.rate")
         || (setting.name.starts_with("tidemark.http.") && (config.http_listener.is_some() || has(PortKind::DeviceHttp)))
         || (has_mqtt && (setting.name.starts_with("tidemark.mqtt.") || setting.name == "tidemark.http.allowed.origins"))

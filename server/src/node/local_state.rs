@@ -74,6 +74,12 @@ impl LocalState {
         self.0.partitions.describe_slow_disk(limit).is_some()
     }
 
+    /// Replaces absent brokers while this one is the controller. Never returns.
+    #[doc(hidden)]
+    pub async fn keep_repairing(&self, planner: &crate::controller::RepairPlanner<'_>) {
+        self.0.controller.keep_repairing(&self.0.jobs, planner).await;
+    }
+
     /// Returns the runner of background work.
     #[doc(hidden)]
     pub fn jobs(&self) -> tidemark_jobs::Runner {

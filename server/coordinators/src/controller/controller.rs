@@ -76,6 +76,7 @@ pub struct Controller {
     pub(super) log: Box<dyn MetadataLog>,
     pub(super) peers: Arc<dyn Peers>,
     liveness: Liveness,
+    pub(super) repair: tidemark_system::Mutex<super::repair::Progress>,
     pub(super) role_period: watch::Sender<RolePeriod>,
     /// Set when the controlled shutdown of this broker begins.
     #[doc(hidden)]
@@ -116,6 +117,7 @@ impl Controller {
             producer_ids: Mutex::new(ProducerIdBlock::default()),
             peers: Arc::new(NoPeers),
             liveness: Liveness::default(),
+            repair: Default::default(),
             role_period: watch::Sender::new(RolePeriod::ALONE),
             is_stopping: watch::Sender::new(false),
             change_lock: Mutex::new(()),

@@ -15,7 +15,7 @@ use super::{
     sessions::{FencingChange, Heartbeat},
     voters::VoterChange,
 };
-use crate::metadata::{Broker, Endpoint, MetadataRecord, Release};
+use crate::metadata::{Broker, Endpoint, Image, MetadataRecord, Release, Repair};
 
 impl Controller {
     /// Ensures that the cluster of a single broker has an id, and that the broker is registered with this address.
@@ -245,7 +245,11 @@ impl Controller {
     /// Returns the first records of a cluster whose first broker runs this release.
     fn new_cluster(&self, cluster_id: String, first: Release) -> impl Iterator<Item = MetadataRecord> {
         let level_max = self.peers.level_max().min(first.level_max);
-        iter::once(MetadataRecord::Cluster { cluster_id }).chain(features::newest(level_max))
+        let mut image = Image::default();
+        features::newest(level_max).for_each(|record| image.apply(&record));
+        let repair = MetadataRecord::Repair(Repair { is_on: true, ..Repair::default() });
+        let repair = Some(repair).filter(|record| image.allows_record(record));
+        iter::once(MetadataRecord::Cluster { cluster_id }).chain(features::newest(level_max)).chain(repair)
     }
 }
 

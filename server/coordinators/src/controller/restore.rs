@@ -81,6 +81,7 @@ fn moment_of(record: &MetadataRecord) -> Moment {
         | Record::FewerReplicas { .. }
         | Record::DeleteTopic { .. }
         | Record::Undo(_)
+        | Record::Repair(_)
         | Record::Snapshot => Moment::Never,
     }
 }

@@ -87,6 +87,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
                     &tidemark_wire::tiering::VERSIONS,
                     &tidemark_wire::undo::VERSIONS,
                     &tidemark_messages::store_upkeep::VERSIONS,
+                    &tidemark_messages::repair::VERSIONS,
                     &tidemark_wire::continuation::VERSIONS,
                     &tidemark_wire::progress::VERSIONS,
                 ]

@@ -77,6 +77,7 @@ pub(super) mod list_partition_reassignments;
 pub(super) mod list_transactions;
 pub(super) mod manage_devices;
 pub(super) mod manage_mqtt;
+pub(super) mod manage_repair;
 pub(super) mod metadata;
 pub(super) mod mirror_append;
 pub(super) mod note_damage;

@@ -26,6 +26,7 @@ use super::{
     format::Format,
     record::MetadataRecord,
     remote::{Remote, RemoteRecord},
+    repair::Repair,
     route::{ROUTE_STATE_PREFIX, Route},
     security::{Security, Users},
     shared_map::ListedMap,
@@ -55,6 +56,7 @@ pub struct Image {
     losses: Losses,
     remote: Arc<Remote>,
     defaults: Arc<Defaults>,
+    repair: Repair,
     undo: Undo,
     next_producer_id: i64,
 }
@@ -73,6 +75,7 @@ impl Image {
             MetadataRecord::DeleteTopic { topic_id } => self.delete_topic(*topic_id),
             MetadataRecord::Remote(record) => Arc::make_mut(&mut self.remote).apply(record),
             MetadataRecord::Defaults(record) => Arc::make_mut(&mut self.defaults).apply(record),
+            MetadataRecord::Repair(repair) => self.repair.clone_from(repair),
             MetadataRecord::Undo(record) => self.apply_to_undo(record),
             MetadataRecord::DamagedSlice(damaged, has_ended) => {
                 if let Some(topic) = self.topic_mut(&damaged.topic_id) {
@@ -280,6 +283,11 @@ impl Image {
     #[doc(hidden)]
     pub fn defaults(&self) -> &Defaults {
         &self.defaults
+    }
+
+    #[doc(hidden)]
+    pub fn repair(&self) -> &Repair {
+        &self.repair
     }
 
     /// Whether the brokers have the same defaults in another image.

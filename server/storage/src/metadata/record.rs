@@ -247,6 +247,9 @@ pub enum MetadataRecord {
     /// States that a slice is damaged, or that this has ended.
     #[doc(hidden)]
     DamagedSlice(Box<super::DamagedSlice>, bool),
+    /// Sets the state of the automatic repair.
+    #[doc(hidden)]
+    Repair(super::Repair),
     /// Records or acknowledges a loss.
     Loss(Loss),
     /// States whether an operator has given one of Tidemark's own topics fewer replicas than it would take.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tidemark_wire::broker::MOVE_RATE;
 
 use crate::{
-    metadata::{Image, Topic, topic_config::BrokerDefaults},
+    metadata::{Image, Repair, Topic, topic_config::BrokerDefaults},
     raft::{ThrottleKind, Throttles},
 };
 
@@ -25,7 +25,9 @@ pub(super) fn of(image: &Image, own: i32, file: &BrokerDefaults) -> Throttles {
     let (mut throttles, leader_rate) = (Throttles::default(), rate(own, LEADER_RATE));
     let follower_rates: BTreeMap<i32, f64> =
         image.brokers().filter_map(|broker| Some((broker.id, rate(broker.id, FOLLOWER_RATE)?))).collect();
+    let replaced = &image.repair().replaced;
     if leader_rate.is_none()
+        && replaced.is_empty()
         && follower_rates.is_empty()
         && image.brokers().all(|broker| rate(broker.id, MOVE_RATE).is_none())
     {
@@ -44,7 +46,11 @@ pub(super) fn of(image: &Image, own: i32, file: &BrokerDefaults) -> Throttles {
                 }
                 let listed_rate = follower_rates.get(&to).copied().filter(|_| followers.has(partition, to));
                 let move_rate = rate(to, MOVE_RATE).filter(|_| info.adding().contains(&to));
-                if let Some(rate) = listed_rate.into_iter().chain(move_rate).reduce(f64::min) {
+                let is_repaired = info.adding().contains(&to) && info.removing().iter().any(|id| replaced.contains(id));
+                let repair_rate = is_repaired.then(|| Repair::setting(Repair::RATE, image, to, file)).flatten();
+                if let Some(rate) =
+                    listed_rate.into_iter().chain(move_rate).chain(repair_rate.map(|rate| rate as f64)).reduce(f64::min)
+                {
                     let lowest = throttles.rates.entry(ThrottleKind::Follower(to)).or_insert(rate);
                     *lowest = rate.min(*lowest);
                     kinds.push(ThrottleKind::Follower(to));

@@ -52,6 +52,14 @@ pub(super) const CLUSTER: &[BrokerSetting] = &[
         "The bytes per second that a broker receives for all partitions that move to it. The leaders share the rate \
          evenly. `tidemark cluster balance --throttle` sets it.")
         .valid(Min(1)).unlisted().shown("no limit").dynamic(),
+    setting("tidemark.repair.after.ms", Long, Some("900000"),
+        "How long a broker may be absent before [the repair](failures.md#the-repair) moves its replicas and its vote. \
+         The controller's value counts.")
+        .valid(Min(1000)).added_later().dynamic(),
+    setting("tidemark.repair.throttled.rate", Long, Some("50000000"),
+        "The bytes per second that a broker receives for the moves of the repair. It must exceed the rate at which \
+         these partitions grow. A lower `tidemark.move.throttled.rate` also applies.")
+        .valid(Min(1)).added_later().dynamic(),
     setting("cordoned.log.dirs", List, Some(""),
         "With any value, the broker gets no new partitions. `tidemark cluster drain` sets it, and a file cannot.")
         .dynamic(),
@@ -68,7 +76,8 @@ pub(super) const CLUSTER: &[BrokerSetting] = &[
     setting("broker.heartbeat.interval.ms", Int, Some("2000"),
         "How often a broker sends a heartbeat to the controller."),
     setting("broker.session.timeout.ms", Int, Some("9000"),
-        "How long a broker may miss heartbeats before others take over its partitions."),
+        "How long a broker may miss heartbeats before the controller fences it. Unless this is set, a broker that \
+         answers no other broker is [fenced sooner](failures.md#what-happens)."),
     setting("auto.leader.rebalance.enable", Boolean, Some("true"),
         "Whether the leadership of partitions goes back to their preferred replicas by itself."),
     setting("leader.imbalance.check.interval.seconds", Long, Some("300"),

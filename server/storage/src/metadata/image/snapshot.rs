@@ -82,6 +82,7 @@ impl Image {
         records.extend(self.routes.iter().map(route_record).chain(self.namespaces.iter().map(namespace_record)));
         records.extend(self.security.to_records().map(MetadataRecord::Security));
         records.extend(self.defaults.to_records().map(MetadataRecord::Defaults));
+        records.extend((self.repair != Default::default()).then(|| MetadataRecord::Repair(self.repair.clone())));
         // Each deleted topic exists for a moment, before another one takes its name.
         for (&topic_id, deleted) in &self.undo.deleted {
             topic_records(&deleted.topic, &mut records);

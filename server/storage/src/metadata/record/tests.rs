@@ -315,7 +315,7 @@ fn offset_map(topic_id: Uuid, partition: i32, numbers: [i64; 8]) -> MetadataReco
 }
 
 fn any_of_lifetimes(id: impl Strategy<Value = Uuid>) -> impl Strategy<Value = MetadataRecord> {
-    (id, 0..6, any::<i64>(), any::<bool>()).prop_map(|(id, kind, ms, flag)| {
+    (id, 0..7, any::<i64>(), any::<bool>()).prop_map(|(id, kind, ms, flag)| {
         let file = [("log.retention.ms".to_owned(), ms.to_string())].into();
         let undo = TopicUndo {
             purges: ms as u32,
@@ -347,6 +347,12 @@ fn any_of_lifetimes(id: impl Strategy<Value = Uuid>) -> impl Strategy<Value = Me
                     DamagedSlice { topic_id: id, slice, substitute: (ms < 0).then_some(slice), ..Default::default() };
                 MetadataRecord::DamagedSlice(damaged.into(), flag)
             }
+            5 => MetadataRecord::Repair(crate::metadata::Repair {
+                is_on: flag,
+                paused_until_ms: ms,
+                replaced: [2, 5].into(),
+                vote: (ms < 0).then_some([2, 4]),
+            }),
             _ => MetadataRecord::Undo(UndoRecord::Forget(id)),
         }
     })
