@@ -37,6 +37,11 @@ impl Errands {
         Self(jobs)
     }
 
+    /// Runs a job after the earlier ones.
+    pub fn start(&self, job: impl Future<Output = ()> + 'static) {
+        assert!(self.0.send(job.boxed_local()).is_ok());
+    }
+
     /// Lets time pass until a client of a broker has done something.
     #[track_caller]
     pub fn ask<T: 'static>(&self, world: &mut World, broker: i32, job: impl AsyncFnOnce(Client) -> T + 'static) -> T {
@@ -52,7 +57,7 @@ impl Errands {
             };
             done.replace(Some(value));
         };
-        assert!(self.0.send(job.boxed_local()).is_ok());
+        self.start(job);
         match world.pass_until(JOB_MS_MAX, |_, _| result.take()) {
             Some(value) => value,
             None => panic!("broker {broker} does not serve its client"),

@@ -8,6 +8,7 @@
 //! cargo test --workspace --test simulation -- fleet …                the same three for the sites of `fleet`
 //! cargo test --workspace --test simulation -- tiered …               the same three with a bucket
 //! cargo test --workspace --test simulation -- history …              the same three for the retention of `history`
+//! cargo test --workspace --test simulation -- lasting …              the first two for the faults of `lasting`
 //! ```
 #![allow(
     clippy::disallowed_methods,
@@ -28,6 +29,7 @@ mod errands;
 mod faults;
 mod fleet;
 mod history;
+mod lasting;
 mod mqtt;
 mod network;
 mod plan;
@@ -72,6 +74,10 @@ fn main() -> ExitCode {
         }
         ["history", "planted"] => series::find_planted(Story::History, &names(&Bug::OF_HISTORY)),
         ["history"] => series::run(Story::History),
+        ["lasting", "seed", seed, ref rest @ ..] => {
+            lasting::run(seed.parse().expect("the seed is a number"), rest.contains(&"--log"))
+        }
+        ["lasting"] => series::run(Story::Lasting),
         ["tiered", "planted"] => series::find_planted(Story::Tiered, &names(&Bug::OF_TIERING)),
         ["tiered"] => series::run(Story::Tiered),
         ["seed", seed, ref rest @ ..] | ["tiered", "seed", seed, ref rest @ ..] => {
@@ -86,7 +92,7 @@ fn main() -> ExitCode {
         ["planted", ref chosen @ ..] => series::find_planted(Story::Cluster, &names(&bugs(chosen))),
         [] => series::run(Story::Cluster),
         _ => panic!(
-            "the arguments are `seed NUMBER [--log] [BUG]`, `planted [BUG…]` or none, also after `fleet`, `tiered` or `history`"
+            "the arguments are `seed NUMBER [--log] [BUG]`, `planted [BUG…]` or none, also after `fleet`, `tiered`, `history` or `lasting`"
         ),
     };
     if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }

@@ -29,6 +29,17 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const WINDOW: usize = 3;
 const EARLY_ID: u16 = 100;
 
+/// Returns the first byte and the body, or `None` if the connection has ended.
+pub async fn read_packet(stream: &mut TcpStream) -> Option<(u8, Vec<u8>)> {
+    let first = stream.read_u8().await.ok()?;
+    let mut len = Vec::new();
+    while len.last().is_none_or(|byte| *byte >= 0x80) {
+        len.push(stream.read_u8().await.ok()?);
+    }
+    let mut body = vec![0; varint::read_u32(&mut &len[..])? as usize];
+    stream.read_exact(&mut body).await.ok().map(|_| (first, body))
+}
+
 struct Session {
     apps: Rc<Apps>,
     id: &'static str,
@@ -72,16 +83,7 @@ impl Session {
 
     /// Returns `None` if the connection has failed, and sometimes although a packet has arrived.
     async fn read(&mut self) -> Option<(u8, Vec<u8>)> {
-        let stream = &mut self.streams[0];
-        let reading = async {
-            let (first, mut len) = (stream.read_u8().await.ok()?, Vec::new());
-            while len.last().is_none_or(|byte| *byte >= 0x80) {
-                len.push(stream.read_u8().await.ok()?);
-            }
-            let mut body = vec![0; varint::read_u32(&mut &len[..])? as usize];
-            stream.read_exact(&mut body).await.ok().map(|_| (first, body))
-        };
-        let read = timeout(PATIENCE, reading).await.ok()?;
+        let read = timeout(PATIENCE, read_packet(&mut self.streams[0])).await.ok()?;
         read.filter(|_| self.apps.ends.get() || !self.apps.random.one_in(30))
     }
 

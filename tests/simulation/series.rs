@@ -29,6 +29,7 @@ pub enum Story {
     Fleet,
     Tiered,
     History,
+    Lasting,
 }
 
 /// Returns the line that the run printed, or its failure with the command that repeats it.
@@ -39,6 +40,7 @@ fn run_seed(story: Story, seed: u64, bug: Option<&str>) -> Result<String, String
         Story::Fleet => Some("fleet"),
         Story::Tiered => Some("tiered"),
         Story::History => Some("history"),
+        Story::Lasting => Some("lasting"),
     };
     let arguments: Vec<&str> = word.into_iter().chain(["seed", &seed]).chain(bug).collect();
     let output =
@@ -93,7 +95,7 @@ pub fn run(story: Story) -> bool {
     let kept = match story {
         Story::Cluster if count >= COMPLETE_FROM => KEPT,
         Story::Fleet => KEPT_OF_FLEET,
-        Story::Cluster | Story::Tiered | Story::History => "",
+        Story::Cluster | Story::Tiered | Story::History | Story::Lasting => "",
     };
     let kept = kept.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok());
     let seeds: Vec<u64> = kept.filter(|seed| !(from..from + count).contains(seed)).chain(from..from + count).collect();

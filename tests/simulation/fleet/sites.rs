@@ -10,14 +10,13 @@ use tidemark_server::os::{disk::sim::SimDisk, random::Random};
 
 use crate::{
     errands::Errands,
-    network::{KAFKA_PORT, address_of, host_of},
+    network::{KAFKA_PORT, LINK_PORT, address_of, host_of},
     plan::Plan,
     world::{DATA, World},
 };
 
 pub const CORE: i32 = 1;
 pub const DEVICE_PORT: u16 = 8081;
-const LINK_PORT: u16 = 7443;
 
 /// The sites from the core down. Each is the edge of the one before it.
 pub struct Sites {
