@@ -152,7 +152,7 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
     cases
 }
 
-fn administrators_cases() -> [Case; 24] {
+fn administrators_cases() -> [Case; 25] {
     let queue = (3, "importers");
     [
         case::<PauseCommitsRequest>(|_, _| {}).needs(ALTER, CLUSTER),

@@ -43,6 +43,7 @@ const NAMES: &[&str] = &[
     "tidemark_server::coordinator",
     "tidemark_server::group",
     "tidemark_server::journal",
+    "tidemark_server::liveness",
     "tidemark_server::log",
     "tidemark_server::metadata",
     "tidemark_server::metrics",

@@ -1,4 +1,4 @@
-//! The message of a ping, which is also its response. A list begins with its length as u32, and times are u32 milliseconds.
+//! The message of a ping, which is also its response. A list begins with its length as u16, and times are u32 milliseconds.
 //!
 //! ```text
 //! ping     report, list of (broker i32, age, report)
@@ -15,7 +15,7 @@ use super::view::{Impairment, Standing};
 /// The index of each is its code.
 const IMPAIRMENTS: [Option<Impairment>; 4] =
     [None, Some(Impairment::CutOff), Some(Impairment::Disk), Some(Impairment::Metadata)];
-const RELAYED_BYTES_MIN: usize = 38;
+const RELAYED_BYTES_MIN: usize = 34;
 
 /// What a broker tells the others about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -127,6 +127,6 @@ mod tests {
         let body = ping.encode();
         assert_eq!(Ping::decode(&body), Some(ping));
         assert!((0..body.len()).all(|len| Ping::decode(&body[..len]).is_none()));
-        assert_eq!(Ping::decode(&[&body[..30], &[0xff; 40]].concat()), None);
+        assert_eq!(Ping::decode(&[&body[..22], &[0xff; 40]].concat()), None);
     }
 }

@@ -132,6 +132,8 @@ impl TransactionalWrite {
                 let now = self.at(partition);
                 let outcome = match (refusal, now) {
                     (_, Err(refusal)) => Err(refusal),
+                    // A former leader that is cut off reaches no coordinator, and only this error makes the client leave it.
+                    (Some(_), _) if !partition.role().leads() => Err((ResponseError::NotLeaderOrFollower, None)),
                     (Some((_, _, error)), _) => Err(client_error(*error, self.writer.protocol)),
                     (None, Ok(Some(now))) if now != at => {
                         again.push((topic, partition, now));

@@ -1,1 +1,153 @@
+//! Three judges exchange their pings without a network.
 
+use super::*;
+use crate::liveness::{Impairment, Peer, Standing};
+
+const LEASE: Duration = Duration::from_secs(1);
+const IDS: [i32; 3] = [0, 1, 2];
+
+struct Three {
+    now: Instant,
+    judges: [Judge; 3],
+    /// The calls that get no response, from the first broker to the second.
+    lost: Vec<[i32; 2]>,
+    frozen: Vec<i32>,
+    disks_ms: [u64; 3],
+    offsets: [i64; 3],
+}
+
+impl Three {
+    fn new() -> Self {
+        let now = Instant::now();
+        let judges = IDS.map(|id| Judge::new(id, LEASE, now));
+        let mut three = Self { now, judges, lost: Vec::new(), frozen: Vec::new(), disks_ms: [1; 3], offsets: [0; 3] };
+        three.pass(2000);
+        three
+    }
+
+    /// Returns every view that any of the brokers has had.
+    fn pass(&mut self, ms: u64) -> Vec<View> {
+        let mut views = Vec::new();
+        let running: Vec<_> = IDS.into_iter().filter(|id| !self.frozen.contains(id)).collect();
+        for _ in 0..ms / 250 {
+            self.now += LEASE / 4;
+            for &id in &running {
+                let own = id as usize;
+                let disk = Duration::from_millis(self.disks_ms[own]);
+                let facts = Facts {
+                    unfenced: IDS.into(),
+                    voters: IDS.into(),
+                    disk,
+                    metadata_offset: self.offsets[own],
+                    ..Facts::default()
+                };
+                self.judges[own].tick(facts, self.now);
+                views.push(self.view(id));
+                let ping = self.judges[own].ping();
+                for &to in running.iter().filter(|to| **to != id && !self.lost.contains(&[id, **to])) {
+                    let response = self.judges[to as usize].answer(id, ping.clone(), self.now);
+                    self.judges[own].take_response(to, response, self.now);
+                }
+                views.push(self.view(id));
+            }
+        }
+        views
+    }
+
+    fn view(&mut self, id: i32) -> View {
+        self.judges[id as usize].judge()
+    }
+}
+
+fn finds_no_fault(view: &View) -> bool {
+    view.own == Standing::default() && view.peers_that(Peer::is_failing).next().is_none()
+}
+
+fn out_of_service(impairment: Impairment) -> Standing {
+    Standing { impairment: Some(impairment), is_out_of_service: true }
+}
+
+#[test]
+fn a_cut_link_gets_a_detour_that_outlasts_its_flapping() {
+    let mut three = Three::new();
+    for _ in 0..3 {
+        three.lost = vec![[0, 1], [1, 0]];
+        assert!(three.pass(1500).iter().all(finds_no_fault));
+        three.lost.clear();
+        three.pass(5000);
+        assert_eq!([three.view(0).peer(1).route, three.view(1).peer(0).route], [Route::Via(2); 2]);
+    }
+    assert_eq!(three.view(0).problems(0), three.view(1).problems(1));
+    three.pass(6000);
+    assert_eq!(three.view(0).peer(1).route, Route::Direct);
+}
+
+#[test]
+fn a_frozen_broker_is_lost_and_blames_nobody_when_it_wakes() {
+    let mut three = Three::new();
+    three.frozen = vec![0];
+    assert!(three.pass(2500).iter().all(|view| view.peer(0).route.detour().is_none()));
+    assert!(three.view(1).peer(0).is_lost);
+    three.pass(60_000);
+    three.frozen.clear();
+    let views = three.pass(3000);
+    assert!(views.iter().all(|view| view.own == Standing::default() && view.peer(1).route == Route::Direct));
+    assert!(IDS.iter().all(|id| finds_no_fault(&three.view(*id))));
+}
+
+#[test]
+fn a_broker_that_nobody_reaches_leaves_the_service() {
+    let mut three = Three::new();
+    three.lost = vec![[1, 0], [2, 0]];
+    three.pass(4500);
+    assert_eq!(three.view(0).own, out_of_service(Impairment::CutOff));
+    assert_eq!(three.view(1).own, Standing::default());
+    assert_eq!(three.view(1).peer(0).silence, Some(Silence::OneWay));
+}
+
+#[test]
+fn a_disk_is_judged_against_the_others_and_is_trusted_again_slowly() {
+    for disks_ms in [[3000, 2000, 1000], [3000, 3000, 1], [400, 1, 1]] {
+        let mut three = Three { disks_ms, ..Three::new() };
+        assert!(three.pass(20_000).iter().all(finds_no_fault), "{disks_ms:?}");
+    }
+    let mut three = Three { disks_ms: [3000, 1, 1], ..Three::new() };
+    three.pass(3500);
+    three.disks_ms[0] = 1;
+    three.pass(4000);
+    assert_eq!(three.view(0).own, out_of_service(Impairment::Disk));
+    three.pass(2000);
+    assert!(finds_no_fault(&three.view(0)));
+}
+
+#[test]
+fn a_slow_broker_serves_again_when_the_majority_needs_it() {
+    let mut three = Three { disks_ms: [3000, 1, 1], ..Three::new() };
+    three.pass(5000);
+    three.frozen = vec![1];
+    three.pass(2000);
+    assert_eq!(three.view(0).own, Standing::default());
+}
+
+#[test]
+fn brokers_that_are_all_held_up_become_patient() {
+    let mut three = Three::new();
+    for round in 0..30 {
+        three.frozen = vec![round % 3];
+        let views = three.pass(2000);
+        assert!(round < 3 || views.iter().all(finds_no_fault), "round {round}");
+        three.frozen.clear();
+        three.pass(500);
+    }
+}
+
+#[test]
+fn only_metadata_that_stands_still_is_an_impairment() {
+    let mut three = Three { offsets: [0, 100, 100], ..Three::new() };
+    for _ in 0..5 {
+        three.offsets[0] += 1;
+        assert!(three.pass(8000).iter().all(finds_no_fault));
+    }
+    three.pass(5000);
+    assert_eq!(three.view(0).own, out_of_service(Impairment::Metadata));
+}

@@ -18,7 +18,10 @@ use super::{
     message::{self, Fields, Head, Kind, MalformedMessage},
     registration::is_followed,
 };
-use crate::raft::{node_id::NodeId, replica::Replica, storage::directory::ReplicaKey};
+use crate::{
+    liveness::Route,
+    raft::{node_id::NodeId, replica::Replica, storage::directory::ReplicaKey},
+};
 
 const DISK_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(5);
 
@@ -59,6 +62,11 @@ impl RaftGroups {
     /// so each Raft group processes requests in the order of the calls.
     #[allow(clippy::needless_pass_by_value, reason = "the signature is public")]
     pub fn serve(&self, from: NodeId, body: Bytes) -> ResponseFuture {
+        let sender = self.sessions().config.liveness.peer(from.broker());
+        // A leader that can call but not be called would keep its followers from electing another.
+        if sender.route == Route::Silent && sender.standing.is_some() {
+            return std::future::ready(Err(stopped("this broker cannot reach the sender"))).boxed();
+        }
         self.sessions().note_heard(from.broker());
         self.begin(from, &body).unwrap_or_else(|error| std::future::ready(Err(error)).boxed())
     }
