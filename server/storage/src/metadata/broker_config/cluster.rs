@@ -143,7 +143,7 @@ pub(super) const LINK: &[BrokerSetting] = &[
         .flag("--join-proxy URL").shown("`HTTPS_PROXY`, with `NO_PROXY`"),
     setting("tidemark.join.timeout.ms", Int, Some("100000"),
         "Both sides give up an edge's connection after this time without a byte. Each sends a heartbeat after 45 % \
-         of it.")
+         of it. A core of several brokers sends one after 12 %.")
         .valid(Range(1000, 3_600_000)),
     setting("tidemark.edge.copies.continue", Boolean, Some("true"),
         "Whether the copies of the link continue when their sources begin again. With `false` on either side, the copies \
