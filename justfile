@@ -41,6 +41,10 @@ faults seconds="120" seed="1" dir="/tmp" story="three_brokers::a_mix" disk="kept
 simulate seeds="40" from="0":
     SEEDS={{seeds}} SEEDS_FROM={{from}} cargo test --workspace --test simulation --profile long
 
+# Simulate a fault that stays, and demand that all protocols go on
+simulate-lasting seeds="40" from="0":
+    SEEDS={{seeds}} SEEDS_FROM={{from}} cargo test --workspace --test simulation --profile long -- lasting
+
 # Simulate sites that are replaced, rolled back and restored
 simulate-fleet seeds="40" from="0":
     SEEDS={{seeds}} SEEDS_FROM={{from}} cargo test --workspace --test simulation --profile long -- fleet

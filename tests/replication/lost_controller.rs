@@ -57,11 +57,11 @@ fn a_check_during_the_election_reports_only_the_lost_broker() {
 }
 
 #[test]
-fn a_command_that_waits_for_a_controller_says_so() {
+fn a_command_that_needs_a_controller_says_that_there_is_none() {
     let mut three = ThreeBrokers::start();
     let controller = three.controller();
     three.kill(controller % 3 + 1);
     three.kill(controller);
     let error = three.run(&["topic", "create", "t"]).err;
-    assert!(error.contains("the controller has not responded yet") && error.contains("next: "), "{error}");
+    assert!(error.contains("next: a controller needs a majority of the voters"), "{error}");
 }

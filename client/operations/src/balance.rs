@@ -380,6 +380,48 @@ mod tests {
     }
 
     #[test]
+    fn a_repair_keeps_a_tenth_free_counts_running_moves_and_needs_a_majority() {
+        use crate::health::{BrokerState, Descriptions, PartitionState};
+        let broker = |id| BrokerState {
+            broker: tidemark_client::cluster::Broker { id, host: String::new(), port: 0, rack: None },
+            is_fenced: id == 3,
+            is_reached: id != 3,
+            role: "-",
+            leads: 0,
+            holds: 0,
+            bytes: 0,
+            disk: Some((350, 1000)),
+        };
+        let partition = |partition, replicas: &[i32]| PartitionState {
+            topic: "t".to_owned(),
+            partition,
+            leader: Some(1),
+            leader_epoch: 0,
+            replicas: replicas.to_vec(),
+            isr: vec![1, 2],
+            lags: Vec::new(),
+            damaged: Vec::new(),
+            offline: vec![3],
+            adding: Vec::new(),
+            removing: Vec::new(),
+            bytes: 100,
+        };
+        let moving = PartitionState { adding: vec![4], removing: vec![3], ..partition(1, &[1, 2, 4, 3]) };
+        let state = ClusterState {
+            cluster_id: String::new(),
+            controller: Some(1),
+            is_cut_off: false,
+            is_denied: false,
+            brokers: (1..=4).map(broker).collect(),
+            partitions: vec![partition(0, &[1, 3]), moving, partition(2, &[1, 2, 3]), partition(3, &[1, 2, 3])],
+            hidden_replicas: 0,
+            descriptions: Descriptions(BTreeMap::new()),
+        };
+        let moves = Plan::next_repairs(&state, &[3].into());
+        assert_eq!(Vec::from_iter(moves.into_iter().map(|one| (one.partition, one.to))), [(2, vec![1, 2, 4])]);
+    }
+
+    #[test]
     fn a_small_disk_keeps_its_reserve() {
         for (seed, racks) in (0..300).flat_map(|seed| [(seed, 0), (seed, 1 + seed % 3)]) {
             let mut plan = cluster(&Random::seeded(seed), racks);

@@ -1,7 +1,7 @@
 //! Mutual TLS between brokers, the switch to it by rolling restart, and the listeners of a cluster.
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
-use harness::{eventually, free_address, http::Http, wait::TIMEOUT};
+use harness::{eventually, free_address, http::Http, rig::Network, wait::TIMEOUT};
 use rustix::process::Signal;
 use rustls::version::{TLS12, TLS13};
 use tidemark_server::os::checksum::crc32c;
@@ -167,5 +167,41 @@ fn a_running_cluster_gains_a_tls_listener_and_switches_to_mutual_tls() {
     }
     for partition in 0..3 {
         assert_eq!(append(&servers[0], "spread", partition), 0, "the bridge reaches the other brokers through tunnels");
+    }
+}
+
+#[test]
+fn a_third_broker_forwards_the_tls_of_a_cut_link() {
+    let network = Network::start();
+    let fronts = [0, 1, 2].map(|index| network.front(index));
+    let voters = format!("controller.quorum.voters={}", harness::voters(fronts.iter().map(|front| front.address())));
+    let brokers = Authority::new("brokers");
+    let dirs = [(); 3].map(|()| Directory::new());
+    let servers = [0, 1, 2].map(|index| {
+        let port = free_address();
+        fronts[index].set_target(port);
+        certify(&dirs[index], &brokers, index + 1, CLUSTER);
+        let own = format!(
+            "node.id={}\ntidemark.raft.listener={port}\ntidemark.raft.advertised={}",
+            index + 1,
+            fronts[index].address()
+        );
+        let server = dirs[index].start(&[STORES, &voters, &own, "tidemark.http.listener=http://127.0.0.1:0"]);
+        network.set_process(index, server.process.id());
+        server
+    });
+    harness::until("all brokers are up", || {
+        servers[0].connect("kafka").metadata().is_some_and(|all| all.brokers.len() == 3)
+    });
+    let run = |line: &str| {
+        let line = format!("{line} --bootstrap {}", servers[0].address("kafka"));
+        crate::program::without_broker(&Vec::from_iter(line.split(' ')))
+    };
+    network.cut(0, 1);
+    harness::until("the link is named", || run("cluster status --check").out.contains("brokers 1 and 2 is cut"));
+    run("topic create spread --partitions 4 --replication-factor 1").success();
+    await_in_sync(&servers);
+    for (offset, server) in (0..).zip(&servers) {
+        assert_eq!([0, 1, 2].map(|partition| append(server, "spread", partition)), [offset; 3]);
     }
 }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::kind::Kind;
 use crate::{
     controller::ImageHandle,
-    liveness::{Facts, Judge, Ping, Route, View},
+    liveness::{Facts, Judge, Ping, Route, Silence, View},
     metadata::Format,
     partition::Partitions,
     raft::Storage,
@@ -150,9 +150,12 @@ fn log_change(seen_by: i32, old: &View, new: &View) {
         }
     }
     let known = old.problems(seen_by);
+    // The last broker of a cluster that is being stopped has no majority either.
+    let is_left_alone = new.peers.values().all(|peer| peer.silence == Some(Silence::Stopped));
     for problem in new.problems(seen_by).iter().filter(|problem| !known.contains(problem)) {
         match tidemark_wire::broker::kind::is_of_cluster(&problem.kind) {
             true => tracing::warn!(seen_by, "{}", problem.message),
+            false if is_left_alone => tracing::info!("broker {seen_by} is impaired, so {}", problem.message),
             false => tracing::warn!("broker {seen_by} is impaired, so {}", problem.message),
         }
     }
