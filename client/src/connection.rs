@@ -18,6 +18,7 @@ use std::{
     collections::HashMap,
     io,
     marker::PhantomData,
+    panic::AssertUnwindSafe,
     sync::{Arc, OnceLock, Weak, atomic::AtomicU64},
     time::Duration,
 };
@@ -69,7 +70,8 @@ struct Shared {
     /// The first and last version that the broker supports, by API key.
     versions: HashMap<i16, (i16, i16)>,
     own_versions: OnceLock<OwnVersions>,
-    lookout: OnceLock<Weak<dyn Lookout>>,
+    /// `Connection` must stay unwind safe. A panic cannot leave the metadata cache invalid.
+    lookout: OnceLock<AssertUnwindSafe<Weak<dyn Lookout>>>,
     state: Arc<State>,
 }
 
@@ -268,7 +270,7 @@ impl Connection {
 
     /// Lets late requests ask whether their broker is gone.
     pub(crate) fn consult(&self, lookout: &Weak<dyn Lookout>) {
-        self.0.lookout.get_or_init(|| lookout.clone());
+        self.0.lookout.get_or_init(|| AssertUnwindSafe(lookout.clone()));
     }
 
     /// Returns the time from which the broker's silence counts.

@@ -12,6 +12,7 @@ use crate::os::thread::exit_after_panic;
 
 /// The purpose of a task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(clippy::manual_non_exhaustive, reason = "the hidden variant is used by other crates")]
 pub enum TaskKind {
     /// Accepts connections of one listener; ends at shutdown.
     Listener,
