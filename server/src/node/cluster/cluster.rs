@@ -182,7 +182,7 @@ impl Cluster {
         let groups = RaftGroups::with_sessions(Arc::new(self.links.clone()), timing, sessions)?;
         self.config.recovery_wait.inspect(|wait| groups.release_after(*wait));
         partitions.join_groups(groups.clone());
-        let pings = Pings::new(*broker_id, Duration::from_millis(self.config.lease_ms), transport.clone());
+        let pings = Pings::new(*broker_id, &self.config, transport.clone());
         self.peer_service.open(Modules {
             groups: groups.clone(),
             controller: controller.clone(),

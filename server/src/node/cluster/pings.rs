@@ -11,10 +11,14 @@ use std::{
 use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tidemark_system::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep},
+};
 
 use super::kind::Kind;
 use crate::{
+    config::ClusterConfig,
     controller::ImageHandle,
     liveness::{Facts, Judge, Ping, Route, Silence, View},
     metadata::Format,
@@ -35,33 +39,42 @@ pub(in crate::node) struct Pings {
     transport: Arc<Transport>,
     judge: Mutex<Judge>,
     voters: Mutex<BTreeSet<i32>>,
+    pinged: Notify,
 }
 
 impl Pings {
-    pub fn new(broker_id: i32, lease: Duration, transport: Arc<Transport>) -> Arc<Self> {
+    pub fn new(broker_id: i32, config: &ClusterConfig, transport: Arc<Transport>) -> Arc<Self> {
+        let lease = config.lease();
+        let voters = Mutex::new(config.voters.iter().map(|voter| voter.id).collect());
         let judge = Mutex::new(Judge::new(broker_id, lease, Instant::now()));
-        Arc::new(Self { broker_id, lease, transport, judge, voters: Mutex::default() })
+        Arc::new(Self { broker_id, lease, transport, judge, voters, pinged: Notify::new() })
     }
 
     /// Responds to another broker's ping.
     pub fn answer(&self, from: i32, body: &[u8]) -> Result<Vec<Bytes>, Refusal> {
         let ping = Ping::decode(body).ok_or_else(|| Refusal::Close("the ping is malformed".to_owned()))?;
+        self.pinged.notify_one();
         Ok(vec![self.tell(|judge| judge.answer(from, ping, Instant::now())).encode().into()])
     }
 
     /// Pings as soon as the cluster's level allows it. Never returns.
     pub async fn run(self: Arc<Self>, image: ImageHandle, storage: Arc<Storage>) {
         let mut changes = image.follow();
-        while !image.load().allows(Format::PeerCall, Kind::Ping as u8) && changes.changed().await.is_ok() {}
+        tokio::select! {
+            biased;
+            _ = changes.wait_for(|_| image.load().allows(Format::PeerCall, Kind::Ping as u8)) => {}
+            // A broker with an empty directory may need a detour to get any metadata.
+            () = self.pinged.notified() => {}
+        }
         let interval = self.judge.lock().interval();
         let mut responses = FuturesUnordered::new();
         let mut examinations = FuturesUnordered::new();
         let mut examined = BTreeMap::new();
         loop {
             let mut next_tick = std::pin::pin!(sleep(interval));
-            let ping = self.tick(&image, &storage);
+            self.tick(&image, &storage);
             let view = self.transport.liveness().view();
-            responses.extend(view.peers.keys().map(|id| self.ping(*id, ping.clone())));
+            responses.extend(view.peers.keys().map(|id| self.ping(*id)));
             examined.retain(|_, at: &mut Instant| at.elapsed() < self.lease * EXAMINATION_LEASES);
             for id in view.peers_that(|peer| peer.route == Route::Silent) {
                 if let std::collections::btree_map::Entry::Vacant(entry) = examined.entry(id) {
@@ -84,13 +97,15 @@ impl Pings {
     pub async fn follow_voters(self: Arc<Self>, partitions: Arc<Partitions>) {
         loop {
             let voters = partitions.metadata_log().members().0;
-            *self.voters.lock() = voters.iter().map(|voter| voter.broker()).collect();
+            if !voters.is_empty() {
+                *self.voters.lock() = voters.iter().map(|voter| voter.broker()).collect();
+            }
             sleep(self.lease).await;
         }
     }
 
-    /// Gives the judge the facts, and returns the next ping.
-    fn tick(&self, handle: &ImageHandle, storage: &Storage) -> Bytes {
+    /// Gives the judge the facts.
+    fn tick(&self, handle: &ImageHandle, storage: &Storage) {
         let image = handle.load();
         let ids = |fenced| image.brokers().filter(|broker| broker.fenced == fenced).map(|broker| broker.id).collect();
         let facts = Facts {
@@ -110,14 +125,16 @@ impl Pings {
         if storage.disk_watch().rest() > rest_max && image.brokers().len() > 1 {
             storage.test_disk();
         }
-        self.judge.lock().ping().encode().into()
     }
 
-    async fn ping(&self, id: i32, ping: Bytes) {
+    async fn ping(&self, id: i32) {
+        let ping = self.judge.lock().ping(id).encode().into();
+        let sent = Instant::now();
         let response =
             self.transport.call(id, Lane::Ping, Kind::Ping as u8, vec![ping], self.lease * PING_LEASES).await;
         if let Some(response) = response.ok().and_then(|body| Ping::decode(&body)) {
-            self.tell(|judge| judge.take_response(id, response, Instant::now()));
+            self.tell(|judge| judge.take_response(id, response, sent, Instant::now()));
+            self.transport.liveness().confirm(sent + self.lease * PING_LEASES);
         }
     }
 

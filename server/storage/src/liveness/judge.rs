@@ -5,6 +5,7 @@
 
 mod contact;
 mod own;
+mod quality;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,6 +28,9 @@ const SYNCS_PER_ELECTION: u32 = 6;
 const SLACK_LEASES_MAX: u32 = 60;
 /// An idle disk is tested once in this many leases.
 const DISK_TEST_LEASES: u32 = 5;
+
+/// One in this many pings on a good link is padded.
+const PADDED_ONE_IN: u64 = 4;
 
 /// What a broker knows without the others.
 #[derive(Debug, Clone, Default)]
@@ -53,6 +57,9 @@ pub struct Judge {
     facts: Facts,
     contacts: BTreeMap<i32, Contact>,
     own: Own,
+    ticks: u64,
+    longest_pause: Peak,
+    /// The second longest pause, because a single one is no sign of load.
     pauses: Peak,
     disk_peak: Peak,
     /// The number of slow disks in the cluster, and when it has last changed.
@@ -70,6 +77,8 @@ impl Judge {
             contacts: BTreeMap::new(),
             own: Own::default(),
             pauses: Peak::new(now),
+            ticks: 0,
+            longest_pause: Peak::new(now),
             disk_peak: Peak::new(now),
             slow_disks: (0, now),
         }
@@ -85,14 +94,19 @@ impl Judge {
         let is_first = self.contacts.is_empty();
         let pause = if is_first { Duration::ZERO } else { (now - self.now).saturating_sub(self.interval()) };
         self.now = now;
-        self.pauses.note(if pause < self.lease * FREEZE_LEASES { pause } else { Duration::ZERO }, now);
+        self.ticks += 1;
+        let of_load = if pause < self.lease * FREEZE_LEASES { pause } else { Duration::ZERO };
+        self.pauses.note(of_load.min(self.longest_pause.get()), now);
+        self.longest_pause.note(of_load, now);
         self.disk_peak.note(facts.disk, now);
         self.own.excuse(pause);
         let mut others = &(&facts.unfenced | &facts.fenced) | &facts.voters;
         others.remove(&self.id);
         self.contacts.retain(|id, _| others.contains(id));
         for id in others {
-            self.contacts.entry(id).or_insert_with(|| Contact::new(now)).excuse(pause, now);
+            let contact = self.contacts.entry(id).or_insert_with(|| Contact::new(now));
+            contact.excuse(pause, now);
+            contact.quality.tick();
         }
         self.facts = facts;
         let disks = self.reports().map(|report| report.disk).chain([self.facts.disk]);
@@ -108,8 +122,8 @@ impl Judge {
         if slow > 0 && self.now - since < self.lease * 3 { self.interval() / 2 } else { self.lease * DISK_TEST_LEASES }
     }
 
-    /// Returns the ping for all other brokers.
-    pub fn ping(&self) -> Ping {
+    /// Returns the ping for another broker.
+    pub fn ping(&self, to: i32) -> Ping {
         let ids = |is_meant: &dyn Fn(&Contact) -> bool| {
             self.contacts.iter().filter(|(_, contact)| is_meant(contact)).map(|(id, _)| *id).collect()
         };
@@ -121,8 +135,10 @@ impl Judge {
             metadata_offset: self.facts.metadata_offset,
             late: ids(&|contact| contact.is_late(self.now, self.lease)),
             silent: ids(&|contact| contact.peer.route == Route::Silent),
+            missed: ids(&|contact| contact.is_missed),
         };
-        Ping { report, relayed: Vec::new() }
+        let is_padded = self.ticks.is_multiple_of(PADDED_ONE_IN) || report.late.contains(&to);
+        Ping { report, relayed: Vec::new(), is_padded }
     }
 
     /// Takes another broker's ping, and returns the response.
@@ -135,11 +151,11 @@ impl Judge {
         if let Some(contact) = self.contacts.get_mut(&from) {
             contact.note_ping(ping.report, now);
         }
-        Ping { relayed, ..self.ping() }
+        Ping { relayed, is_padded: ping.is_padded, ..self.ping(from) }
     }
 
     /// Takes the response to a ping.
-    pub fn take_response(&mut self, from: i32, response: Ping, now: Instant) {
+    pub fn take_response(&mut self, from: i32, response: Ping, sent: Instant, now: Instant) {
         for Relayed { broker, age, report } in response.relayed {
             if let (Some(contact), Some(answered)) = (self.contacts.get_mut(&broker), now.checked_sub(age)) {
                 contact.note_witness(from, report, answered);
@@ -147,6 +163,7 @@ impl Judge {
         }
         if let Some(contact) = self.contacts.get_mut(&from) {
             contact.note_answer(now);
+            contact.quality.note_response(now - sent, self.lease);
             contact.note_report(response.report, now);
         }
     }
@@ -169,8 +186,10 @@ impl Judge {
     pub fn judge(&mut self) -> View {
         let load = self.pause_of_majority() * 3;
         let times = Times { now: self.now, lease: self.lease, patience: self.lease + load };
+        let poor = self.contacts.iter().filter(|(_, contact)| contact.quality.is_poor());
+        let bypasses: BTreeMap<_, _> = poor.filter_map(|(id, _)| Some((*id, self.bypass_to(*id)?))).collect();
         for (id, contact) in &mut self.contacts {
-            contact.judge(self.id, self.facts.unfenced.contains(id), times);
+            contact.judge(self.id, self.facts.unfenced.contains(id), bypasses.get(id).copied(), times);
         }
         self.own.judge(self.id, &self.facts, &self.contacts, times);
         let others = self.reports().map(|report| (report.standing, report.disk));
@@ -179,7 +198,21 @@ impl Judge {
         // Whole leases keep the view from changing with every ping.
         let leases = (load + disk.unwrap_or_default() * SYNCS_PER_ELECTION).div_duration_f32(self.lease) as u32;
         let peers = self.contacts.iter().map(|(id, contact)| (*id, contact.peer)).collect();
-        View { own: self.own.standing, peers, slack: self.lease * leases.min(SLACK_LEASES_MAX) }
+        View {
+            own: self.own.standing,
+            is_given_up: self.own.is_given_up,
+            peers,
+            slack: self.lease * leases.min(SLACK_LEASES_MAX),
+        }
+    }
+
+    /// Returns a broker with good links to this one and to another. There is none if either end is merely busy.
+    fn bypass_to(&self, target: i32) -> Option<i32> {
+        let has_good_links = |contact: &Contact| {
+            let is_prompt = |report: &Report| !report.late.contains(&target) && !report.late.contains(&self.id);
+            !contact.is_late(self.now, self.lease) && contact.report().is_some_and(is_prompt)
+        };
+        self.contacts.iter().find(|(_, contact)| has_good_links(contact)).map(|(id, _)| *id)
     }
 
     fn reports(&self) -> impl Iterator<Item = &Report> {

@@ -2,43 +2,60 @@
 
 use std::sync::Arc;
 
-use tokio::sync::watch;
+use tidemark_system::Mutex;
+use tokio::{sync::watch, time::Instant};
 
 use super::view::{Peer, Route, Standing, View};
 
 /// A handle to the current view. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub struct Liveness(watch::Sender<Arc<View>>);
+pub struct Liveness {
+    views: watch::Sender<Arc<View>>,
+    confirmed_until: Arc<Mutex<Option<Instant>>>,
+}
 
 impl Liveness {
     /// Returns the current view.
     pub fn view(&self) -> Arc<View> {
-        self.0.borrow().clone()
+        self.views.borrow().clone()
     }
 
     /// Returns the standing of this broker.
     pub fn own(&self) -> Standing {
-        self.0.borrow().own
+        self.views.borrow().own
     }
 
     /// Returns what is known about another broker.
     pub fn peer(&self, id: i32) -> Peer {
-        self.0.borrow().peer(id)
+        self.views.borrow().peer(id)
     }
 
     /// Subscribes to the view, which changes only with a fault or with the members of the cluster.
     pub fn follow(&self) -> watch::Receiver<Arc<View>> {
-        self.0.subscribe()
+        self.views.subscribe()
+    }
+
+    /// Whether this broker's clients may have gone to others. Right after a freeze, the view does not know that yet.
+    pub fn may_be_given_up(&self) -> bool {
+        let view = self.view();
+        let is_old = self.confirmed_until.lock().is_some_and(|until| until + view.slack < Instant::now());
+        view.is_given_up || is_old && view.peers.values().any(Peer::is_connected)
+    }
+
+    /// Takes note that the view has another broker's recent report.
+    pub fn confirm(&self, until: Instant) {
+        let mut known = self.confirmed_until.lock();
+        *known = known.max(Some(until));
     }
 
     /// Replaces the view.
     pub fn publish(&self, view: View) {
-        self.0.send_replace(Arc::new(view));
+        self.views.send_replace(Arc::new(view));
     }
 
     /// Resolves when a condition holds, which may be at once.
     pub fn until<F: FnMut(&View) -> bool + Send>(&self, mut holds: F) -> impl Future<Output = ()> + Send + use<F> {
-        let views = self.0.clone();
+        let views = self.views.clone();
         async move {
             // This cannot fail, because the future owns a sender.
             let _ = views.subscribe().wait_for(|view| holds(view)).await;
@@ -47,7 +64,7 @@ impl Liveness {
 
     /// Resolves when a condition turns true. If it holds now, it must first become false.
     pub fn until_next<F: Fn(&View) -> bool + Send>(&self, holds: F) -> impl Future<Output = ()> + Send + use<F> {
-        let mut held = holds(&self.0.borrow());
+        let mut held = holds(&self.views.borrow());
         self.until(move |view| {
             let held_before = std::mem::replace(&mut held, holds(view));
             held && !held_before

@@ -1,9 +1,9 @@
 //! The message of a ping, which is also its response. A list begins with its length as u16, and times are u32 milliseconds.
 //!
 //! ```text
-//! ping     report, list of (broker i32, age, report)
+//! ping     report, list of (broker i32, age, report), list of bytes that only fill packets
 //! report   impairment u8, is out of service u8, disk delay, its peak, pause, metadata offset i64,
-//!          list of late brokers i32, list of silent brokers i32
+//!          list of late brokers i32, list of silent brokers i32, list of missed brokers i32
 //! ```
 
 use std::time::Duration;
@@ -15,7 +15,9 @@ use super::view::{Impairment, Standing};
 /// The index of each is its code.
 const IMPAIRMENTS: [Option<Impairment>; 4] =
     [None, Some(Impairment::CutOff), Some(Impairment::Disk), Some(Impairment::Metadata)];
-const RELAYED_BYTES_MIN: usize = 34;
+const RELAYED_BYTES_MIN: usize = 36;
+/// This is more than an Ethernet frame takes.
+const PADDING: [u8; 1600] = [0; 1600];
 
 /// What a broker tells the others about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,10 +29,12 @@ pub struct Report {
     /// The longest recent time for which its process was held up.
     pub(super) pause: Duration,
     pub(super) metadata_offset: i64,
-    /// The brokers for whose reports it asks, because they do not answer it directly.
+    /// The brokers for whose reports it asks, because they do not answer it directly and promptly.
     pub(super) late: Vec<i32>,
     /// Those of them to which it has no route.
     pub(super) silent: Vec<i32>,
+    /// The brokers that are silent or have just been. One that wakes learns from this that it was given up.
+    pub(super) missed: Vec<i32>,
 }
 
 /// The report of a third broker that answers the sender.
@@ -46,6 +50,8 @@ pub(super) struct Relayed {
 pub struct Ping {
     pub(super) report: Report,
     pub(super) relayed: Vec<Relayed>,
+    /// A link with a wrong MTU loses only full packets.
+    pub(super) is_padded: bool,
 }
 
 impl Ping {
@@ -58,6 +64,7 @@ impl Ping {
             write_time(out, relayed.age);
             relayed.report.write(out);
         });
+        out.list(if self.is_padded { &PADDING[..] } else { &[] }, |out, byte| out.byte(*byte));
         out.finish()
     }
 
@@ -68,7 +75,8 @@ impl Ping {
         let relayed = fields.list(RELAYED_BYTES_MIN, |fields| {
             Some(Relayed { broker: fields.int()?, age: read_time(fields)?, report: Report::read(fields)? })
         })?;
-        fields.is_empty().then_some(Self { report, relayed })
+        let is_padded = !fields.list(1, FieldReader::byte)?.is_empty();
+        fields.is_empty().then_some(Self { report, relayed, is_padded })
     }
 }
 
@@ -80,7 +88,7 @@ impl Report {
             write_time(out, time);
         }
         out.long(self.metadata_offset);
-        for brokers in [&self.late, &self.silent] {
+        for brokers in [&self.late, &self.silent, &self.missed] {
             out.list(brokers, |out, id| out.int(*id));
         }
     }
@@ -95,6 +103,7 @@ impl Report {
             metadata_offset: fields.long()?,
             late: fields.list(4, FieldReader::int)?,
             silent: fields.list(4, FieldReader::int)?,
+            missed: fields.list(4, FieldReader::int)?,
         })
     }
 }
@@ -121,9 +130,10 @@ mod tests {
             metadata_offset: 4,
             late: vec![5, 6],
             silent: vec![6],
+            missed: vec![6, 9],
         };
         let relayed = vec![Relayed { broker: 7, age: Duration::from_millis(8), report: Report::default() }];
-        let ping = Ping { report, relayed };
+        let ping = Ping { report, relayed, is_padded: true };
         let body = ping.encode();
         assert_eq!(Ping::decode(&body), Some(ping));
         assert!((0..body.len()).all(|len| Ping::decode(&body[..len]).is_none()));

@@ -53,8 +53,8 @@ impl Peer {
     pub fn problem(&self, id: i32, own: i32) -> Option<BrokerProblem> {
         if let Route::Via(other) = self.route {
             let message = format!(
-                "the link between the brokers {} and {} is cut, so broker {other} forwards their traffic; repair the \
-                 network between the two",
+                "the link between the brokers {} and {} is cut or loses packets, so broker {other} forwards their \
+                 traffic; repair the network between the two",
                 id.min(own),
                 id.max(own)
             );
@@ -64,7 +64,9 @@ impl Peer {
             // The metadata shows a stopped broker.
             Silence::Stopped => return None,
             Silence::Frozen => "is frozen: it accepts connections, but answers none; look at its disk, and restart it",
-            Silence::Rejecting => "closes the connections of the other brokers; their logs and its own say why",
+            Silence::Rejecting => {
+                "runs, but answers no other broker; look at its log for the reason, and check its MTU"
+            }
             Silence::Unreachable => "cannot be reached by the other brokers; check its machine and its network",
             Silence::OneWay => "runs, but the other brokers cannot reach its port for brokers; check its firewall",
         };

@@ -30,7 +30,7 @@ pub enum Silence {
     Stopped,
     /// The machine accepts the connection, and the process does not read it.
     Frozen,
-    /// The process reads the connection, so it must be rejecting this broker.
+    /// The process reads the connection, so it rejects this broker, or full packets get lost.
     Rejecting,
     /// Nothing comes back.
     Unreachable,
@@ -71,7 +71,7 @@ pub struct Peer {
     pub misses_us: bool,
     /// Its standing, if it has reported that lately. A broker that is starting has none.
     pub standing: Option<Standing>,
-    /// Since when it has been fenced or out of service.
+    /// Since when it has been fenced or out of service. Short returns in between do not count.
     pub absent_since: Option<Instant>,
 }
 
@@ -107,6 +107,8 @@ impl Peer {
 pub struct View {
     /// The standing of this broker.
     pub own: Standing,
+    /// This broker is out of service, or the others have just been missing it. Its clients may have gone to them.
+    pub is_given_up: bool,
     /// The other registered brokers and voters.
     pub peers: BTreeMap<i32, Peer>,
     /// How much longer than usual an election may take, because the working brokers or their disks are slow.

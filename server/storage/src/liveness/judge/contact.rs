@@ -4,11 +4,15 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tokio::time::Instant;
 
-use super::{Since, Times};
+use super::{Since, Times, quality::Quality};
 use crate::liveness::{Peer, Report, Route, Silence};
 
-/// A link carries the traffic again once it has worked for this many leases.
-const RETURN_LEASES: u32 = 10;
+/// A link carries the traffic again once its quality has been good for this many leases.
+const RETURN_LEASES: u32 = 5;
+/// A broker that was silent is told so for this many leases.
+const MISSED_LEASES: u32 = 3;
+/// An absence continues if the broker fails again within this many leases, so that a flapping one is replaced too.
+const PRESENT_LEASES: u32 = 60;
 
 #[derive(Debug)]
 pub(super) struct Contact {
@@ -16,6 +20,11 @@ pub(super) struct Contact {
     pub peer: Peer,
     /// What its port has last done with a new connection.
     pub port: Option<Silence>,
+    pub quality: Quality,
+    /// Whether it is silent, or has just been.
+    pub is_missed: bool,
+    audible: Since,
+    present: Since,
     /// When it last answered this broker. A new contact counts as having answered.
     answered: Instant,
     /// The time since then for which this process was held up.
@@ -28,6 +37,8 @@ pub(super) struct Contact {
     witnessed: Since,
     silent: Since,
     absent: Since,
+    /// Whether it has become absent after it had been present.
+    has_failed: bool,
 }
 
 impl Contact {
@@ -35,6 +46,10 @@ impl Contact {
         Self {
             peer: Peer::default(),
             port: None,
+            quality: Quality::default(),
+            is_missed: false,
+            audible: Since::default(),
+            present: Since::default(),
             answered: now,
             excused: Duration::ZERO,
             witnesses: BTreeMap::new(),
@@ -44,6 +59,7 @@ impl Contact {
             witnessed: Since::default(),
             silent: Since::default(),
             absent: Since::default(),
+            has_failed: false,
         }
     }
 
@@ -91,46 +107,56 @@ impl Contact {
 
     /// Whether the other brokers should be asked about it.
     pub fn is_late(&self, now: Instant, lease: Duration) -> bool {
-        self.peer.route != Route::Direct || self.unanswered(now) > lease / 3
+        self.peer.route != Route::Direct || self.unanswered(now) > lease / 3 || !self.quality.is_good()
     }
 
     fn unanswered(&self, now: Instant) -> Duration {
         (now - self.answered).saturating_sub(self.excused)
     }
 
-    pub fn judge(&mut self, own: i32, is_unfenced: bool, times: Times) {
-        let Times { now, patience, .. } = times;
+    /// `bypass` is a broker that has good links to both ends of a poor one.
+    pub fn judge(&mut self, own: i32, is_unfenced: bool, bypass: Option<i32>, times: Times) {
+        let Times { now, lease, patience } = times;
         self.witnesses.retain(|_, answered| now - *answered <= patience);
-        let route = self.choose_route(times);
+        let route = self.choose_route(bypass, times);
         let is_silent = route == Route::Silent;
+        if is_silent {
+            self.quality = Quality::default();
+        }
+        let is_back = self.audible.note(!is_silent, now) >= Some(lease * MISSED_LEASES);
+        self.is_missed = is_silent || self.is_missed && !is_back;
         self.report.take_if(|(at, _)| now - *at > patience);
         self.port.take_if(|_| !is_silent);
         let is_lost = self.silent.note(is_silent, now) >= Some(patience);
         let pings = self.pinged.is_some_and(|at| now - at <= patience);
         let standing = self.report().map(|report| report.standing);
-        self.absent.note(!is_unfenced || standing.is_some_and(|standing| standing.is_out_of_service), now);
+        let is_absent = !is_unfenced || standing.is_some_and(|standing| standing.is_out_of_service);
+        // The first time for which a broker is fenced is usually its start, or that of this one.
+        let has_settled = self.present.note(!is_absent, now) >= Some(lease * PRESENT_LEASES) || !self.has_failed;
+        self.has_failed |= is_absent && self.peer.absent_since.is_none() && self.peer != Peer::default();
+        self.absent.note(is_absent || self.absent.0.is_some() && !has_settled, now);
         self.peer = Peer {
             route,
             silence: if is_lost && pings { Some(Silence::OneWay) } else { self.port },
             is_lost,
             misses_us: self.report().is_some_and(|report| report.silent.contains(&own)),
             standing,
-            absent_since: self.absent.0,
+            absent_since: self.absent.0.filter(|_| is_absent),
         };
     }
 
-    fn choose_route(&mut self, Times { now, lease, patience }: Times) -> Route {
+    fn choose_route(&mut self, bypass: Option<i32>, Times { now, lease, patience }: Times) -> Route {
         let unanswered = self.unanswered(now);
         // More patience does not bring a silent broker back.
         let answers = unanswered <= if self.peer.route == Route::Direct { patience } else { lease };
-        let is_steady = self.answering.note(answers, now) >= Some(lease * RETURN_LEASES);
+        let is_steady = self.answering.note(answers && self.quality.is_good(), now) >= Some(lease * RETURN_LEASES);
         // A broker that freezes gives each of the others its last answer at a slightly different time.
         let later = self.witnesses.iter().filter(|(_, answered)| now - **answered + lease / 2 < unanswered);
         let witness = later.max_by_key(|(_, answered)| **answered).map(|(id, _)| *id);
         let was_witnessed = self.witnessed.note(witness.is_some(), now) >= Some(lease);
         match (self.peer.route, witness) {
             (Route::Via(other), _) if !is_steady && self.witnesses.contains_key(&other) => Route::Via(other),
-            _ if answers => Route::Direct,
+            _ if answers => bypass.filter(|other| self.witnesses.contains_key(other)).map_or(Route::Direct, Route::Via),
             // A broker that returns is found by one of the others first.
             (Route::Silent, _) if !was_witnessed => Route::Silent,
             (_, Some(other)) => Route::Via(other),

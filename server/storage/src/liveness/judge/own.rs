@@ -18,6 +18,10 @@ const SERVICE_PATIENCES: u32 = 2;
 #[derive(Debug, Default)]
 pub(super) struct Own {
     pub standing: Standing,
+    pub is_given_up: bool,
+    /// Whether no broker has missed this process at some time. Before that, they miss its predecessor.
+    has_arrived: bool,
+    distrusts_disk: bool,
     cut_off: Since,
     slow: Since,
     fast: Since,
@@ -62,9 +66,16 @@ impl Own {
 
         let has_lasted = self.troubled.note(trouble.is_some(), now) >= Some(patience * SERVICE_PATIENCES);
         let has_recovered = self.fast.note(!is_slow, now) >= Some(lease * DISK_RECOVERY_LEASES);
-        let recovers = self.standing.impairment == Some(Impairment::Disk) && !has_recovered && most(&|_| true);
-        let impairment = trouble.or(recovers.then_some(Impairment::Disk));
+        self.distrusts_disk =
+            trouble == Some(Impairment::Disk) || self.distrusts_disk && !has_recovered && most(&|_| true);
+        let impairment = trouble.or(self.distrusts_disk.then_some(Impairment::Disk));
         let is_out_of_service = impairment.is_some() && (has_lasted || self.standing.is_out_of_service);
         self.standing = Standing { impairment, is_out_of_service };
+
+        // A broker that was cut off itself has missed everybody.
+        let reports = || contacts.values().filter(|contact| !contact.is_missed).filter_map(Contact::report);
+        let is_missed = reports().any(|other| other.missed.contains(&id) && other.missed.len() < contacts.len().max(2));
+        self.has_arrived |= reports().next().is_some() && reports().all(|other| !other.missed.contains(&id));
+        self.is_given_up = self.has_arrived && is_missed || is_out_of_service || impairment == Some(Impairment::CutOff);
     }
 }

@@ -11,6 +11,9 @@ struct Three {
     judges: [Judge; 3],
     /// The calls that get no response, from the first broker to the second.
     lost: Vec<[i32; 2]>,
+    /// The same for full packets only.
+    narrow: Vec<[i32; 2]>,
+    fenced: BTreeSet<i32>,
     frozen: Vec<i32>,
     disks_ms: [u64; 3],
     offsets: [i64; 3],
@@ -20,7 +23,16 @@ impl Three {
     fn new() -> Self {
         let now = Instant::now();
         let judges = IDS.map(|id| Judge::new(id, LEASE, now));
-        let mut three = Self { now, judges, lost: Vec::new(), frozen: Vec::new(), disks_ms: [1; 3], offsets: [0; 3] };
+        let mut three = Self {
+            now,
+            judges,
+            lost: Vec::new(),
+            narrow: Vec::new(),
+            fenced: BTreeSet::new(),
+            frozen: Vec::new(),
+            disks_ms: [1; 3],
+            offsets: [0; 3],
+        };
         three.pass(2000);
         three
     }
@@ -35,7 +47,7 @@ impl Three {
                 let own = id as usize;
                 let disk = Duration::from_millis(self.disks_ms[own]);
                 let facts = Facts {
-                    unfenced: IDS.into(),
+                    unfenced: &BTreeSet::from(IDS) - &self.fenced,
                     voters: IDS.into(),
                     disk,
                     metadata_offset: self.offsets[own],
@@ -43,10 +55,14 @@ impl Three {
                 };
                 self.judges[own].tick(facts, self.now);
                 views.push(self.view(id));
-                let ping = self.judges[own].ping();
+
                 for &to in running.iter().filter(|to| **to != id && !self.lost.contains(&[id, **to])) {
-                    let response = self.judges[to as usize].answer(id, ping.clone(), self.now);
-                    self.judges[own].take_response(to, response, self.now);
+                    let ping = self.judges[own].ping(to);
+                    if ping.is_padded && self.narrow.contains(&[id, to]) {
+                        continue;
+                    }
+                    let response = self.judges[to as usize].answer(id, ping, self.now);
+                    self.judges[own].take_response(to, response, self.now, self.now);
                 }
                 views.push(self.view(id));
             }
@@ -60,7 +76,7 @@ impl Three {
 }
 
 fn finds_no_fault(view: &View) -> bool {
-    view.own == Standing::default() && view.peers_that(Peer::is_failing).next().is_none()
+    !view.is_given_up && view.own == Standing::default() && view.peers_that(Peer::is_failing).next().is_none()
 }
 
 fn out_of_service(impairment: Impairment) -> Standing {
@@ -90,7 +106,9 @@ fn a_frozen_broker_is_lost_and_blames_nobody_when_it_wakes() {
     assert!(three.view(1).peer(0).is_lost);
     three.pass(60_000);
     three.frozen.clear();
-    let views = three.pass(3000);
+    let views = three.pass(1000);
+    assert_eq!(IDS.map(|id| three.view(id).is_given_up), [true, false, false]);
+    three.pass(3000);
     assert!(views.iter().all(|view| view.own == Standing::default() && view.peer(1).route == Route::Direct));
     assert!(IDS.iter().all(|id| finds_no_fault(&three.view(*id))));
 }
@@ -135,7 +153,7 @@ fn brokers_that_are_all_held_up_become_patient() {
     for round in 0..30 {
         three.frozen = vec![round % 3];
         let views = three.pass(2000);
-        assert!(round < 3 || views.iter().all(finds_no_fault), "round {round}");
+        assert!(round < 8 || views.iter().all(finds_no_fault), "round {round}");
         three.frozen.clear();
         three.pass(500);
     }
@@ -150,4 +168,52 @@ fn only_metadata_that_stands_still_is_an_impairment() {
     }
     three.pass(5000);
     assert_eq!(three.view(0).own, out_of_service(Impairment::Metadata));
+}
+
+#[test]
+fn a_link_that_loses_some_or_only_full_packets_gets_a_detour() {
+    let mut three = Three::new();
+    for _ in 0..6 {
+        three.lost = vec![[0, 1]];
+        three.pass(250);
+        three.lost.clear();
+        three.pass(250);
+    }
+    assert_eq!(three.view(0).peer(1).route, Route::Via(2));
+    let mut three = Three { narrow: vec![[0, 1]], ..Three::new() };
+    three.pass(3000);
+    assert!(
+        three
+            .pass(30_000)
+            .iter()
+            .filter(|view| !view.peers.contains_key(&0))
+            .all(|view| view.peer(1).route == Route::Via(2))
+    );
+}
+
+#[test]
+fn a_single_stall_of_all_brokers_delays_no_later_failover() {
+    let mut three = Three { frozen: IDS.into(), ..Three::new() };
+    three.pass(4000);
+    three.frozen.clear();
+    assert!(three.pass(1000).iter().all(finds_no_fault));
+    three.frozen = vec![0];
+    three.pass(1500);
+    assert_eq!(three.view(1).peer(0).route, Route::Silent);
+}
+
+#[test]
+fn only_a_lasting_return_ends_an_absence() {
+    let mut three = Three::new();
+    let mut fail_after = |ms| {
+        three.fenced.clear();
+        three.pass(ms);
+        assert_eq!(three.view(1).peer(0).absent_since, None);
+        three.fenced.insert(0);
+        three.pass(1000);
+        three.view(1).peer(0).absent_since.unwrap()
+    };
+    let first = fail_after(1000);
+    assert_eq!(fail_after(30_000), first);
+    assert!(fail_after(61_000) > first);
 }
