@@ -1,6 +1,7 @@
 //! Consumer instances of the Kafka REST API in a cluster, without sticky sessions.
 
 use harness::{rest::Rest, until};
+use rustix::process::Signal;
 
 use crate::brokers::ThreeBrokers;
 
@@ -31,7 +32,7 @@ fn every_node_serves_an_instance_until_the_node_that_has_it_dies() {
     let mut three = start(|_| true);
     let nodes = [1, 2, 3].map(|id| Rest::of(three.broker(id)));
     move_coordinator(&three, "3,1,2");
-    let instance = nodes[0].subscribe("a", false);
+    let instance = nodes[2].subscribe("a", false);
     let use_every_node = |first: u64| {
         for (index, number) in (first..first + 3).enumerate() {
             nodes[index].expect(409, "POST /consumers/g", r#"{"name":"a"}"#);
@@ -62,4 +63,20 @@ fn the_coordinator_may_run_without_http() {
     assert_eq!(second.receive(&instance, 1), [1]);
     second.expect(204, &format!("DELETE {instance}"), "");
     first.expect(404, &format!("DELETE {instance}"), "");
+}
+
+#[test]
+fn an_instance_outlives_a_frozen_coordinator_but_not_the_freeze_of_its_own_node() {
+    let three = start(|_| true);
+    move_coordinator(&three, "3,1,2");
+    let nodes = [1, 2, 3].map(|id| Rest::of(three.broker(id)));
+    let kept = nodes[0].subscribe("a", false);
+    let lost = format!("GET {}/subscription", nodes[2].create("b", false));
+    three.broker(3).signal(Signal::STOP);
+    nodes[0].expect(404, &lost, "");
+    nodes[0].produce("t", 0, [1]);
+    assert_eq!(nodes[0].receive(&kept, 1), [1]);
+    three.broker(3).signal(Signal::CONT);
+    crate::fleet::setup::await_health(three.broker(1));
+    nodes[2].expect(404, &lost, "");
 }

@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Bridge;
 use crate::http::{
-    credential::{self, unauthorized},
+    credential::{self, Source, unauthorized},
     error::{Kind, Problem},
     headers::PRODUCER_EPOCH,
 };
@@ -39,8 +39,8 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
     if let Some(expiry) = expiry.clone() {
         head.extensions.insert(expiry);
     }
-    // The console must open where the fault is.
-    if !path.starts_with("/v1/admin/") {
+    // The console must open where the fault is, and other nodes must learn that this one has no consumer instances.
+    if !path.starts_with("/v1/admin/") && !Source::of(&head.extensions).is_some_and(|source| source.is_peer) {
         let mut segments = path.split('/').zip(head.uri.path().split('/'));
         check_service(&bridge, segments.find(|(name, _)| *name == "{topic}").map(|(_, topic)| topic))?;
     }

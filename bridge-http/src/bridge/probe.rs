@@ -16,6 +16,12 @@ pub trait BrokerProbe: Send + Sync {
         None
     }
 
+    /// Resolves when the broker next learns that the others have given it up.
+    #[doc(hidden)]
+    fn until_given_up(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+
     /// Resolves when the broker next goes out of service.
     #[doc(hidden)]
     fn next_outage(&self) -> BoxFuture<'static, ()> {

@@ -109,6 +109,10 @@ impl BrokerProbe for Probe {
         (!partitions.any(|info| info.broker_ids() == [self.state.id()])).then_some(outage)
     }
 
+    fn until_given_up(&self) -> BoxFuture<'static, ()> {
+        Box::pin(self.state.liveness().until_next(|view| view.is_given_up))
+    }
+
     fn next_outage(&self) -> BoxFuture<'static, ()> {
         Box::pin(self.state.liveness().until_next(|view| view.own.is_out_of_service))
     }

@@ -1,10 +1,9 @@
 //! Forwards a consumer request to the node that has the instance, as HTTP over a stream from [`Peers`].
 //!
-//! An instance is created on its group's coordinator and stays on that node when the coordinator moves. A node
-//! therefore tries the coordinator first, and then searches the other nodes. A forwarded request is never forwarded
-//! again.
+//! An instance stays on the node that has created it. Another node searches for it, and remembers where it was. A
+//! forwarded request is never forwarded again.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use axum::{
     body::Body,
@@ -44,6 +43,21 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time that a forwarded request may take in addition to the longest poll.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const POOL_SIZE: usize = 16;
+const PLACES_MAX: usize = 4096;
+
+/// The nodes on which instances were last found.
+#[derive(Default)]
+struct Places(Mutex<BTreeMap<InstanceKey, i32>>);
+
+impl Places {
+    fn note(&self, key: &InstanceKey, node_id: i32) {
+        let mut places = self.0.lock();
+        if places.len() >= PLACES_MAX {
+            places.clear();
+        }
+        places.insert(key.clone(), node_id);
+    }
+}
 
 /// The recently used connections of one session to other nodes.
 #[derive(Default)]
@@ -81,8 +95,8 @@ fn is_forwarded(call: &Call) -> bool {
     Source::of(&call.head.extensions).is_some_and(|source| source.is_peer)
 }
 
-/// Returns the URL under which the client reaches the instance that it is creating, even if another node has forwarded
-/// the request.
+/// Returns the URL under which the client reaches the instance that it is creating, even if a node of an older release
+/// has forwarded the request.
 pub(super) fn client_url(call: &Call, key: &InstanceKey) -> String {
     let forwarded = |name| call.head.headers.get(name).filter(|_| is_forwarded(call))?.to_str().ok().map(str::to_owned);
     match forwarded(REQUEST_URL).or_else(|| call.rewritten_url()) {
@@ -116,12 +130,16 @@ impl<'a> Forwarder<'a> {
 
     /// Forwards the request to the node that has the instance.
     pub(super) async fn forward(&self) -> Result<Response, RestError> {
-        let coordinator = self.call.bridge.session.client.admin().group_coordinator(&self.key.group).await?;
-        let mut result = self.forward_to(coordinator).await;
+        let places = self.call.bridge.states.get::<Places>();
+        let known = places.0.lock().get(self.key).copied().unwrap_or(self.peers.node_id());
+        let mut result = self.forward_to(known).await;
         if !matches!(result, Ok(Some(_))) {
+            // The lookup checks that the caller may use the group.
+            self.call.bridge.session.client.admin().group_coordinator(&self.key.group).await?;
             let node_id = self.search().await?.ok_or_else(|| self.key.not_found())?;
+            places.note(self.key, node_id);
             // A request that may have been executed is not repeated.
-            if node_id != coordinator || result.is_ok() {
+            if node_id != known || result.is_ok() {
                 result = self.forward_to(node_id).await;
             }
         }
@@ -150,7 +168,7 @@ impl<'a> Forwarder<'a> {
     }
 
     /// Forwards the request to one node. Returns `None` if that is this node, is unreachable, or lacks the instance.
-    pub(super) async fn forward_to(&self, node_id: i32) -> Result<Option<Response>, RestError> {
+    async fn forward_to(&self, node_id: i32) -> Result<Option<Response>, RestError> {
         let head = &self.call.head;
         let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
         let mut request = request(head.method.clone(), target, self.body.clone().into())?;
@@ -158,8 +176,6 @@ impl<'a> Forwarder<'a> {
         for (name, value) in head.headers.iter().filter(|(name, _)| [ACCEPT, ACCEPT_ENCODING].contains(name)) {
             headers.append(name, value.clone());
         }
-        headers.extend(HeaderValue::try_from(self.call.base_url()).map(|url| (BASE_URL, url)));
-        headers.extend(self.call.rewritten_url().and_then(|url| Some((REQUEST_URL, url.parse().ok()?))));
         self.send(node_id, request, self.call.bridge.config.wait_max + REQUEST_TIMEOUT).await
     }
 

@@ -109,6 +109,10 @@ impl Instances {
         Ok(())
     }
 
+    pub(super) fn remove(&self, key: &InstanceKey) {
+        self.0.lock().handles.remove(key);
+    }
+
     /// Ends all instances, and waits until they have left their groups.
     pub(crate) async fn close(&self) {
         let Registry { handles, mut tasks } = std::mem::take(&mut *self.0.lock());
@@ -139,9 +143,13 @@ impl InstanceHandle {
 
 async fn run(key: InstanceKey, mut instance: Instance, mut jobs: mpsc::Receiver<Job>) {
     let timeout = instance.bridge.config.consumer_timeout;
+    let probe = instance.bridge.probe.as_ref();
+    let mut given_up = probe.map_or_else(|| Box::pin(std::future::pending()) as _, |probe| probe.until_given_up());
     while !instance.is_deleted {
         let job = tokio::select! {
             biased;
+            // Its client may have got 404 and have made a new one, with which this one would share the partitions.
+            () = &mut given_up => None,
             job = jobs.recv() => job,
             () = sleep(timeout) => {
                 tracing::info!(group = key.group, instance = key.name, ?timeout, "an unused consumer instance has expired");
@@ -156,7 +164,15 @@ async fn run(key: InstanceKey, mut instance: Instance, mut jobs: mpsc::Receiver<
                 () = reply.closed() => {}
             }
         };
-        let response = instance.execute(caller, command, cancelled).await;
+        let response = tokio::select! {
+            biased;
+            () = &mut given_up => {
+                // Nobody has got what a poll has read so far, so that must not be committed.
+                instance.is_processing = true;
+                break;
+            }
+            response = instance.execute(caller, command, cancelled) => response,
+        };
         if instance.is_deleted {
             // The name must be free when the client receives the response.
             jobs.close();

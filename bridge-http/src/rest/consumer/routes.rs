@@ -1,11 +1,14 @@
 //! The routes below `/consumers`. Each request is executed on this node or forwarded to the node of its instance.
 
+use std::time::Duration;
+
 use axum::{
     http::{Method, StatusCode, header::ALLOW},
     response::{IntoResponse, Response},
 };
 use serde_json::{Value, json};
 use tidemark_client::admin::OffsetSpec;
+use tokio::time::sleep;
 
 use super::{
     command::{self, Command, Subscription},
@@ -105,22 +108,27 @@ async fn create(mut call: Call) -> Result<Response, RestError> {
     let settings = InstanceSettings::parse(group, &body.bytes, call.dialect())?;
     let random_name = || format!("consumer-{}", call.bridge.session.client.environment().random().uuid());
     let key = InstanceKey::new(&call, settings.name.clone().unwrap_or_else(random_name));
-    // The lookup also checks that the caller may use the group.
-    let coordinator = call.bridge.session.client.admin().group_coordinator(group).await?;
-    if let Some(forwarder) = Forwarder::new(&call, &key, &body.bytes) {
-        if settings.name.is_some()
-            && (call.bridge.states.get::<Instances>().get(&key).is_some() || forwarder.search().await?.is_some())
-        {
-            return Err(key.already_exists());
+    // The lookup checks that the caller may use the group.
+    call.bridge.session.client.admin().group_coordinator(group).await?;
+    let instances = call.bridge.states.get::<Instances>();
+    let forwarder = Forwarder::new(&call, &key, &body.bytes).filter(|_| settings.name.is_some());
+    let is_elsewhere = async || match &forwarder {
+        Some(forwarder) => forwarder.search().await.map(|found| found.is_some()),
+        None => Ok(false),
+    };
+    while !is_elsewhere().await? {
+        instances.create(&call.bridge, key.clone(), settings.clone())?;
+        // Of two nodes that create the same name at once, at least one finds the other's instance here.
+        let is_taken = is_elsewhere().await;
+        if matches!(is_taken, Ok(false)) {
+            let response = json!({"instance_id": key.name, "base_uri": forward::client_url(&call, &key)});
+            return Ok(json_response(V2_JSON, &response));
         }
-        // If the coordinator runs without HTTP, the instance lives on this node.
-        if let Ok(Some(response)) = forwarder.forward_to(coordinator).await {
-            return Ok(response);
-        }
+        instances.remove(&key);
+        is_taken?;
+        sleep(Duration::from_millis(call.bridge.session.client.environment().random().below(100))).await;
     }
-    let response = json!({"instance_id": key.name, "base_uri": forward::client_url(&call, &key)});
-    call.bridge.states.get::<Instances>().create(&call.bridge, key, settings)?;
-    Ok(json_response(V2_JSON, &response))
+    Err(key.already_exists())
 }
 
 async fn execute(mut call: Call, parser: Parser) -> Result<Response, RestError> {

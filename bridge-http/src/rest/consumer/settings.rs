@@ -22,7 +22,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const FETCH_BYTES: i32 = 256 * 1024;
 const NAME_BYTES_MAX: usize = 255;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct InstanceSettings {
     pub(super) name: Option<String>,
     pub(super) format: EmbeddedFormat,
