@@ -8,6 +8,7 @@ use std::{
 };
 
 use harness::{Broker, eventually, mqtt::*, rig::Random, until, wait::TIMEOUT};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use tidemark_system::Mutex;
 
@@ -187,4 +188,20 @@ fn a_new_partition_is_read_while_the_fetch_of_the_old_ones_waits() {
     let line = command("pump", "stop", &[("ttl", "12000")]);
     tidemark_with(&broker, &["produce", "hono.command.acme", "--json", "--partition", "1"], &line).success();
     assert_eq!(pump.next_command(&broker, 12).as_deref(), Some("stop"));
+}
+
+#[test]
+fn a_broker_that_wakes_does_not_declare_a_device_gone_that_has_moved() {
+    let three = three();
+    three.run(&["tenant", "add", "acme"]).success();
+    let pump = Device::add(three.broker(1), "acme pump");
+    let old = pump.connect(three.broker(3)).subscribed("command///req/#", 1);
+    three.broker(3).signal(Signal::STOP);
+    drop(old);
+    crate::edge::sites::await_output(three.broker(1), "cluster status", "fenced");
+    let _new = pump.connect(three.broker(1)).subscribed("command///req/#", 1);
+    three.broker(3).signal(Signal::CONT);
+    crate::fleet::setup::await_health(three.broker(1));
+    let events = records(three.broker(1), "hono.event.acme");
+    assert_eq!(Vec::from_iter(events.iter().map(|one| &one["ttd"])), ["-1"; 2]);
 }

@@ -129,6 +129,10 @@ impl LocalBroker for ThisBroker {
         self.state.is_in_service(id)
     }
 
+    fn may_be_given_up(&self) -> bool {
+        self.state.liveness().may_be_given_up()
+    }
+
     fn cluster_size(&self) -> usize {
         self.metadata.image().replicas_max(self.voters)
     }

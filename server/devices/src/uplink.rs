@@ -204,6 +204,10 @@ impl Devices {
     /// # Errors
     /// The commit was not confirmed.
     pub async fn announce_wait(&self, client: &Client, subject: &Subject, waits: bool) -> Result<Duration> {
+        // The device may have announced itself at another broker since.
+        if !waits && self.cluster.broker.may_be_given_up() {
+            return Ok(Duration::ZERO);
+        }
         let (pause, ttd) = (self.charge(client, &subject.tenant, NOTIFICATION_BYTES), if waits { "-1" } else { "0" });
         let upload = Upload {
             address: EVENT,

@@ -172,6 +172,12 @@ pub trait LocalBroker: Send + Sync {
         Runner::default()
     }
 
+    /// Whether this broker fails or has just been frozen, so that its clients may have gone to others.
+    #[doc(hidden)]
+    fn may_be_given_up(&self) -> bool {
+        false
+    }
+
     /// Whether a broker belongs to the cluster, even if it is down.
     fn is_registered(&self, broker: i32) -> bool {
         self.is_up(broker)
