@@ -1,6 +1,6 @@
 //! Opens a port for MQTT, AMQP or STOMP with its TLS and its logins.
 
-use std::{future::ready, io, sync::Arc};
+use std::{io, sync::Arc};
 
 use futures_util::{FutureExt, StreamExt, TryFutureExt, future::BoxFuture};
 use tidemark_bridge_http::{AllowedOrigin, BridgeConfig};
@@ -12,7 +12,7 @@ use tidemark_server::{
 use tidemark_server_gateway::{ByteStream, Incoming, Unverified};
 use tokio::sync::watch;
 
-use super::{bound, connector::LocalClients, devices, http_host, outage};
+use super::{bound, connector::LocalClients, devices, http_host, outage::Connections};
 use crate::{failure::Failure, socket};
 
 /// The running broker, as these ports need it.
@@ -56,8 +56,9 @@ impl GatewayPorts<'_> {
                 login_required,
             )
         };
-        let state = self.node.local_state();
-        let cluster = self.config.cluster.as_ref().map(|_| state.clone());
+        let connections = Connections::new(self.node.local_state());
+        // A single broker is never out of service.
+        let cluster = self.config.cluster.as_ref().map(|_| connections.clone());
         let begin = move |(stream, address)| {
             // Most of its clients have no heartbeats, and a lost one would keep its messages for ever.
             if port.kind == PortKind::Stomp {
@@ -75,11 +76,12 @@ impl GatewayPorts<'_> {
                 }
             };
             let cluster = cluster.clone();
-            (
-                address,
-                handshake.map_ok(move |(stream, logins)| (outage::guard_in(cluster.as_ref(), stream), logins)).boxed(),
-            )
+            let guard = move |(stream, logins)| match cluster {
+                Some(connections) => (Box::new(connections.guard(stream)) as Box<dyn ByteStream>, logins),
+                None => (stream, logins),
+            };
+            (address, handshake.map_ok(guard).boxed())
         };
-        Ok(socket::accepted(listener).filter(move |_| ready(outage::admits(&state))).map(begin).boxed())
+        Ok(connections.admit(socket::accepted(listener)).map(begin).boxed())
     }
 }

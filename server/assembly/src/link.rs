@@ -183,8 +183,13 @@ impl EmbeddedLink {
         };
         let state = host.probe.state.clone();
         let edges = port.map(|(port, _)| port.listen().map(socket::incoming)).transpose()?;
+        let guard = |edges| {
+            let connections = crate::outage::Connections::new(state.clone());
+            let admitted = connections.clone().admit(edges);
+            admitted.map(move |(wire, address)| (Box::new(connections.guard(wire)) as Wire, address)).boxed()
+        };
         let ports = LinkPorts {
-            edges: edges.map(|edges| crate::outage::guard_edges(state.clone(), edges)),
+            edges: edges.map(guard),
             imports,
             clients: poll_fn(move |cx| clients.poll_recv(cx)).map(client).boxed(),
             peers: poll_fn(move |cx| peers.poll_recv(cx)).map(|stream| Box::new(stream) as Wire).boxed(),

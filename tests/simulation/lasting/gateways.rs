@@ -85,10 +85,15 @@ pub async fn mqtt_logins(ledger: &Ledger) {
     ledger.repeat(Flow::MqttLogin, async |number| drop(log_in(ledger.home, &format!("guest-{number}")).await)).await;
 }
 
-pub async fn mqtt(ledger: &Ledger) {
-    let mut subscriber = log_in(ledger.home, "subscriber").await;
+pub async fn subscribe(broker: i32, id: &str) -> TcpStream {
+    let mut subscriber = log_in(broker, id).await;
     subscriber.write_all(&packet(0x82, &[&[0, 1, 0], &text("a"), &[1]])).await.unwrap();
     read_packet(&mut subscriber).await.unwrap();
+    subscriber
+}
+
+pub async fn mqtt(ledger: &Ledger) {
+    let mut subscriber = subscribe(ledger.home, "subscriber").await;
     let mut publisher = log_in(ledger.home, "publisher").await;
     let publishing = ledger.repeat(Flow::Mqtt, async |_| {
         publisher.write_all(&Message::new(QOS1, "a", &ledger.message(Flow::Mqtt)).encode(false)).await.unwrap();

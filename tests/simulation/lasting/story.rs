@@ -266,7 +266,7 @@ impl Story {
         let ledger = self.ledger.clone();
         let (mut events, mut session) = self.within(PAUSE_MAX, home, async move |_| {
             spawn_local(async move { kafka::distrust(&ledger, victim).await });
-            (gateways::event_stream(victim).await, gateways::log_in(victim, "stranded").await)
+            (gateways::event_stream(victim).await, gateways::subscribe(victim, "stranded").await)
         });
         self.pass(Duration::from_millis(self.world.random.between(1500, 2500)));
         fault.cause(&mut self.world, victim, other);

@@ -3,6 +3,7 @@
 use std::{
     io::{self, IoSlice},
     pin::Pin,
+    sync::{Arc, Weak},
     task::{Context, Poll},
 };
 
@@ -10,6 +11,7 @@ use futures_util::{
     FutureExt,
     future::{BoxFuture, Shared},
 };
+use tidemark_system::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 type Interruption = Shared<BoxFuture<'static, ()>>;
@@ -17,10 +19,26 @@ type Interruption = Shared<BoxFuture<'static, ()>>;
 /// Reads and writes that would wait fail instead, once a future has resolved. That also closes the stream.
 #[derive(Debug)]
 pub struct Interruptible<S> {
-    stream: Option<S>,
+    stream: Arc<Mutex<Option<S>>>,
     cause: &'static str,
     /// There is one for each direction, because two tasks may use them.
     interruptions: [Interruption; 2],
+}
+
+/// Closes an interrupted stream that nobody is polling.
+#[derive(Debug)]
+pub struct Closer<S>(Weak<Mutex<Option<S>>>);
+
+impl<S> Closer<S> {
+    /// Whether the stream still exists.
+    pub fn is_needed(&self) -> bool {
+        self.0.strong_count() > 0
+    }
+
+    /// This wakes no task, because the interruption does.
+    pub fn close(&self) {
+        self.0.upgrade().inspect(|stream| *stream.lock() = None);
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -33,7 +51,12 @@ impl<S> Interruptible<S> {
     /// `cause` is the text of the error.
     pub fn new(stream: S, interruption: impl Future<Output = ()> + Send + 'static, cause: &'static str) -> Self {
         let interruption = interruption.boxed().shared();
-        Self { stream: Some(stream), cause, interruptions: [interruption.clone(), interruption] }
+        Self { stream: Arc::new(Mutex::new(Some(stream))), cause, interruptions: [interruption.clone(), interruption] }
+    }
+
+    /// Returns a handle that does not keep the stream open.
+    pub fn closer(&self) -> Closer<S> {
+        Closer(Arc::downgrade(&self.stream))
     }
 }
 
@@ -44,13 +67,14 @@ impl<S: Unpin> Interruptible<S> {
         cx: &mut Context<'_>,
         call: impl FnOnce(Pin<&mut S>, &mut Context<'_>) -> Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
-        if let Some(stream) = &mut self.stream {
+        let mut open = self.stream.lock();
+        if let Some(stream) = &mut *open {
             let polled = call(Pin::new(stream), cx);
             if polled.is_ready() || self.interruptions[direction as usize].poll_unpin(cx).is_pending() {
                 return polled;
             }
         }
-        self.stream = None;
+        *open = None;
         Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, self.cause)))
     }
 }
@@ -75,7 +99,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Interruptible<S> {
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.stream.as_ref().is_some_and(S::is_write_vectored)
+        self.stream.lock().as_ref().is_some_and(S::is_write_vectored)
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -11,7 +11,7 @@ mod tls;
 
 pub use document::{DocumentSource, read_file};
 #[doc(hidden)]
-pub use interruptible::Interruptible;
+pub use interruptible::{Closer, Interruptible};
 pub use listener::{InProcessConnector, Listener, address_to_bind, in_process, in_process_pair, port_to_try};
 pub use send_queue::SendQueue;
 pub use stream::{Stream, addresses_of};
