@@ -73,10 +73,7 @@ impl Cluster {
 
     /// Returns a new view with the same settings. It first tries the bootstrap brokers that have responded to this one.
     pub(crate) fn without_connections(&self) -> Arc<Self> {
-        let mut config = self.config.clone();
-        let ranked = self.ranked();
-        config.bootstrap.sort_by_cached_key(|address| ranked.iter().position(|one| one == address));
-        Self::new(config)
+        Self::new(ClientConfig { bootstrap: self.bootstrap_for_sibling(), ..self.config.clone() })
     }
 
     /// Returns a topic from the cache if the entry is fresh.
@@ -146,7 +143,7 @@ impl Cluster {
         creation: Creation,
     ) -> BoxFuture<'a, Result<Arc<TopicMetadata>, ClientError>> {
         Box::pin(async move {
-            let response = self.metadata_of(&self.ranked(), Some(&[name]), creation).await?;
+            let response = self.metadata(Some(&[name]), creation).await?;
             let found = response.topics.into_iter().find(|(topic, _)| topic == name);
             let result = match found {
                 Some((_, Ok(topic))) => Ok(Arc::new(topic)),
@@ -173,7 +170,7 @@ impl Cluster {
         &'a self,
         topics: Option<&'a [&'a str]>,
     ) -> BoxFuture<'a, Result<metadata::ClusterMetadata, ClientError>> {
-        Box::pin(async move { self.metadata_of(&self.ranked(), topics, Creation::Never).await })
+        Box::pin(async move { self.metadata(topics, Creation::Never).await })
     }
 
     /// The leader of a partition, by node id, and its topic.

@@ -76,6 +76,8 @@ fn as_root_a_disk_that_hangs_is_named_although_nobody_writes() {
     assert_eq!(Http::open(three.broker(home)).post("t", &[], b"new").status, 201);
     assert_eq!(probe(three.broker(victim)), 503);
     assert!(metric(three.broker(victim), "disk_pending_milliseconds") > 2000);
+    let at_victim = cli(three.broker(victim), CHECK).out;
+    assert!(at_victim.contains("its disk hangs") && !at_victim.contains("no-controller"), "{at_victim}");
     drop(held);
     await_health(three.broker(home));
 }

@@ -25,7 +25,7 @@ async fn ask(admin: &Admin, broker: i32, request: &ManageMqttRequest) -> Result<
         .map_err(|cause| ClientError::Invalid(format!("the response of broker {broker} is malformed: {cause}")))
 }
 
-/// Sends a request to the first broker that has MQTT and can be reached.
+/// Sends a request to the first broker that has MQTT and is in service.
 ///
 /// # Errors
 /// There is no such broker, or it refuses the request.
@@ -35,6 +35,9 @@ pub async fn ask_any(admin: &Admin, request: &ManageMqttRequest) -> Result<Value
         match ask(admin, broker.id, request).await {
             Err(error) if error.lacks_mqtt() => {}
             Err(error @ ClientError::Connect { .. }) => failure = error.into(),
+            Err(error) if error.kafka_error().is_some_and(|error| error.name == "BROKER_NOT_AVAILABLE") => {
+                failure = error.into()
+            }
             answered => return Ok(answered?),
         }
     }

@@ -52,8 +52,35 @@ impl Cluster {
         Box::pin(async move { self.ask_in_turn(&self.ranked(), |connection| async { Ok(connection) }, |_| true).await })
     }
 
+    /// Fetches metadata. An impaired bootstrap broker at least names others.
+    pub(super) async fn metadata(
+        &self,
+        topics: Option<&[&str]>,
+        creation: Creation,
+    ) -> Result<ClusterMetadata, ClientError> {
+        let asked = self.ranked();
+        let response = self.metadata_of(&asked, topics, creation).await?;
+        let others = if response.controller.is_some() { Vec::new() } else { self.ranked() };
+        let others: Vec<_> = others.into_iter().filter(|address| !asked.contains(address)).collect();
+        if others.is_empty() {
+            return Ok(response);
+        }
+        let better =
+            timeout(self.late_after() * others.len() as u32, Box::pin(self.metadata_of(&others, topics, creation)));
+        Ok(better.await.ok().and_then(Result::ok).unwrap_or(response))
+    }
+
+    /// Returns the bootstrap list for a client with its own connections, in the order of this one's experience.
+    pub(super) fn bootstrap_for_sibling(&self) -> Vec<String> {
+        let mut ranked = self.ranked();
+        if !self.config.bootstrap.iter().all(|address| self.experience.doubts.lock().contains_key(address)) {
+            ranked.retain(|address| self.config.bootstrap.contains(address));
+        }
+        ranked
+    }
+
     /// Fetches metadata from the first of these brokers that has current metadata, or else from any of them.
-    pub(super) async fn metadata_of(
+    async fn metadata_of(
         &self,
         addresses: &[String],
         topics: Option<&[&str]>,
@@ -70,7 +97,7 @@ impl Cluster {
     }
 
     /// Returns the known brokers and then the bootstrap list. Open connections that are not throttled come first.
-    pub(super) fn ranked(&self) -> Vec<String> {
+    fn ranked(&self) -> Vec<String> {
         if self.config.connector.has_own_broker {
             return self.config.bootstrap.clone();
         }

@@ -51,6 +51,9 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ManageMqttReques
     match (allowed, context.broker.mqtt.get()) {
         (Err(error), _) => _ = respond.send(failure(error.code(), None)),
         (_, None) => _ = respond.send(failure(NO_PORT, Some("the broker has no port for MQTT; start it with --mqtt"))),
+        _ if context.broker.controller.liveness().own().is_out_of_service => {
+            _ = respond.send(failure(ResponseError::BrokerNotAvailable.code(), Some("the broker is out of service")));
+        }
         // Each connection has one such request at most.
         (_, Some(mqtt)) => _ = mqtt.send(Box::new(MqttRequest { request, principal, address, respond })),
     }
