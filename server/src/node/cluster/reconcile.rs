@@ -134,8 +134,9 @@ fn wanted(image: &Image, partitions: &Partitions) -> Vec<(Key, Change)> {
             }
         }
     }
-    // These come first, because their partitions accept no writes until then.
-    wanted.sort_by_key(|(_, change)| !matches!(change, Change::Alone(_)));
+    // These come first, because their partitions accept no writes until then. Small partitions must not wait for large ones.
+    let size = |(topic_id, index): Key| partitions.get(topic_id, index).map(|partition| partition.size_bytes());
+    wanted.sort_by_cached_key(|(key, change)| (!matches!(change, Change::Alone(_)), size(*key)));
     wanted
 }
 
