@@ -53,7 +53,12 @@ impl BrokerServices {
             controller.repair_problems(),
             controller.file_problems(),
             self.partitions.problems(),
-            self.ask_sources(|source| source.problems()),
+            // All work of such a broker fails, and would blame partitions that others serve.
+            if controller.liveness().own().is_out_of_service {
+                Vec::new()
+            } else {
+                self.ask_sources(|source| source.problems())
+            },
         ]
         .concat();
         problems.extend(image.restore().problem().map(|message| BrokerProblem::new(kind::RESTORE, message)));

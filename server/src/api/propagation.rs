@@ -40,11 +40,12 @@ pub(super) async fn await_all_brokers(broker: &BrokerServices) {
     }
 }
 
-/// Returns the unfenced brokers that did not confirm the offset.
+/// Returns the brokers in service that did not confirm the offset.
 async fn await_offset(broker: &BrokerServices, offset: i64) -> Vec<(i32, ForwardError)> {
     let Some(forward) = &broker.forward else { return Vec::new() };
     let mut calls = Vec::new();
-    for other in broker.controller.image().brokers().filter(|other| !other.fenced && other.id != broker.node_id) {
+    let is_awaited = |id| id != broker.node_id && !broker.controller.liveness().peer(id).is_out_of_service();
+    for other in broker.controller.image().brokers().filter(|other| !other.fenced && is_awaited(other.id)) {
         let (id, call) = (other.id, forward.forward(other.id, PeerRequest::AwaitMetadata(offset).encode()));
         calls.push(async move {
             let result =

@@ -33,7 +33,7 @@ impl ClusterState {
             add(
                 true,
                 "no-controller",
-                "the cluster has no controller; more than half of the voters must run".to_owned(),
+                "no controller answers; more than half of the voters must run and be reachable".to_owned(),
             );
         }
         for one in &self.brokers {
@@ -43,12 +43,12 @@ impl ClusterState {
             if self.descriptions.explains_silence_of(id) {
                 continue;
             } else if one.is_fenced || !(has_answered || self.is_denied) {
-                let state = if one.is_fenced { "is down" } else { "does not answer" };
-                add(
-                    false,
-                    "broker-down",
-                    format!("broker {id} at {} {state}; start it, or drain and remove it", one.broker.address()),
-                );
+                let state = if one.is_fenced {
+                    "is down; start it, or drain and remove it"
+                } else {
+                    "does not answer; check its process, and the network to it"
+                };
+                add(false, "broker-down", format!("broker {id} at {} {state}", one.broker.address()));
             } else if let Some((free, total)) = one.disk.filter(|(free, total)| *free < total / 20) {
                 add(
                     false,

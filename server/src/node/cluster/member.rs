@@ -15,6 +15,7 @@ use crate::{
         Agent, Controller, ControllerReply, DamagedReplica, Leadership, Registration, RejectionReason, Request, Step,
         View, needs_report,
     },
+    liveness::Impairment,
     os::descriptors,
     partition::Partitions,
     transport::Lane,
@@ -29,8 +30,7 @@ const CHANGES_PART: u32 = 10;
 /// The interval between two warnings about a missing controller.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The advice in that warning.
-pub(super) const NO_MAJORITY: &str =
-    "start more than half of the metadata's voters; if their disks are lost: `tidemark cluster recover`";
+pub(super) const NO_MAJORITY: &str = "start more than half of the metadata's voters, or repair the network to them; only if their disks are lost: `tidemark cluster recover`";
 /// A broker stops anyway once no other has taken over a partition for this long, or after `HAND_OVER_MAX`. That is less than
 /// the 30 s after which Kubernetes kills it.
 const HAND_OVER_PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -148,7 +148,8 @@ impl Member {
                         None | Some(ControllerReply::Refused(RejectionReason::NotController { .. }))
                     );
                     if decides || last_contact.elapsed() > LOG_INTERVAL && !*self.stop.borrow() {
-                        if !decides {
+                        // A broker whose disk hangs cannot learn of a new controller, and has reported its disk.
+                        if !decides && self.controller.liveness().own().impairment != Some(Impairment::Disk) {
                             tracing::warn!(
                                 next_step = NO_MAJORITY,
                                 "no controller answers, so the metadata cannot change"

@@ -76,7 +76,9 @@ impl Controller {
         let progress = format!("{moving} of its {replicas} remaining replicas are moving to other brokers");
         let next = match obstacle {
             _ if replicas == 0 && !votes => {
-                format!("it has no replica and no vote any more, and `tidemark cluster remove {id}` forgets it")
+                format!(
+                    "it has no replica and no vote any more, and `tidemark cluster remove {id}` forgets it once it is stopped"
+                )
             }
             Some(obstacle) if moving > 0 => format!("{progress}; {obstacle}"),
             Some(obstacle) => obstacle,
